@@ -3,7 +3,8 @@
 use std::{path::Path, process::Command};
 
 fn git(arguments: &[&str]) -> Option<String> {
-    let output = Command::new("git").args(arguments).output().ok().filter(|output| output.status.success())?;
+    let output =
+        Command::new("git").args(arguments).output().ok().filter(|output| output.status.success())?;
     Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
 }
 
@@ -22,6 +23,7 @@ fn checked_out_commit() -> Option<String> {
 
 fn main() {
     println!("cargo::rerun-if-env-changed=JEROBOAM_COMMIT");
-    let commit = std::env::var("JEROBOAM_COMMIT").ok().filter(|commit| !commit.is_empty()).or_else(checked_out_commit);
+    let commit =
+        std::env::var("JEROBOAM_COMMIT").ok().filter(|commit| !commit.is_empty()).or_else(checked_out_commit);
     println!("cargo::rustc-env=JEROBOAM_BUILD_COMMIT={}", commit.as_deref().unwrap_or("unknown commit"));
 }

@@ -26,7 +26,8 @@ pub struct App {
     current: Arc<RwLock<Arc<Shared>>>,
 }
 
-/// The state behind an [`App`]. A reload replaces it as a whole, so a request sees one version of the policy, the tokens and the limits.
+/// The state behind an [`App`]. A reload replaces it as a whole, so a request sees one version of the policy,
+/// the tokens and the limits.
 #[derive(Clone, Debug)]
 pub(crate) struct Shared {
     current: Weak<RwLock<Arc<Self>>>,
@@ -47,7 +48,8 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    /// Returns the state that has replaced this one, if there was a reload since. Requests that last, such as watches, switch to it.
+    /// Returns the state that has replaced this one, if there was a reload since. Requests that last, such as
+    /// watches, switch to it.
     pub(crate) fn reloaded(self: &Arc<Self>) -> Option<Arc<Self>> {
         let current = self.current.upgrade()?.read().unwrap_or_else(PoisonError::into_inner).clone();
         (!Arc::ptr_eq(&current, self)).then_some(current)
@@ -89,14 +91,16 @@ impl App {
         self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Replaces the policy, the limits and, if given, the static tokens, all at once. Running requests finish with the old ones.
+    /// Replaces the policy, the limits and, if given, the static tokens, all at once. Running requests finish
+    /// with the old ones.
     pub fn reload(&self, policy: Policy, tokens: Option<Tokens>, limits: Limits) {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         let settings = current.settings.clone().with_limits(limits);
         current.watches.resize(settings.max_watches);
         current.memory.resize(settings.request_memory_bytes);
         *current = Arc::new(Shared {
-            identity: tokens.map_or_else(|| current.identity.clone(), |tokens| Identity::Tokens(Arc::new(tokens))),
+            identity: tokens
+                .map_or_else(|| current.identity.clone(), |tokens| Identity::Tokens(Arc::new(tokens))),
             policy: Arc::new(policy),
             guard: current.guard.with_rates(&settings),
             settings,
@@ -104,13 +108,14 @@ impl App {
         });
     }
 
-    /// Starts a graceful shutdown: readiness fails, and watches end after their buffered events. Other requests are still served until the
-    /// listener stops accepting them.
+    /// Starts a graceful shutdown: readiness fails, and watches end after their buffered events. Other
+    /// requests are still served until the listener stops accepting them.
     pub fn stop(&self) {
         self.shared().stopping.cancel();
     }
 
-    /// Adds a metrics source that is called on every scrape. It returns whole families (`# TYPE` and samples) as text, without `# EOF`.
+    /// Adds a metrics source that is called on every scrape. It returns whole families (`# TYPE` and samples)
+    /// as text, without `# EOF`.
     pub fn add_metrics(&self, source: impl Fn() -> String + Send + Sync + 'static) {
         self.shared().metrics.add(Box::new(source));
     }

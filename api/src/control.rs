@@ -38,5 +38,6 @@ pub trait Control: Debug + Send + Sync {
     ///
     /// # Errors
     /// The reason why none can be taken now.
-    async fn backup(&self, operator: &Operator) -> Result<BoxStream<'static, std::io::Result<Bytes>>, String>;
+    async fn backup(&self, operator: &Operator)
+    -> Result<BoxStream<'static, std::io::Result<Bytes>>, String>;
 }

@@ -38,7 +38,8 @@ struct Entry<'a> {
 /// `GET /`
 pub(crate) async fn root(call: &Call<'_>) -> Result<Reply<Root<'static>>, Error> {
     let [home, _] = link::of_path(&call.base, "");
-    let entry = Entry { id: "v1", links: [home], status: "CURRENT", max_version: MAX_TEXT, min_version: MIN_TEXT };
+    let entry =
+        Entry { id: "v1", links: [home], status: "CURRENT", max_version: MAX_TEXT, min_version: MIN_TEXT };
     Reply::json(&Root {
         name: "OpenStack Magnum API",
         description: "Container clusters for the projects of a cloud, served by Jeroboam.",
@@ -82,12 +83,18 @@ pub(crate) async fn version(call: &Call<'_>) -> Result<Reply<Resources<'static>>
     let paths = COLLECTIONS.map(|collection| (collection, format!("{collection}/")));
     Reply::json(&Resources {
         id: "v1",
-        media_types: [MediaType { base: "application/json", r#type: "application/vnd.openstack.magnum.v1+json" }],
+        media_types: [MediaType {
+            base: "application/json",
+            r#type: "application/vnd.openstack.magnum.v1+json",
+        }],
         links: [
             TypedLink { href: &format!("{}/v1/", call.base), rel: "self", r#type: None },
             TypedLink { href: REFERENCE, rel: "describedby", r#type: Some("text/html") },
         ],
-        collections: paths.iter().map(|(collection, path)| (*collection, link::of_path(&call.base, path))).collect(),
+        collections: paths
+            .iter()
+            .map(|(collection, path)| (*collection, link::of_path(&call.base, path)))
+            .collect(),
         nodegroups: link::of_path(&call.base, "clusters/{cluster_id}/nodegroups"),
     })
 }

@@ -1,8 +1,8 @@
 //! Encrypts secrets before they are proposed, and decrypts them for the duration of one response.
 //!
-//! A member encrypts with the keys in its configuration, and wraps a new cluster's data key with the key that the replicated state names.
-//! A member with no key, or with other keys than its peers, returns 503 for requests that need a secret and serves all others. The state
-//! only holds ciphertext.
+//! A member encrypts with the keys in its configuration, and wraps a new cluster's data key with the key that
+//! the replicated state names. A member with no key, or with other keys than its peers, returns 503 for
+//! requests that need a secret and serves all others. The state only holds ciphertext.
 
 use certificates::CertificateAuthority;
 use model::{
@@ -54,8 +54,8 @@ impl From<spec::Error> for Error {
     }
 }
 
-/// Encrypts the confidential parts of a container or a workload, and returns the data key for the command. Returns `None` if there are
-/// none, or if encryption [is not enabled](envelope::is_enabled).
+/// Encrypts the confidential parts of a container or a workload, and returns the data key for the command.
+/// Returns `None` if there are none, or if encryption [is not enabled](envelope::is_enabled).
 ///
 /// # Errors
 /// 503 if this member cannot encrypt.
@@ -77,7 +77,11 @@ pub(crate) fn encrypt_spec(
 ///
 /// # Errors
 /// 503 if this member lacks the key, 500 if the ciphertext is corrupt.
-pub(crate) fn decrypted<H: Holder>(call: &Call<'_>, view: &(impl View + ?Sized), holder: H) -> Result<H, Error> {
+pub(crate) fn decrypted<H: Holder>(
+    call: &Call<'_>,
+    view: &(impl View + ?Sized),
+    holder: H,
+) -> Result<H, Error> {
     Ok(spec::decrypt(view, call.app.settings.keyring.as_ref(), holder)?)
 }
 
@@ -90,16 +94,27 @@ pub(crate) fn encrypt(key: &DataKey, field: &str, secret: &Secret) -> Result<Enc
 ///
 /// # Errors
 /// 503 if this member lacks the key, 500 if the ciphertext is corrupt.
-pub(crate) fn open(call: &Call<'_>, cluster_secrets: &ClusterSecrets, field: &str, encrypted: &Encrypted) -> Result<Secret, Error> {
+pub(crate) fn open(
+    call: &Call<'_>,
+    cluster_secrets: &ClusterSecrets,
+    field: &str,
+    encrypted: &Encrypted,
+) -> Result<Secret, Error> {
     let key = keyring(call)?.cluster_key(cluster_secrets.cluster, &cluster_secrets.data_key);
     key.and_then(|key| key.decrypt(field, &encrypted.bytes)).map_err(|error| failed(&error))
 }
 
-/// Generates and encrypts a CA for each purpose that the COE needs. The caller proposes them as part of its command.
+/// Generates and encrypts a CA for each purpose that the COE needs. The caller proposes them as part of its
+/// command.
 ///
 /// # Errors
 /// 503 if this member cannot encrypt.
-pub(crate) fn authorities(call: &Call<'_>, view: &(impl View + ?Sized), cluster: ClusterId, coe: &str) -> Result<Secrets, Error> {
+pub(crate) fn authorities(
+    call: &Call<'_>,
+    view: &(impl View + ?Sized),
+    cluster: ClusterId,
+    coe: &str,
+) -> Result<Secrets, Error> {
     keyed_authorities(call, view, cluster, coe).map(|(_, secrets)| secrets)
 }
 
@@ -117,7 +132,8 @@ pub(crate) fn keyed_authorities(
     let now_ms = call.app.handle.platform().wall.now_ms();
     let make = |purpose: Purpose| -> Result<cluster_secrets::CertificateAuthority, Error> {
         let name = format!("{} authority {cluster}", purpose.word());
-        let made = CertificateAuthority::with_validity(&name, now_ms, CA_LIFETIME).map_err(Error::internal)?;
+        let made =
+            CertificateAuthority::with_validity(&name, now_ms, CA_LIFETIME).map_err(Error::internal)?;
         let secret = Secret::from(made.key().pem().to_owned());
         Ok(cluster_secrets::CertificateAuthority {
             purpose: purpose.into(),
@@ -129,19 +145,30 @@ pub(crate) fn keyed_authorities(
     Ok((key, Secrets { data_key, authorities, ..Secrets::default() }))
 }
 
-/// Generates the CAs of a new cluster. Returns `None` if this member has no key; the first rotation then creates them.
+/// Generates the CAs of a new cluster. Returns `None` if this member has no key; the first rotation then
+/// creates them.
 ///
 /// # Errors
 /// 503 if this member has other keys than its peers, 500 if generation fails.
-pub(crate) fn initial_cas(call: &Call<'_>, view: &(impl View + ?Sized), cluster: ClusterId, coe: &str) -> Result<Option<Secrets>, Error> {
+pub(crate) fn initial_cas(
+    call: &Call<'_>,
+    view: &(impl View + ?Sized),
+    cluster: ClusterId,
+    coe: &str,
+) -> Result<Option<Secrets>, Error> {
     call.app.settings.keyring.as_ref().map(|_| authorities(call, view, cluster, coe)).transpose()
 }
 
-/// Encrypts the inputs for creating a trust, the caller's token and a new trustee password, with the cluster's data key.
+/// Encrypts the inputs for creating a trust, the caller's token and a new trustee password, with the
+/// cluster's data key.
 ///
 /// # Errors
 /// 503 if this member cannot encrypt.
-pub(crate) fn trustor(call: &Call<'_>, cluster: ClusterId, data_key: &cluster_secrets::DataKey) -> Result<Trustor, Error> {
+pub(crate) fn trustor(
+    call: &Call<'_>,
+    cluster: ClusterId,
+    data_key: &cluster_secrets::DataKey,
+) -> Result<Trustor, Error> {
     let key = keyring(call)?.cluster_key(cluster, data_key).map_err(|error| failed(&error))?;
     let token = Secret::from(call.token.expose().to_owned());
     let password = Secret::password().map_err(|error| failed(&error))?;
@@ -152,17 +179,28 @@ pub(crate) fn trustor(call: &Call<'_>, cluster: ClusterId, data_key: &cluster_se
 ///
 /// # Errors
 /// 404 if the cluster has none, 503 if this member cannot decrypt the key or fetch it from Barbican.
-pub(crate) async fn authority(call: &Call<'_>, cluster_secrets: &ClusterSecrets, purpose: Purpose) -> Result<CertificateAuthority, Error> {
+pub(crate) async fn authority(
+    call: &Call<'_>,
+    cluster_secrets: &ClusterSecrets,
+    purpose: Purpose,
+) -> Result<CertificateAuthority, Error> {
     let found = cluster_secrets.authority(purpose).ok_or_else(no_ca_error)?;
     let key = open(call, cluster_secrets, &found.purpose().field(), &found.key)?;
     let text = key.text().unwrap_or_default();
     let stored = KeyStore::resolve(call.app.settings.key_store.as_deref(), text).await;
-    let stored = stored.map_err(|error| Error::busy(format!("failed to load the cluster's CA key: {error}")))?;
-    CertificateAuthority::from_pem(&found.certificate, stored.as_ref().map_or(text, openstack_client::Secret::expose))
-        .map_err(Error::internal)
+    let stored =
+        stored.map_err(|error| Error::busy(format!("failed to load the cluster's CA key: {error}")))?;
+    CertificateAuthority::from_pem(
+        &found.certificate,
+        stored.as_ref().map_or(text, openstack_client::Secret::expose),
+    )
+    .map_err(Error::internal)
 }
 
 /// The error for a cluster that was created by a member without an encryption key.
 pub(crate) fn no_ca_error() -> Error {
-    Error::missing("the cluster has no CA: it was created by a member without an encryption key; rotate its certificates to get one")
+    Error::missing(
+        "the cluster has no CA: it was created by a member without an encryption key; rotate its \
+         certificates to get one",
+    )
 }

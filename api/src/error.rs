@@ -1,8 +1,9 @@
 //! The API's error type, and the only mapping from errors to HTTP statuses and bodies.
 //!
-//! Bodies serve three generations of clients: `errors` (a list) for current ones, `error_message` (JSON in a string) for those of 2015,
-//! and `error` for authentication failures. Clients depend on the status and the keys, not on the wording. The cause of an internal error
-//! is logged here, once; the client only gets the request id.
+//! Bodies serve three generations of clients: `errors` (a list) for current ones, `error_message` (JSON in a
+//! string) for those of 2015, and `error` for authentication failures. Clients depend on the status and the
+//! keys, not on the wording. The cause of an internal error is logged here, once; the client only gets the
+//! request id.
 
 use std::time::Duration;
 
@@ -119,7 +120,8 @@ impl Error {
     }
     /// 406: the microversion is outside the supported range.
     pub(crate) fn version(asked: &str) -> Self {
-        let message = format!("API version {asked} is not supported; use {} to {}", version::MIN, version::MAX);
+        let message =
+            format!("API version {asked} is not supported; use {} to {}", version::MIN, version::MAX);
         Self::of(Kind::Version(asked.to_owned()), message)
     }
     /// 415: unsupported content type or encoding.
@@ -150,7 +152,10 @@ impl Error {
     pub(crate) fn internal(cause: impl ToString) -> Self {
         Self {
             cause: Some(cause.to_string()),
-            ..Self::class(Class::Broken, "internal server error; the member's log has details under this request id")
+            ..Self::class(
+                Class::Broken,
+                "internal server error; the member's log has details under this request id",
+            )
         }
     }
 
@@ -252,9 +257,15 @@ impl Error {
         }
         let extra = match &self.kind {
             Kind::Method(allow) => Some((header::ALLOW, allow.clone())),
-            Kind::Class(Class::Unauthenticated) => Some((header::WWW_AUTHENTICATE, format!("Keystone uri=\"{auth_uri}\""))),
-            Kind::Busy(after) | Kind::TooMany(after) => Some((header::RETRY_AFTER, seconds(*after).to_string())),
-            Kind::Class(Class::Busy | Class::Stale) => Some((header::RETRY_AFTER, seconds(RETRY_AFTER).to_string())),
+            Kind::Class(Class::Unauthenticated) => {
+                Some((header::WWW_AUTHENTICATE, format!("Keystone uri=\"{auth_uri}\"")))
+            }
+            Kind::Busy(after) | Kind::TooMany(after) => {
+                Some((header::RETRY_AFTER, seconds(*after).to_string()))
+            }
+            Kind::Class(Class::Busy | Class::Stale) => {
+                Some((header::RETRY_AFTER, seconds(RETRY_AFTER).to_string()))
+            }
             _ => None,
         };
         if let Some((name, value)) = extra
@@ -267,9 +278,9 @@ impl Error {
 
     fn body(&self, request_id: &str) -> Vec<u8> {
         let response = match &self.kind {
-            Kind::Class(Class::Unauthenticated) => {
-                ErrorResponse::Unauthenticated { error: Unauthorized { code: 401, title: "Unauthorized", message: &self.message } }
-            }
+            Kind::Class(Class::Unauthenticated) => ErrorResponse::Unauthenticated {
+                error: Unauthorized { code: 401, title: "Unauthorized", message: &self.message },
+            },
             Kind::Version(_) => ErrorResponse::Version { errors: [VersionEntry::new(&self.message)] },
             _ => self.ordinary(request_id),
         };
@@ -285,10 +296,23 @@ impl Error {
             Kind::NotAcceptable => "Not Acceptable",
             _ => self.message.split('.').next().unwrap_or_default(),
         };
-        let fault =
-            Soap { debuginfo: None, faultcode: if status.is_server_error() { "Server" } else { "Client" }, faultstring: &self.message };
-        let entry = Entry { request_id, code: self.code(), status: status.as_u16(), title, detail: &self.message, links: [] };
-        ErrorResponse::Ordinary { errors: [entry], error_message: serde_json::to_string(&fault).unwrap_or_default() }
+        let fault = Soap {
+            debuginfo: None,
+            faultcode: if status.is_server_error() { "Server" } else { "Client" },
+            faultstring: &self.message,
+        };
+        let entry = Entry {
+            request_id,
+            code: self.code(),
+            status: status.as_u16(),
+            title,
+            detail: &self.message,
+            links: [],
+        };
+        ErrorResponse::Ordinary {
+            errors: [entry],
+            error_message: serde_json::to_string(&fault).unwrap_or_default(),
+        }
     }
 }
 
@@ -309,19 +333,24 @@ impl From<Fault> for Error {
     }
 }
 
-/// The reason why a member stopped or is unreachable contains internal paths and addresses, so it is only logged.
+/// The reason why a member stopped or is unreachable contains internal paths and addresses, so it is only
+/// logged.
 impl From<raft::Error> for Error {
     fn from(error: raft::Error) -> Self {
         let message = error.to_string();
         match error {
-            raft::Error::NoLeader { retry_after } | raft::Error::Overloaded { retry_after } => Self::of(Kind::Busy(retry_after), message),
+            raft::Error::NoLeader { retry_after } | raft::Error::Overloaded { retry_after } => {
+                Self::of(Kind::Busy(retry_after), message)
+            }
             raft::Error::Timeout | raft::Error::NotNow(_) => Self::busy(message),
-            raft::Error::Fatal(_) => {
-                Self { cause: Some(message), ..Self::busy("this member has stopped; send the request to another member") }
-            }
-            raft::Error::Unreachable { to, .. } => {
-                Self { cause: Some(message), ..Self::busy(format!("member {to} cannot be reached at the moment")) }
-            }
+            raft::Error::Fatal(_) => Self {
+                cause: Some(message),
+                ..Self::busy("this member has stopped; send the request to another member")
+            },
+            raft::Error::Unreachable { to, .. } => Self {
+                cause: Some(message),
+                ..Self::busy(format!("member {to} cannot be reached at the moment"))
+            },
             raft::Error::Refused(_) => Self::class(Class::Conflict, message),
             raft::Error::TooLarge { limit, .. } => Self::too_large(limit),
             raft::Error::Storage(_) => Self::internal(message),
@@ -393,7 +422,10 @@ impl<'a> VersionEntry<'a> {
             description,
             max_version: version::MAX_TEXT,
             min_version: version::MIN_TEXT,
-            links: [Help { rel: "help", href: "https://docs.openstack.org/api-guide/compute/microversions.html" }],
+            links: [Help {
+                rel: "help",
+                href: "https://docs.openstack.org/api-guide/compute/microversions.html",
+            }],
         }
     }
 }
@@ -439,7 +471,10 @@ mod tests {
         assert_eq!(error.status(), StatusCode::INTERNAL_SERVER_ERROR);
         assert!(!json(&error).to_string().contains("secret"));
         let reason = || "secret address 10.0.0.7".to_owned();
-        for error in [raft::Error::Fatal(reason()), raft::Error::Unreachable { to: model::MemberId(3), reason: reason() }] {
+        for error in [
+            raft::Error::Fatal(reason()),
+            raft::Error::Unreachable { to: model::MemberId(3), reason: reason() },
+        ] {
             let error = Error::from(error);
             assert_eq!(error.status(), StatusCode::SERVICE_UNAVAILABLE);
             assert!(!json(&error).to_string().contains("secret"));

@@ -1,7 +1,7 @@
 //! Liveness, readiness and metrics endpoints.
 //!
-//! Liveness succeeds whenever the process responds: a member must not be restarted for lacking a leader. Readiness requires that the
-//! member is not stopping and that Raft can serve it (`raft::Unready`).
+//! Liveness succeeds whenever the process responds: a member must not be restarted for lacking a leader.
+//! Readiness requires that the member is not stopping and that Raft can serve it (`raft::Unready`).
 
 use axum::body::Body;
 use http::header;
@@ -37,7 +37,11 @@ pub(crate) async fn ready(call: &Call<'_>) -> Result<Either<Reply<Health>, Reply
         None => (true, "ready"),
     };
     let health = Health { name: "jeroboam", healthy, reason };
-    Ok(if healthy { Either::Left(Reply::json(&health)?) } else { Either::Right(Reply::json(&health)?.with(header::RETRY_AFTER, "1")) })
+    Ok(if healthy {
+        Either::Left(Reply::json(&health)?)
+    } else {
+        Either::Right(Reply::json(&health)?.with(header::RETRY_AFTER, "1"))
+    })
 }
 
 /// The default format of the metrics.

@@ -1,7 +1,9 @@
-//! `POST /v1/join`: a booting node redeems its one-time token for its boot script, or reports the result of its boot.
+//! `POST /v1/join`: a booting node redeems its one-time token for its boot script, or reports the result of
+//! its boot.
 //!
-//! Anyone may call this route, so a token is first looked up in the local state. One that is not there costs no write, no quorum and no
-//! call to another member. The cluster's owner handles the others. A node repeats its request after any failure.
+//! Anyone may call this route, so a token is first looked up in the local state. One that is not there costs
+//! no write, no quorum and no call to another member. The cluster's owner handles the others. A node repeats
+//! its request after any failure.
 
 use axum::body::Body;
 use http::header;
@@ -59,7 +61,11 @@ fn read(call: &Call<'_>) -> Result<JoinRequest, Error> {
     };
     fields.finish()?;
     let (cluster, secret) = token.split_once('.').ok_or_else(denied)?;
-    Ok(JoinRequest { cluster: ClusterId::new(cluster.parse().map_err(|_| denied())?), token: ledger::digest(secret), ..request })
+    Ok(JoinRequest {
+        cluster: ClusterId::new(cluster.parse().map_err(|_| denied())?),
+        token: ledger::digest(secret),
+        ..request
+    })
 }
 
 /// Returns the script or a part of a snapshot, or 204 if the report is recorded or the script is not ready.
@@ -67,7 +73,8 @@ pub(crate) async fn join(call: &Call<'_>) -> Result<Either<Reply<Raw<Shell>>, No
     let request = read(call)?;
     let (owner, memory) = {
         let view = call.read_local().await?.view;
-        ledger::row(&*view, request.cluster, &format!("{TOKEN_PREFIX}{}", request.token))?.ok_or_else(denied)?;
+        ledger::row(&*view, request.cluster, &format!("{TOKEN_PREFIX}{}", request.token))?
+            .ok_or_else(denied)?;
         let project = cluster::query::by_id(&*view, request.cluster)?.ok_or_else(denied)?.project_id;
         let memory = Charge::new(&call.app.memory, Holder::of_project(project));
         if request.part.is_some() {
@@ -78,16 +85,23 @@ pub(crate) async fn join(call: &Call<'_>) -> Result<Either<Reply<Raw<Shell>>, No
             .ok_or_else(|| Error::busy("the cluster has no owner now"))?;
         (owner, memory)
     };
-    let response = call.app.handle.call(owner, method::JOIN, request.encode_to_vec().into(), call.deadline).await;
-    let response = JoinResponse::decode(response.map_err(|error| Error::busy(error.to_string()))?).map_err(Error::internal)?;
+    let response =
+        call.app.handle.call(owner, method::JOIN, request.encode_to_vec().into(), call.deadline).await;
+    let response = JoinResponse::decode(response.map_err(|error| Error::busy(error.to_string()))?)
+        .map_err(Error::internal)?;
     match response.outcome() {
         JoinOutcome::Denied => Err(denied()),
         JoinOutcome::Unfit => Err(Error::invalid(response.text)),
         JoinOutcome::Noted => Ok(Either::Right(NoContent::nothing())),
         JoinOutcome::Part => {
             memory.set(response.data.len())?;
-            Ok(Either::Left(Reply::raw(Body::from(memory.attach(response.data.into()))).with(header::CONTENT_TYPE, "application/gzip")))
+            Ok(Either::Left(
+                Reply::raw(Body::from(memory.attach(response.data.into())))
+                    .with(header::CONTENT_TYPE, "application/gzip"),
+            ))
         }
-        JoinOutcome::Script => Ok(Either::Left(Reply::raw(Body::from(response.text)).with(header::CACHE_CONTROL, "no-store"))),
+        JoinOutcome::Script => {
+            Ok(Either::Left(Reply::raw(Body::from(response.text)).with(header::CACHE_CONTROL, "no-store")))
+        }
     }
 }

@@ -1,21 +1,24 @@
 //! The REST API: Magnum's current API and its classic API of 2014 over one model, plus the operator API.
 //!
-//! `rest` holds the HTTP plumbing. `router` matches a request, and `rest::request` authenticates it, negotiates the microversion and
-//! reads the body. The handlers are in `resource` and `admin`. The classic API's terms appear only in files named `classic.rs`, in the
-//! route table and in `rest::version`.
+//! `rest` holds the HTTP plumbing. `router` matches a request, and `rest::request` authenticates it,
+//! negotiates the microversion and reads the body. The handlers are in `resource` and `admin`. The classic
+//! API's terms appear only in files named `classic.rs`, in the route table and in `rest::version`.
 //!
 //! # Invariants
-//! * A request never changes an external system. It reads the state and proposes commands; only a cluster's owner acts on them. It may
-//!   query OpenStack to validate its token and the resources it refers to (`lookup`).
+//! * A request never changes an external system. It reads the state and proposes commands; only a cluster's
+//!   owner acts on them. It may query OpenStack to validate its token and the resources it refers to
+//!   (`lookup`).
 //! * This crate validates the form of a request. Checks that must not race run when the command is applied.
 //! * An object of another project is not found (404), never forbidden.
 //! * `error` holds the only mapping from errors to statuses.
 //! * Every response carries the log index it reflects. Every wait has a deadline.
 //!
 //! # Requirements on the server
-//! This crate limits request rates, the size and duration of bodies, and the memory of requests. The process that embeds it must:
-//! * Serve [`service`] over HTTP/1.1 and limit the duration and size of request heads (hyper: `header_read_timeout`, `max_headers`,
-//!   `max_buf_size`), the number and memory of connections, and clients that do not read their responses.
+//! This crate limits request rates, the size and duration of bodies, and the memory of requests. The process
+//! that embeds it must:
+//! * Serve [`service`] over HTTP/1.1 and limit the duration and size of request heads (hyper:
+//!   `header_read_timeout`, `max_headers`, `max_buf_size`), the number and memory of connections, and clients
+//!   that do not read their responses.
 //! * Insert a [`Peer`] into each request's extensions.
 //! * Close a connection after a request with ambiguous framing or a chunked body.
 //! * Call [`App::stop`] before its graceful shutdown.

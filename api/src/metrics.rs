@@ -21,7 +21,8 @@ use raft::Handle;
 use self::{exposition::Name, scrapes::SharedScrapes};
 
 /// Upper bounds of the request histogram, seconds.
-const BOUNDS: [f64; 14] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0, 60.0];
+const BOUNDS: [f64; 14] =
+    [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0, 60.0];
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Answered {
@@ -68,7 +69,14 @@ impl Default for Metrics {
         for name in Name::Renamed("http_rate_limited_requests", "http_limited").all() {
             registry.register(name, "Requests rejected with 429 by a rate limit", limited.clone());
         }
-        Self { registry, sources: Mutex::default(), requests, watches, limited, scrapes: SharedScrapes::default() }
+        Self {
+            registry,
+            sources: Mutex::default(),
+            requests,
+            watches,
+            limited,
+            scrapes: SharedScrapes::default(),
+        }
     }
 }
 

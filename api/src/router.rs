@@ -1,8 +1,8 @@
 //! The route table.
 //!
-//! Routes are data, so that tests can enumerate them and send bad input to each. Matching is done here, not by axum, because clients rely
-//! on rules common to all routes: a trailing slash is ignored, `/v1` is optional, and a wrong method gets 405 with `Allow`. Literal routes
-//! must precede those with parameters.
+//! Routes are data, so that tests can enumerate them and send bad input to each. Matching is done here, not
+//! by axum, because clients rely on rules common to all routes: a trailing slash is ignored, `/v1` is
+//! optional, and a wrong method gets 405 with `Allow`. Literal routes must precede those with parameters.
 
 use std::{convert::Infallible, sync::LazyLock};
 
@@ -25,8 +25,8 @@ use crate::{
     error::Error,
     health, join, openapi,
     resource::{
-        caller, catalog, certificate, cluster, container, credential, federation, keypair, mservice, node, nodegroup, operation, quota,
-        snapshot, stats, template,
+        caller, catalog, certificate, cluster, container, credential, federation, keypair, mservice, node,
+        nodegroup, operation, quota, snapshot, stats, template,
         workload::{
             self,
             classic::{KubernetesService, Pod, ReplicationController},
@@ -58,12 +58,16 @@ macro_rules! line {
     };
 }
 
-fn boxed<'a, R: Replies + 'a>(handling: impl Future<Output = Result<R, Error>> + Send + 'a) -> BoxFuture<'a, Result<UntypedReply, Error>> {
+fn boxed<'a, R: Replies + 'a>(
+    handling: impl Future<Output = Result<R, Error>> + Send + 'a,
+) -> BoxFuture<'a, Result<UntypedReply, Error>> {
     Box::pin(handling.map_ok(R::into_untyped))
 }
 
 /// Takes the handler only to infer its return type.
-fn responses_of<R: Replies, F: Future<Output = Result<R, Error>>>(_: impl Fn(&'static Call<'static>) -> F) -> Vec<Declared> {
+fn responses_of<R: Replies, F: Future<Output = Result<R, Error>>>(
+    _: impl Fn(&'static Call<'static>) -> F,
+) -> Vec<Declared> {
     let mut all = Vec::new();
     R::declare(&mut all);
     all
@@ -73,15 +77,20 @@ const NONE: &[&str] = &[];
 /// Parameters of classic lists. `<resource>_uuid` is accepted and ignored, as in Magnum.
 const BAYMODELS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "baymodel_uuid"];
 const BAYS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "bay_uuid"];
-const CONTAINERS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "container_uuid", "bay_ident", "problem"];
+const CONTAINERS: &[&str] =
+    &["limit", "marker", "position", "sort_dir", "sort_key", "container_uuid", "bay_ident", "problem"];
 const KEY_PAIRS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "x509keypair_uuid"];
-const PODS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "pod_uuid", "bay_ident", "problem"];
-const SERVICES: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "service_uuid", "bay_ident", "problem"];
-const RCS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "rc_uuid", "bay_ident", "problem"];
+const PODS: &[&str] =
+    &["limit", "marker", "position", "sort_dir", "sort_key", "pod_uuid", "bay_ident", "problem"];
+const SERVICES: &[&str] =
+    &["limit", "marker", "position", "sort_dir", "sort_key", "service_uuid", "bay_ident", "problem"];
+const RCS: &[&str] =
+    &["limit", "marker", "position", "sort_dir", "sort_key", "rc_uuid", "bay_ident", "problem"];
 /// Selects the bay of a single workload.
 const BAY: &[&str] = &["bay_ident"];
 const NODES: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "node_uuid"];
-const CLUSTERS: &[&str] = &["limit", "marker", "position", "name", "problem", "sort_dir", "sort_key", "status"];
+const CLUSTERS: &[&str] =
+    &["limit", "marker", "position", "name", "problem", "sort_dir", "sort_key", "status"];
 const BULK_DELETE: &[&str] = &["cluster_template_id", "limit", "name", "status"];
 const EVENTS: &[&str] = &["after", "limit", "since", "type", "until"];
 const QUOTAS: &[&str] = &["all_tenants", "limit", "marker", "position", "sort_dir", "sort_key"];
@@ -264,7 +273,8 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Delete "/v1/jeroboam/sinks/{sink}", NONE, Json, admin::sinks::close),
 ];
 
-/// The routes of the web console and of booting nodes. Their only clients ship with the member, so they are not in the OpenAPI document.
+/// The routes of the web console and of booting nodes. Their only clients ship with the member, so they are
+/// not in the OpenAPI document.
 static INTERNAL_ROUTES: &[Route] = &[
     line!(Post "/v1/join", NONE, Public, join::join),
     line!(Get "/console", NONE, Public, console::files::page),
@@ -327,7 +337,8 @@ impl Table {
             // As in Magnum, HEAD is unsupported, except on the public routes that load balancers probe.
             let asked = *method != Method::HEAD || matches!(route.form, Form::Public | Form::PublicVersioned);
             if asked && Some(route.verb) == verb {
-                let decoded: Option<Params> = params.into_iter().map(|param| query::decoded(param, false)).collect();
+                let decoded: Option<Params> =
+                    params.into_iter().map(|param| query::decoded(param, false)).collect();
                 return decoded.map(|params| Matched { route, params }).ok_or_else(Error::path);
             }
             // Several routes may match: `/v1/pods/{pod}/logs` also matches `/v1/pods/{pod}/{bay}`.
@@ -414,7 +425,11 @@ mod tests {
     #[test]
     fn paths_match_with_and_without_slash_and_version() {
         for path in ["/v1/bays/b1", "/v1/bays/b1/", "/bays/b1", "/bays/b1/"] {
-            assert_eq!(find(Method::GET, path).unwrap(), ("GET /v1/bays/{bay}".to_owned(), vec!["b1".to_owned()]), "{path}");
+            assert_eq!(
+                find(Method::GET, path).unwrap(),
+                ("GET /v1/bays/{bay}".to_owned(), vec!["b1".to_owned()]),
+                "{path}"
+            );
         }
         assert_eq!(find(Method::GET, "/v1/").unwrap().0, "GET /v1");
         assert_eq!(find(Method::GET, "/").unwrap().0, "GET /");
@@ -447,7 +462,12 @@ mod tests {
             assert_eq!(find(method, path).unwrap_err().status(), 405, "{path}");
         }
         assert!(find(Method::PUT, "/v1/clusters").unwrap_err().to_string().contains("GET, POST"));
-        assert!(find(Method::PUT, "/v1/pods/p/logs").unwrap_err().to_string().contains("use one of GET, PATCH, DELETE"));
+        assert!(
+            find(Method::PUT, "/v1/pods/p/logs")
+                .unwrap_err()
+                .to_string()
+                .contains("use one of GET, PATCH, DELETE")
+        );
     }
 
     #[test]

@@ -12,10 +12,12 @@ use crate::{control::Control, lookup::Lookups, rest::guard::Rate};
 /// Lifetime of a CA: five years, ignoring leap days.
 pub(crate) const CA_LIFETIME: Duration = Duration::from_secs(5 * 365 * 24 * 3600);
 
-/// Default limits by resource. A resource without an entry is unlimited. Clusters have [`Settings::default_quota`] instead.
+/// Default limits by resource. A resource without an entry is unlimited. Clusters have
+/// [`Settings::default_quota`] instead.
 pub type DefaultQuotas = BTreeMap<Resource, u32>;
 
-/// A development server. Its user waits at a terminal, so it refuses requests that other members accept and retry.
+/// A development server. Its user waits at a terminal, so it refuses requests that other members accept and
+/// retry.
 #[async_trait::async_trait]
 pub trait Development: std::fmt::Debug + Send + Sync {
     /// Fails with a message for the user if the backend of this driver is known to be down.
@@ -60,7 +62,8 @@ pub struct Settings {
     pub request_memory_bytes: usize,
     /// The largest page size. Default 1,000.
     pub max_limit: usize,
-    /// Concurrent watches, followed logs and sessions, excluding a small reserve for administrators. Default 256.
+    /// Concurrent watches, followed logs and sessions, excluding a small reserve for administrators.
+    /// Default 256.
     pub max_watches: usize,
     /// Interval between keep-alive comments on a watch. Default 15 s.
     pub keep_alive: Duration,
@@ -70,7 +73,8 @@ pub struct Settings {
     pub default_quotas: DefaultQuotas,
     /// The drivers that new clusters may use.
     pub drivers: Drivers,
-    /// Whether Keystone users other than administrators may create `local` clusters with privileged nodes. Default: no.
+    /// Whether Keystone users other than administrators may create `local` clusters with privileged nodes.
+    /// Default: no.
     pub tenant_machines: bool,
     /// The ports on which this member listens. No container on its host may publish one.
     pub own_ports: Vec<u16>,
@@ -82,9 +86,11 @@ pub struct Settings {
     pub snapshots: bool,
     /// Set only for a development server.
     pub development: Option<Arc<dyn Development>>,
-    /// The network drivers that templates may name, by COE. A COE without an entry may use all that it supports.
+    /// The network drivers that templates may name, by COE. A COE without an entry may use all that it
+    /// supports.
     pub network_drivers: BTreeMap<String, Vec<String>>,
-    /// Whether `/v1/mservices` merges all members into one row, for tools that expect a single conductor. Default: one row per member.
+    /// Whether `/v1/mservices` merges all members into one row, for tools that expect a single conductor.
+    /// Default: one row per member.
     pub one_service: bool,
     /// Whether the web console is served. Default: yes.
     pub console: bool,

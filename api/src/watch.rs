@@ -1,13 +1,15 @@
-//! `GET /v1/jeroboam/watch`: changes as server-sent events, with the log index as cursor. `GET /v1/jeroboam/audit` streams the same log
-//! as audit records ([`crate::audit`]).
+//! `GET /v1/jeroboam/watch`: changes as server-sent events, with the log index as cursor.
+//! `GET /v1/jeroboam/audit` streams the same log as audit records ([`crate::audit`]).
 //!
-//! An event's id is `<index>:<part>`. A client resumes on any member with `Last-Event-ID` or `?after=`. An expired cursor gets 410; the
-//! client must then list again and watch from that response's `Jeroboam-Index`. The event log is read in batches as the client consumes
-//! them, so a slow client costs one cursor and one batch; change notifications only wake the stream. Comments are sent at the start and
-//! periodically, so that proxies do not close an idle connection.
+//! An event's id is `<index>:<part>`. A client resumes on any member with `Last-Event-ID` or `?after=`. An
+//! expired cursor gets 410; the client must then list again and watch from that response's `Jeroboam-Index`.
+//! The event log is read in batches as the client consumes them, so a slow client costs one cursor and one
+//! batch; change notifications only wake the stream. Comments are sent at the start and periodically, so that
+//! proxies do not close an idle connection.
 //!
-//! The token is checked again before each batch, as for a new request. The stream ends if it is no longer valid or cannot be validated.
-//! A batch is charged to the memory budget until it is written. If it does not fit, the stream ends too, and the client resumes later.
+//! The token is checked again before each batch, as for a new request. The stream ends if it is no longer
+//! valid or cannot be validated. A batch is charged to the memory budget until it is written. If it does not
+//! fit, the stream ends too, and the client resumes later.
 
 use std::{collections::VecDeque, fmt::Display, sync::Arc};
 
@@ -139,11 +141,13 @@ async fn stream(call: &Call<'_>, form: StreamKind) -> Result<Reply<Raw<EventStre
     let reading = call.read().await?;
     let cursor = match call.last_event() {
         None => Cursor { index: reading.index, part: u32::MAX },
-        Some(text) => Cursor::parse(text).ok_or_else(|| Error::invalid("the cursor must be a log index, or the id of an event"))?,
+        Some(text) => Cursor::parse(text)
+            .ok_or_else(|| Error::invalid("the cursor must be a log index, or the id of an event"))?,
     };
     if cursor.after() < query::floor(&*reading.view)? {
         return Err(Error::gone(
-            "events after this cursor have expired; list the resources again and watch from that response's Jeroboam-Index",
+            "events after this cursor have expired; list the resources again and watch from that response's \
+             Jeroboam-Index",
         ));
     }
     drop(reading);
@@ -171,7 +175,10 @@ async fn stream(call: &Call<'_>, form: StreamKind) -> Result<Reply<Raw<EventStre
 /// Takes the permit for a response that lasts. Fails with 503.
 pub(crate) fn permit(call: &Call<'_>) -> Result<Permit, Error> {
     let permit = call.app.watches.take(&call.caller.project_id, call.admin);
-    permit.ok_or_else(|| Error::busy("too many open watches on this member; close some or retry later").tagged("too-many-streams"))
+    permit.ok_or_else(|| {
+        Error::busy("too many open watches on this member; close some or retry later")
+            .tagged("too-many-streams")
+    })
 }
 
 /// Returns a response that proxies neither cache nor buffer.
@@ -210,7 +217,8 @@ impl Watch {
         }
     }
 
-    /// Whether the token and the policy still authorize the stream. Validations are cached, so this rarely calls Keystone.
+    /// Whether the token and the policy still authorize the stream. Validations are cached, so this rarely
+    /// calls Keystone.
     async fn is_open(&mut self) -> bool {
         let reloaded = self.app.reloaded().map(|app| self.app = app).is_some();
         let Ok(Some(caller)) = self.app.identity.caller(self.token.expose()).await else { return false };
@@ -227,9 +235,10 @@ impl Watch {
     /// Returns the SSE event name and data for an event.
     fn message(&self, event: &Event) -> Option<(String, String)> {
         match self.form {
-            StreamKind::Events => {
-                Some((format!("{}.{}", event.object, event.action), serde_json::to_string(&EventResponse::from(event)).ok()?))
-            }
+            StreamKind::Events => Some((
+                format!("{}.{}", event.object, event.action),
+                serde_json::to_string(&EventResponse::from(event)).ok()?,
+            )),
             StreamKind::Audit => {
                 let record = audit::record(event, self.app.handle.cluster(), &self.app.settings.name)?;
                 Some((record.event_type().to_owned(), serde_json::to_string(&record).ok()?))
@@ -242,14 +251,17 @@ impl Watch {
         let reading = self.app.handle.read(Consistency::Stale, Instant::now()).await.ok()?;
         let view = &*reading.view;
         if self.cursor.after() < query::floor(view).ok()? {
-            self.ready.push_back(Bytes::from_static(b"event: gone\ndata: {\"reason\":\"events after this cursor have expired\"}\n\n"));
+            self.ready.push_back(Bytes::from_static(
+                b"event: gone\ndata: {\"reason\":\"events after this cursor have expired\"}\n\n",
+            ));
             self.cursor = Cursor { index: u64::MAX, part: u32::MAX };
             return Some(false);
         }
         if self.cursor.index == u64::MAX {
             return None;
         }
-        let scope = if self.admin { model::Scope::All } else { model::Scope::Project(&self.caller.project_id) };
+        let scope =
+            if self.admin { model::Scope::All } else { model::Scope::Project(&self.caller.project_id) };
         let (events, reached) = query::after(view, self.cursor.after(), BATCH_SIZE, scope).ok()?;
         let at_end = reached <= self.cursor.index && events.iter().all(|event| self.cursor.passed(event));
         let mut text = String::new();

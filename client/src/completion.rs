@@ -10,7 +10,8 @@ use crate::{Error, Selection, commands, output::Output, program};
 pub struct Completion {
     /// The shell
     shell: Shell,
-    /// Instead, print the names of the objects that complete this command line. The script for Bash calls this
+    /// Instead, print the names of the objects that complete this command line. The script for Bash calls
+    /// this
     #[arg(long, value_name = "LINE")]
     names: Option<String>,
     #[command(flatten)]
@@ -22,14 +23,18 @@ impl Completion {
     pub fn run<S: Selection + FromArgMatches>(&self, mut root: clap::Command) -> Result<(), Error> {
         if let Some(line) = &self.names {
             let names = commands::complete::<S>(root, line).unwrap_or_default();
-            return self.output.print(&names, &names.iter().map(|name| format!("{name}\n")).collect::<String>());
+            return self
+                .output
+                .print(&names, &names.iter().map(|name| format!("{name}\n")).collect::<String>());
         }
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut root, program(), &mut script);
         let mut script = String::from_utf8_lossy(&script).into_owned();
         if self.shell == Shell::Bash {
             let function = script.split('(').next().unwrap_or_default().to_owned();
-            script += &include_str!("names.sh").replace("_jeroboam", &function).replace(" jeroboam", &format!(" {}", program()));
+            script += &include_str!("names.sh")
+                .replace("_jeroboam", &function)
+                .replace(" jeroboam", &format!(" {}", program()));
         }
         self.output.print(&serde_json::json!({"shell": self.shell.to_string(), "script": script}), &script)
     }

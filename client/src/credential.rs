@@ -27,8 +27,8 @@ const MARGIN: SignedDuration = SignedDuration::from_secs(5);
 
 /// Print a short-lived credential for kubectl.
 ///
-/// kubectl runs this command from the kubeconfig of a role. It logs in with clouds.yaml or the OS_* variables, and keeps the
-/// credential in ~/.kube/cache/jeroboam until it expires.
+/// kubectl runs this command from the kubeconfig of a role. It logs in with clouds.yaml or the OS_*
+/// variables, and keeps the credential in ~/.kube/cache/jeroboam until it expires.
 #[derive(Debug, Args)]
 pub struct Credential {
     /// The cluster's UUID.
@@ -54,20 +54,32 @@ fn cached(file: &Path) -> Option<Value> {
 
 /// Several kubectl may run at once, so the file is replaced by a rename.
 fn store(file: &Path, credential: &Value) -> io::Result<()> {
-    file.parent().map(|directory| DirBuilder::new().recursive(true).mode(0o700).create(directory)).transpose()?;
+    file.parent()
+        .map(|directory| DirBuilder::new().recursive(true).mode(0o700).create(directory))
+        .transpose()?;
     let new = file.with_extension(std::process::id().to_string());
-    OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?.write_all(credential.to_string().as_bytes())?;
+    OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(&new)?
+        .write_all(credential.to_string().as_bytes())?;
     fs::rename(new, file)
 }
 
 impl Credential {
     /// Each login has its own file. A password is left out of the name, because its digest could be searched.
     fn cache_file(&self, selection: &dyn Selection) -> Option<PathBuf> {
-        let mut login =
-            Vec::from_iter(login::variables(selection).into_iter().filter(|(name, _)| name.starts_with("OS_") && name != "OS_PASSWORD"));
+        let mut login = Vec::from_iter(
+            login::variables(selection)
+                .into_iter()
+                .filter(|(name, _)| name.starts_with("OS_") && name != "OS_PASSWORD"),
+        );
         login.sort();
-        let name =
-            data_encoding::HEXLOWER.encode(&Sha256::digest(json!([login, selection.cloud_name(), self.role, self.lifetime]).to_string()));
+        let name = data_encoding::HEXLOWER.encode(&Sha256::digest(
+            json!([login, selection.cloud_name(), self.role, self.lifetime]).to_string(),
+        ));
         Some(std::env::home_dir()?.join(format!(".kube/cache/jeroboam/{}-{name:.16}.json", self.cluster)))
     }
 
@@ -77,15 +89,21 @@ impl Credential {
         if let Some(credential) = file.as_deref().filter(|_| !self.refresh).and_then(cached) {
             return self.output.print(&credential, &format!("{credential}\n"));
         }
-        let missing = || Error::Usage("there is no login to the cloud; set OS_CLOUD or the other OS_* variables".to_owned());
-        let profile = login::profile(selection.cloud_name(), &login::variables(selection))?.ok_or_else(missing)?;
+        let missing = || {
+            Error::Usage(
+                "there is no login to the cloud; set OS_CLOUD or the other OS_* variables".to_owned(),
+            )
+        };
+        let profile =
+            login::profile(selection.cloud_name(), &login::variables(selection))?.ok_or_else(missing)?;
         let session = profile.service_session(Limits::default(), &api::OPTION_TYPES).map_err(convert)?;
         let path = format!("/clusters/{}/credentials", self.cluster);
         let body = json!({"role": self.role, "lifetime": self.lifetime});
-        let response =
-            api::cloud_runtime(&profile)?.block_on(session.call(api::MEMBERS, Method::POST, &path, Some(&body))).map_err(convert)?;
-        let credential: Value =
-            serde_json::from_slice(&response.body).map_err(|error| Error::Unreachable(format!("invalid response: {error}")))?;
+        let response = api::cloud_runtime(&profile)?
+            .block_on(session.call(api::MEMBERS, Method::POST, &path, Some(&body)))
+            .map_err(convert)?;
+        let credential: Value = serde_json::from_slice(&response.body)
+            .map_err(|error| Error::Unreachable(format!("invalid response: {error}")))?;
         if let Some(Err(error)) = file.map(|file| store(&file, &credential)) {
             note!("jeroboam: warning: cannot cache the credential: {error}");
         }

@@ -1,7 +1,7 @@
 //! The development servers that this user is running, so that the tenants' commands find one without flags.
 //!
-//! Each holds a lock on a file with its URL and token. A file without a lock is that of a killed server, whose port may be another
-//! program's by now, so its token is not used.
+//! Each holds a lock on a file with its URL and token. A file without a lock is that of a killed server,
+//! whose port may be another program's by now, so its token is not used.
 
 use std::{
     fs::{self, DirBuilder, File, TryLockError},
@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
 const SUFFIX: &str = ".json";
-/// A server locks its file before it writes it, so an empty file without a lock may be that of a server which is starting.
+/// A server locks its file before it writes it, so an empty file without a lock may be that of a server which
+/// is starting.
 const EMPTY: u64 = 0;
 
 /// One server.
@@ -46,7 +47,9 @@ fn is_locked(path: &Path) -> bool {
 pub fn add(entry: &Entry) -> io::Result<NamedTempFile> {
     let directory = directory().ok_or_else(|| io::Error::other("there is no home directory"))?;
     DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
-    for path in files(&directory).filter(|path| fs::metadata(path).is_ok_and(|file| file.len() != EMPTY) && !is_locked(path)) {
+    for path in files(&directory)
+        .filter(|path| fs::metadata(path).is_ok_and(|file| file.len() != EMPTY) && !is_locked(path))
+    {
         // Another server may have removed it first.
         let _gone = fs::remove_file(path);
     }
@@ -59,5 +62,7 @@ pub fn add(entry: &Entry) -> io::Result<NamedTempFile> {
 /// Returns the servers that hold their lock.
 pub fn running() -> Vec<Entry> {
     let read = |path: PathBuf| serde_json::from_slice(&fs::read(path).ok()?).ok();
-    directory().map(|directory| files(&directory).filter(|path| is_locked(path)).filter_map(read).collect()).unwrap_or_default()
+    directory()
+        .map(|directory| files(&directory).filter(|path| is_locked(path)).filter_map(read).collect())
+        .unwrap_or_default()
 }

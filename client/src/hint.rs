@@ -16,6 +16,7 @@ pub fn explain(mut error: clap::Error, arguments: &[OsString]) -> clap::Error {
 pub fn detach(arguments: &[OsString]) -> Option<&'static str> {
     let mut words = arguments.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--");
     let is_run = words.any(|word| word == "container") && words.any(|word| word == "run");
-    (is_run && words.any(|word| matches!(word, "-d" | "--detach" | "-dit" | "-itd")))
-        .then_some("-d is --data-dir in jeroboam, and `container run` is detached by default, so leave the flag out")
+    (is_run && words.any(|word| matches!(word, "-d" | "--detach" | "-dit" | "-itd"))).then_some(
+        "-d is --data-dir in jeroboam, and `container run` is detached by default, so leave the flag out",
+    )
 }

@@ -1,9 +1,11 @@
-//! The tenants' commands, and their client of the REST API. Both `jeroboam` and the small `jeroboam-client` have them.
+//! The tenants' commands, and their client of the REST API. Both `jeroboam` and the small `jeroboam-client`
+//! have them.
 //!
 //! This crate depends on no part of a member, so it builds without RocksDB.
 #![deny(clippy::print_stderr, reason = "it panics if the reader has gone; use `note!`")]
 
-/// Prints a line on standard error. If that is closed, as after `2>&1 | head`, the command still finishes its work.
+/// Prints a line on standard error. If that is closed, as after `2>&1 | head`, the command still finishes its
+/// work.
 #[macro_export]
 macro_rules! note {
     ($($format:tt)*) => { $crate::write_note(&(format!($($format)*) + "\n")) };
@@ -78,7 +80,11 @@ pub trait Selection {
 /// The name by which kubectl and shells call this program. The small one may be installed as `jeroboam` too.
 fn program() -> &'static str {
     const SMALL: &str = "jeroboam-client";
-    if std::env::args_os().next().is_some_and(|path| Path::new(&path).ends_with(SMALL)) { SMALL } else { "jeroboam" }
+    if std::env::args_os().next().is_some_and(|path| Path::new(&path).ends_with(SMALL)) {
+        SMALL
+    } else {
+        "jeroboam"
+    }
 }
 
 /// Like [`note!`], without ending the line.
@@ -93,5 +99,6 @@ pub fn parse_duration(text: &str) -> Result<std::time::Duration, String> {
 
 /// Returns the environment, skipping variables that are not Unicode; none of those is ours.
 pub fn environment() -> impl Iterator<Item = (String, String)> {
-    std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
 }

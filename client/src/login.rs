@@ -1,4 +1,5 @@
-//! Completes a cloud's settings with the flags, and with a password from the terminal. Horizon's `clouds.yaml` has none.
+//! Completes a cloud's settings with the flags, and with a password from the terminal. Horizon's
+//! `clouds.yaml` has none.
 
 use openstack_client::{Environment, Limits, Profile};
 
@@ -6,12 +7,16 @@ use crate::{Error, Selection, api::convert, environment, terminal};
 
 /// Returns the environment, with the flags in place of their variables.
 pub fn variables(selection: &dyn Selection) -> Environment {
-    environment().chain(selection.region_name().map(|region| ("OS_REGION_NAME".to_owned(), region.to_owned()))).collect()
+    environment()
+        .chain(selection.region_name().map(|region| ("OS_REGION_NAME".to_owned(), region.to_owned())))
+        .collect()
 }
 
 /// Like [`Profile::find`], but asks for a missing password, or says how to give it.
 pub fn profile(name: Option<&str>, variables: &Environment) -> Result<Option<Profile>, Error> {
-    find(name, variables, || if terminal::is_attended() { terminal::read_secret("Password: ") } else { Ok(None) })
+    find(name, variables, || {
+        if terminal::is_attended() { terminal::read_secret("Password: ") } else { Ok(None) }
+    })
 }
 
 fn find(
@@ -22,19 +27,32 @@ fn find(
     let profile = Profile::find(name, variables).map_err(convert)?;
     let Some(problem) = profile.as_ref().and_then(missing_password) else { return Ok(profile) };
     let with = |password: String| {
-        Profile::find(name, &variables.clone().into_iter().chain([("OS_PASSWORD".to_owned(), password)]).collect()).map_err(convert)
+        Profile::find(
+            name,
+            &variables.clone().into_iter().chain([("OS_PASSWORD".to_owned(), password)]).collect(),
+        )
+        .map_err(convert)
     };
     if with("any".to_owned())?.as_ref().and_then(missing_password).is_some() {
-        return Err(Error::Usage(format!("{problem}, and OS_PASSWORD is ignored while OS_AUTH_URL names another cloud")));
+        return Err(Error::Usage(format!(
+            "{problem}, and OS_PASSWORD is ignored while OS_AUTH_URL names another cloud"
+        )));
     }
     let password = ask().map_err(Error::system("failed to read the password"))?;
-    with(password.ok_or_else(|| Error::Usage(format!("{problem}; set OS_PASSWORD, or type the password on a terminal")))?)
+    with(password.ok_or_else(|| {
+        Error::Usage(format!("{problem}; set OS_PASSWORD, or type the password on a terminal"))
+    })?)
 }
 
 /// Returns the error of a profile that lacks its password.
 fn missing_password(profile: &Profile) -> Option<String> {
-    let Err(openstack_client::Error::Settings(problem)) = profile.session(Limits::default()) else { return None };
-    ["clouds.yaml: password ", "OS_PASSWORD "].iter().any(|start| problem.starts_with(start)).then_some(problem)
+    let Err(openstack_client::Error::Settings(problem)) = profile.session(Limits::default()) else {
+        return None;
+    };
+    ["clouds.yaml: password ", "OS_PASSWORD "]
+        .iter()
+        .any(|start| problem.starts_with(start))
+        .then_some(problem)
 }
 
 #[cfg(test)]
@@ -46,12 +64,18 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "clouds: {lab: {auth: {auth_url: 'http://lab', username: ann}}}").unwrap();
         let with = |name, value| {
-            let pairs: [(&str, &str); 2] = [("OS_CLIENT_CONFIG_FILE", file.path().to_str().unwrap()), (name, value)];
+            let pairs: [(&str, &str); 2] =
+                [("OS_CLIENT_CONFIG_FILE", file.path().to_str().unwrap()), (name, value)];
             Environment::from(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())))
         };
         let typed = find(None, &with("OS_CLOUD", "lab"), || Ok(Some("typed".to_owned()))).unwrap().unwrap();
         typed.session(Limits::default()).unwrap();
-        assert!(find(None, &with("OS_CLOUD", "lab"), || Ok(None)).unwrap_err().to_string().contains("set OS_PASSWORD"));
+        assert!(
+            find(None, &with("OS_CLOUD", "lab"), || Ok(None))
+                .unwrap_err()
+                .to_string()
+                .contains("set OS_PASSWORD")
+        );
         find(Some("lab"), &with("OS_PASSWORD", "set"), || panic!("asked")).unwrap();
         let error = find(Some("lab"), &with("OS_AUTH_URL", "http://other"), || panic!("asked")).unwrap_err();
         assert!(error.to_string().contains("names another cloud"));

@@ -17,7 +17,8 @@ struct Cli {
 
 #[derive(Args)]
 struct Cloud {
-    /// Connect through this cloud in clouds.yaml. OS_CLOUD or the OS_* variables of an openrc file do the same
+    /// Connect through this cloud in clouds.yaml. OS_CLOUD or the OS_* variables of an openrc file do the
+    /// same
     #[arg(long, global = true, value_name = "NAME")]
     os_cloud: Option<String>,
     /// The cloud's region, instead of OS_REGION_NAME
@@ -46,11 +47,15 @@ enum Command {
 
 fn main() -> ExitCode {
     let arguments = Vec::from_iter(std::env::args_os());
-    let Cli { cloud, command } = Cli::try_parse_from(&arguments).unwrap_or_else(|error| hint::explain(error, &arguments).exit());
+    let Cli { cloud, command } =
+        Cli::try_parse_from(&arguments).unwrap_or_else(|error| hint::explain(error, &arguments).exit());
     let status = match command {
         Command::Tenant(command) => command.run(&cloud),
         Command::Credential(credential) => credential.run(&cloud).map(|()| 0),
         Command::Completion(completion) => completion.run::<Cloud>(Cli::command()).map(|()| 0),
     };
-    status.inspect_err(|error| jeroboam_client::note!("jeroboam: {error}")).unwrap_or_else(|error| error.exit_code()).into()
+    status
+        .inspect_err(|error| jeroboam_client::note!("jeroboam: {error}"))
+        .unwrap_or_else(|error| error.exit_code())
+        .into()
 }

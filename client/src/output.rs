@@ -20,7 +20,8 @@ impl Output {
         if !self.json {
             return print(text);
         }
-        let line = serde_json::to_string(value).map_err(|error| Error::system("failed to encode the output")(error.into()))?;
+        let line = serde_json::to_string(value)
+            .map_err(|error| Error::system("failed to encode the output")(error.into()))?;
         print(&(line + "\n"))
     }
 }

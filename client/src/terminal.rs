@@ -35,5 +35,8 @@ pub(crate) fn read_secret(prompt: &str) -> io::Result<Option<String>> {
     let length = rustix::io::read(stdin(), &mut line);
     termios::tcsetattr(stdin(), OptionalActions::Now, &original)?;
     note!("");
-    Ok(line[..length?].strip_suffix(b"\n").filter(|line| !line.is_empty()).map(|line| String::from_utf8_lossy(line).into_owned()))
+    Ok(line[..length?]
+        .strip_suffix(b"\n")
+        .filter(|line| !line.is_empty())
+        .map(|line| String::from_utf8_lossy(line).into_owned()))
 }

@@ -1,14 +1,15 @@
 //! Client certificates with which an owner authenticates to a cluster's engine.
 //!
-//! The engine trusts a CA whose key is stored encrypted. The owner decrypts the key, issues itself a short-lived certificate and drops the
-//! CA key again; the client key exists only in memory. The certificate is reissued at half its lifetime and whenever the cluster's CAs
-//! change, so it follows each phase of a rotation ([`CertificateAuthorities`]). Connectors reconnect when they are given another
-//! certificate.
+//! The engine trusts a CA whose key is stored encrypted. The owner decrypts the key, issues itself a
+//! short-lived certificate and drops the CA key again; the client key exists only in memory. The certificate
+//! is reissued at half its lifetime and whenever the cluster's CAs change, so it follows each phase of a
+//! rotation ([`CertificateAuthorities`]). Connectors reconnect when they are given another certificate.
 //!
 //! Endpoints without TLS need no certificate and work with or without the members' key.
 //!
-//! A member without that key cannot issue a certificate. The error appears in the operation's reason, and the cluster's health becomes
-//! unknown. The leader prefers other members for such clusters (`ownership::balancer`).
+//! A member without that key cannot issue a certificate. The error appears in the operation's reason, and the
+//! cluster's health becomes unknown. The leader prefers other members for such clusters
+//! (`ownership::balancer`).
 
 use std::sync::Arc;
 
@@ -28,22 +29,35 @@ use crate::{
 
 impl Shared {
     /// Reads a [`ClusterView`] and adds the cluster's CAs and ledger if its driver uses them.
-    pub(crate) fn cluster_view(&self, view: &dyn View, id: ClusterId, scope: Scope) -> Result<Option<ClusterView>, Fault> {
-        ClusterView::read(view, id, scope)?.map(|cluster_view| self.with_authorities(view, cluster_view)).transpose()
+    pub(crate) fn cluster_view(
+        &self,
+        view: &dyn View,
+        id: ClusterId,
+        scope: Scope,
+    ) -> Result<Option<ClusterView>, Fault> {
+        ClusterView::read(view, id, scope)?
+            .map(|cluster_view| self.with_authorities(view, cluster_view))
+            .transpose()
     }
 
     /// Like [`Self::cluster_view`], with [`ClusterView::read_endpoint`].
     pub(crate) fn endpoint_view(&self, view: &dyn View, id: ClusterId) -> Result<Option<ClusterView>, Fault> {
-        ClusterView::read_endpoint(view, id)?.map(|cluster_view| self.with_authorities(view, cluster_view)).transpose()
+        ClusterView::read_endpoint(view, id)?
+            .map(|cluster_view| self.with_authorities(view, cluster_view))
+            .transpose()
     }
 
     fn with_authorities(&self, view: &dyn View, mut cluster_view: ClusterView) -> Result<ClusterView, Fault> {
         let id = cluster_view.cluster.id;
         if self.registry.secures(&cluster_view.desired) {
-            let rotated = cluster_view.open.iter().any(|operation| operation.kind() == Kind::ClusterRotate && done(operation, ROTATE));
+            let rotated = cluster_view
+                .open
+                .iter()
+                .any(|operation| operation.kind() == Kind::ClusterRotate && done(operation, ROTATE));
             cluster_view.desired.authorities = CertificateAuthorities::new(cluster_secrets::query::of(view, id)?, self.settings.keyring.clone(), rotated)
                     .with_key_store(self.settings.key_store.clone())
-                    // An operation may be the remedy for an expired CA. The polls of an idle cluster report the expiry.
+                    // An operation may be the remedy for an expired CA. The polls of an idle cluster report
+                    // the expiry.
                     .renewing(!cluster_view.open.is_empty());
             cluster_view.desired.ledger = self.ledger.clone();
         }
@@ -51,13 +65,18 @@ impl Shared {
     }
 
     /// Connects to a provisioned cluster's engine, with a client certificate if it needs one.
-    pub(crate) async fn connect(&self, desired: &DesiredCluster, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+    pub(crate) async fn connect(
+        &self,
+        desired: &DesiredCluster,
+        provisioned: &Provisioned,
+    ) -> Result<Arc<dyn Engine>, Error> {
         if let Some(recorded) = &desired.engine_id
             && self.registry.engine_id(&desired.driver).await?.as_ref() != Some(recorded)
         {
             return Err(placement::wrong_engine(self, recorded));
         }
-        let needs_certificate = self.registry.secures(desired) && provisioned.api_address.as_deref().is_some_and(uses_tls);
+        let needs_certificate =
+            self.registry.secures(desired) && provisioned.api_address.as_deref().is_some_and(uses_tls);
         if !needs_certificate {
             return self.registry.connect(desired, provisioned);
         }
@@ -65,6 +84,7 @@ impl Shared {
         let sign = desired.authorities.access(now_ms, LIFETIME);
         let access = self.credentials.of(desired.id, &desired.authorities, now_ms, Box::pin(sign)).await?;
         let tunnel = desired.ledger.store()?.tunnel(desired.id).await?;
-        self.registry.connect(&DesiredCluster { access: Some(access), tunnel, ..desired.clone() }, provisioned)
+        self.registry
+            .connect(&DesiredCluster { access: Some(access), tunnel, ..desired.clone() }, provisioned)
     }
 }

@@ -1,8 +1,8 @@
-//! Leader task that monitors the expiry of cluster CAs. It exports the earliest expiry of each purpose as a metric and warns clusters whose
-//! CA expires soon ([`model::cluster_secrets::warning`]).
+//! Leader task that monitors the expiry of cluster CAs. It exports the earliest expiry of each purpose as a
+//! metric and warns clusters whose CA expires soon ([`model::cluster_secrets::warning`]).
 //!
-//! Certificates are public, so no key is needed. One page is read per second to avoid bursts. Expiry is compared with the wall clock; only
-//! warnings depend on it.
+//! Certificates are public, so no key is needed. One page is read per second to avoid bursts. Expiry is
+//! compared with the wall clock; only warnings depend on it.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -57,13 +57,28 @@ async fn scan(shared: &Shared) -> Result<Validity, TaskError> {
 }
 
 fn validity(cluster_secrets: &ClusterSecrets, now_ms: u64) -> Validity {
-    let left = |pem| certificates::CertificateAuthority::not_after(pem).ok()?.checked_sub_unsigned(now_ms / 1000);
-    cluster_secrets.authorities.iter().filter_map(|authority| Some((authority.purpose(), left(&authority.certificate)?))).collect()
+    let left =
+        |pem| certificates::CertificateAuthority::not_after(pem).ok()?.checked_sub_unsigned(now_ms / 1000);
+    cluster_secrets
+        .authorities
+        .iter()
+        .filter_map(|authority| Some((authority.purpose(), left(&authority.certificate)?)))
+        .collect()
 }
 
-async fn warn(shared: &Shared, cluster_secrets: &ClusterSecrets, validity: &Validity) -> Result<(), TaskError> {
-    let Some(days) = validity.values().min().and_then(|left| cluster_secrets.warning_due(*left)) else { return Ok(()) };
-    let warning = CaExpiryWarning { cluster: cluster_secrets.cluster, expected_revision: cluster_secrets.revision, days };
+async fn warn(
+    shared: &Shared,
+    cluster_secrets: &ClusterSecrets,
+    validity: &Validity,
+) -> Result<(), TaskError> {
+    let Some(days) = validity.values().min().and_then(|left| cluster_secrets.warning_due(*left)) else {
+        return Ok(());
+    };
+    let warning = CaExpiryWarning {
+        cluster: cluster_secrets.cluster,
+        expected_revision: cluster_secrets.revision,
+        days,
+    };
     // A refused warning is retried in the next scan.
     if shared.write(Command::CaExpiryWarning(warning)).await?.is_ok() {
         tracing::warn!(cluster = %cluster_secrets.cluster, within_days = days, "a cluster's CA certificate is expiring");

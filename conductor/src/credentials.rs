@@ -21,7 +21,8 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
 
 /// This member's client certificates, one for each cluster that it has lately connected to.
 ///
-/// None is dropped to make room: its successor would cost a key, a signature and a new connection, on every poll of a large fleet.
+/// None is dropped to make room: its successor would cost a key, a signature and a new connection, on every
+/// poll of a large fleet.
 #[derive(Debug, Default)]
 pub(crate) struct Credentials(Mutex<Entries>);
 
@@ -42,7 +43,8 @@ struct Cached {
 }
 
 impl Credentials {
-    /// Returns the cached certificate of a cluster, or awaits `sign` for a new one. `now_ms` is the wall-clock time that `sign` uses.
+    /// Returns the cached certificate of a cluster, or awaits `sign` for a new one. `now_ms` is the
+    /// wall-clock time that `sign` uses.
     pub(crate) async fn of(
         &self,
         cluster: ClusterId,
@@ -51,9 +53,14 @@ impl Credentials {
         sign: impl Future<Output = Result<Access, Error>>,
     ) -> Result<Access, Error> {
         let all = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // The cluster judges a certificate by the wall clock, so one that was signed before the clock was corrected may be useless.
-        let current = |cached: &Cached| now_ms.checked_sub(cached.issued_ms).is_some_and(|age| Duration::from_millis(age) < RENEW_AFTER);
-        let valid = |cached: &&Cached| cached.authorities == *authorities && cached.issued.elapsed() < RENEW_AFTER && current(cached);
+        // The cluster judges a certificate by the wall clock, so one that was signed before the clock was
+        // corrected may be useless.
+        let current = |cached: &Cached| {
+            now_ms.checked_sub(cached.issued_ms).is_some_and(|age| Duration::from_millis(age) < RENEW_AFTER)
+        };
+        let valid = |cached: &&Cached| {
+            cached.authorities == *authorities && cached.issued.elapsed() < RENEW_AFTER && current(cached)
+        };
         if let Some(cached) = all().cached.get(&cluster).filter(valid) {
             return Ok(cached.access.clone());
         }
@@ -65,7 +72,12 @@ impl Credentials {
         }
         all.cached.insert(
             cluster,
-            Cached { access: access.clone(), authorities: authorities.clone(), issued: Instant::now(), issued_ms: now_ms },
+            Cached {
+                access: access.clone(),
+                authorities: authorities.clone(),
+                issued: Instant::now(),
+                issued_ms: now_ms,
+            },
         );
         Ok(access)
     }
@@ -83,23 +95,43 @@ mod tests {
         let credentials = Credentials::default();
         let mut signed = 0;
         let mut shown = async |cluster: u128, revision: u64, rotated: bool| {
-            let authorities = CertificateAuthorities::new(Some(ClusterSecrets { revision, ..ClusterSecrets::default() }), None, rotated);
+            let authorities = CertificateAuthorities::new(
+                Some(ClusterSecrets { revision, ..ClusterSecrets::default() }),
+                None,
+                rotated,
+            );
             let sign = async {
                 signed += 1;
                 Ok(Access { authority: Some(signed.to_string()), ..Access::default() })
             };
-            credentials.of(uuid::Uuid::from_u128(cluster).into(), &authorities, 0, sign).await.unwrap().authority.unwrap()
+            credentials
+                .of(uuid::Uuid::from_u128(cluster).into(), &authorities, 0, sign)
+                .await
+                .unwrap()
+                .authority
+                .unwrap()
         };
         assert_eq!(
-            [shown(1, 1, false).await, shown(1, 1, false).await, shown(2, 1, false).await, shown(1, 1, false).await],
+            [
+                shown(1, 1, false).await,
+                shown(1, 1, false).await,
+                shown(2, 1, false).await,
+                shown(1, 1, false).await
+            ],
             ["1", "1", "2", "1"]
         );
-        assert_eq!([shown(1, 2, false).await, shown(1, 2, true).await, shown(1, 2, true).await], ["3", "4", "4"]);
+        assert_eq!(
+            [shown(1, 2, false).await, shown(1, 2, true).await, shown(1, 2, true).await],
+            ["3", "4", "4"]
+        );
         advance(RENEW_AFTER - Duration::from_secs(1)).await;
         assert_eq!(shown(1, 2, true).await, "4");
         advance(Duration::from_secs(1)).await;
         assert_eq!([shown(1, 2, true).await, shown(1, 2, true).await], ["5", "5"]);
-        assert_eq!(Vec::from_iter(credentials.0.lock().unwrap().cached.keys().copied()), [uuid::Uuid::from_u128(1).into()]);
+        assert_eq!(
+            Vec::from_iter(credentials.0.lock().unwrap().cached.keys().copied()),
+            [uuid::Uuid::from_u128(1).into()]
+        );
         for cluster in 2..10_000 {
             shown(cluster, 3, false).await;
         }
@@ -111,7 +143,9 @@ mod tests {
         let credentials = Credentials::default();
         let authorities = CertificateAuthorities::default();
         let day_ms = 24 * 3600 * 1000;
-        for (now_ms, signed_ms) in [(2 * day_ms, 2 * day_ms), (day_ms, day_ms), (day_ms + 1000, day_ms), (3 * day_ms, 3 * day_ms)] {
+        for (now_ms, signed_ms) in
+            [(2 * day_ms, 2 * day_ms), (day_ms, day_ms), (day_ms + 1000, day_ms), (3 * day_ms, 3 * day_ms)]
+        {
             let sign = async { Ok(Access { authority: Some(format!("{now_ms}")), ..Access::default() }) };
             let access = credentials.of(ClusterId::default(), &authorities, now_ms, sign).await.unwrap();
             assert_eq!(access.authority, Some(format!("{signed_ms}")));

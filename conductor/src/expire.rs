@@ -56,7 +56,8 @@ async fn expire_overdue(shared: &Shared) -> Result<(), TaskError> {
     if !operation::query::expire_due(&*view, shared.handle.now_ms())? {
         return Ok(());
     }
-    // Apply never refuses this; a stale leader's proposal finds nothing due. After a full entry more may be due, so repeat at once.
+    // Apply never refuses this; a stale leader's proposal finds nothing due. After a full entry more may be
+    // due, so repeat at once.
     model::fault_point!("expire::entry::before");
     while let Ok(done) = shared.write(Command::Expire(Expire { limit: LIMIT })).await? {
         model::fault_point!("expire::entry::after", Err(raft::Error::Timeout.into()));

@@ -1,4 +1,5 @@
-//! Leader task that drives [fleet upgrades](model::catalog::fleet). It keeps no state, so any leader continues them.
+//! Leader task that drives [fleet upgrades](model::catalog::fleet). It keeps no state, so any leader
+//! continues them.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -26,7 +27,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         sleep(INTERVAL).await;
         if shared.leads() {
-            round(&shared).await.unwrap_or_else(|error| tracing::debug!(%error, "failed to advance the fleet upgrades"));
+            round(&shared)
+                .await
+                .unwrap_or_else(|error| tracing::debug!(%error, "failed to advance the fleet upgrades"));
         }
     }
 }
@@ -35,10 +38,14 @@ async fn round(shared: &Shared) -> Result<(), TaskError> {
     let entries = catalog::entries(&*shared.view().await?)?;
     for (entry, fleet) in entries.iter().filter_map(|entry| Some((entry, entry.fleet.as_ref()?))) {
         let has_results = fleet.has_results(&*shared.view().await?, shared.handle.now_ms())?;
-        let candidates =
-            if fleet.state() == State::Running && fleet.wave.is_empty() { candidates(shared, entry, fleet).await? } else { Vec::new() };
+        let candidates = if fleet.state() == State::Running && fleet.wave.is_empty() {
+            candidates(shared, entry, fleet).await?
+        } else {
+            Vec::new()
+        };
         if has_results || !candidates.is_empty() {
-            let advance = FleetAdvance { template: entry.template, expected_revision: entry.revision, candidates };
+            let advance =
+                FleetAdvance { template: entry.template, expected_revision: entry.revision, candidates };
             // After a refusal, the next round reads the entry again.
             shared.write_in_any_project(Command::FleetAdvance(advance)).await.map(drop)?;
         }
@@ -46,7 +53,11 @@ async fn round(shared: &Shared) -> Result<(), TaskError> {
     Ok(())
 }
 
-async fn candidates(shared: &Shared, entry: &CatalogEntry, fleet: &Fleet) -> Result<Vec<WaveMember>, TaskError> {
+async fn candidates(
+    shared: &Shared,
+    entry: &CatalogEntry,
+    fleet: &Fleet,
+) -> Result<Vec<WaveMember>, TaskError> {
     let platform = shared.handle.platform();
     let mut due = BTreeMap::<String, Vec<ClusterId>>::new();
     let clusters = fleet::clusters(&*shared.view().await?, entry)?;
@@ -63,7 +74,8 @@ async fn candidates(shared: &Shared, entry: &CatalogEntry, fleet: &Fleet) -> Res
     Ok(wave.into_iter().map(|cluster| WaveMember { cluster, operation: platform.id().into() }).collect())
 }
 
-/// Takes one cluster of each project in turn. Each wave starts with another project, so one that cancels its upgrades cannot fill them all.
+/// Takes one cluster of each project in turn. Each wave starts with another project, so one that cancels its
+/// upgrades cannot fill them all.
 fn in_turns<T: Copy>(mut projects: Vec<Vec<T>>, fleet: &Fleet) -> Vec<T> {
     let first = (fleet.waves as usize).checked_rem(projects.len()).unwrap_or_default();
     projects.rotate_left(first);
@@ -72,7 +84,13 @@ fn in_turns<T: Copy>(mut projects: Vec<Vec<T>>, fleet: &Fleet) -> Vec<T> {
 }
 
 /// Adds the driver's checks, which apply does not know.
-fn is_due(registry: &Registry, view: &dyn View, entry: &CatalogEntry, cluster: &Cluster, wall_ms: u64) -> Result<bool, Fault> {
+fn is_due(
+    registry: &Registry,
+    view: &dyn View,
+    entry: &CatalogEntry,
+    cluster: &Cluster,
+    wall_ms: u64,
+) -> Result<bool, Fault> {
     if !matches!(fleet::eligibility(view, entry, cluster, wall_ms)?, Eligibility::Due(_)) {
         return Ok(false);
     }
@@ -82,7 +100,8 @@ fn is_due(registry: &Registry, view: &dyn View, entry: &CatalogEntry, cluster: &
     let to = spec(entry.successor.unwrap_or_default())?;
     let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(view, cluster.id)?).masters;
     let subject = Subject { cluster: &cluster.wanted, template: &from };
-    Ok(driver.maintains_clusters() && driver.check_upgrade(subject, masters).and(driver.check_template(subject, &to)).is_ok())
+    Ok(driver.maintains_clusters()
+        && driver.check_upgrade(subject, masters).and(driver.check_template(subject, &to)).is_ok())
 }
 
 #[cfg(test)]
@@ -92,7 +111,8 @@ mod tests {
     #[test]
     fn projects_take_turns_in_a_wave_and_at_its_start() {
         let limits = fleet::Limits { first_wave: 3, max_wave: 3, max_failures: 0 };
-        let wave = |waves| in_turns(vec![vec![1, 2, 3, 4], vec![9]], &Fleet { limits, waves, ..Fleet::default() });
+        let wave =
+            |waves| in_turns(vec![vec![1, 2, 3, 4], vec![9]], &Fleet { limits, waves, ..Fleet::default() });
         assert_eq!([0, 1].map(wave), [[1, 9, 2], [9, 1, 2]]);
     }
 }

@@ -36,19 +36,26 @@ fn failed(error: impl Display) -> Error {
 }
 
 impl RaftLedger {
-    /// The local state suffices: an owner has applied its own assignment, and so all that earlier owners wrote.
+    /// The local state suffices: an owner has applied its own assignment, and so all that earlier owners
+    /// wrote.
     async fn view(&self) -> Result<SharedView, Error> {
         Ok(self.handle.read(Consistency::Stale, Instant::now() + self.timeout).await.map_err(failed)?.view)
     }
 
     async fn secrets(&self, cluster: ClusterId) -> Result<ClusterSecrets, Error> {
-        let missing = || Error::Refused("the cluster has no CA, because it was created by a member without an encryption key".to_owned());
+        let missing = || {
+            Error::Refused(
+                "the cluster has no CA, because it was created by a member without an encryption key"
+                    .to_owned(),
+            )
+        };
         cluster_secrets::query::of(&*self.view().await?, cluster).map_err(failed)?.ok_or_else(missing)
     }
 
     async fn encrypt(&self, cluster: ClusterId, secret: &Secret) -> Result<ProvisionerSecret, Error> {
         let secrets = self.secrets(cluster).await?;
-        let bytes = trust::data_key(self.keyring.as_ref(), &secrets)?.encrypt(PROVISIONER, secret).map_err(failed)?;
+        let bytes =
+            trust::data_key(self.keyring.as_ref(), &secrets)?.encrypt(PROVISIONER, secret).map_err(failed)?;
         Ok(ProvisionerSecret { data_key: secrets.data_key, encrypted: Encrypted { bytes } })
     }
 }
@@ -73,22 +80,39 @@ impl LedgerStore for RaftLedger {
 
     async fn is_current(&self, cluster: ClusterId, epoch: u64) -> bool {
         let reading = self.handle.read(Consistency::Linearizable, Instant::now() + self.timeout).await;
-        reading.is_ok_and(|reading| matches!(ownership::query::is_current(&*reading.view, cluster, epoch), Ok(true)))
+        reading.is_ok_and(|reading| {
+            matches!(ownership::query::is_current(&*reading.view, cluster, epoch), Ok(true))
+        })
     }
 
     fn may_span_restore(&self, earlier: u64, later: u64) -> bool {
         raft::backup::is_after_restore(later) && later.saturating_sub(earlier) > RESTORE_GAP
     }
 
-    async fn write(&self, cluster: ClusterId, epoch: u64, changes: Vec<RowChange>, secret: Option<Secret>) -> Result<u64, Error> {
+    async fn write(
+        &self,
+        cluster: ClusterId,
+        epoch: u64,
+        changes: Vec<RowChange>,
+        secret: Option<Secret>,
+    ) -> Result<u64, Error> {
         let secret = match secret {
             Some(secret) => Some(self.encrypt(cluster, &secret).await?),
             None => None,
         };
         let write = Write::system(Command::LedgerWrite(LedgerWrite { cluster, epoch, changes, secret }));
-        match self.handle.write(write, Instant::now() + self.timeout).await.map_err(failed)?.outcome.into_result() {
+        match self
+            .handle
+            .write(write, Instant::now() + self.timeout)
+            .await
+            .map_err(failed)?
+            .outcome
+            .into_result()
+        {
             Ok(done) => Ok(done.revision),
-            Err(refusal) if matches!(refusal.class(), Class::Stale | Class::Precondition) => Err(failed(refusal.message)),
+            Err(refusal) if matches!(refusal.class(), Class::Stale | Class::Precondition) => {
+                Err(failed(refusal.message))
+            }
             Err(refusal) => Err(Error::Refused(refusal.message)),
         }
     }
@@ -96,7 +120,9 @@ impl LedgerStore for RaftLedger {
     async fn secret(&self, cluster: ClusterId) -> Result<Secret, Error> {
         let secrets = self.secrets(cluster).await?;
         let encrypted = secrets.provisioner.as_ref().ok_or_else(|| failed("it has no keys"))?;
-        trust::data_key(self.keyring.as_ref(), &secrets)?.decrypt(PROVISIONER, &encrypted.bytes).map_err(failed)
+        trust::data_key(self.keyring.as_ref(), &secrets)?
+            .decrypt(PROVISIONER, &encrypted.bytes)
+            .map_err(failed)
     }
 
     async fn tunnel(&self, cluster: ClusterId) -> Result<Option<Tunnel>, Error> {

@@ -49,8 +49,10 @@ pub struct Metrics {
 /// Clusters by status and COE. Unknown COEs count as `other`, so that users cannot create time series.
 pub type Bays = BTreeMap<(Status, &'static str), u64>;
 
-/// Upper bounds of the duration buckets in milliseconds, from a container start to a cluster that takes its full hour.
-pub const BOUNDS_MS: [u64; 12] = [250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 60_000, 300_000, 900_000, 1_800_000, 3_600_000];
+/// Upper bounds of the duration buckets in milliseconds, from a container start to a cluster that takes its
+/// full hour.
+pub const BOUNDS_MS: [u64; 12] =
+    [250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 60_000, 300_000, 900_000, 1_800_000, 3_600_000];
 
 /// A histogram of operation durations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

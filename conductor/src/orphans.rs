@@ -1,9 +1,11 @@
-//! Finds backend resources tagged with a cluster that does not exist, left by a forced deletion, a very late call or manual changes.
+//! Finds backend resources tagged with a cluster that does not exist, left by a forced deletion, a very late
+//! call or manual changes.
 //!
-//! They are reported to operators and never removed: a deleted cluster has no owner, and the resources may belong to another installation
-//! that shares the endpoint.
+//! They are reported to operators and never removed: a deleted cluster has no owner, and the resources may
+//! belong to another installation that shares the endpoint.
 //!
-//! After a restore the report also has the containers and workloads that known clusters got after the backup ([`Spared`]).
+//! After a restore the report also has the containers and workloads that known clusters got after the backup
+//! ([`Spared`]).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,7 +28,8 @@ use crate::{error::TaskError, shared::Shared};
 /// Most orphans in one report.
 const MAX_SHOWN: usize = 1000;
 
-/// The resources without a record that this member's last polls left in place, by cluster, with the epoch of the poll.
+/// The resources without a record that this member's last polls left in place, by cluster, with the epoch of
+/// the poll.
 #[derive(Debug, Default)]
 pub(crate) struct Spared(Mutex<BTreeMap<ClusterId, (u64, Vec<Orphan>)>>);
 
@@ -84,9 +87,9 @@ pub(crate) async fn find(shared: &Shared) -> Result<OrphanReport, TaskError> {
 
 async fn list_tagged(provisioner: &Arc<dyn Provisioner>) -> Result<Vec<TaggedResource>, Error> {
     let bound = drivers_core::limit::LOOK + Duration::from_secs(1);
-    timeout(bound, provisioner.tagged())
-        .await
-        .map_err(|_| Error::Timeout(format!("listing tagged resources timed out after {} s", bound.as_secs())))?
+    timeout(bound, provisioner.tagged()).await.map_err(|_| {
+        Error::Timeout(format!("listing tagged resources timed out after {} s", bound.as_secs()))
+    })?
 }
 
 async fn clusters(shared: &Shared) -> Result<BTreeSet<ClusterId>, TaskError> {
@@ -101,5 +104,11 @@ async fn clusters(shared: &Shared) -> Result<BTreeSet<ClusterId>, TaskError> {
 }
 
 fn to_orphan(driver: &str, thing: TaggedResource) -> Orphan {
-    Orphan { cluster: thing.cluster, driver: driver.to_owned(), what: thing.what.to_owned(), name: thing.name, id: thing.id }
+    Orphan {
+        cluster: thing.cluster,
+        driver: driver.to_owned(),
+        what: thing.what.to_owned(),
+        name: thing.name,
+        id: thing.id,
+    }
 }

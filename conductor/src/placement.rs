@@ -1,10 +1,12 @@
 //! Keeps an owner from acting on a cluster that lives on another Docker Engine.
 //!
-//! On the wrong engine a create would build the cluster a second time, and a delete would find nothing and succeed. So the owner records
-//! its engine's ID before it creates anything, and compares the record before each step and poll. The planner uses the same record, but an
-//! older leader ignores it and an engine can be replaced under its member, so this check is the one that counts.
+//! On the wrong engine a create would build the cluster a second time, and a delete would find nothing and
+//! succeed. So the owner records its engine's ID before it creates anything, and compares the record before
+//! each step and poll. The planner uses the same record, but an older leader ignores it and an engine can be
+//! replaced under its member, so this check is the one that counts.
 //!
-//! A cluster without a record (created by version 0.1.0), or whose engine has changed its ID, is recorded on the engine where it is found.
+//! A cluster without a record (created by version 0.1.0), or whose engine has changed its ID, is recorded on
+//! the engine where it is found.
 
 use drivers_core::{Error, engine_id};
 use model::{
@@ -30,8 +32,14 @@ pub(crate) enum Intent {
 /// Checks that this member's engine holds the cluster, and returns the engine ID that is recorded afterwards.
 ///
 /// # Errors
-/// The cluster is on another engine, or the engine or the log cannot be reached. All are transient: the planner may still move the cluster.
-pub(crate) async fn verify(shared: &Shared, id: ClusterId, epoch: u64, intent: Intent) -> Result<Option<String>, Error> {
+/// The cluster is on another engine, or the engine or the log cannot be reached. All are transient: the
+/// planner may still move the cluster.
+pub(crate) async fn verify(
+    shared: &Shared,
+    id: ClusterId,
+    epoch: u64,
+    intent: Intent,
+) -> Result<Option<String>, Error> {
     let cluster = read(shared, id).await?;
     let (backend_id, recorded) = engine_id::recorded(&cluster);
     let own = match intent {
@@ -46,16 +54,20 @@ pub(crate) async fn verify(shared: &Shared, id: ClusterId, epoch: u64, intent: I
     let here = match (backend_id, recorded) {
         (None, None) if intent == Intent::Create => true,
         (None, None) => return Ok(None),
-        _ => find(shared, id).await?.is_some_and(|found| recorded.is_none() || Some(found.as_str()) == backend_id),
+        _ => find(shared, id)
+            .await?
+            .is_some_and(|found| recorded.is_none() || Some(found.as_str()) == backend_id),
     };
     match recorded {
         _ if here => record(shared, id, epoch, own).await.map(Some),
         Some(recorded) => Err(wrong_engine(shared, recorded)),
-        None if other_engines(shared, &cluster.driver, &own).await.map_err(unavailable)? => Err(Error::Broken(format!(
-            "the cluster is not on the Docker Engine of member {}, and its engine is not recorded; an operator can pin it to the member \
-             that created it, or force its deletion",
-            shared.member()
-        ))),
+        None if other_engines(shared, &cluster.driver, &own).await.map_err(unavailable)? => {
+            Err(Error::Broken(format!(
+                "the cluster is not on the Docker Engine of member {}, and its engine is not recorded; an \
+                 operator can pin it to the member that created it, or force its deletion",
+                shared.member()
+            )))
+        }
         // All members share this engine, so the cluster's resources are really gone.
         None => Ok(None),
     }
@@ -64,8 +76,8 @@ pub(crate) async fn verify(shared: &Shared, id: ClusterId, epoch: u64, intent: I
 /// The error of a member that does not have the recorded engine.
 pub(crate) fn wrong_engine(shared: &Shared, recorded: &str) -> Error {
     Error::Broken(format!(
-        "the cluster is on the Docker Engine {recorded}, which member {} does not use; an operator can start a member with that engine, or \
-         force the cluster's deletion",
+        "the cluster is on the Docker Engine {recorded}, which member {} does not use; an operator can \
+         start a member with that engine, or force the cluster's deletion",
         shared.member()
     ))
 }
@@ -78,7 +90,11 @@ async fn read(shared: &Shared, id: ClusterId) -> Result<Cluster, Error> {
 /// The backend id of the cluster on this member's engine, if it exists there.
 async fn find(shared: &Shared, id: ClusterId) -> Result<Option<String>, Error> {
     let view = shared.view().await.map_err(unavailable)?;
-    let desired = shared.cluster_view(&*view, id, Scope::Spec).map_err(unavailable)?.ok_or_else(|| deleted(id))?.desired;
+    let desired = shared
+        .cluster_view(&*view, id, Scope::Spec)
+        .map_err(unavailable)?
+        .ok_or_else(|| deleted(id))?
+        .desired;
     drop(view);
     Ok(shared.registry.provisioner(&desired)?.look(&desired).await?.map(|found| found.backend_id))
 }
@@ -94,9 +110,13 @@ async fn record(shared: &Shared, id: ClusterId, epoch: u64, engine: String) -> R
     let cluster = read(shared, id).await?;
     let backend_id = engine_id::join(engine_id::recorded(&cluster).0.unwrap_or_default(), Some(&engine));
     // Without a health, apply keeps the stored one.
-    let observed = Observed { backend_id: Some(backend_id), health: None, ..cluster.observed.unwrap_or_default() };
+    let observed =
+        Observed { backend_id: Some(backend_id), health: None, ..cluster.observed.unwrap_or_default() };
     let observation = Observation { cluster: id, epoch, observed: Some(observed), ..Observation::default() };
-    let written = shared.write(Command::Observe(Observe { observations: vec![observation] })).await.map_err(unavailable)?;
+    let written = shared
+        .write(Command::Observe(Observe { observations: vec![observation] }))
+        .await
+        .map_err(unavailable)?;
     written.map_err(|refusal| unavailable(refusal.message))?;
     // Apply skips the report of a former owner without refusing it.
     if engine_id::recorded(&read(shared, id).await?).1 != Some(engine.as_str()) {

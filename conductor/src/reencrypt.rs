@@ -8,7 +8,8 @@ use model::{
 };
 use secrets::{Keyring, Secret, Wrapped};
 
-/// Most ciphertext and field names in one 1 MiB entry. Fits 500 RSA-2048 private keys, or the keys of a full cluster's envelopes.
+/// Most ciphertext and field names in one 1 MiB entry. Fits 500 RSA-2048 private keys, or the keys of a full
+/// cluster's envelopes.
 const BYTES_MAX: usize = 950 << 10;
 
 /// The reason re-encryption failed.
@@ -39,12 +40,16 @@ impl DecryptedSecrets {
     /// Decrypts a cluster's secrets; `None` if it has none.
     pub fn of(view: &dyn View, keyring: &Keyring, cluster: ClusterId) -> Result<Option<Self>, Error> {
         let Some(mut contents) = Contents::of(view, cluster)? else { return Ok(None) };
-        if contents.secrets().map(|(field, encrypted)| field.len() + encrypted.bytes.len()).sum::<usize>() > BYTES_MAX {
+        if contents.secrets().map(|(field, encrypted)| field.len() + encrypted.bytes.len()).sum::<usize>()
+            > BYTES_MAX
+        {
             return Err(Error::Large);
         }
         let DataKey { wrapped_by: by, key: Encrypted { bytes } } = contents.cluster_secrets.data_key.clone();
         let key = keyring.data_key(*cluster.bytes(), &Wrapped { by, bytes })?;
-        let secrets = contents.secrets().map(|(field, encrypted)| key.decrypt(&field, &encrypted.bytes).map(|secret| (field, secret)));
+        let secrets = contents
+            .secrets()
+            .map(|(field, encrypted)| key.decrypt(&field, &encrypted.bytes).map(|secret| (field, secret)));
         let secrets = secrets.collect::<Result<_, _>>()?;
         Ok(Some(Self {
             cluster,
@@ -54,7 +59,8 @@ impl DecryptedSecrets {
         }))
     }
 
-    /// Encrypts the secrets under a new data key. Apply refuses the returned command if they have changed since they were read.
+    /// Encrypts the secrets under a new data key. Apply refuses the returned command if they have changed
+    /// since they were read.
     pub fn encrypt(self, keyring: &Keyring) -> Result<SecretsReseal, Error> {
         let (key, wrapped) = keyring.new_data_key(&self.wrapped_by, *self.cluster.bytes())?;
         let encrypt = |(field, secret): (String, Secret)| {

@@ -1,6 +1,8 @@
-//! Serves RPCs from other members: leases and plans on the leader; live status, logs, executions and booting nodes on a cluster's owner.
+//! Serves RPCs from other members: leases and plans on the leader; live status, logs, executions and booting
+//! nodes on a cluster's owner.
 //!
-//! A member that is not the owner, or holds no lease, returns a retryable error. The caller then looks up the owner again.
+//! A member that is not the owner, or holds no lease, returns a retryable error. The caller then looks up the
+//! owner again.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -15,8 +17,9 @@ use model::{
     id::{ClusterId, ContainerId, WorkloadId},
     nodegroup, operation,
     peer::{
-        Ended, ExecuteRequest, Grant, GrantRequest, Granted, LogsRequest, ObserveClusterRequest, ObserveClusterResponse,
-        ObserveContainerRequest, ObserveContainerResponse, Obstacles, Output, OwnershipStatus, PodLogsRequest, ReleaseRequest,
+        Ended, ExecuteRequest, Grant, GrantRequest, Granted, LogsRequest, ObserveClusterRequest,
+        ObserveClusterResponse, ObserveContainerRequest, ObserveContainerResponse, Obstacles, Output,
+        OwnershipStatus, PodLogsRequest, ReleaseRequest,
         join::{JoinRequest, JoinResponse},
         method,
         plan::{PlanRequest, PlanResponse, Question},
@@ -66,11 +69,22 @@ impl CallHandler for PeerService {
             method::STATUS => Ok(encode(self.status())),
             method::PLAN => self.plan(&decode(body)?).await.map(encode),
             method::REBALANCE => self.rebalance().await.map(encode),
-            method::STRAYS => orphans::find(&self.shared).await.map(encode).map_err(|error| Refused::transient(error.to_string())),
-            method::LOOK_CONTAINER => self.container_status(decode::<ObserveContainerRequest>(body)?.container).await.map(encode),
-            method::LOOK_CLUSTER => self.cluster_status(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
-            method::OWNER_READY => self.connect(decode::<ObserveClusterRequest>(body)?.cluster).await.map(|_| Bytes::new()),
-            method::OBSTACLES => self.obstacles(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
+            method::STRAYS => orphans::find(&self.shared)
+                .await
+                .map(encode)
+                .map_err(|error| Refused::transient(error.to_string())),
+            method::LOOK_CONTAINER => {
+                self.container_status(decode::<ObserveContainerRequest>(body)?.container).await.map(encode)
+            }
+            method::LOOK_CLUSTER => {
+                self.cluster_status(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode)
+            }
+            method::OWNER_READY => {
+                self.connect(decode::<ObserveClusterRequest>(body)?.cluster).await.map(|_| Bytes::new())
+            }
+            method::OBSTACLES => {
+                self.obstacles(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode)
+            }
             method::SURVEY => self.survey(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
             method::JOIN => self.join(&decode(body)?).await.map(encode),
             method::TUNNEL_WRITE => self.tunnels.write(from, decode(body)?).await.map(|()| Bytes::new()),
@@ -102,12 +116,17 @@ impl PeerService {
             self.shared.metrics.granted(false);
             Refused::transient(error.to_string())
         };
-        // Recorded before the round: from here on the leader waits a whole lease for this member, even if the response is lost.
-        let term = self.grants.request(from, request.incarnation, request.leaving).map_err(|error| denied(&error))?;
+        // Recorded before the round: from here on the leader waits a whole lease for this member, even if the
+        // response is lost.
+        let term = self
+            .grants
+            .request(from, request.incarnation, request.leaving)
+            .map_err(|error| denied(&error))?;
         model::fault_point!("lease::grant::noted");
         let deadline = Instant::now() + self.shared.settings.lease / 2;
         let index = self.shared.handle.confirm_leadership(deadline).await.map_err(|error| denied(&error))?;
-        // The round may have been in a later term, whose table does not have this request. (`Bug::GrantWithoutReadIndex` in the model.)
+        // The round may have been in a later term, whose table does not have this request.
+        // (`Bug::GrantWithoutReadIndex` in the model.)
         let leads = {
             let now = self.shared.handle.leadership();
             let now = now.borrow();
@@ -142,9 +161,12 @@ impl PeerService {
         preview::plan_for(&self.shared, &self.grants, request).await.map_err(Refused::new)
     }
 
-    /// Leader only: records a rebalance request in the log, so that it survives a leader change, and returns the expected moves.
+    /// Leader only: records a rebalance request in the log, so that it survives a leader change, and returns
+    /// the expected moves.
     async fn rebalance(&self) -> Result<PlanResponse, Refused> {
-        let plan = self.plan(&PlanRequest { question: Question::Even.into(), member: 0, limit: MAX_MOVES_SHOWN }).await?;
+        let plan = self
+            .plan(&PlanRequest { question: Question::Even.into(), member: 0, limit: MAX_MOVES_SHOWN })
+            .await?;
         let written = self.shared.write(Command::Balance(Balance::default())).await;
         let outcome = written.map_err(|error| Refused::transient(error.to_string()))?;
         outcome.map(|_| plan).map_err(|refusal| Refused::new(refusal.message))
@@ -158,7 +180,13 @@ impl PeerService {
             incarnation: self.shared.handle.incarnation(),
             lease_left_ms: ms(self.shared.lease.left()),
             clusters: self.handles.owned(),
-            grants: grants.map(|grant| Granted { member: grant.member.0, ago_ms: ms(grant.ago), suspect: grant.suspect }).collect(),
+            grants: grants
+                .map(|grant| Granted {
+                    member: grant.member.0,
+                    ago_ms: ms(grant.ago),
+                    suspect: grant.suspect,
+                })
+                .collect(),
         }
     }
 
@@ -167,29 +195,41 @@ impl PeerService {
     }
 
     fn cluster_view(&self, view: &SharedView, cluster: ClusterId) -> Result<ClusterView, Refused> {
-        let cluster_view = self.shared.cluster_view(&**view, cluster, Scope::Spec).map_err(|fault| Refused::new(fault.to_string()))?;
+        let cluster_view = self
+            .shared
+            .cluster_view(&**view, cluster, Scope::Spec)
+            .map_err(|fault| Refused::new(fault.to_string()))?;
         cluster_view.ok_or_else(|| Refused::new(format!("cluster {cluster} not found")))
     }
 
     /// Returns this member's worker for a cluster. Fails unless the member may act for the cluster now.
     fn owned(&self, view: &SharedView, cluster: ClusterId) -> Result<Arc<WorkerHandle>, Refused> {
         let worker = self.handles.of(cluster).ok_or_else(not_the_owner)?;
-        let current = self.shared.epoch_in(view, cluster).map_err(|error| Refused::transient(error.to_string()))?;
+        let current =
+            self.shared.epoch_in(view, cluster).map_err(|error| Refused::transient(error.to_string()))?;
         let may_act = self.shared.lease.may_act(worker.epoch).is_some() && !worker.park.is_cancelled();
         if current == Some(worker.epoch) && may_act { Ok(worker) } else { Err(not_the_owner()) }
     }
 
     /// Returns a container's cluster, record and worker.
-    async fn cluster_of(&self, id: ContainerId) -> Result<(ClusterView, container::Container, Arc<WorkerHandle>), Refused> {
+    async fn cluster_of(
+        &self,
+        id: ContainerId,
+    ) -> Result<(ClusterView, container::Container, Arc<WorkerHandle>), Refused> {
         let view = self.view().await?;
-        let container = container::query::by_id(&*view, id).map_err(|fault| Refused::new(fault.to_string()))?;
-        let container = container.ok_or_else(|| Refused::transient(format!("container {id} not found on this member")))?;
+        let container =
+            container::query::by_id(&*view, id).map_err(|fault| Refused::new(fault.to_string()))?;
+        let container = container
+            .ok_or_else(|| Refused::transient(format!("container {id} not found on this member")))?;
         let worker = self.owned(&view, container.cluster)?;
         Ok((self.cluster_view(&view, container.cluster)?, container, worker))
     }
 
     /// Returns a container's engine, record and worker.
-    async fn engine_of(&self, id: ContainerId) -> Result<(Arc<dyn Engine>, container::Container, Arc<WorkerHandle>), Refused> {
+    async fn engine_of(
+        &self,
+        id: ContainerId,
+    ) -> Result<(Arc<dyn Engine>, container::Container, Arc<WorkerHandle>), Refused> {
         let (cluster_view, container, worker) = self.cluster_of(id).await?;
         let engine = poll::engine(&self.shared, &cluster_view).await.map_err(|error| to_refusal(&error))?;
         Ok((engine, container, worker))
@@ -206,7 +246,8 @@ impl PeerService {
 
     /// Returns a pod's cluster and name.
     async fn pod(&self, id: WorkloadId) -> Result<(ClusterId, WorkloadName), Refused> {
-        let pod = workload::query::by_id(&*self.view().await?, id).map_err(|fault| Refused::new(fault.to_string()))?;
+        let pod = workload::query::by_id(&*self.view().await?, id)
+            .map_err(|fault| Refused::new(fault.to_string()))?;
         let pod = pod.ok_or_else(|| Refused::transient(format!("pod {id} not found on this member")))?;
         Ok((pod.cluster, WorkloadName::from(&pod.spec)))
     }
@@ -217,17 +258,19 @@ impl PeerService {
         let failed = |error: drivers_core::Error| Refused::new(error.to_string());
         let engine = poll::engine(&self.shared, &cluster_view).await.map_err(failed)?;
         let call = self.shared.caller(record.cluster, worker.epoch, "show").makes(engine.container(id));
-        let seen = timeout(self.shared.settings.live_read, call).await.map_err(|_| timed_out())?.map_err(failed)?;
+        let seen =
+            timeout(self.shared.settings.live_read, call).await.map_err(|_| timed_out())?.map_err(failed)?;
         let seen = seen.map(|seen| seen.expecting(record.spec.replica_count()));
-        let status = seen.as_ref().map_or_else(ObserveContainerResponse::default, |seen| ObserveContainerResponse {
-            exists: true,
-            status: seen.status.into(),
-            reason: seen.reason.clone(),
-            engine_id: Some(seen.external_id.clone()),
-            address: seen.address.clone(),
-            exit_code: seen.exit_code,
-            serving: seen.serving.clone(),
-        });
+        let status =
+            seen.as_ref().map_or_else(ObserveContainerResponse::default, |seen| ObserveContainerResponse {
+                exists: true,
+                status: seen.status.into(),
+                reason: seen.reason.clone(),
+                engine_id: Some(seen.external_id.clone()),
+                address: seen.address.clone(),
+                exit_code: seen.exit_code,
+                serving: seen.serving.clone(),
+            });
         if status.exists && status.status != record.status {
             worker.request_poll();
         }
@@ -238,9 +281,20 @@ impl PeerService {
         let view = self.view().await?;
         let worker = self.owned(&view, id)?;
         let cluster_view = self.cluster_view(&view, id)?;
-        let call = self.shared.caller(id, worker.epoch, "show").makes(observe::cluster(&self.shared, &cluster_view.desired));
-        let current = timeout(self.shared.settings.live_read, call).await.map_err(|_| timed_out())?.map_err(|error| to_refusal(&error))?;
-        if cluster_view.cluster.observed.as_ref().is_none_or(|observed| observed.health != current.observed.health) {
+        let call = self
+            .shared
+            .caller(id, worker.epoch, "show")
+            .makes(observe::cluster(&self.shared, &cluster_view.desired));
+        let current = timeout(self.shared.settings.live_read, call)
+            .await
+            .map_err(|_| timed_out())?
+            .map_err(|error| to_refusal(&error))?;
+        if cluster_view
+            .cluster
+            .observed
+            .as_ref()
+            .is_none_or(|observed| observed.health != current.observed.health)
+        {
             worker.request_poll();
         }
         Ok(ObserveClusterResponse { observed: current.observed })
@@ -251,8 +305,14 @@ impl PeerService {
         let worker = self.owned(&view, id)?;
         let cluster_view = self.cluster_view(&view, id)?;
         drop(view);
-        let call = self.shared.caller(id, worker.epoch, "show").makes(obstacles::find(&self.shared, &cluster_view.desired));
-        let found = timeout(drivers_core::limit::LOOK, call).await.map_err(|_| timed_out())?.map_err(|error| to_refusal(&error))?;
+        let call = self
+            .shared
+            .caller(id, worker.epoch, "show")
+            .makes(obstacles::find(&self.shared, &cluster_view.desired));
+        let found = timeout(drivers_core::limit::LOOK, call)
+            .await
+            .map_err(|_| timed_out())?
+            .map_err(|error| to_refusal(&error))?;
         Ok(Obstacles { obstacles: found })
     }
 
@@ -263,23 +323,38 @@ impl PeerService {
         drop(view);
         let survey = async {
             let provisioner = self.shared.registry.provisioner(&desired)?;
-            provisioner.upkeep().ok_or_else(|| desired.unsupported("resync a cluster"))?.survey(worker.epoch, &desired).await
+            provisioner
+                .upkeep()
+                .ok_or_else(|| desired.unsupported("resync a cluster"))?
+                .survey(worker.epoch, &desired)
+                .await
         };
-        let findings = self.shared.caller(id, worker.epoch, "show").makes(survey).await.map_err(|error| to_refusal(&error))?;
-        if desired.adoption.as_ref().is_some_and(|adoption| adoption.stage() == Stage::Held) && findings.notes.is_empty() {
+        let findings = self
+            .shared
+            .caller(id, worker.epoch, "show")
+            .makes(survey)
+            .await
+            .map_err(|error| to_refusal(&error))?;
+        if desired.adoption.as_ref().is_some_and(|adoption| adoption.stage() == Stage::Held)
+            && findings.notes.is_empty()
+        {
             self.await_node_records(&worker, &desired).await?;
         }
         Ok(findings)
     }
 
     /// A resize names nodes by their records, which only a poll makes for an adopted cluster.
-    async fn await_node_records(&self, worker: &WorkerHandle, desired: &DesiredCluster) -> Result<(), Refused> {
+    async fn await_node_records(
+        &self,
+        worker: &WorkerHandle,
+        desired: &DesiredCluster,
+    ) -> Result<(), Refused> {
         let listed = async { self.shared.registry.provisioner(desired)?.list_nodes(desired).await };
         let listed = listed.await.map_err(|error| to_refusal(&error))?.unwrap_or_default();
         let recorded = async {
             loop {
-                let nodes =
-                    model::node::query::of_cluster(&*self.view().await?, desired.id).map_err(|fault| Refused::new(fault.to_string()))?;
+                let nodes = model::node::query::of_cluster(&*self.view().await?, desired.id)
+                    .map_err(|fault| Refused::new(fault.to_string()))?;
                 let ids = BTreeSet::from_iter(nodes.iter().filter_map(|node| node.external_id.as_ref()));
                 if listed.iter().all(|node| ids.contains(&node.external_id)) {
                     return Ok(());
@@ -288,7 +363,9 @@ impl PeerService {
                 tokio::time::sleep(RECORDS_POLL).await;
             }
         };
-        timeout(self.shared.settings.live_read, recorded).await.map_err(|_| Refused::transient("its nodes have not been polled yet"))?
+        timeout(self.shared.settings.live_read, recorded)
+            .await
+            .map_err(|_| Refused::transient("its nodes have not been polled yet"))?
     }
 
     async fn join(&self, request: &JoinRequest) -> Result<JoinResponse, Refused> {
@@ -296,13 +373,22 @@ impl PeerService {
         let id = request.cluster;
         let broken = |fault: model::Fault| Refused::new(fault.to_string());
         let worker = self.owned(&view, id)?;
-        let mut desired = self.shared.endpoint_view(&*view, id).map_err(broken)?.ok_or_else(not_the_owner)?.desired;
+        let mut desired =
+            self.shared.endpoint_view(&*view, id).map_err(broken)?.ok_or_else(not_the_owner)?.desired;
         desired.groups = nodegroup::query::of_cluster(&*view, id).map_err(broken)?;
         drop(view);
-        let join =
-            async { self.shared.registry.provisioner(&desired)?.require_nodes(&desired)?.join(worker.epoch, &desired, request).await };
+        let join = async {
+            self.shared
+                .registry
+                .provisioner(&desired)?
+                .require_nodes(&desired)?
+                .join(worker.epoch, &desired, request)
+                .await
+        };
         let response =
-            timeout(drivers_core::limit::LOOK, self.shared.caller(id, worker.epoch, "join").makes(join)).await.map_err(|_| timed_out())?;
+            timeout(drivers_core::limit::LOOK, self.shared.caller(id, worker.epoch, "join").makes(join))
+                .await
+                .map_err(|_| timed_out())?;
         response
             .inspect_err(|error| tracing::warn!(cluster = %id, %error, "failed to respond to a booting node"))
             .map_err(|error| to_refusal(&error))
@@ -326,8 +412,10 @@ impl PeerService {
         if !request.follow {
             return chunks(logs);
         }
-        // The first message ends the caller's wait for a silent container, and the last tells its exit from a lost connection.
-        let [first, last] = [None, Some(Ended::default())].map(|ended| futures::stream::iter([Ok(Output { ended, ..Output::default() })]));
+        // The first message ends the caller's wait for a silent container, and the last tells its exit from a
+        // lost connection.
+        let [first, last] = [None, Some(Ended::default())]
+            .map(|ended| futures::stream::iter([Ok(Output { ended, ..Output::default() })]));
         chunks(logs.map(|logs| first.chain(logs).chain(last).boxed()))
     }
 
@@ -335,10 +423,16 @@ impl PeerService {
         let opened = if let Some(pod) = request.key.pod {
             let (cluster, name) = self.pod(pod).await?;
             let (engine, worker) = self.connect(cluster).await?;
-            self.shared.caller(cluster, worker.epoch, "session").makes(engine.pod_session(&name, &request)).await
+            self.shared
+                .caller(cluster, worker.epoch, "session")
+                .makes(engine.pod_session(&name, &request))
+                .await
         } else {
             let (engine, container, worker) = self.engine_of(request.key.container).await?;
-            self.shared.caller(container.cluster, worker.epoch, "session").makes(engine.session(container.cluster, &request)).await
+            self.shared
+                .caller(container.cluster, worker.epoch, "session")
+                .makes(engine.session(container.cluster, &request))
+                .await
         };
         // The command may have started, so no failure invites another attempt.
         let failed = |error: drivers_core::Error| futures::stream::iter([Ok(failure(&error))]).boxed();
@@ -350,24 +444,38 @@ impl PeerService {
         let (engine, worker) = self.connect(cluster).await?;
         let caller = self.shared.caller(cluster, worker.epoch, "logs");
         let options = LogOptions::default();
-        chunks(caller.makes(engine.pod_logs(&name, request.container.as_deref(), &options)).await.map(outputs))
+        chunks(
+            caller.makes(engine.pod_logs(&name, request.container.as_deref(), &options)).await.map(outputs),
+        )
     }
 
     /// Registers the caller as the receiver of the output. The worker runs the command, at most once.
     async fn execute(&self, request: ExecuteRequest) -> Result<ByteStream<Refused>, Refused> {
         let deadline = Instant::now() + self.shared.settings.live_read;
-        self.shared.handle.wait_applied(request.index, deadline).await.map_err(|error| Refused::transient(error.to_string()))?;
+        self.shared
+            .handle
+            .wait_applied(request.index, deadline)
+            .await
+            .map_err(|error| Refused::transient(error.to_string()))?;
         let view = self.view().await?;
-        let operation = operation::query::by_id(&*view, request.operation).map_err(|fault| Refused::new(fault.to_string()))?;
-        let operation = operation.ok_or_else(|| Refused::new(format!("operation {} not found", request.operation)))?;
+        let operation = operation::query::by_id(&*view, request.operation)
+            .map_err(|fault| Refused::new(fault.to_string()))?;
+        let operation =
+            operation.ok_or_else(|| Refused::new(format!("operation {} not found", request.operation)))?;
         if !operation.kind().executes() || !operation.open() || !operation.steps.is_empty() {
             return Err(Refused::new(format!("operation {} is not waiting to be executed", operation.id)));
         }
         let worker = self.owned(&view, operation.cluster)?;
         // That caller may be a dead member whose connection has not timed out yet.
-        let taken = || Refused::transient(format!("another caller is already reading the output of operation {}", operation.id));
+        let taken = || {
+            Refused::transient(format!(
+                "another caller is already reading the output of operation {}",
+                operation.id
+            ))
+        };
         let receiver = worker.register_caller(operation.id).ok_or_else(taken)?;
-        let stream: BoxStream<'static, _> = ReceiverStream::new(receiver).map(|output| Ok(encode(output))).boxed();
+        let stream: BoxStream<'static, _> =
+            ReceiverStream::new(receiver).map(|output| Ok(encode(output))).boxed();
         Ok(stream)
     }
 }
@@ -380,12 +488,21 @@ fn encode(message: impl Message) -> Bytes {
     message.encode_to_vec().into()
 }
 
-fn outputs(bytes: BoxStream<'static, Result<Bytes, drivers_core::Error>>) -> BoxStream<'static, Result<Output, drivers_core::Error>> {
+fn outputs(
+    bytes: BoxStream<'static, Result<Bytes, drivers_core::Error>>,
+) -> BoxStream<'static, Result<Output, drivers_core::Error>> {
     bytes.map_ok(|data| Output { data, ..Output::default() }).boxed()
 }
 
 fn failure(error: &drivers_core::Error) -> Output {
-    Output { ended: Some(Ended { exit_code: None, reason: Some(error.to_string()), failure: error.failure().into() }), ..Output::default() }
+    Output {
+        ended: Some(Ended {
+            exit_code: None,
+            reason: Some(error.to_string()),
+            failure: error.failure().into(),
+        }),
+        ..Output::default()
+    }
 }
 
 /// Encodes an output stream. A permanent error in opening it is sent as the stream's only item.
@@ -400,7 +517,8 @@ fn chunks(
     Ok(stream.map(chunk).boxed())
 }
 
-/// Encodes one chunk of output. A permanent engine error becomes a final chunk that carries the kind of failure.
+/// Encodes one chunk of output. A permanent engine error becomes a final chunk that carries the kind of
+/// failure.
 fn chunk(chunk: Result<Output, drivers_core::Error>) -> Result<Bytes, Refused> {
     match chunk {
         Ok(output) => Ok(encode(output)),

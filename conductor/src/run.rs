@@ -18,8 +18,8 @@ use crate::{
     outbox::{self, Sink},
     ownership::{balancer, grants::Grants, lease::Lease, renew, stale_health},
     reconcile::{
-        poll_limiter::PollLimiter, report, startup_throttle::StartupThrottle, supervisor::Supervisor, watches::Watches,
-        worker_handle::WorkerHandles,
+        poll_limiter::PollLimiter, report, startup_throttle::StartupThrottle, supervisor::Supervisor,
+        watches::Watches, worker_handle::WorkerHandles,
     },
     rpc::PeerService,
     settings::Settings,
@@ -58,11 +58,23 @@ impl Conductor {
             timeout: settings.write,
         };
         let ledger = LedgerHandle::new(Arc::new(store));
-        let shared = Arc::new(Shared { handle, registry, settings, rng, lease, metrics, credentials, ledger, spared, polls });
+        let shared = Arc::new(Shared {
+            handle,
+            registry,
+            settings,
+            rng,
+            lease,
+            metrics,
+            credentials,
+            ledger,
+            spared,
+            polls,
+        });
         Self { shared, grants, handles: Arc::default(), sinks: Vec::new(), tunnels }
     }
 
-    /// Sets the sinks that receive every event while this member is the leader. All members should have the same.
+    /// Sets the sinks that receive every event while this member is the leader. All members should have the
+    /// same.
     #[must_use]
     pub fn with_sinks(mut self, sinks: Vec<Arc<dyn Sink>>) -> Self {
         self.sinks = sinks;
@@ -79,7 +91,8 @@ impl Conductor {
         Arc::clone(&self.tunnels)
     }
 
-    /// Returns the handler of peer RPCs. Pass it to [`Handle::serve`], directly or wrapped, before [`Self::run`].
+    /// Returns the handler of peer RPCs. Pass it to [`Handle::serve`], directly or wrapped, before
+    /// [`Self::run`].
     pub fn answers(&self) -> Arc<dyn CallHandler> {
         Arc::new(PeerService {
             shared: Arc::clone(&self.shared),
@@ -90,8 +103,8 @@ impl Conductor {
         })
     }
 
-    /// Runs until `stop`, then lets running steps end within [`Settings::stop`] and releases all clusters. Assigning and renewing stop
-    /// last, so that others can take over while this member is still the leader.
+    /// Runs until `stop`, then lets running steps end within [`Settings::stop`] and releases all clusters.
+    /// Assigning and renewing stop last, so that others can take over while this member is still the leader.
     ///
     /// Not cancel safe: if dropped, it stops at once and its clusters move only after its lease has expired.
     ///
@@ -106,7 +119,8 @@ impl Conductor {
         let mut parts: JoinSet<Result<(), Error>> = JoinSet::new();
         parts.spawn(ok(reporter.run(last.clone())));
         parts.spawn(ok(balancer::run(Arc::clone(&self.shared), Arc::clone(&self.grants), last.clone())));
-        let renewals = renew::run(Arc::clone(&self.shared), Arc::clone(&renew_now), leaving.clone(), last.clone());
+        let renewals =
+            renew::run(Arc::clone(&self.shared), Arc::clone(&renew_now), leaving.clone(), last.clone());
         parts.spawn_on(ok(renewals), self.shared.handle.platform().raft.handle());
         parts.spawn(ok(ca_expiry::run(Arc::clone(&self.shared), last.clone())));
         parts.spawn(ok(expire::run(Arc::clone(&self.shared), last.clone())));
@@ -122,7 +136,8 @@ impl Conductor {
         let handles = Arc::clone(&self.handles);
         let watches = Arc::new(Watches::new(self.shared.settings.watches));
         parts.spawn(Arc::clone(&watches).run(Arc::clone(&shared), Arc::clone(&handles), last.clone()));
-        let supervisor = Supervisor { shared, handles, reports, throttle: StartupThrottle::default(), watches, renew_now };
+        let supervisor =
+            Supervisor { shared, handles, reports, throttle: StartupThrottle::default(), watches, renew_now };
         let mut workers: JoinSet<Result<(), Error>> = JoinSet::new();
         workers.spawn(supervisor.run(park.clone()));
 

@@ -16,11 +16,14 @@ pub struct Settings {
     pub margin: Duration,
     /// The percentage of its weight that this member has while it leads.
     pub leader_weight: u32,
-    /// Time a backend may need to finish a call whose sender is gone. A successor waits this long before any conflicting call.
+    /// Time a backend may need to finish a call whose sender is gone. A successor waits this long before any
+    /// conflicting call.
     pub tail: Duration,
-    /// Interval of the resync of all assignments, which covers lost notifications. Up to 20 % jitter is added.
+    /// Interval of the resync of all assignments, which covers lost notifications. Up to 20 % jitter is
+    /// added.
     pub resync: Duration,
-    /// Shortest and longest interval between polls of a cluster, plus up to 20 % jitter. See `reconcile::poll_schedule`.
+    /// Shortest and longest interval between polls of a cluster, plus up to 20 % jitter. See
+    /// `reconcile::poll_schedule`.
     pub looks: (Duration, Duration),
     /// The most engines whose events this member watches. Clusters on further ones are only polled.
     pub watches: usize,
@@ -44,8 +47,8 @@ pub struct Settings {
     pub auto_finalize: bool,
     /// Number of events retained, and the additional backlog for sinks; `None` leaves both unchanged.
     pub events: Option<(u64, u64)>,
-    /// The members' keys, which decrypt cluster secrets. Without them this member cannot authenticate to engines that require a
-    /// certificate.
+    /// The members' keys, which decrypt cluster secrets. Without them this member cannot authenticate to
+    /// engines that require a certificate.
     pub keyring: Option<Keyring>,
     /// The address on which containers on this member's host publish their ports. Default: all of the host's.
     pub publish_address: Option<std::net::IpAddr>,

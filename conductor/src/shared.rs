@@ -50,7 +50,8 @@ impl Shared {
         Ok(self.handle.read(Consistency::Linearizable, self.deadline()).await?.view)
     }
 
-    /// Returns the name of the master key of the stored secrets, according to the local state; empty if there are none.
+    /// Returns the name of the master key of the stored secrets, according to the local state; empty if there
+    /// are none.
     pub(crate) async fn active_key(&self) -> Result<String, TaskError> {
         Ok(model::cluster_secrets::query::wrapped_by(&*self.view().await?)?)
     }
@@ -60,14 +61,23 @@ impl Shared {
         Instant::now() + self.settings.write
     }
 
-    /// Writes a command to the log. A refusal for a stale epoch becomes [`TaskError::Stale`]; others are returned in the inner result.
+    /// Writes a command to the log. A refusal for a stale epoch becomes [`TaskError::Stale`]; others are
+    /// returned in the inner result.
     pub(crate) async fn write(&self, command: Command) -> Result<Result<model::Done, Refusal>, TaskError> {
         self.submit(Write::system(command)).await
     }
 
-    /// Like [`Self::write`], for a command that users send too, and that therefore sees only the actor's projects.
-    pub(crate) async fn write_in_any_project(&self, command: Command) -> Result<Result<model::Done, Refusal>, TaskError> {
-        self.submit(Write { actor: Some(Actor { all_projects: true, ..Actor::default() }), ..Write::system(command) }).await
+    /// Like [`Self::write`], for a command that users send too, and that therefore sees only the actor's
+    /// projects.
+    pub(crate) async fn write_in_any_project(
+        &self,
+        command: Command,
+    ) -> Result<Result<model::Done, Refusal>, TaskError> {
+        self.submit(Write {
+            actor: Some(Actor { all_projects: true, ..Actor::default() }),
+            ..Write::system(command)
+        })
+        .await
     }
 
     async fn submit(&self, write: Write) -> Result<Result<model::Done, Refusal>, TaskError> {
@@ -97,7 +107,14 @@ impl Shared {
 
     /// Returns the identity that backend calls for a cluster carry; `step` names their purpose.
     pub(crate) fn caller(&self, cluster: ClusterId, epoch: u64, step: &'static str) -> Caller {
-        Caller { member: self.member(), incarnation: self.handle.incarnation(), cluster, epoch, operation: None, step }
+        Caller {
+            member: self.member(),
+            incarnation: self.handle.incarnation(),
+            cluster,
+            epoch,
+            operation: None,
+            step,
+        }
     }
 
     pub(crate) fn member(&self) -> MemberId {

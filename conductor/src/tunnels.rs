@@ -1,10 +1,13 @@
-//! The connections that the masters of private clusters have opened to this member, and their way to each cluster's owner.
+//! The connections that the masters of private clusters have opened to this member, and their way to each
+//! cluster's owner.
 //!
-//! A master opens `GET /v1/tunnel` with its cluster's secret, and upgrades it. While the connection is idle, the member sends an empty line
-//! every `HEARTBEAT`. To use it, the member sends the line `open`; the master connects to its API server, replies `ready`, and opens the
-//! next connection. All further bytes are TLS between the owner and the API server.
+//! A master opens `GET /v1/tunnel` with its cluster's secret, and upgrades it. While the connection is idle,
+//! the member sends an empty line every `HEARTBEAT`. To use it, the member sends the line `open`; the master
+//! connects to its API server, replies `ready`, and opens the next connection. All further bytes are TLS
+//! between the owner and the API server.
 //!
-//! No record says which member holds a connection. An owner without one asks the others in turn, and the first that has one relays it.
+//! No record says which member holds a connection. An owner without one asks the others in turn, and the
+//! first that has one relays it.
 
 use std::{
     collections::BTreeMap,
@@ -33,7 +36,8 @@ use tokio_util::io::{CopyToBytes, ReaderStream, SinkWriter, StreamReader};
 const HEARTBEAT: Duration = Duration::from_secs(20);
 /// A master's reply, and the first item of a relayed stream.
 const READY: &[u8] = b"ready\n";
-/// The most idle connections of one cluster. Beyond it the oldest is closed, which is usually that of a master that is gone.
+/// The most idle connections of one cluster. Beyond it the oldest is closed, which is usually that of a
+/// master that is gone.
 const MAX_IDLE: usize = 8;
 /// The time that a master has to reply.
 const REPLY: Duration = Duration::from_secs(2);
@@ -134,33 +138,54 @@ impl Tunnels {
     }
 
     /// Serves [`method::TUNNEL_OPEN`].
-    pub(crate) async fn relay(&self, from: MemberId, request: TunnelRequest) -> Result<ByteStream<Refused>, Refused> {
-        let (reader, writer) = tokio::io::split(self.take(request.cluster).await.ok_or_else(|| Refused::new("this member has no tunnel"))?);
+    pub(crate) async fn relay(
+        &self,
+        from: MemberId,
+        request: TunnelRequest,
+    ) -> Result<ByteStream<Refused>, Refused> {
+        let (reader, writer) = tokio::io::split(
+            self.take(request.cluster).await.ok_or_else(|| Refused::new("this member has no tunnel"))?,
+        );
         let relayed = Relayed(Arc::clone(&self.writers), (from, request.connection));
         lock(&self.writers).insert(relayed.1, Arc::new(writer.into()));
         let pass = move |read: io::Result<Bytes>| {
             let _kept = &relayed;
             read.map_err(|error| Refused::new(error.to_string()))
         };
-        Ok(stream::iter([Ok(Bytes::from_static(READY))]).chain(ReaderStream::with_capacity(reader, 32 << 10).map(pass)).boxed())
+        Ok(stream::iter([Ok(Bytes::from_static(READY))])
+            .chain(ReaderStream::with_capacity(reader, 32 << 10).map(pass))
+            .boxed())
     }
 
     /// Serves [`method::TUNNEL_WRITE`].
     pub(crate) async fn write(&self, from: MemberId, request: TunnelRequest) -> Result<(), Refused> {
-        let writer = lock(&self.writers).get(&(from, request.connection)).cloned().ok_or_else(|| Refused::new("the tunnel is closed"))?;
+        let writer = lock(&self.writers)
+            .get(&(from, request.connection))
+            .cloned()
+            .ok_or_else(|| Refused::new("the tunnel is closed"))?;
         let sent = timeout(CALL, async { send(&mut *writer.lock().await, &request.data).await }).await;
-        sent.map_err(io::Error::from).flatten().map_err(|error| Refused::new(format!("failed to write to a tunnel: {error}")))
+        sent.map_err(io::Error::from)
+            .flatten()
+            .map_err(|error| Refused::new(format!("failed to write to a tunnel: {error}")))
     }
 
     async fn through(&self, member: MemberId, cluster: ClusterId) -> Option<Box<dyn Stream>> {
         let handle = self.handle.clone();
         let connection = self.handle.platform().rng.number();
-        let request = move |data: &[u8]| Bytes::from(TunnelRequest { cluster, connection, data: data.to_vec() }.encode_to_vec());
-        let mut received = handle.call_stream(member, method::TUNNEL_OPEN, request(&[]), Instant::now() + CALL).await.ok()?;
+        let request = move |data: &[u8]| {
+            Bytes::from(TunnelRequest { cluster, connection, data: data.to_vec() }.encode_to_vec())
+        };
+        let mut received = handle
+            .call_stream(member, method::TUNNEL_OPEN, request(&[]), Instant::now() + CALL)
+            .await
+            .ok()?;
         // A refusal arrives as the stream's first item.
         timeout(CALL, received.next()).await.ok()??.ok().filter(|first| first == READY)?;
         let sent = sink::unfold(handle, move |handle, data: Bytes| async move {
-            handle.call(member, method::TUNNEL_WRITE, request(&data), Instant::now() + CALL).await.map_err(io::Error::other)?;
+            handle
+                .call(member, method::TUNNEL_WRITE, request(&data), Instant::now() + CALL)
+                .await
+                .map_err(io::Error::other)?;
             Ok::<_, io::Error>(handle)
         });
         let reader = StreamReader::new(received.map_err(io::Error::other));
@@ -173,11 +198,16 @@ impl Dialer for Tunnels {
     async fn dial(&self, cluster: ClusterId) -> io::Result<Box<dyn Stream>> {
         let end = Instant::now() + SEARCH;
         let mut others = Vec::from_iter(
-            member::query::all(&*self.view().await?).map_err(io::Error::other)?.iter().map(|member| MemberId(member.number)),
+            member::query::all(&*self.view().await?)
+                .map_err(io::Error::other)?
+                .iter()
+                .map(|member| MemberId(member.number)),
         );
         others.retain(|member| *member != self.handle.member());
         // A member that does not respond must not delay every connection.
-        let first = usize::try_from(self.handle.platform().rng.number()).unwrap_or_default().checked_rem(others.len());
+        let first = usize::try_from(self.handle.platform().rng.number())
+            .unwrap_or_default()
+            .checked_rem(others.len());
         others.rotate_left(first.unwrap_or_default());
         while Instant::now() < end {
             if let Some(io) = self.take(cluster).await {
@@ -190,6 +220,9 @@ impl Dialer for Tunnels {
             }
             sleep(SEARCH_PAUSE).await;
         }
-        Err(io::Error::new(io::ErrorKind::NotConnected, "no master of this private cluster has a tunnel to a member"))
+        Err(io::Error::new(
+            io::ErrorKind::NotConnected,
+            "no master of this private cluster has a tunnel to a member",
+        ))
     }
 }

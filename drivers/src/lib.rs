@@ -9,7 +9,8 @@ use model::driver::Capabilities;
 /// `settings field: settings type, config key for errors, capabilities, build function;`.
 macro_rules! drivers {
     ($($field:ident: $settings:ty, $key:literal, $capabilities:expr, $build:path;)*) => {
-        /// The capabilities of all drivers, enabled or not. For a template without a driver, an earlier one is preferred.
+        /// The capabilities of all drivers, enabled or not. For a template without a driver, an earlier one
+        /// is preferred.
         pub const CATALOG: &[&dyn Capabilities] = &[$(&$capabilities),*];
 
         /// The configuration of all drivers.

@@ -1,7 +1,7 @@
 //! A Raft group of real `jeroboam` processes on this machine.
 //!
-//! The test kit starts the processes. This module decides their configuration and hosts, and changes the membership. The rest of the crate
-//! refers to members by name. Each member has a directory:
+//! The test kit starts the processes. This module decides their configuration and hosts, and changes the
+//! membership. The rest of the crate refers to members by name. Each member has a directory:
 //!
 //! ```text
 //! <run>/tokens.toml   <run>/pki/member-1/   <run>/n1/{config.toml, token, data/}   <run>/n1.log
@@ -9,7 +9,8 @@
 //!
 //! The data directories can instead be on a separate disk that simulates power loss.
 //!
-//! Members communicate over mutual TLS, as in production. The first member has ID 1, and `jeroboam member add` assigns the others.
+//! Members communicate over mutual TLS, as in production. The first member has ID 1, and
+//! `jeroboam member add` assigns the others.
 
 mod config;
 mod console;
@@ -70,7 +71,8 @@ pub struct Settings {
     pub tuning: BTreeMap<String, String>,
     /// A separate parent for the data directories.
     pub data: Option<PathBuf>,
-    /// An administrator's token, where `tuning` names a Keystone; otherwise a fixed one from a file of tokens.
+    /// An administrator's token, where `tuning` names a Keystone; otherwise a fixed one from a file of
+    /// tokens.
     pub token: Option<String>,
     /// The hosts of the next members, in order. A member without one listens on loopback.
     pub placements: VecDeque<Placement>,
@@ -132,9 +134,16 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Creates the directories and certificates, starts the first member, joins the others and waits until all serve.
+    /// Creates the directories and certificates, starts the first member, joins the others and waits until
+    /// all serve.
     pub async fn start(settings: Settings) -> Result<Self, Error> {
-        let mut cluster = Self { settings, members: Vec::new(), roster: Roster::default(), complaints: Vec::new(), group: None };
+        let mut cluster = Self {
+            settings,
+            members: Vec::new(),
+            roster: Roster::default(),
+            complaints: Vec::new(),
+            group: None,
+        };
         cluster.prepare().await?;
         for _ in 0..cluster.settings.size {
             cluster.add(Joins::AsVoter).await?;
@@ -175,11 +184,16 @@ impl Cluster {
 
     /// Returns a member by name.
     pub fn member(&mut self, name: &str) -> Result<&mut Member, Error> {
-        (self.members.iter_mut()).find(|one| &*one.endpoint.name == name).ok_or_else(|| Error::Setup(format!("unknown member {name}")))
+        (self.members.iter_mut())
+            .find(|one| &*one.endpoint.name == name)
+            .ok_or_else(|| Error::Setup(format!("unknown member {name}")))
     }
 
     fn find(&self, name: &str) -> Result<&Member, Error> {
-        self.members.iter().find(|one| &*one.endpoint.name == name).ok_or_else(|| Error::Setup(format!("unknown member {name}")))
+        self.members
+            .iter()
+            .find(|one| &*one.endpoint.name == name)
+            .ok_or_else(|| Error::Setup(format!("unknown member {name}")))
     }
 
     /// Returns all members.
@@ -189,7 +203,11 @@ impl Cluster {
 
     /// Creates and starts a member, waits until it serves (and votes, if it should), and returns its name.
     pub async fn add(&mut self, joins: Joins) -> Result<String, Error> {
-        let ticket = if self.members.is_empty() { JoinTicket { number: 1, token: None } } else { self.invite().await? };
+        let ticket = if self.members.is_empty() {
+            JoinTicket { number: 1, token: None }
+        } else {
+            self.invite().await?
+        };
         self.admit(ticket, joins).await
     }
 
@@ -197,7 +215,11 @@ impl Cluster {
     pub async fn admit(&mut self, ticket: JoinTicket, joins: Joins) -> Result<String, Error> {
         let first = ticket.token.is_none();
         let tls = self.certify(ticket.number).await?;
-        let name = self.enroll(ticket.number, tls, &ticket.token.map_or(Entry::Bootstrap, |token| Entry::Token(token, joins)))?;
+        let name = self.enroll(
+            ticket.number,
+            tls,
+            &ticket.token.map_or(Entry::Bootstrap, |token| Entry::Token(token, joins)),
+        )?;
         self.restart(&name).await?;
         if !first && joins == Joins::AsVoter {
             self.voting(&name, START).await?;
@@ -205,7 +227,8 @@ impl Cluster {
         Ok(name)
     }
 
-    /// Configures a member on the next host, in place of any with its number, and returns its name. Does not start it.
+    /// Configures a member on the next host, in place of any with its number, and returns its name. Does not
+    /// start it.
     pub(crate) fn enroll(&mut self, number: u64, tls: PathBuf, entry: &Entry) -> Result<String, Error> {
         let name = format!("n{number}");
         let mut member = self.make(&name, number)?;
@@ -226,11 +249,17 @@ impl Cluster {
         let directory = self.settings.directory.join(name);
         fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
         let data = self.settings.data.as_ref().map_or_else(|| directory.join("data"), |disk| disk.join(name));
-        let mut process = testkit::Member::new(name, &self.settings.binary, data, self.settings.directory.join(format!("{name}.log")))?;
+        let mut process = testkit::Member::new(
+            name,
+            &self.settings.binary,
+            data,
+            self.settings.directory.join(format!("{name}.log")),
+        )?;
         process.config = Config::File(directory.join("config.toml"));
         process.tls = Some(self.pki().join(format!("member-{number}")));
         // The panic's location is enough. Symbolizing a backtrace of the large binary takes a member seconds.
-        let mut environment = [vec![("RUST_BACKTRACE".to_owned(), "0".to_owned())], self.variables()].concat();
+        let mut environment =
+            [vec![("RUST_BACKTRACE".to_owned(), "0".to_owned())], self.variables()].concat();
         if let Some(host) = self.settings.placements.pop_front() {
             [process.address, process.peer] = host.ports.map(|port| format!("{}:{port}", host.address));
             process.data = host.data;
@@ -244,13 +273,19 @@ impl Cluster {
 
     /// Returns the tuning as environment variables.
     fn variables(&self) -> Vec<(String, String)> {
-        self.settings.tuning.iter().filter(|(_, value)| !is_list(value)).map(|(key, value)| (variable(key), value.clone())).collect()
+        self.settings
+            .tuning
+            .iter()
+            .filter(|(_, value)| !is_list(value))
+            .map(|(key, value)| (variable(key), value.clone()))
+            .collect()
     }
 
     /// Gets the ID and join token for a new member from the CLI.
     pub async fn invite(&mut self) -> Result<JoinTicket, Error> {
         let out = self.admin(&["member", "add"]).await?;
-        let number = out.split("number ").nth(1).and_then(|rest| rest.split(|one: char| !one.is_ascii_digit()).next());
+        let number =
+            out.split("number ").nth(1).and_then(|rest| rest.split(|one: char| !one.is_ascii_digit()).next());
         let number = number.and_then(|number| number.parse().ok());
         let token = out.split_once("--token ").and_then(|(_, rest)| rest.split_whitespace().next());
         match (number, token) {
@@ -309,7 +344,14 @@ impl Cluster {
 
     /// Waits for a leader and returns the name of the one with the highest term.
     pub async fn leader(&self, limit: Duration) -> Result<String, Error> {
-        let leader = async || Ok(self.statuses().await.into_iter().filter(|one| one.role == "leader").max_by_key(|one| one.term));
+        let leader = async || {
+            Ok(self
+                .statuses()
+                .await
+                .into_iter()
+                .filter(|one| one.role == "leader")
+                .max_by_key(|one| one.term))
+        };
         Ok(Wait::every_ms(POLL_MS, limit).find("a leader", leader).await?.name)
     }
 
@@ -326,13 +368,23 @@ impl Cluster {
 
     /// Returns the epochs of a member's clusters, by cluster.
     pub async fn owned_by(&self, number: u64) -> BTreeMap<String, u64> {
-        self.ownership().await.into_iter().filter(|row| row.member == number).map(|row| (row.cluster, row.epoch)).collect()
+        self.ownership()
+            .await
+            .into_iter()
+            .filter(|row| row.member == number)
+            .map(|row| (row.cluster, row.epoch))
+            .collect()
     }
 
-    /// Returns the member that owns the most clusters for which `counts` holds, or `None` if none has an owner.
+    /// Returns the member that owns the most clusters for which `counts` holds, or `None` if none has an
+    /// owner.
     pub async fn busiest_owner(&self, counts: impl Fn(&str) -> bool) -> Option<String> {
-        let owned = self.ownership().await.into_iter().filter(|row| counts(&row.cluster)).counts_by(|row| row.member);
-        owned.into_iter().max_by_key(|(member, count)| (*count, *member)).and_then(|(member, _)| self.name_of(member))
+        let owned =
+            self.ownership().await.into_iter().filter(|row| counts(&row.cluster)).counts_by(|row| row.member);
+        owned
+            .into_iter()
+            .max_by_key(|(member, count)| (*count, *member))
+            .and_then(|(member, _)| self.name_of(member))
     }
 
     /// Returns the name of the member with this ID.
@@ -350,9 +402,13 @@ impl Cluster {
             status.is_ok_and(|status| status.leader.is_some())
         };
         match process.until("", Wait::every_ms(POLL_MS, limit), serves).await {
-            Err(Error::Late { .. }) => {
-                Err(Error::late(format!("{name} to serve requests ({last}; its log ends with: {})", process.program.last_line()), limit))
-            }
+            Err(Error::Late { .. }) => Err(Error::late(
+                format!(
+                    "{name} to serve requests ({last}; its log ends with: {})",
+                    process.program.last_line()
+                ),
+                limit,
+            )),
             result => result,
         }
     }
@@ -362,7 +418,9 @@ impl Cluster {
         let votes = async || {
             let statuses = self.statuses().await;
             let number = statuses.iter().find(|one| one.name == name).map(|one| one.member);
-            Ok(number.is_some_and(|number| statuses.iter().any(|one| one.role == "leader" && one.voters.contains(&number))))
+            Ok(number.is_some_and(|number| {
+                statuses.iter().any(|one| one.role == "leader" && one.voters.contains(&number))
+            }))
         };
         Wait::every_ms(POLL_MS, limit).until(&format!("{name} to become a voter"), votes).await
     }
@@ -373,7 +431,8 @@ impl Cluster {
         let caught_up = async || {
             let statuses = self.statuses().await;
             target = target.max(statuses.iter().map(|one| one.applied).max().unwrap_or(0));
-            Ok(statuses.len() == self.members.len() && statuses.iter().all(|one| one.applied >= target && one.leader.is_some()))
+            Ok(statuses.len() == self.members.len()
+                && statuses.iter().all(|one| one.applied >= target && one.leader.is_some()))
         };
         Wait::every_ms(POLL_MS, limit).until("all members to catch up", caught_up).await
     }
@@ -430,7 +489,9 @@ impl Cluster {
         let mut command = self.console().cli(&member.endpoint.name).command(&["doctor", "--json"]);
         command.envs(self.variables()).envs(otherwise.iter().map(|(key, value)| (variable(key), *value)));
         // Doctor exits non-zero whenever it finds a problem.
-        let output = output(command, DOCTOR).await.map_err(|_| Error::late("the output of jeroboam doctor", DOCTOR))?;
+        let output = output(command, DOCTOR)
+            .await
+            .map_err(|_| Error::late("the output of jeroboam doctor", DOCTOR))?;
         serde_json::from_slice(&output.stdout).map_err(|error| Error::Program {
             program: "jeroboam doctor".to_owned(),
             reason: format!("{error}: {}", String::from_utf8_lossy(&output.stderr)),
@@ -475,14 +536,17 @@ impl Cluster {
         self.restart(name).await
     }
 
-    /// Gives all members another key for secrets while they run, and takes the former one away; both, as their files had them.
+    /// Gives all members another key for secrets while they run, and takes the former one away; both, as
+    /// their files had them.
     pub async fn replace_key(&mut self) -> Result<[String; 2], Error> {
         let next = self.settings.directory.join("next.key");
         self.cli().run(&["pki", "key", &text(&next)], COMMAND).await?;
         let files: Vec<PathBuf> = self.members.iter().map(|one| one.tls_dir().join("secrets.key")).collect();
         let new = files::read(&next)?;
         let old = files.first().map_or_else(|| Ok(String::new()), |file| files::read(file))?;
-        let write = |keys: &str| files.iter().try_for_each(|file| fs::write(file, keys).map_err(Error::file("write", file)));
+        let write = |keys: &str| {
+            files.iter().try_for_each(|file| fs::write(file, keys).map_err(Error::file("write", file)))
+        };
         write(&format!("{new}{old}"))?;
         self.with_keys(2).await?;
         self.admin(&["secrets", "rotate"]).await?;
@@ -494,12 +558,19 @@ impl Cluster {
     /// Waits until all members have exactly `count` master keys.
     async fn with_keys(&mut self, count: usize) -> Result<(), Error> {
         let all = self.members.len();
-        let everywhere = |key: &Value| key.get("members").and_then(Value::as_array).is_some_and(|members| members.len() == all);
-        let loaded = async || {
-            let shown: Value = serde_json::from_str(&self.admin(&["secrets", "status", "--json"]).await?).unwrap_or_default();
-            Ok(shown["keys"].as_array().is_some_and(|keys| keys.len() == count && keys.iter().all(everywhere)))
+        let everywhere = |key: &Value| {
+            key.get("members").and_then(Value::as_array).is_some_and(|members| members.len() == all)
         };
-        Wait::every_ms(POLL_MS, COMMAND).until(&format!("all members to have {count} master keys"), loaded).await
+        let loaded = async || {
+            let shown: Value = serde_json::from_str(&self.admin(&["secrets", "status", "--json"]).await?)
+                .unwrap_or_default();
+            Ok(shown["keys"]
+                .as_array()
+                .is_some_and(|keys| keys.len() == count && keys.iter().all(everywhere)))
+        };
+        Wait::every_ms(POLL_MS, COMMAND)
+            .until(&format!("all members to have {count} master keys"), loaded)
+            .await
     }
 
     /// Records a violation that was found outside any history.
@@ -517,7 +588,8 @@ impl Cluster {
         self.members.iter().map(|member| member.program.cpu_of_threads("rest")).sum()
     }
 
-    /// Returns the recorded violations, unexpected exits, and panics in the logs of all current and former members.
+    /// Returns the recorded violations, unexpected exits, and panics in the logs of all current and former
+    /// members.
     pub fn complaints(&mut self) -> Vec<String> {
         let mut all = self.complaints.clone();
         all.extend(self.members.iter_mut().filter_map(|one| {
@@ -525,10 +597,16 @@ impl Cluster {
             Some(format!("{} exited unexpectedly: {status}", one.program.name()))
         }));
         let entries = fs::read_dir(&self.settings.directory).into_iter().flatten().flatten();
-        for path in entries.map(|entry| entry.path()).filter(|path| path.extension().is_some_and(|end| end == "log")) {
+        for path in
+            entries.map(|entry| entry.path()).filter(|path| path.extension().is_some_and(|end| end == "log"))
+        {
             let log = fs::read(&path).unwrap_or_default();
             let log = String::from_utf8_lossy(&log);
-            all.extend(log.lines().filter(|line| line.contains("panicked at")).map(|line| format!("{}: {line}", path.display())));
+            all.extend(
+                log.lines()
+                    .filter(|line| line.contains("panicked at"))
+                    .map(|line| format!("{}: {line}", path.display())),
+            );
         }
         all
     }
@@ -574,7 +652,8 @@ fn variable(key: &str) -> String {
     format!("JEROBOAM__{}", key.to_uppercase().replace('.', "__"))
 }
 
-/// Returns whether a value is a TOML array. Arrays go into the file, because a variable would be split at every comma.
+/// Returns whether a value is a TOML array. Arrays go into the file, because a variable would be split at
+/// every comma.
 fn is_list(value: &str) -> bool {
     value.starts_with('[')
 }

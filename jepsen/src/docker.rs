@@ -9,7 +9,8 @@ use itertools::Itertools;
 use crate::{Error, check::inventory::Seen, process::run};
 
 const LIMIT: Duration = Duration::from_secs(20);
-const FORMAT: &str = concat!("{{.ID}}\t{{.Label \"jeroboam.container\"}}\t", "{{.Label \"jeroboam.epoch\"}}\t{{.State}}");
+const FORMAT: &str =
+    concat!("{{.ID}}\t{{.Label \"jeroboam.container\"}}\t", "{{.Label \"jeroboam.epoch\"}}\t{{.State}}");
 
 /// The listing format for machines: containers that run their own engine.
 const MACHINE: &str = concat!("{{.ID}}\t{{.Names}}\t", "{{.Label \"jeroboam.machine\"}}\t{{.State}}");
@@ -42,7 +43,17 @@ pub async fn containers(cluster: &str) -> Result<Vec<Seen>, Error> {
 /// Lists all machines of a cluster, running or not.
 pub async fn machines(cluster: &str) -> Result<Vec<Machine>, Error> {
     let filter = format!("label=jeroboam.cluster={cluster}");
-    let listed = ["ps", "--all", "--no-trunc", "--filter", &filter, "--filter", "label=jeroboam.machine", "--format", MACHINE];
+    let listed = [
+        "ps",
+        "--all",
+        "--no-trunc",
+        "--filter",
+        &filter,
+        "--filter",
+        "label=jeroboam.machine",
+        "--format",
+        MACHINE,
+    ];
     Ok(docker(&listed).await?.lines().filter_map(machine).collect())
 }
 
@@ -79,7 +90,9 @@ pub async fn has_image(image: &str) -> bool {
 /// Fails unless an engine is reachable, has this image, and has no resources of another run.
 pub async fn fit(image: &str) -> Result<(), Error> {
     if !is_available().await {
-        return Err(Error::Setup("no Docker Engine is reachable, so containers cannot be checked".to_owned()));
+        return Err(Error::Setup(
+            "no Docker Engine is reachable, so containers cannot be checked".to_owned(),
+        ));
     }
     if !has_image(image).await {
         return Err(Error::Setup(format!("Docker has no image {image}")));
@@ -90,8 +103,8 @@ pub async fn fit(image: &str) -> Result<(), Error> {
 /// A filter that matches the resources of any cluster.
 const OF_ANY: &str = "label=jeroboam.cluster";
 
-/// Fails if any resource has a cluster label. The engine has addresses for about thirty networks, and running out looks like a fault of the
-/// members.
+/// Fails if any resource has a cluster label. The engine has addresses for about thirty networks, and running
+/// out looks like a fault of the members.
 ///
 /// Nothing is removed, because the resources may belong to other running members.
 pub async fn nothing_left() -> Result<(), Error> {
@@ -103,8 +116,10 @@ pub async fn nothing_left() -> Result<(), Error> {
 fn refusal(containers: usize, networks: usize) -> Option<String> {
     (containers + networks > 0).then(|| {
         format!(
-            "the Docker Engine has {containers} containers and {networks} networks with the label jeroboam.cluster: delete the bays of running members; remove leftovers of an earlier run with: docker ps -aq --filter {OF_ANY} | xargs -r docker rm -fv; \
-             docker network ls -q --filter {OF_ANY} | xargs -r docker network rm"
+            "the Docker Engine has {containers} containers and {networks} networks with the label \
+             jeroboam.cluster: delete the bays of running members; remove leftovers of an earlier run with: \
+             docker ps -aq --filter {OF_ANY} | xargs -r docker rm -fv; docker network ls -q --filter \
+             {OF_ANY} | xargs -r docker network rm"
         )
     })
 }
@@ -161,7 +176,10 @@ mod tests {
     fn nodes_are_parsed() {
         let read = machine("abc\tjeroboam-x-minion-00\tminion/0\texited").unwrap();
         assert_eq!((read.name.as_str(), read.master, read.runs), ("jeroboam-x-minion-00", false, false));
-        assert!(machine("abc\tjeroboam-x-master-00\tmaster/0\trunning").is_some_and(|read| read.master && read.runs));
+        assert!(
+            machine("abc\tjeroboam-x-master-00\tmaster/0\trunning")
+                .is_some_and(|read| read.master && read.runs)
+        );
         assert_eq!(machine("abc"), None);
     }
 

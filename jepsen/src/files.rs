@@ -6,7 +6,10 @@ use crate::Error;
 
 /// Writes a file, creating its directory. Returns its path, as an argument or a setting takes it.
 pub(crate) fn write(path: &Path, content: &str) -> Result<String, Error> {
-    path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(path, content)).map_err(Error::file("write", path))?;
+    path.parent()
+        .map_or(Ok(()), fs::create_dir_all)
+        .and_then(|()| fs::write(path, content))
+        .map_err(Error::file("write", path))?;
     Ok(path.display().to_string())
 }
 

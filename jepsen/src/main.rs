@@ -1,7 +1,7 @@
 //! `chaos`: injects faults into real members and checks what their clients observed.
 //!
-//! Exit status: 0 if the verdict is true, 1 if it is false, 2 if it is unknown (too little coverage, or a harness error), and 77 if this
-//! machine cannot run the testbed.
+//! Exit status: 0 if the verdict is true, 1 if it is false, 2 if it is unknown (too little coverage, or a
+//! harness error), and 77 if this machine cannot run the testbed.
 
 use std::{
     path::{Path, PathBuf},
@@ -12,9 +12,9 @@ use clap::{Parser, Subcommand};
 use jepsen::{
     Error, RandomSource, Verdict,
     chaos::{
-        Options, authorities, balancer, calls, churn, clients, cloud, containers, durability, failover, faults, find_binary, fuzz, hang,
-        kubernetes, linearizable, local, matrix, membership, pairs, procedures, quick, race, rolling, scale, secrets, stacks, storm, swarm,
-        upgrade, volumes,
+        Options, authorities, balancer, calls, churn, clients, cloud, containers, durability, failover,
+        faults, find_binary, fuzz, hang, kubernetes, linearizable, local, matrix, membership, pairs,
+        procedures, quick, race, rolling, scale, secrets, stacks, storm, swarm, upgrade, volumes,
     },
     history,
     report::Summary,
@@ -22,14 +22,16 @@ use jepsen::{
 };
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Free disk space that a campaign requires, in bytes. A full campaign writes up to half of it as logs, data and histories.
+/// Free disk space that a campaign requires, in bytes. A full campaign writes up to half of it as logs, data
+/// and histories.
 const ROOM: u64 = 4 << 30;
 /// The exit status that the task runner counts as a skipped step.
 const SKIPPED: u8 = 77;
 
 /// Injects faults into real Jeroboam members and checks what their clients observed.
 ///
-/// Exit status: 0 verdict true, 1 false, 2 unknown, 77 skipped. Histories and logs are kept unless the verdict is true.
+/// Exit status: 0 verdict true, 1 false, 2 unknown, 77 skipped. Histories and logs are kept unless the
+/// verdict is true.
 #[derive(Debug, Parser)]
 #[command(name = "chaos", version)]
 struct Cli {
@@ -66,9 +68,11 @@ enum Campaign {
     Durability(durability::Plan),
     /// Check that reads, writes and conditional updates stay linearizable while members are killed
     Linearizable(linearizable::Plan),
-    /// Change the membership under write load: 3 to 5 to 3 voters, learners, a removed leader, a wiped and a lagging member
+    /// Change the membership under write load: 3 to 5 to 3 voters, learners, a removed leader, a wiped and a
+    /// lagging member
     Membership(membership::Plan),
-    /// Follow each procedure of the operator's manual, and kill a member, the leader, all members or the command at each step
+    /// Follow each procedure of the operator's manual, and kill a member, the leader, all members or the
+    /// command at each step
     Procedures(procedures::Plan),
     /// Kill a bay's owner at random points of the container lifecycle; compare the API with Docker
     Containers(containers::Plan),
@@ -76,11 +80,13 @@ enum Campaign {
     Volumes(volumes::Plan),
     /// Kill the busiest owner and the leader during concurrent creates; race creates against a quota
     Race(race::Plan),
-    /// Kill, pause, drain and rebalance owners while bays and containers are created and deleted; check the backend's journal
+    /// Kill, pause, drain and rebalance owners while bays and containers are created and deleted; check the
+    /// backend's journal
     Churn(churn::Plan),
     /// Drain and restart each member in turn under load; no operation may fail, repeat or stall
     Rolling(rolling::Plan),
-    /// A rolling upgrade from the previous release, a rollback, a second upgrade and its finalization, under load
+    /// A rolling upgrade from the previous release, a rollback, a second upgrade and its finalization, under
+    /// load
     Upgrade {
         /// The binary of the previous release; `cargo xtask build-previous` builds it
         #[arg(long, value_name = "FILE")]
@@ -88,31 +94,39 @@ enum Campaign {
     },
     /// Make backend calls hang for one bay in twenty; the other bays must not slow down
     Hang(hang::Plan),
-    /// Change bay health at ten times the baseline rate; commit latency may at most double, and no election may occur
+    /// Change bay health at ten times the baseline rate; commit latency may at most double, and no election
+    /// may occur
     Storm(storm::Plan),
-    /// Measure many bays on 1, 3, 5 and 3+2 members: create rate, polls, memory, CPU time, lists and takeover time
+    /// Measure many bays on 1, 3, 5 and 3+2 members: create rate, polls, memory, CPU time, lists and takeover
+    /// time
     Scale(scale::Plan),
     /// Run clients without retries behind the shipped HAProxy configuration while members are killed
     Balancer(balancer::Plan),
     /// Check read-after-write consistency across members, writing through HAProxy while leaders are killed
     Pairs(pairs::Plan),
-    /// Run published Magnum clients (2015 onward) behind HAProxy with a real Keystone, killing a member every 20 s
+    /// Run published Magnum clients (2015 onward) behind HAProxy with a real Keystone, killing a member every
+    /// 20 s
     Clients(clients::Plan),
-    /// Run the crash matrix: every fault point of the test build with panic, kill -9, SIGSTOP for two leases, and a lost reply
+    /// Run the crash matrix: every fault point of the test build with panic, kill -9, SIGSTOP for two leases,
+    /// and a lost reply
     Matrix(matrix::Plan),
-    /// Rotate a bay's CAs, killing its owner in each phase; the old CA must sign until the rotation succeeds, the new CA afterwards
+    /// Rotate a bay's CAs, killing its owner in each phase; the old CA must sign until the rotation succeeds,
+    /// the new CA afterwards
     Authorities(authorities::Plan),
     /// Create, resize, upgrade, heal and delete clusters on a scripted Heat while their owners are killed
     Stacks(stacks::Plan),
     /// Count backend calls per idle bay and minute for each backend, and check that only the owner calls
     Calls(calls::Plan),
-    /// Plant secrets in many bays, read them during a master key rotation, and search all member files for plaintext
+    /// Plant secrets in many bays, read them during a master key rotation, and search all member files for
+    /// plaintext
     Secrets(secrets::Plan),
     /// Fuzz all members as three roles, with requests that schemathesis generates from the OpenAPI document
     Fuzz(fuzz::Plan),
-    /// Run pods, services and controllers on a real Kubernetes while owners, a node and the API server fail; needs cargo xtask kubernetes up
+    /// Run pods, services and controllers on a real Kubernetes while owners, a node and the API server fail;
+    /// needs cargo xtask kubernetes up
     Kubernetes(kubernetes::Plan),
-    /// Scale a local Swarm from two nodes to three and back, with containers on each, while its owner and a node are killed
+    /// Scale a local Swarm from two nodes to three and back, with containers on each, while its owner and a
+    /// node are killed
     Swarm(swarm::Plan),
     /// Run pods, rotate the CA and resize a local Kubernetes while its owner is killed
     Local {
@@ -120,11 +134,14 @@ enum Campaign {
         #[arg(long, default_value = "jeroboam/kubernetes-node:1", value_name = "IMAGE")]
         machines: String,
     },
-    /// Test on a real OpenStack: doctor, project isolation, failing creates, and lifecycles under kills; needs cargo xtask openstack up
+    /// Test on a real OpenStack: doctor, project isolation, failing creates, and lifecycles under kills;
+    /// needs cargo xtask openstack up
     Cloud(cloud::Plan),
-    /// Seeded, overlapping network, disk, clock and process faults, with each member in its own network namespace; needs root
+    /// Seeded, overlapping network, disk, clock and process faults, with each member in its own network
+    /// namespace; needs root
     Faults(faults::SeededPlan),
-    /// Scripted scenarios of data loss, full disks, false health and slow failover, on the same testbed; needs root
+    /// Scripted scenarios of data loss, full disks, false health and slow failover, on the same testbed;
+    /// needs root
     Scenarios(faults::ScenarioPlan),
     /// One run of `faults` or `scenarios`, inside its namespaces
     #[command(name = faults::Job::SUBCOMMAND, hide = true)]
@@ -132,7 +149,8 @@ enum Campaign {
         /// The job as JSON
         job: String,
     },
-    /// A short sample of failover, durability, linearizable, membership, race, churn, balancer, pairs, clients, rolling, containers, volumes
+    /// A short sample of failover, durability, linearizable, membership, race, churn, balancer, pairs,
+    /// clients, rolling, containers, volumes
     Quick {
         /// Only this sample; may be repeated
         #[arg(long, value_parser = quick::SAMPLES)]
@@ -173,7 +191,8 @@ async fn run(cli: Cli, uses_testbed: bool) -> Result<Verdict, Error> {
         return Ok(summary.verdict());
     }
     if let Campaign::SandboxedRun { job } = &cli.campaign {
-        let job: faults::Job = serde_json::from_str(job).map_err(|error| Error::Setup(format!("cannot read the job: {error}")))?;
+        let job: faults::Job = serde_json::from_str(job)
+            .map_err(|error| Error::Setup(format!("cannot read the job: {error}")))?;
         return job.execute().await;
     }
     let seed = cli.seed.unwrap_or_else(RandomSource::fresh_seed);
@@ -209,7 +228,10 @@ async fn run(cli: Cli, uses_testbed: bool) -> Result<Verdict, Error> {
     if verdict == Verdict::True && !cli.keep {
         std::fs::remove_dir_all(&directory).map_err(Error::file("remove", &directory))?;
     } else {
-        eprintln!("chaos: histories and logs are in {}; repeat with: chaos --seed {seed} …", directory.display());
+        eprintln!(
+            "chaos: histories and logs are in {}; repeat with: chaos --seed {seed} …",
+            directory.display()
+        );
     }
     Ok(verdict)
 }
@@ -249,14 +271,20 @@ async fn campaign(campaign: &Campaign, options: &Options) -> Result<Summary, Err
         Campaign::Kubernetes(plan) => kubernetes::run(options, plan).await,
         Campaign::Swarm(plan) => swarm::run(options, plan).await,
         Campaign::Upgrade { previous } => upgrade::run(options, previous).await,
-        Campaign::Clients(plan) => clients::run(options, &clients::Prerequisites::find().map_err(Error::Setup)?, plan).await,
+        Campaign::Clients(plan) => {
+            clients::run(options, &clients::Prerequisites::find().map_err(Error::Setup)?, plan).await
+        }
         Campaign::Local { machines } => local::run(options, machines).await,
-        Campaign::Cloud(plan) => cloud::run(options, &cloud::Prerequisites::find().map_err(Error::Setup)?, plan).await,
+        Campaign::Cloud(plan) => {
+            cloud::run(options, &cloud::Prerequisites::find().map_err(Error::Setup)?, plan).await
+        }
         Campaign::Faults(plan) => faults::run_seeds(options, plan).await,
         Campaign::Scenarios(plan) => faults::run_scenarios(options, plan).await,
         Campaign::SandboxedRun { .. } => Err(Error::Setup("a sandboxed run is not a campaign".to_owned())),
         Campaign::Quick { only, without_docker } => Ok(quick::run(options, only, *without_docker).await),
-        Campaign::Judge { file } => Err(Error::Setup(format!("{} is checked without starting members", file.display()))),
+        Campaign::Judge { file } => {
+            Err(Error::Setup(format!("{} is checked without starting members", file.display())))
+        }
     }
 }
 
@@ -268,7 +296,8 @@ fn room(directory: &Path) -> Result<(), Error> {
         let free = free >> 20;
         let wanted = ROOM >> 20;
         return Err(Error::Setup(format!(
-            "the disk of {directory} has {free} MiB free, but a campaign needs {wanted}; free some space, or choose another directory with --folder"
+            "the disk of {directory} has {free} MiB free, but a campaign needs {wanted}; free some space, \
+             or choose another directory with --folder"
         )));
     }
     Ok(())
@@ -280,7 +309,8 @@ fn directory(cli: &Cli) -> Result<PathBuf, Error> {
         // Absolute, because `ip` takes a relative path for the name of a network namespace.
         return std::path::absolute(directory).map_err(Error::file("resolve", directory));
     }
-    // Keep the path short: the members' control sockets are below it, and socket paths are limited to 107 bytes.
+    // Keep the path short: the members' control sockets are below it, and socket paths are limited to 107
+    // bytes.
     let made = tempfile::Builder::new().prefix("chaos-").tempdir();
     made.map(tempfile::TempDir::keep).map_err(Error::file("create", std::env::temp_dir()))
 }

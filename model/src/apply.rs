@@ -1,7 +1,7 @@
 //! The entry point of the state machine: decodes a log entry and dispatches its command.
 //!
-//! For every entry, apply advances log time, returns the stored outcome of a repeated proposal or request, stores the new outcome, and
-//! drops old events. A refused command changes nothing else.
+//! For every entry, apply advances log time, returns the stored outcome of a repeated proposal or request,
+//! stores the new outcome, and drops old events. A refused command changes nothing else.
 
 use prost::Message;
 
@@ -51,18 +51,23 @@ pub struct Applied {
     pub wall_ms: u64,
     /// The response to the proposer.
     pub outcome: Outcome,
-    /// Whether the command was skipped because an earlier copy of the proposal may have been applied. The refusal in `outcome` then says
-    /// nothing about the command.
+    /// Whether the command was skipped because an earlier copy of the proposal may have been applied. The
+    /// refusal in `outcome` then says nothing about the command.
     pub indeterminate: bool,
     /// The changed objects, without duplicates and in no meaningful order.
     pub changes: Vec<Change>,
 }
 
-/// Applies one entry, and passes each of its encoded proposals to `report`, with its result. The same state and entry produce the same
-/// bytes on every member.
+/// Applies one entry, and passes each of its encoded proposals to `report`, with its result. The same state
+/// and entry produce the same bytes on every member.
 ///
-/// After a fault, `tables` is partly modified: the caller must drop its transaction and the results, and stop.
-pub fn apply_all(tables: &mut dyn Tables, entry: &Entry<'_>, report: &mut dyn FnMut(&[u8], Applied)) -> Result<(), Fault> {
+/// After a fault, `tables` is partly modified: the caller must drop its transaction and the results, and
+/// stop.
+pub fn apply_all(
+    tables: &mut dyn Tables,
+    entry: &Entry<'_>,
+    report: &mut dyn FnMut(&[u8], Applied),
+) -> Result<(), Fault> {
     let mut context = begin(tables, entry)?;
     let mut window = Window::default();
     // A payload that is neither a bundle nor a proposal faults as the latter.
@@ -132,7 +137,13 @@ fn apply_proposal(context: &mut Context<'_>, window: &mut Window, payload: &[u8]
             outcome
         }
     };
-    Ok(Applied { origin, wall_ms, outcome, indeterminate, changes: distinct(std::mem::take(&mut context.changes)) })
+    Ok(Applied {
+        origin,
+        wall_ms,
+        outcome,
+        indeterminate,
+        changes: distinct(std::mem::take(&mut context.changes)),
+    })
 }
 
 /// Ends an entry. The changes that belong to no proposal are added to those of the `last`.
@@ -151,15 +162,24 @@ fn distinct(mut changes: Vec<Change>) -> Vec<Change> {
 }
 
 /// Runs the command, unless its idempotency key already has a stored outcome.
-fn run_idempotent(context: &mut Context<'_>, key: Option<IdempotencyKey>, min_version: u32, command: Command) -> Result<Outcome, Fault> {
+fn run_idempotent(
+    context: &mut Context<'_>,
+    key: Option<IdempotencyKey>,
+    min_version: u32,
+    command: Command,
+) -> Result<Outcome, Fault> {
     if let Err(rejection) = texts::validate(&context.actor, &command) {
         return Ok(Outcome::refused(context.index, rejection.render(&context.meta)));
     }
     let stored = key.as_ref().map(|key| key::read(context, key)).transpose()?.flatten();
-    if let Some(outcome) = key.as_ref().zip(stored.as_ref()).and_then(|(key, stored)| stored.replay(context, key)) {
+    if let Some(outcome) =
+        key.as_ref().zip(stored.as_ref()).and_then(|(key, stored)| stored.replay(context, key))
+    {
         return Ok(outcome);
     }
-    let answer = version::ensure_raised(&context.meta, min_version).map_err(Abort::from).and_then(|()| run(context, command));
+    let answer = version::ensure_raised(&context.meta, min_version)
+        .map_err(Abort::from)
+        .and_then(|()| run(context, command));
     let outcome = match answer {
         Ok(done) => Outcome::done(context.index, done),
         Err(Abort::Refused(rejection)) => Outcome::refused(context.index, rejection.render(&context.meta)),
@@ -173,7 +193,8 @@ fn run_idempotent(context: &mut Context<'_>, key: Option<IdempotencyKey>, min_ve
     Ok(outcome)
 }
 
-/// Returns whether the command removes `member`, which drops its stored outcomes. The command's own outcome is then not stored either.
+/// Returns whether the command removes `member`, which drops its stored outcomes. The command's own outcome
+/// is then not stored either.
 fn removes_member(command: &Command, member: u64) -> bool {
     matches!(command, Command::MemberRemove(remove) if remove.member == member)
 }

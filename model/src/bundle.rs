@@ -1,18 +1,22 @@
-//! Bundles: log entries with several proposals, which share the entry's cost in Raft, in the log and in the origin window.
+//! Bundles: log entries with several proposals, which share the entry's cost in Raft, in the log and in the
+//! origin window.
 //!
-//! They also share its index, which becomes the revision of the objects that they change. No reader sees a state between two of them, so a
-//! revision still identifies one state of an object. The leader bundles only commands with different [`subject`]s, so that two clients'
-//! writes to one object never return the same revision; an owner's report may share one with them. Commands whose index is an epoch, a
-//! cursor or a serial have no subject, and stay alone.
+//! They also share its index, which becomes the revision of the objects that they change. No reader sees a
+//! state between two of them, so a revision still identifies one state of an object. The leader bundles only
+//! commands with different [`subject`]s, so that two clients' writes to one object never return the same
+//! revision; an owner's report may share one with them. Commands whose index is an epoch, a cursor or a
+//! serial have no subject, and stay alone.
 //!
-//! The payload is an encoded [`Proposal`] that begins with the repeated field 6, the bundled proposals, and has only `min_version`
-//! besides. So an earlier release stores it unchanged, and asks for an upgrade instead of applying it.
+//! The payload is an encoded [`Proposal`] that begins with the repeated field 6, the bundled proposals, and
+//! has only `min_version` besides. So an earlier release stores it unchanged, and asks for an upgrade instead
+//! of applying it.
 
 use prost::Message as _;
 
 use crate::{Command, Proposal};
 
-/// The most proposals in a bundle. The origin window depends on it, so a higher limit needs a cluster version.
+/// The most proposals in a bundle. The origin window depends on it, so a higher limit needs a cluster
+/// version.
 pub const PROPOSALS_MAX: usize = 32;
 
 /// The cluster version of [`crate::version::Gate::Bundles`].

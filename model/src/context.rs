@@ -1,7 +1,8 @@
-//! The context in which a command is applied: the state, the entry's index and times, the actor, and the changes so far.
+//! The context in which a command is applied: the state, the entry's index and times, the actor, and the
+//! changes so far.
 //!
-//! There is no undo, so a command validates first and writes afterwards: after its first write it may fail only with a [`Fault`]. The
-//! property tests check this for every refusal.
+//! There is no undo, so a command validates first and writes afterwards: after its first write it may fail
+//! only with a [`Fault`]. The property tests check this for every refusal.
 
 use crate::{
     change::Change,
@@ -38,7 +39,8 @@ pub(crate) struct Context<'a> {
     pub(crate) events: u32,
     /// Operations accepted so far by this entry.
     pub(crate) operations: u32,
-    /// Caches the last owner lookup (cluster, epoch, member), because consecutive events nearly always have the same owner.
+    /// Caches the last owner lookup (cluster, epoch, member), because consecutive events nearly always have
+    /// the same owner.
     pub(crate) reporter: Option<(ClusterId, u64, u64)>,
     /// A fault from a method that cannot return one. It fails the entry.
     pub(crate) fault: Option<Fault>,
@@ -65,7 +67,8 @@ impl From<Rejection> for Abort {
     }
 }
 
-/// A [`Refusal`] whose message is not rendered yet, so that a check can refuse without knowing the cluster version.
+/// A [`Refusal`] whose message is not rendered yet, so that a check can refuse without knowing the cluster
+/// version.
 #[derive(Debug)]
 pub(crate) struct Rejection {
     class: Class,
@@ -113,7 +116,8 @@ impl<'a> Context<'a> {
         gate.is_open(version::of(&self.meta))
     }
 
-    /// Returns the wall-clock time to store beside [`Self::at_ms`], once the cluster version has fields for it.
+    /// Returns the wall-clock time to store beside [`Self::at_ms`], once the cluster version has fields for
+    /// it.
     pub(crate) fn shown_ms(&self) -> Option<u64> {
         self.is_open(Gate::WallClockTimes).then_some(self.wall_ms)
     }
@@ -195,7 +199,11 @@ pub(crate) fn require_revision(expected: u64, present: u64) -> Result<(), Reject
     }
     Err(Rejection {
         revision: present,
-        ..Rejection::new(Class::Precondition, "revision-changed", Message::RevisionChanged { current: present, expected })
+        ..Rejection::new(
+            Class::Precondition,
+            "revision-changed",
+            Message::RevisionChanged { current: present, expected },
+        )
     })
 }
 

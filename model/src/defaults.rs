@@ -1,6 +1,7 @@
 //! Magnum's defaults for omitted request fields.
 //!
-//! The API fills them in when it builds a command. Apply never does, so changing a default does not affect existing log entries.
+//! The API fills them in when it builds a command. Apply never does, so changing a default does not affect
+//! existing log entries.
 
 /// Default timeout of cluster operations, in minutes. Used for the deadline; the record keeps null.
 pub use crate::cluster::create::DEFAULT_TIMEOUT_MIN as CREATE_TIMEOUT_MIN;
@@ -31,7 +32,8 @@ pub const CONTAINER_ACT_TIMEOUT_MS: u64 = 2 * 60 * 1000;
 /// Timeout of a workload operation, in milliseconds of log time. Pods may be slow to terminate.
 pub const WORKLOAD_TIMEOUT_MS: u64 = 5 * 60 * 1000;
 
-/// The size in bytes at which an engine's driver cuts the output of an execute. It appends a notice, so only cut output is longer.
+/// The size in bytes at which an engine's driver cuts the output of an execute. It appends a notice, so only
+/// cut output is longer.
 pub const EXECUTE_BYTES: u64 = 1024 * 1024;
 
 /// The COEs that a template may name.
@@ -45,7 +47,8 @@ pub fn network_driver(coe: &str) -> &'static str {
 /// Parses a boolean in any spelling that Magnum accepts.
 pub fn boolean(text: &str) -> Option<bool> {
     let among = |words: [&str; 6]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
-    (among(["1", "t", "true", "on", "y", "yes"]).then_some(true)).or_else(|| among(["0", "f", "false", "off", "n", "no"]).then_some(false))
+    (among(["1", "t", "true", "on", "y", "yes"]).then_some(true))
+        .or_else(|| among(["0", "f", "false", "off", "n", "no"]).then_some(false))
 }
 
 /// Generates an object name from two random numbers: a Greek letter, a number from 1 to 24, and the kind.
@@ -56,6 +59,6 @@ pub fn name(letter: u64, number: u64, kind: &str) -> String {
 }
 
 const LETTERS: [&str; 24] = [
-    "alpha", "beta", "gamma", "delta", "epsilon", "zeta", "eta", "theta", "iota", "kappa", "lambda", "mu", "nu", "xi", "omicron", "pi",
-    "rho", "sigma", "tau", "upsilon", "phi", "chi", "psi", "omega",
+    "alpha", "beta", "gamma", "delta", "epsilon", "zeta", "eta", "theta", "iota", "kappa", "lambda", "mu",
+    "nu", "xi", "omicron", "pi", "rho", "sigma", "tau", "upsilon", "phi", "chi", "psi", "omega",
 ];

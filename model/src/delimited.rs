@@ -1,4 +1,5 @@
-//! Byte strings behind their lengths, as in protobuf. Unlike a repeated field, a sequence of them is read without an allocation for each.
+//! Byte strings behind their lengths, as in protobuf. Unlike a repeated field, a sequence of them is read
+//! without an allocation for each.
 
 pub(crate) fn push(sequence: &mut Vec<u8>, item: &[u8]) {
     prost::encoding::encode_varint(item.len() as u64, sequence);

@@ -1,7 +1,9 @@
-//! The capabilities that a driver declares, so that the API can reject an impossible request without calling the driver.
+//! The capabilities that a driver declares, so that the API can reject an impossible request without calling
+//! the driver.
 //!
-//! They are pure functions of the request, and do not depend on a member's configuration: the member that accepts a request need not have
-//! the cluster's driver enabled. Apply never uses them. An error is a message for the client.
+//! They are pure functions of the request, and do not depend on a member's configuration: the member that
+//! accepts a request need not have the cluster's driver enabled. Apply never uses them. An error is a message
+//! for the client.
 
 use std::fmt::Debug;
 
@@ -53,7 +55,8 @@ impl Debug for Adopted {
     }
 }
 
-/// The declaration of one driver. The defaults describe a driver for an existing endpoint that has no nodes of its own.
+/// The declaration of one driver. The defaults describe a driver for an existing endpoint that has no nodes
+/// of its own.
 pub trait Capabilities: Debug + Sync {
     /// The name that templates and members use.
     fn name(&self) -> &'static str;
@@ -71,7 +74,8 @@ pub trait Capabilities: Debug + Sync {
         false
     }
 
-    /// Whether the driver is also a default for server types and distributions that none of Magnum's drivers supports.
+    /// Whether the driver is also a default for server types and distributions that none of Magnum's drivers
+    /// supports.
     fn accepts_any_image(&self) -> bool {
         false
     }
@@ -81,8 +85,8 @@ pub trait Capabilities: Debug + Sync {
         false
     }
 
-    /// Whether nodes are servers of an OpenStack cloud. The API then [resolves names](crate::cluster::resolved), and asks for
-    /// [obstacles](crate::cluster::obstacle).
+    /// Whether nodes are servers of an OpenStack cloud. The API then [resolves
+    /// names](crate::cluster::resolved), and asks for [obstacles](crate::cluster::obstacle).
     fn creates_servers(&self) -> bool {
         false
     }
@@ -142,17 +146,24 @@ pub trait Capabilities: Debug + Sync {
         Ok(())
     }
 
-    /// Whether it supports [changes](crate::cluster::change), [snapshots](crate::snapshot) and short-lived credentials.
+    /// Whether it supports [changes](crate::cluster::change), [snapshots](crate::snapshot) and short-lived
+    /// credentials.
     fn maintains_clusters(&self) -> bool {
         false
     }
 
     /// Checks a change, and returns the nodes that it has to replace or to remove, in order.
-    fn outdated(&self, _before: Records<'_>, _after: Records<'_>, _rows: &[LedgerRow]) -> Result<Vec<Machine>, String> {
+    fn outdated(
+        &self,
+        _before: Records<'_>,
+        _after: Records<'_>,
+        _rows: &[LedgerRow],
+    ) -> Result<Vec<Machine>, String> {
         Err(format!("driver {} cannot change a running cluster", self.name()))
     }
 
-    /// Predicts the effect of an operation that has just been accepted, if the driver can. `after` is the state that it aims at.
+    /// Predicts the effect of an operation that has just been accepted, if the driver can. `after` is the
+    /// state that it aims at.
     fn plan(
         &self,
         _after: Records<'_>,
@@ -173,7 +184,8 @@ pub trait Capabilities: Debug + Sync {
         Err(self.unsupported("rotate a cluster's CA"))
     }
 
-    /// Checks a rotation of the cluster's credentials; `has_trust` tells whether the request delegates a new trust.
+    /// Checks a rotation of the cluster's credentials; `has_trust` tells whether the request delegates a new
+    /// trust.
     fn check_credential_rotation(&self, _has_trust: bool) -> Result<(), String> {
         Err(self.unsupported("rotate a cluster's credentials"))
     }
@@ -188,13 +200,18 @@ pub trait Capabilities: Debug + Sync {
         Err(format!("driver {} does not record a cluster's cloud resources", self.name()))
     }
 
-    /// Builds the records of an [adopted](crate::cluster::adoption) cluster from a description in the driver's own format.
+    /// Builds the records of an [adopted](crate::cluster::adoption) cluster from a description in the
+    /// driver's own format.
     fn adopt(&self, _records: Records<'_>, _description: &str) -> Result<Adopted, String> {
         Err(format!("driver {} cannot adopt a cluster", self.name()))
     }
 
     /// The message for an action that is up to the administrator of the endpoint.
     fn unsupported(&self, action: &str) -> String {
-        format!("driver {} cannot {action}: it uses an externally managed endpoint; ask the endpoint's administrator", self.name())
+        format!(
+            "driver {} cannot {action}: it uses an externally managed endpoint; ask the endpoint's \
+             administrator",
+            self.name()
+        )
     }
 }

@@ -1,7 +1,8 @@
 //! Dry runs: applies an entry with the real apply code to an overlay that is then discarded.
 //!
-//! A dry run gets exactly the response that the request would get at that moment, including quota, name and status checks, and shows the
-//! resulting records. It reserves nothing, so the real request may still get another result.
+//! A dry run gets exactly the response that the request would get at that moment, including quota, name and
+//! status checks, and shows the resulting records. It reserves nothing, so the real request may still get
+//! another result.
 
 use std::{collections::BTreeMap, ops::Deref};
 
@@ -50,7 +51,8 @@ impl<B: Deref<Target: View>> Overlay<B> {
         Self { below, changes: BTreeMap::new() }
     }
 
-    /// Applies an entry, and at the next index lets its operation succeed, so that a further dry run can build on it.
+    /// Applies an entry, and at the next index lets its operation succeed, so that a further dry run can
+    /// build on it.
     ///
     /// # Errors
     /// As [`apply`].
@@ -58,13 +60,16 @@ impl<B: Deref<Target: View>> Overlay<B> {
         let done = apply(self, entry)?.outcome.into_result().unwrap_or_default();
         let Ok(id) = uuid::Uuid::from_slice(&done.operation) else { return Ok(()) };
         let started = operation::query::by_id(&*self, OperationId::new(id))?;
-        let Some(started) = started.filter(Operation::open).filter(|started| !started.queued) else { return Ok(()) };
+        let Some(started) = started.filter(Operation::open).filter(|started| !started.queued) else {
+            return Ok(());
+        };
         let mut context = begin(self, &Entry { index: entry.index.saturating_add(1), ..*entry })?;
         operation::end::end(&mut context, &started, End { state: State::Succeeded, ..End::default() })?;
         if matches!(started.kind(), Kind::ClusterCreate | Kind::ClusterUpgrade)
             && let Some(previous) = cluster::query::by_id(context.tables, started.cluster)?
         {
-            // Only the driver could describe the new servers. The old ones would look like an unfinished upgrade.
+            // Only the driver could describe the new servers. The old ones would look like an unfinished
+            // upgrade.
             ledger::remove(&mut context, previous.id)?;
             let mut cluster = previous.clone();
             let observed = cluster.observed.get_or_insert_default();
@@ -96,7 +101,11 @@ impl<B: Deref<Target: View>> View for Overlay<B> {
         let mut going = true;
         self.below.scan(range, &mut |key, value| {
             while let Some((changed, new)) =
-                own.filter(|(changed, _)| if reverse { changed.as_slice() >= key } else { changed.as_slice() <= key })
+                own.filter(
+                    |(changed, _)| {
+                        if reverse { changed.as_slice() >= key } else { changed.as_slice() <= key }
+                    },
+                )
             {
                 own = step();
                 going = going && new.as_ref().is_none_or(|new| visit(changed, new) == Visit::Continue);
@@ -165,7 +174,11 @@ mod tests {
                 }
             }
             for (reverse, at_most) in [(false, 9), (true, 9), (false, 1), (true, 2)] {
-                assert_eq!(seen(&dry_run, reverse, at_most), seen(&done, reverse, at_most), "{below} {change}");
+                assert_eq!(
+                    seen(&dry_run, reverse, at_most),
+                    seen(&done, reverse, at_most),
+                    "{below} {change}"
+                );
             }
             for key in 1..8 {
                 assert_eq!(dry_run.get(&[key]).unwrap(), done.get(&[key]).unwrap());

@@ -1,7 +1,8 @@
 //! Typed identifiers.
 //!
-//! An [`Id`] is a UUID tagged with the kind of its object, so a template ID cannot be passed as a cluster ID. IDs are chosen before a
-//! command is proposed, never in apply. An ID is encoded as a prost message with one 16-byte field, so records can hold it directly.
+//! An [`Id`] is a UUID tagged with the kind of its object, so a template ID cannot be passed as a cluster ID.
+//! IDs are chosen before a command is proposed, never in apply. An ID is encoded as a prost message with one
+//! 16-byte field, so records can hold it directly.
 
 use std::{fmt, marker::PhantomData, str::FromStr};
 
@@ -134,14 +135,24 @@ impl<K> Message for Id<K> {
         }
     }
 
-    fn merge_field(&mut self, tag: u32, wire: WireType, buf: &mut impl Buf, ctx: DecodeContext) -> Result<(), DecodeError> {
+    fn merge_field(
+        &mut self,
+        tag: u32,
+        wire: WireType,
+        buf: &mut impl Buf,
+        ctx: DecodeContext,
+    ) -> Result<(), DecodeError> {
         if tag != 1 {
             return encoding::skip_field(wire, tag, buf, ctx);
         }
         encoding::check_wire_type(WireType::LengthDelimited, wire)?;
         let length = encoding::decode_varint(buf)?;
         #[expect(deprecated, reason = "prost offers no other way to make a decode error by hand")]
-        let bits = buf.try_get_u128().ok().filter(|_| length == 16).ok_or_else(|| DecodeError::new("an id is 16 bytes"))?;
+        let bits = buf
+            .try_get_u128()
+            .ok()
+            .filter(|_| length == 16)
+            .ok_or_else(|| DecodeError::new("an id is 16 bytes"))?;
         self.uuid = Uuid::from_u128(bits);
         Ok(())
     }

@@ -1,7 +1,8 @@
 //! A cluster's ledger: the rows in which its provisioner records nodes and cloud resources.
 //!
-//! The values belong to the driver, so a new field needs no cluster version. Apply guarantees the rest: only the current owner writes, a
-//! write is atomic and fails if a row has changed since it was read, and the rows are deleted with the cluster.
+//! The values belong to the driver, so a new field needs no cluster version. Apply guarantees the rest: only
+//! the current owner writes, a write is atomic and fails if a row has changed since it was read, and the rows
+//! are deleted with the cluster.
 
 use prost::Message;
 use sha2::{Digest as _, Sha256};
@@ -20,7 +21,8 @@ use crate::{
 /// Starts the name of each row that a node's join token opens.
 pub const TOKEN_PREFIX: &str = "token/";
 
-/// The row of a cluster that members reach only through tunnels. Its value is the [`digest`] of the secret that opens one.
+/// The row of a cluster that members reach only through tunnels. Its value is the [`digest`] of the secret
+/// that opens one.
 pub const TUNNEL: &str = "tunnel";
 /// The longest name of a row, in bytes.
 const MAX_NAME: usize = 512;
@@ -66,10 +68,13 @@ pub fn row(view: &(impl View + ?Sized), cluster: ClusterId, name: &str) -> Resul
 /// Returns the rows whose names start with `prefix`, ordered by name.
 pub fn rows(view: &(impl View + ?Sized), cluster: ClusterId, prefix: &str) -> Result<Vec<LedgerRow>, Fault> {
     let mut rows = Vec::new();
-    view.scan(KeyRange::prefix(&record::full_key(table::LEDGER, &key(cluster, prefix))), &mut |key, value| {
-        rows.push(record::decode(key, value));
-        Visit::Continue
-    })?;
+    view.scan(
+        KeyRange::prefix(&record::full_key(table::LEDGER, &key(cluster, prefix))),
+        &mut |key, value| {
+            rows.push(record::decode(key, value));
+            Visit::Continue
+        },
+    )?;
     rows.into_iter().collect()
 }
 
@@ -79,10 +84,17 @@ pub(crate) fn write(context: &mut Context<'_>, command: LedgerWrite) -> CommandR
     ownership::apply::ensure_current(context.tables, cluster, epoch)?;
     for change in &changes {
         if !(1..=MAX_NAME).contains(&change.name.len()) {
-            return refuse(Class::Invalid, "row-name-invalid", format!("the name of a ledger's row must have 1 to {MAX_NAME} bytes"));
+            return refuse(
+                Class::Invalid,
+                "row-name-invalid",
+                format!("the name of a ledger's row must have 1 to {MAX_NAME} bytes"),
+            );
         }
         if let Some(expected) = change.expected_revision {
-            require_revision(expected, row(context.tables, cluster, &change.name)?.map_or(0, |row| row.revision))?;
+            require_revision(
+                expected,
+                row(context.tables, cluster, &change.name)?.map_or(0, |row| row.revision),
+            )?;
         }
     }
     if let Some(secret) = secret {

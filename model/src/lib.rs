@@ -1,11 +1,12 @@
 //! Jeroboam's replicated state machine: the records, the commands that change them, and `apply`.
 //!
-//! `apply` is a pure function from a state and a log entry to a new state, and produces the same bytes on every member. This crate
-//! therefore uses no clock, randomness, I/O or `HashMap`: IDs, random values and times are chosen before a command is proposed and travel
-//! in it.
+//! `apply` is a pure function from a state and a log entry to a new state, and produces the same bytes on
+//! every member. This crate therefore uses no clock, randomness, I/O or `HashMap`: IDs, random values and
+//! times are chosen before a command is proposed and travel in it.
 //!
-//! Suggested reading order: `id`, `tables`, `record` (storage layout); one object (`template` is the simplest, `cluster` the richest); then
-//! `command`, `apply`, `outcome`, `idempotency` (retries) and `version` (rolling upgrades). `check` lists the invariants.
+//! Suggested reading order: `id`, `tables`, `record` (storage layout); one object (`template` is the
+//! simplest, `cluster` the richest); then `command`, `apply`, `outcome`, `idempotency` (retries) and
+//! `version` (rolling upgrades). `check` lists the invariants.
 
 pub mod apply;
 pub mod bundle;

@@ -9,7 +9,8 @@ use crate::{
     record::{Record, text_serial_key},
 };
 
-/// The most IDs in the refusal of an ambiguous name. A search reads one more match, to tell whether those are all.
+/// The most IDs in the refusal of an ambiguous name. A search reads one more match, to tell whether those are
+/// all.
 pub(crate) const LISTED: usize = 10;
 
 /// The result of a lookup.
@@ -33,19 +34,31 @@ impl<R: Record> Found<R> {
 impl<T> Found<T> {
     /// Converts the matches of a search.
     pub fn among(mut found: Vec<T>, id: impl Fn(&T) -> Option<String>) -> Self {
-        if found.len() > 1 { Self::Several(found.iter().filter_map(id).take(LISTED + 1).collect()) } else { found.pop().into() }
+        if found.len() > 1 {
+            Self::Several(found.iter().filter_map(id).take(LISTED + 1).collect())
+        } else {
+            found.pop().into()
+        }
     }
 
-    /// Returns the single match, or a refusal that names the kind (`noun`) and the requested ID or name (`ident`).
+    /// Returns the single match, or a refusal that names the kind (`noun`) and the requested ID or name
+    /// (`ident`).
     pub fn required(self, noun: &str, ident: &str) -> Result<T, Refusal> {
         match self {
             Self::One(record) => Ok(record),
-            Self::Missing => Err(Refusal::new(Class::Missing, &format!("{noun}-missing"), format!("{noun} {ident} could not be found"))),
+            Self::Missing => Err(Refusal::new(
+                Class::Missing,
+                &format!("{noun}-missing"),
+                format!("{noun} {ident} could not be found"),
+            )),
             Self::Several(mut ids) => {
                 let colon = if ids.is_empty() { "" } else { ": " };
                 let more = if ids.len() > LISTED { " and more" } else { "" };
                 ids.truncate(LISTED);
-                let message = format!("more than one {noun} is named {ident}; use the UUID{colon}{}{more}", ids.join(", "));
+                let message = format!(
+                    "more than one {noun} is named {ident}; use the UUID{colon}{}{more}",
+                    ids.join(", ")
+                );
                 Err(Refusal::new(Class::Conflict, &format!("{noun}-ambiguous"), message))
             }
         }
@@ -66,7 +79,8 @@ impl<T> From<Option<T>> for Found<T> {
     }
 }
 
-/// An ID or name from a URL path. Any text that parses as a UUID (any case, dashes optional) is treated as an ID only.
+/// An ID or name from a URL path. Any text that parses as a UUID (any case, dashes optional) is treated as an
+/// ID only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ident<'a> {
     /// An ID.
@@ -82,7 +96,8 @@ impl<'a> Ident<'a> {
     }
 }
 
-/// Selects one page of a list: the items after a sort key. The default key is the serial, which gives creation order.
+/// Selects one page of a list: the items after a sort key. The default key is the serial, which gives
+/// creation order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Page<P = u64> {
     /// The sort key of the previous page's last item; `None` for the first page.

@@ -1,7 +1,7 @@
 //! Global metadata: log time, counters, the cluster version and event retention.
 //!
-//! Every entry changes some of these values, so they share one row that is read once and written once per entry. Counters only increase, so
-//! serials and member numbers are never reused.
+//! Every entry changes some of these values, so they share one row that is read once and written once per
+//! entry. Counters only increase, so serials and member numbers are never reused.
 
 use prost::Message;
 
@@ -65,7 +65,8 @@ pub struct Meta {
     /// The log index of the pending rebalance request; 0 if there is none.
     #[prost(uint64, tag = "70")]
     pub balance_spec: u64,
-    /// The ID of the encryption key that wraps the data keys of new clusters; empty until the first secret is stored.
+    /// The ID of the encryption key that wraps the data keys of new clusters; empty until the first secret is
+    /// stored.
     #[prost(string, tag = "71")]
     pub wrapped_by: String,
     /// The last key pair serial assigned.
@@ -80,7 +81,8 @@ pub struct Meta {
     /// The latest proposal of each member, ordered by member. See `idempotency::origin`.
     #[prost(message, repeated, tag = "180")]
     pub latest: Vec<Origin>,
-    /// Entries and files from up to this log index may have specs in plain text that are now encrypted or deleted; 0 if there are none.
+    /// Entries and files from up to this log index may have specs in plain text that are now encrypted or
+    /// deleted; 0 if there are none.
     #[prost(uint64, tag = "240")]
     pub plaintext_until: u64,
     /// The last cluster serial that was assigned below cluster version 16.

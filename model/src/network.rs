@@ -1,8 +1,10 @@
-//! The address ranges of a cluster, and the combinations that cannot work. An error is a message for the client.
+//! The address ranges of a cluster, and the combinations that cannot work. An error is a message for the
+//! client.
 
 pub use ipnet::{Ipv4Net as Cidr, Ipv6Net as Ipv6Cidr};
 
-/// Parses a network such as `10.0.0.0/24`. Unlike ipnet's parser, it refuses `010.0.0.0/24`, which other programs read as octal.
+/// Parses a network such as `10.0.0.0/24`. Unlike ipnet's parser, it refuses `010.0.0.0/24`, which other
+/// programs read as octal.
 pub fn parse(text: &str) -> Option<Cidr> {
     let (address, prefix) = text.split_once('/')?;
     Cidr::new(address.parse().ok()?, prefix.parse().ok()?).ok()
@@ -25,12 +27,14 @@ pub struct ClusterRanges {
 }
 
 impl ClusterRanges {
-    /// Checks the subnet of the nodes. They could not reach an address of it that is also in one of the ranges.
+    /// Checks the subnet of the nodes. They could not reach an address of it that is also in one of the
+    /// ranges.
     pub fn check_subnet(&self, subnet: Cidr) -> Result<(), String> {
         match [self.pods, self.services].into_iter().find(|(_, range)| overlap(*range, subnet)) {
-            Some((label, range)) => {
-                Err(format!("the nodes' subnet {subnet} overlaps {range}; choose another subnet, or set the label {label}"))
-            }
+            Some((label, range)) => Err(format!(
+                "the nodes' subnet {subnet} overlaps {range}; choose another subnet, or set the label \
+                 {label}"
+            )),
             None => Ok(()),
         }
     }
@@ -42,8 +46,8 @@ impl ClusterRanges {
         let max = prefix.checked_sub(range.prefix_len().into()).map_or(0, |bits| 2_u32.saturating_pow(bits));
         if nodes > max {
             return Err(format!(
-                "the pod range {range} ({label}) has a /{prefix} for {max} of the {nodes} nodes, masters included; create the cluster with a \
-                 larger range"
+                "the pod range {range} ({label}) has a /{prefix} for {max} of the {nodes} nodes, masters \
+                 included; create the cluster with a larger range"
             ));
         }
         Ok(())

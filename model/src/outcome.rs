@@ -1,7 +1,8 @@
 //! The result of a command: success or a refusal. Both are replicated.
 //!
-//! Three kinds of failure are kept apart. A [`Refusal`] (over quota, wrong status, stale epoch) is deterministic and stored for retries. An
-//! error is the failure of an external system. A [`crate::tables::Fault`] stops the member.
+//! Three kinds of failure are kept apart. A [`Refusal`] (over quota, wrong status, stale epoch) is
+//! deterministic and stored for retries. An error is the failure of an external system. A
+//! [`crate::tables::Fault`] stops the member.
 
 use prost::Message;
 
@@ -103,7 +104,11 @@ impl Outcome {
         match self.answer {
             Some(Answer::Done(done)) => Ok(done),
             Some(Answer::Refused(refusal)) => Err(refusal),
-            None => Err(Refusal::new(Class::Broken, "empty-outcome", "the stored outcome of this command is corrupt")),
+            None => Err(Refusal::new(
+                Class::Broken,
+                "empty-outcome",
+                "the stored outcome of this command is corrupt",
+            )),
         }
     }
 }

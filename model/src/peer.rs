@@ -1,9 +1,9 @@
 //! The messages of the RPCs between members, other than Raft's own.
 //!
-//! They are neither replicated nor stored, but their prost tags follow the same rules, because two releases talk to each other during an
-//! upgrade. The conductor serves all of them. Lease and plan calls go to the leader, [`method::STATUS`] and [`method::STRAYS`] to any
-//! member, and the rest to the cluster's owner. Any other member fails those with a retryable "not the owner": look up the owner again and
-//! retry.
+//! They are neither replicated nor stored, but their prost tags follow the same rules, because two releases
+//! talk to each other during an upgrade. The conductor serves all of them. Lease and plan calls go to the
+//! leader, [`method::STATUS`] and [`method::STRAYS`] to any member, and the rest to the cluster's owner. Any
+//! other member fails those with a retryable "not the owner": look up the owner again and retry.
 
 use prost::Message;
 
@@ -22,7 +22,8 @@ pub mod session;
 pub mod method {
     /// [`super::GrantRequest`] → [`super::Grant`]; to the leader.
     pub const GRANT: &str = "lease.grant";
-    /// [`super::ReleaseRequest`] → nothing; the leader asks the owner to finish or park its step and release the cluster.
+    /// [`super::ReleaseRequest`] → nothing; the leader asks the owner to finish or park its step and release
+    /// the cluster.
     pub const RELEASE: &str = "ownership.release";
     /// [`super::StatusRequest`] → [`super::OwnershipStatus`]; to any member, about itself.
     pub const STATUS: &str = "ownership.status";
@@ -44,7 +45,8 @@ pub mod method {
     pub const SURVEY: &str = "cluster.survey";
     /// [`super::join::JoinRequest`] → [`super::join::JoinResponse`].
     pub const JOIN: &str = "cluster.join";
-    /// [`super::TunnelRequest`] → stream of a master's bytes; to any member, which refuses unless it holds a tunnel of the cluster.
+    /// [`super::TunnelRequest`] → stream of a master's bytes; to any member, which refuses unless it holds a
+    /// tunnel of the cluster.
     pub const TUNNEL_OPEN: &str = "tunnel.open";
     /// [`super::TunnelRequest`] → nothing; to the member that has opened the tunnel.
     pub const TUNNEL_WRITE: &str = "tunnel.write";
@@ -54,7 +56,8 @@ pub mod method {
     pub const POD_LOGS: &str = "pod.logs";
     /// [`super::ExecuteRequest`] → stream of [`super::Output`], the last with `ended`.
     pub const EXECUTE: &str = "container.execute";
-    /// [`super::session::SessionOpen`] → stream of [`super::Output`], the first empty and the last with `ended`.
+    /// [`super::session::SessionOpen`] → stream of [`super::Output`], the first empty and the last with
+    /// `ended`.
     pub const SESSION_OPEN: &str = "session.open";
     /// [`super::session::SessionInput`] → nothing; to the member that has opened the session.
     pub const SESSION_INPUT: &str = "session.input";
@@ -85,8 +88,8 @@ pub struct ReleaseRequest {
     pub reason: i32,
 }
 
-/// A lease from the leader. It runs from when the member *sent* its request, and covers the clusters that the state at `index` assigns to
-/// the member's incarnation.
+/// A lease from the leader. It runs from when the member *sent* its request, and covers the clusters that the
+/// state at `index` assigns to the member's incarnation.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct Grant {
     /// The index of a read-index round begun after the request arrived.
@@ -275,8 +278,8 @@ pub struct PodLogsRequest {
     pub container: Option<String>,
 }
 
-/// Asks the owner to run an accepted execute operation and stream its output. Without this call within 15 seconds of acceptance, the
-/// operation fails without running.
+/// Asks the owner to run an accepted execute operation and stream its output. Without this call within 15
+/// seconds of acceptance, the operation fails without running.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct ExecuteRequest {
     /// The operation.
@@ -293,7 +296,8 @@ pub struct Output {
     /// Bytes, both streams interleaved.
     #[prost(bytes = "bytes", tag = "1")]
     pub data: bytes::Bytes,
-    /// Set in the last message: the result of a command, the end of followed logs, or the engine's error for any stream.
+    /// Set in the last message: the result of a command, the end of followed logs, or the engine's error for
+    /// any stream.
     #[prost(message, optional, tag = "2")]
     pub ended: Option<Ended>,
     /// Whether the bytes are from standard error. Only sessions tell.

@@ -1,8 +1,9 @@
 //! The typed layer over `tables`: each record defines its table, its key and its index rows.
 //!
-//! Invariant: the index rows are exactly those of the stored records. [`put`] deletes the rows that only the previous version had, so
-//! records must not be written any other way. Index keys end with the record's key, so a list needs no second lookup to find it. Index rows
-//! can also carry a summary of the record ([`Record::covered`]), or all of it ([`Record::CLUSTERED`]), which makes a page one scan.
+//! Invariant: the index rows are exactly those of the stored records. [`put`] deletes the rows that only the
+//! previous version had, so records must not be written any other way. Index keys end with the record's key,
+//! so a list needs no second lookup to find it. Index rows can also carry a summary of the record
+//! ([`Record::covered`]), or all of it ([`Record::CLUSTERED`]), which makes a page one scan.
 
 use prost::Message;
 
@@ -23,7 +24,8 @@ pub trait Record: Message + Default + Clone + PartialEq {
     const CLUSTERED: &[Index] = &[];
     /// Returns the key within the table.
     fn key(&self) -> Vec<u8>;
-    /// Returns an (index, sort key) pair for each index row. [`index_prefix`] turns a pair into the row's prefix.
+    /// Returns an (index, sort key) pair for each index row. [`index_prefix`] turns a pair into the row's
+    /// prefix.
     fn indexes(&self) -> Vec<(Index, Vec<u8>)> {
         Vec::new()
     }
@@ -166,7 +168,8 @@ pub fn id_serial_key(id: &[u8; 16], serial: u64) -> Vec<u8> {
     joined([id, &serial.to_be_bytes()])
 }
 
-/// Encodes a text as part of a sort key. It ends with a zero byte, which `command::texts` bans from the text itself.
+/// Encodes a text as part of a sort key. It ends with a zero byte, which `command::texts` bans from the text
+/// itself.
 pub fn text_key(text: &str) -> Vec<u8> {
     joined([text.as_bytes(), &[0]])
 }
@@ -185,7 +188,8 @@ pub(crate) fn clustered<R: Record>(row: &[u8]) -> bool {
     R::CLUSTERED.iter().any(|index| row.get(1) == Some(&(*index as u8)))
 }
 
-/// Like `encode_to_vec`, but into a buffer that cannot grow, which makes each of the many small writes cheaper.
+/// Like `encode_to_vec`, but into a buffer that cannot grow, which makes each of the many small writes
+/// cheaper.
 pub fn encode(message: &impl Message) -> Vec<u8> {
     let mut bytes = vec![0; message.encoded_len()];
     message.encode_raw(&mut bytes.as_mut_slice());
@@ -194,7 +198,10 @@ pub fn encode(message: &impl Message) -> Vec<u8> {
 
 /// Decodes a stored record.
 pub fn decode<R: Message + Default>(key: &[u8], value: &[u8]) -> Result<R, Fault> {
-    R::decode(value).map_err(|error| Fault::Record { key: format!("{:?}", bytes::Bytes::copy_from_slice(key)), reason: error.to_string() })
+    R::decode(value).map_err(|error| Fault::Record {
+        key: format!("{:?}", bytes::Bytes::copy_from_slice(key)),
+        reason: error.to_string(),
+    })
 }
 
 /// Returns the record under `key` of its table.
@@ -273,7 +280,8 @@ pub fn all<R: Record>(view: &(impl View + ?Sized)) -> Result<Vec<R>, Fault> {
     Ok(records)
 }
 
-/// Returns the keys (within `R`'s table) of up to `limit` rows of `index` under `sort`, in order. `key_len` is the length of `R`'s keys.
+/// Returns the keys (within `R`'s table) of up to `limit` rows of `index` under `sort`, in order. `key_len`
+/// is the length of `R`'s keys.
 pub fn keys_by<R: Record>(
     view: &(impl View + ?Sized),
     index: Index,
@@ -293,7 +301,12 @@ pub fn keys_by<R: Record>(
 }
 
 /// Returns up to `limit` records of `index` under `sort`, in order. Their keys must be 16-byte IDs.
-pub fn list_by<R: Record>(view: &(impl View + ?Sized), index: Index, sort: &[u8], limit: usize) -> Result<Vec<R>, Fault> {
+pub fn list_by<R: Record>(
+    view: &(impl View + ?Sized),
+    index: Index,
+    sort: &[u8],
+    limit: usize,
+) -> Result<Vec<R>, Fault> {
     let mut records = Vec::new();
     for key in keys_by::<R>(view, index, sort, 16, limit)? {
         if let Some(record) = get(view, &key)? {
@@ -303,8 +316,14 @@ pub fn list_by<R: Record>(view: &(impl View + ?Sized), index: Index, sort: &[u8]
     Ok(records)
 }
 
-/// Returns one page of the rows of `index` under `sort`, each as its [`SortKey`] followed by the record key. Reads no other rows.
-pub fn rows<P: SortKey>(view: &(impl View + ?Sized), index: Index, sort: &[u8], page: &Page<P>) -> Result<Vec<Vec<u8>>, Fault> {
+/// Returns one page of the rows of `index` under `sort`, each as its [`SortKey`] followed by the record key.
+/// Reads no other rows.
+pub fn rows<P: SortKey>(
+    view: &(impl View + ?Sized),
+    index: Index,
+    sort: &[u8],
+    page: &Page<P>,
+) -> Result<Vec<Vec<u8>>, Fault> {
     walk(view, index_prefix(index, sort), page, Vec::new(), |row, _| Ok(Some(row.to_vec())))
 }
 
@@ -338,19 +357,33 @@ fn walk<T, P: SortKey>(
 }
 
 /// Returns the records of one page of `index` under `sort`.
-pub fn page<R: Record, P: SortKey>(view: &(impl View + ?Sized), index: Index, sort: &[u8], page: &Page<P>) -> Result<Vec<R>, Fault> {
+pub fn page<R: Record, P: SortKey>(
+    view: &(impl View + ?Sized),
+    index: Index,
+    sort: &[u8],
+    page: &Page<P>,
+) -> Result<Vec<R>, Fault> {
     if !R::CLUSTERED.contains(&index) {
         return collect(view, rows(view, index, sort, page)?.iter().filter_map(|row| P::record_key(row)));
     }
-    walk(view, index_prefix(index, sort), page, Vec::with_capacity(page.limit.min(USUAL_PAGE)), |row, value| match value {
-        // Written before cluster version 4.
-        [] => get(view, P::record_key(row).unwrap_or_default()),
-        whole => decode(row, whole).map(Some),
-    })
+    walk(
+        view,
+        index_prefix(index, sort),
+        page,
+        Vec::with_capacity(page.limit.min(USUAL_PAGE)),
+        |row, value| match value {
+            // Written before cluster version 4.
+            [] => get(view, P::record_key(row).unwrap_or_default()),
+            whole => decode(row, whole).map(Some),
+        },
+    )
 }
 
 /// Returns the records with these keys, in order, skipping missing ones.
-pub fn collect<'k, R: Record>(view: &(impl View + ?Sized), keys: impl Iterator<Item = &'k [u8]>) -> Result<Vec<R>, Fault> {
+pub fn collect<'k, R: Record>(
+    view: &(impl View + ?Sized),
+    keys: impl Iterator<Item = &'k [u8]>,
+) -> Result<Vec<R>, Fault> {
     let keys: Vec<Vec<u8>> = keys.map(|key| full_key(R::TABLE, key)).collect();
     let values = view.get_many(&keys)?;
     let found = keys.iter().zip(values).filter_map(|(key, value)| value.map(|value| decode(key, &value)));
@@ -358,11 +391,17 @@ pub fn collect<'k, R: Record>(view: &(impl View + ?Sized), keys: impl Iterator<I
 }
 
 /// Returns the first [`few`] records with this name that match `wanted`.
-pub fn named<R: Record>(view: &(impl View + ?Sized), index: Index, name: &str, wanted: impl Fn(&R) -> bool) -> Result<Vec<R>, Fault> {
+pub fn named<R: Record>(
+    view: &(impl View + ?Sized),
+    index: Index,
+    name: &str,
+    wanted: impl Fn(&R) -> bool,
+) -> Result<Vec<R>, Fault> {
     few(view, index, &text_key(name), wanted)
 }
 
-/// Returns a [`few`] records with this name that are in the scope and match `wanted`. Other projects' records cost a project nothing.
+/// Returns a [`few`] records with this name that are in the scope and match `wanted`. Other projects' records
+/// cost a project nothing.
 pub fn named_in<R: Record>(
     view: &(impl View + ?Sized),
     scope: Scope<'_>,
@@ -372,12 +411,19 @@ pub fn named_in<R: Record>(
 ) -> Result<Vec<R>, Fault> {
     match scope {
         Scope::All => named(view, by_name, name, wanted),
-        Scope::Project(project) => few(view, by_project_and_name, &[text_key(project), text_key(name)].concat(), wanted),
+        Scope::Project(project) => {
+            few(view, by_project_and_name, &[text_key(project), text_key(name)].concat(), wanted)
+        }
     }
 }
 
 /// Returns the first records of `index` under `sort` that match `wanted`: as many as a lookup needs.
-pub fn few<R: Record>(view: &(impl View + ?Sized), index: Index, sort: &[u8], wanted: impl Fn(&R) -> bool) -> Result<Vec<R>, Fault> {
+pub fn few<R: Record>(
+    view: &(impl View + ?Sized),
+    index: Index,
+    sort: &[u8],
+    wanted: impl Fn(&R) -> bool,
+) -> Result<Vec<R>, Fault> {
     let mut found = Vec::new();
     let mut fault = None;
     view.scan(KeyRange::prefix(&index_prefix(index, sort)), &mut |row, _| {

@@ -1,4 +1,5 @@
-//! Project visibility. An object outside the scope is reported as missing, never as forbidden, so its existence is not revealed.
+//! Project visibility. An object outside the scope is reported as missing, never as forbidden, so its
+//! existence is not revealed.
 
 use crate::command::Actor;
 

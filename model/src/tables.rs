@@ -1,7 +1,8 @@
 //! The ordered key-value interface that apply and queries need from a store.
 //!
-//! Each key starts with its table's byte (`table`); `record` is the typed layer. A failed read is a [`Fault`]: the member can no longer
-//! follow the log and stops. The traits are synchronous and deterministic.
+//! Each key starts with its table's byte (`table`); `record` is the typed layer. A failed read is a
+//! [`Fault`]: the member can no longer follow the log and stops. The traits are synchronous and
+//! deterministic.
 
 use std::collections::BTreeMap;
 
@@ -61,8 +62,8 @@ pub mod table {
     pub const WORKLOAD: u8 = b'l';
 }
 
-/// A fatal error: the store failed, or the log has an entry that this build cannot read. The member stops, because it can no longer follow
-/// the log.
+/// A fatal error: the store failed, or the log has an entry that this build cannot read. The member stops,
+/// because it can no longer follow the log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     /// The store could not be read.
@@ -85,7 +86,10 @@ pub enum Fault {
         reason: String,
     },
     /// A log entry needs a newer program.
-    #[error("log entry {index} needs cluster version {needed}, this program supports {supported}: upgrade this member")]
+    #[error(
+        "log entry {index} needs cluster version {needed}, this program supports {supported}: upgrade this \
+         member"
+    )]
     TooNew {
         /// The entry's log index.
         index: u64,
@@ -141,7 +145,8 @@ pub enum Visit {
     Stop,
 }
 
-/// A visitor for [`View::scan_each`]. Takes the prefix's position, the key and the value, which are valid only during the call.
+/// A visitor for [`View::scan_each`]. Takes the prefix's position, the key and the value, which are valid
+/// only during the call.
 pub type VisitEach<'a> = dyn FnMut(usize, &[u8], &[u8]) -> Visit + 'a;
 
 /// A consistent read-only view of the state at one log index.
@@ -154,7 +159,8 @@ pub trait View {
     fn get_many(&self, keys: &[Vec<u8>]) -> Result<Vec<Option<Bytes>>, Fault> {
         keys.iter().map(|key| self.get(key)).collect()
     }
-    /// Scans each prefix in turn; [`Visit::Stop`] ends only the current one. A store may batch many short ranges.
+    /// Scans each prefix in turn; [`Visit::Stop`] ends only the current one. A store may batch many short
+    /// ranges.
     fn scan_each(&self, prefixes: &[Vec<u8>], visit: &mut VisitEach<'_>) -> Result<(), Fault> {
         for (number, prefix) in prefixes.iter().enumerate() {
             self.scan(KeyRange::prefix(prefix), &mut |key, value| visit(number, key, value))?;

@@ -1,15 +1,18 @@
 //! Cluster versions, which let members of different releases apply the same log.
 //!
-//! The *cluster version* is replicated. A command or field that older releases do not know is written only once the cluster version says
-//! that every member knows it; such a proposal carries that number as its `min_version`. Three rules keep members identical:
+//! The *cluster version* is replicated. A command or field that older releases do not know is written only
+//! once the cluster version says that every member knows it; such a proposal carries that number as its
+//! `min_version`. Three rules keep members identical:
 //!
 //! * a member faults on an entry beyond its own [`VERSION`], because guessing would make its state diverge;
 //! * all members refuse an entry beyond the *cluster* version, because some member may not know it;
-//! * the cluster version is raised only when every member's record shows support for it, and is never lowered.
+//! * the cluster version is raised only when every member's record shows support for it, and is never
+//!   lowered.
 //!
-//! A change to the behaviour of an existing command (a limit, a refusal, a message, an index row) makes members diverge just as a new
-//! command does, but silently. It therefore gets a [`Gate`], and apply keeps the old behaviour until the cluster version opens that gate.
-//! The golden logs in `tests/compat` catch a change that has none.
+//! A change to the behaviour of an existing command (a limit, a refusal, a message, an index row) makes
+//! members diverge just as a new command does, but silently. It therefore gets a [`Gate`], and apply keeps
+//! the old behaviour until the cluster version opens that gate. The golden logs in `tests/compat` catch a
+//! change that has none.
 
 use crate::{
     Change,
@@ -31,7 +34,8 @@ pub const VERSION: u32 = 22;
 /// The cluster version from which clusters of Magnum are adopted.
 pub const ADOPTION: u32 = 22;
 
-/// The cluster version from which drained nodes leave load balancers. An older member would uncordon a node without putting it back.
+/// The cluster version from which drained nodes leave load balancers. An older member would uncordon a node
+/// without putting it back.
 pub const LEAVES_BALANCERS: u32 = 22;
 
 /// The cluster version from which the containers of every new Swarm cluster have a network of their own.
@@ -49,8 +53,8 @@ pub const VERSIONED_SPECS: u32 = 18;
 /// The cluster version of containers that serve, their streams, and encrypted specs.
 pub const SERVING: u32 = 15;
 
-/// The cluster version of an empty state, and the lowest that this build writes. Older builds were never released; they stop with an error
-/// at the first entry of this version.
+/// The cluster version of an empty state, and the lowest that this build writes. Older builds were never
+/// released; they stop with an error at the first entry of this version.
 pub const FIRST: u32 = 4;
 
 /// A change to the behaviour of apply that takes effect with a cluster version.
@@ -60,11 +64,13 @@ pub enum Gate {
     InvitationsDoNotBlockRaise,
     /// Quotas limit every [`quota::Resource`], not only clusters.
     QuotasForAllResources,
-    /// Resizes and node group changes are merged or queued ([`crate::nodegroup::change`]), and removed nodes are remembered.
+    /// Resizes and node group changes are merged or queued ([`crate::nodegroup::change`]), and removed nodes
+    /// are remembered.
     MergedGroupChanges,
     /// Commands may carry a warning, which becomes an event.
     Warnings,
-    /// Refusals, events and reasons use the wording of the `message` module instead of that of `legacy::message`.
+    /// Refusals, events and reasons use the wording of the `message` module instead of that of
+    /// `legacy::message`.
     PlainMessages,
     /// Node groups store their own backend ID, and `default-worker` may be created with an upper bound.
     Autoscaling,
@@ -76,13 +82,15 @@ pub enum Gate {
     SurplusNodes,
     /// Operations, steps and assignments store the wall-clock time beside the log time.
     WallClockTimes,
-    /// Clusters, node groups and upgrades store the IDs of the cloud resources that they name ([`crate::cluster::resolved`]).
+    /// Clusters, node groups and upgrades store the IDs of the cloud resources that they name
+    /// ([`crate::cluster::resolved`]).
     ResolvedIds,
     /// A running step stores its progress.
     StepProgress,
     /// Each finished batch restarts the timeout of its operation.
     TimeoutPerBatch,
-    /// A failed change leaves its groups at the size that they have reached, and a failed creation is not repeated by other changes.
+    /// A failed change leaves its groups at the size that they have reached, and a failed creation is not
+    /// repeated by other changes.
     ReachedSizes,
     /// An upgrade replaces the label `kube_tag` even if the user has set it.
     UpgradedKubeTag,
@@ -94,8 +102,8 @@ pub enum Gate {
     RefusedWorkloadsAreDeleted,
     /// The reason of an overdue operation says what it was waiting for.
     TimeoutsKeepTheirCause,
-    /// One project neither halts nor delays a fleet upgrade, a cluster remembers its former trusts, and new clusters are told from old
-    /// ones ([`Coverage`]).
+    /// One project neither halts nor delays a fleet upgrade, a cluster remembers its former trusts, and new
+    /// clusters are told from old ones ([`Coverage`]).
     TenantIsolation,
     /// An entry may hold a [`crate::bundle`] of proposals.
     Bundles,
@@ -151,7 +159,8 @@ pub enum Coverage {
 impl Coverage {
     /// Whether the restriction applies to this cluster.
     pub fn includes(self, view: &(impl View + ?Sized), cluster: &Cluster) -> Result<bool, Fault> {
-        let is_new = |meta: Meta| Gate::TenantIsolation.is_open(of(&meta)) && cluster.serial > meta.old_clusters;
+        let is_new =
+            |meta: Meta| Gate::TenantIsolation.is_open(of(&meta)) && cluster.serial > meta.old_clusters;
         Ok(self == Self::All || (self == Self::New && is_new(Meta::read(view)?)))
     }
 }
@@ -167,7 +176,9 @@ pub fn needed(command: &Command) -> u32 {
         Command::TemplateImport(_) | Command::QuotaImport(_) => 10,
         Command::LedgerWrite(_) => 13,
         Command::ClusterCreate(command) if command.spec.label_version > 0 => command.spec.label_version,
-        Command::ClusterChange(command) if command.target.spec.label_version > 0 => command.target.spec.label_version,
+        Command::ClusterChange(command) if command.target.spec.label_version > 0 => {
+            command.target.spec.label_version
+        }
         Command::ClusterChange(_)
         | Command::ClusterRestore(_)
         | Command::ClusterAccess(_)
@@ -225,18 +236,24 @@ pub(crate) fn raise(context: &mut Context<'_>, command: &RaiseVersion) -> Comman
     let skip_invitations = Gate::InvitationsDoNotBlockRaise.is_open(present);
     for member in record::all::<Member>(context.tables)? {
         if member.version_max < command.version && !(skip_invitations && member.is_invitation()) {
-            let message = format!("member {} supports cluster version {} only; upgrade it first", member.number, member.version_max);
+            let message = format!(
+                "member {} supports cluster version {} only; upgrade it first",
+                member.number, member.version_max
+            );
             return refuse(Class::Conflict, "member-too-old", message);
         }
     }
     if command.version > VERSION {
-        return Err(Fault::TooNew { index: context.index, needed: command.version, supported: VERSION }.into());
+        return Err(
+            Fault::TooNew { index: context.index, needed: command.version, supported: VERSION }.into()
+        );
     }
     if Gate::QuotasForAllResources.is_open(command.version) && !Gate::QuotasForAllResources.is_open(present) {
         quota::counter::initialize(context.tables)?;
     }
     let had_specs = context.meta.containers > 0 || context.meta.workloads > 0;
-    if (present + 1..=command.version).contains(&SERVING) && had_specs && !context.meta.wrapped_by.is_empty() {
+    if (present + 1..=command.version).contains(&SERVING) && had_specs && !context.meta.wrapped_by.is_empty()
+    {
         context.meta.plaintext_until = context.index;
     }
     if Gate::TenantIsolation.is_open(command.version) && !Gate::TenantIsolation.is_open(present) {
@@ -256,7 +273,10 @@ mod tests {
     fn command_above_the_cluster_version_is_refused_by_all_members() {
         let meta = Meta { version: FIRST, ..Meta::default() };
         assert!(ensure_raised(&meta, FIRST).is_ok());
-        assert_eq!(ensure_raised(&meta, FIRST + 1).map_err(|refusal| refusal.code), Err("version-not-raised"));
+        assert_eq!(
+            ensure_raised(&meta, FIRST + 1).map_err(|refusal| refusal.code),
+            Err("version-not-raised")
+        );
         assert_eq!(of(&Meta::default()), FIRST);
     }
 }

@@ -1,7 +1,7 @@
 //! Bounds the total size of a cluster's containers and workloads.
 //!
-//! The entry that starts a cluster's deletion rewrites all of them on every member. Without a bound it could exhaust the memory of all
-//! members at once.
+//! The entry that starts a cluster's deletion rewrites all of them on every member. Without a bound it could
+//! exhaust the memory of all members at once.
 
 use crate::{
     context::{Abort, Context, refuse},
@@ -22,19 +22,27 @@ pub(crate) fn of(bytes: usize) -> u64 {
     u64::try_from(bytes).unwrap_or(u64::MAX).saturating_add(OVERHEAD)
 }
 
-/// Refuses a change of one object's weight from `before` (0 if it is new) to `now` that would exceed the cluster's bound.
-pub(crate) fn ensure_fits(context: &Context<'_>, cluster: ClusterId, now: u64, before: u64) -> Result<(), Abort> {
+/// Refuses a change of one object's weight from `before` (0 if it is new) to `now` that would exceed the
+/// cluster's bound.
+pub(crate) fn ensure_fits(
+    context: &Context<'_>,
+    cluster: ClusterId,
+    now: u64,
+    before: u64,
+) -> Result<(), Abort> {
     let others = of_cluster(context.tables, cluster)?.saturating_sub(before);
     if others.saturating_add(now) > MAX_CLUSTER_WEIGHT {
         let message = format!(
-            "the containers and manifests in cluster {cluster} would have more than {MAX_CLUSTER_WEIGHT} bytes together; delete some first"
+            "the containers and manifests in cluster {cluster} would have more than {MAX_CLUSTER_WEIGHT} \
+             bytes together; delete some first"
         );
         return refuse(Class::Conflict, "cluster-full", message);
     }
     Ok(())
 }
 
-/// Sums a cluster's weights from the index rows ([`Record::covered`](crate::record::Record::covered)), without reading the records.
+/// Sums a cluster's weights from the index rows ([`Record::covered`](crate::record::Record::covered)),
+/// without reading the records.
 fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<u64, Fault> {
     let mut sum = 0_u64;
     for index in [Index::ContainerByCluster, Index::WorkloadByCluster] {

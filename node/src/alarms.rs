@@ -18,15 +18,22 @@ pub(crate) struct Alarms {
 impl Alarms {
     /// Returns each kind of alarm that can be checked now, with its message while it is raised.
     pub(crate) fn check(&self, handle: &Handle) -> Vec<(&'static str, Option<String>)> {
-        let key = encryption::current_key(handle).map(|key| ("master_key", self.missing_key(&key, handle.member())));
+        let key = encryption::current_key(handle)
+            .map(|key| ("master_key", self.missing_key(&key, handle.member())));
         let group = self.discovery.upgrade().map(|local| ("other_group", local.alarm()));
         key.into_iter().chain(group).collect()
     }
 
     fn missing_key(&self, key: &String, member: MemberId) -> Option<String> {
-        let is_missing = !key.is_empty() && self.keyring.as_ref().is_none_or(|keyring| !keyring.names().contains(key));
+        let is_missing =
+            !key.is_empty() && self.keyring.as_ref().is_none_or(|keyring| !keyring.names().contains(key));
         // A member without any key watches no file.
         let restart = if self.keyring.is_none() { ", and restart it" } else { "" };
-        is_missing.then(|| format!("member {member} lacks the master key {key}, and cannot decrypt; give it another member's key{restart}"))
+        is_missing.then(|| {
+            format!(
+                "member {member} lacks the master key {key}, and cannot decrypt; give it another member's \
+                 key{restart}"
+            )
+        })
     }
 }

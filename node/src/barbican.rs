@@ -1,8 +1,8 @@
 //! Master keys stored in Barbican, so that they are on no member's disk.
 //!
-//! Barbican secrets are immutable, so each stored key is another secret with the name in `secrets.barbican`, and the newest comes first. A
-//! member fetches them with its `[keystone]` credentials and does not start without them. Once running, it keeps its keys through a
-//! Barbican outage and loads new ones as they appear.
+//! Barbican secrets are immutable, so each stored key is another secret with the name in `secrets.barbican`,
+//! and the newest comes first. A member fetches them with its `[keystone]` credentials and does not start
+//! without them. Once running, it keeps its keys through a Barbican outage and loads new ones as they appear.
 
 use std::{sync::Arc, time::Duration};
 
@@ -28,7 +28,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// # Errors
 /// Fails if the cloud's CA certificates cannot be parsed.
 pub(crate) fn key_store(config: &Config) -> Result<Option<Arc<KeyStore>>, Error> {
-    let Some(keystone) = config.keystone.as_ref().filter(|_| config.secrets.certificates_in_barbican) else { return Ok(None) };
+    let Some(keystone) = config.keystone.as_ref().filter(|_| config.secrets.certificates_in_barbican) else {
+        return Ok(None);
+    };
     Ok(Some(Arc::new(KeyStore::new(identity::session(keystone)?))))
 }
 
@@ -64,13 +66,16 @@ impl From<openstack_client::Error> for KeyError {
                 "correct the user, its password and its project (or the application credential) in [keystone]"
             }
             openstack_client::Error::NoEndpoint { .. } => {
-                "add Barbican to the catalog (openstack endpoint create), or correct keystone.region_name or keystone.interface"
+                "add Barbican to the catalog (openstack endpoint create), or correct keystone.region_name or \
+                 keystone.interface"
             }
             openstack_client::Error::Refused { status: 403, .. } => {
-                "give the [keystone] user the member role in its project (or creator, under Barbican's legacy policy)"
+                "give the [keystone] user the member role in its project (or creator, under Barbican's \
+                 legacy policy)"
             }
             openstack_client::Error::Refused { status: 406, .. } => {
-                "the stored secret is not text: delete it, and upload the key file with `jeroboam secrets store FILE`"
+                "the stored secret is not text: delete it, and upload the key file with `jeroboam secrets \
+                 store FILE`"
             }
             _ => "check that Keystone and Barbican are up and reachable from this host",
         };
@@ -86,7 +91,9 @@ impl BarbicanKeys {
     /// # Errors
     /// Fails if the cloud's CA certificates cannot be parsed.
     pub(crate) fn from_config(config: &Config) -> Result<Option<Self>, Error> {
-        let (Some(name), Some(keystone)) = (&config.secrets.barbican, &config.keystone) else { return Ok(None) };
+        let (Some(name), Some(keystone)) = (&config.secrets.barbican, &config.keystone) else {
+            return Ok(None);
+        };
         Ok(Some(Self { session: identity::session(keystone)?, name: name.clone() }))
     }
 
@@ -102,9 +109,15 @@ impl BarbicanKeys {
                     tracing::info!(keys = keyring.names().join(" "), "loaded the master keys");
                     return Ok(keyring);
                 }
-                Err(error) if !error.transient => return Err(config::Error(format!("secrets.barbican: {error}")).into()),
-                Err(error) if Instant::now() >= until => return Err(Error::Keys(format!("secrets.barbican: {error}"))),
-                Err(error) => tracing::warn!(%error, "failed to fetch the master keys from Barbican; retrying"),
+                Err(error) if !error.transient => {
+                    return Err(config::Error(format!("secrets.barbican: {error}")).into());
+                }
+                Err(error) if Instant::now() >= until => {
+                    return Err(Error::Keys(format!("secrets.barbican: {error}")));
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "failed to fetch the master keys from Barbican; retrying")
+                }
             }
             sleep(RETRY_DELAY).await;
         }
@@ -125,11 +138,18 @@ impl BarbicanKeys {
     /// Fails if `text` is not a list of keys, or a request fails.
     pub(crate) async fn store(&self, text: &Secret) -> Result<Keyring, KeyError> {
         let text = text.text().unwrap_or_default().trim();
-        let keyring = Keyring::read(text).map_err(|error| KeyError::permanent(error.to_string(), "nothing was stored"))?;
+        let keyring = Keyring::read(text)
+            .map_err(|error| KeyError::permanent(error.to_string(), "nothing was stored"))?;
         let ids = self.ids().await?;
         let existing = self.text(&ids).await?;
         if !existing.text().unwrap_or_default().contains(text) {
-            barbican::store(&self.session, &self.name, barbican::Kind::Opaque, &openstack_client::Secret::new(text)).await?;
+            barbican::store(
+                &self.session,
+                &self.name,
+                barbican::Kind::Opaque,
+                &openstack_client::Secret::new(text),
+            )
+            .await?;
         }
         Ok(keyring)
     }
@@ -142,7 +162,10 @@ impl BarbicanKeys {
         let text = self.text(ids).await?;
         if text.bytes().is_empty() {
             let problem = format!("the [keystone] user sees no secret called {} in Barbican", self.name);
-            return Err(KeyError::permanent(problem, "`jeroboam secrets store` creates one, or uploads the keys of a file"));
+            return Err(KeyError::permanent(
+                problem,
+                "`jeroboam secrets store` creates one, or uploads the keys of a file",
+            ));
         }
         Keyring::read(text.text().unwrap_or_default()).map_err(|error| {
             let problem = format!("in the secrets called {} in Barbican: {error}", self.name);
@@ -199,7 +222,9 @@ impl KeyPoller {
         let new = self.store.read(&ids).await?;
         if new.names() != self.keyring.names() {
             let usable = encryption::require_active_key(&new, handle).await;
-            usable.map_err(|error| KeyError::permanent(error.to_string(), "upload it with `jeroboam secrets store FILE`"))?;
+            usable.map_err(|error| {
+                KeyError::permanent(error.to_string(), "upload it with `jeroboam secrets store FILE`")
+            })?;
             self.keyring.replace(&new);
             tracing::info!(keys = new.names().join(" "), "reloaded the master keys from Barbican");
         }

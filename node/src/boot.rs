@@ -1,7 +1,8 @@
-//! Starts a member's components in order: listeners and data directory, Raft, drivers, conductor, REST API, control socket, registration.
+//! Starts a member's components in order: listeners and data directory, Raft, drivers, conductor, REST API,
+//! control socket, registration.
 //!
-//! Steps that can fail on an operator's mistake (a port, the directory, certificates, tokens) run first, before anything is changed.
-//! [`Running`] owns every task.
+//! Steps that can fail on an operator's mistake (a port, the directory, certificates, tokens) run first,
+//! before anything is changed. [`Running`] owns every task.
 
 use std::{future::Future, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
@@ -86,7 +87,8 @@ pub(crate) struct Task {
 }
 
 impl Task {
-    /// Spawns the task. A panic is reported as fatal, because the member cannot work with a component missing.
+    /// Spawns the task. A panic is reported as fatal, because the member cannot work with a component
+    /// missing.
     fn start<F: Future<Output = ()> + Send + 'static>(
         platform: &Platform,
         (name, fatal): (&'static str, &FatalSender),
@@ -118,11 +120,16 @@ impl Task {
 ///
 /// # Errors
 /// Fails if the configuration, keys, addresses or data directory cannot be used, or joining fails.
-pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<Diagnostics>) -> Result<Running, Error> {
+pub(crate) async fn boot(
+    config: Config,
+    platform: Platform,
+    diagnostics: &Arc<Diagnostics>,
+) -> Result<Running, Error> {
     let identity = identity::identity(&config, &platform)?;
     let policy = identity::rules(config.api.policy.as_deref())?;
     policy.warnings().iter().for_each(|warning| tracing::warn!("api.policy: {warning}"));
-    let Components { lookups, registry, key_store, tls, autoscaler_tls, tracer, exporter } = Components::load(&config, &platform)?;
+    let Components { lookups, registry, key_store, tls, autoscaler_tls, tracer, exporter } =
+        Components::load(&config, &platform)?;
     let (keyring, keys) = encryption::keys(&config).await?;
     require_key_for_trusts(&config, keyring.as_ref())?;
     let listen = platform.network.listen(&config.api.listen).await;
@@ -145,12 +152,19 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     let conductor = conductor.with_sinks(audit::sinks(&config.audit, &config.member.name, handle.cluster())?);
     let local_peer = started.discovery.as_ref().map(discovery::Discovery::local).unwrap_or_default();
     let alarms = Alarms { keyring: keyring.clone(), discovery: local_peer };
-    let router = PeerRouter::new(handle.clone(), conductor.answers(), Arc::downgrade(diagnostics), alarms.clone());
+    let router =
+        PeerRouter::new(handle.clone(), conductor.answers(), Arc::downgrade(diagnostics), alarms.clone());
     handle.serve(Arc::new(router));
     let (fatal, fatal_reason) = watch::channel(None);
     let backups = Backups::new(handle.clone(), &config);
     let insecure = config.peer.tls_dir.is_none();
-    let handler = Arc::new(ControlHandler::new(handle.clone(), insecure, keyring.clone(), Arc::downgrade(diagnostics), backups.clone()));
+    let handler = Arc::new(ControlHandler::new(
+        handle.clone(),
+        insecure,
+        keyring.clone(),
+        Arc::downgrade(diagnostics),
+        backups.clone(),
+    ));
     let settings = api::Settings {
         keyring: keyring.clone(),
         key_store,
@@ -167,14 +181,22 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     let reload_jobs = [
         config.api.tls.as_ref().zip(tls.clone()).map(|(settings, tls)| tls.reload_job(settings.reload)),
         autoscaler.as_ref().map(AutoscalerServer::reload_job),
-        started.certificate.map(|certificate| certificate.into_reload_job(handle.cluster(), handle.member(), config.peer.tls_reload)),
+        started.certificate.map(|certificate| {
+            certificate.into_reload_job(handle.cluster(), handle.member(), config.peer.tls_reload)
+        }),
         started.discovery.as_ref().map(|discovery| discovery.reload_job(config.peer.tls_reload)),
         keyring.and_then(|keyring| encryption::reload_job(&config, keyring, handle.clone())),
     ];
     let reload_jobs: Vec<_> = reload_jobs.into_iter().flatten().collect();
     let keys = keys.map(|keys| (keys, handle.clone()));
     diagnostics.attach(handle.clone(), app.clone(), reload_jobs.clone());
-    let serve = RestServer::new(listener, api::service(app.clone()), config.api.clone(), tls, Some(conductor.tunnels()));
+    let serve = RestServer::new(
+        listener,
+        api::service(app.clone()),
+        config.api.clone(),
+        tls,
+        Some(conductor.tunnels()),
+    );
     app.add_metrics(serve.metrics());
     let limit = config.stop.requests;
     let scheduler = config.backup.as_ref().map(|schedule| Scheduler::new(backups.clone(), schedule, &app));
@@ -185,16 +207,28 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     Ok(Running {
         member: started.member,
         app,
-        conductor: Task::start(&platform, ("conductor", &fatal), |stop| run_conductor(conductor, stop, fatal.clone())),
+        conductor: Task::start(&platform, ("conductor", &fatal), |stop| {
+            run_conductor(conductor, stop, fatal.clone())
+        }),
         fatal_reason,
         traces,
         serve: Task::start(&platform, ("REST listener", &fatal), |stop| serve.run(stop, limit)),
-        autoscaler: Task::start(&platform, ("autoscaler listener", &fatal), |stop| AutoscalerServer::run(autoscaler, handle.clone(), stop)),
-        control_socket: Task::start(&platform, ("control socket", &fatal), |stop| control_socket.run(handler, backups, stop)),
+        autoscaler: Task::start(&platform, ("autoscaler listener", &fatal), |stop| {
+            AutoscalerServer::run(autoscaler, handle.clone(), stop)
+        }),
+        control_socket: Task::start(&platform, ("control socket", &fatal), |stop| {
+            control_socket.run(handler, backups, stop)
+        }),
         backups: Task::start(&platform, ("backup schedule", &fatal), |stop| Scheduler::run(scheduler, stop)),
-        discovery: Task::start(&platform, ("discovery", &fatal), |stop| discovery::run(started.discovery, stop, fatal.clone())),
-        record_keeper: Task::start(&platform, ("membership record", &fatal), |stop| started.record_keeper.run(handle.clone(), stop)),
-        registration: Task::start(&platform, ("registration", &fatal), |stop| registration::run(handle, record, registry, join, stop)),
+        discovery: Task::start(&platform, ("discovery", &fatal), |stop| {
+            discovery::run(started.discovery, stop, fatal.clone())
+        }),
+        record_keeper: Task::start(&platform, ("membership record", &fatal), |stop| {
+            started.record_keeper.run(handle.clone(), stop)
+        }),
+        registration: Task::start(&platform, ("registration", &fatal), |stop| {
+            registration::run(handle, record, registry, join, stop)
+        }),
         reload: Task::start(&platform, ("reload", &fatal), |stop| reload::run(reload_jobs, keys, stop)),
     })
 }
@@ -203,7 +237,8 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
 /// Fails if trusts are enabled without a master key: the trustor's token is only ever stored encrypted.
 fn require_key_for_trusts(config: &Config, keyring: Option<&Keyring>) -> Result<(), config::Error> {
     if config.drivers.trusts.is_some() && keyring.is_none() {
-        let reason = "trusts need a master key to encrypt the trustor's token, and this member has none; set secrets.key_file";
+        let reason = "trusts need a master key to encrypt the trustor's token, and this member has none; \
+                      set secrets.key_file";
         return Err(config::Error(format!("keystone.trustee_domain_name: {reason}")));
     }
     Ok(())
@@ -247,7 +282,10 @@ fn api_settings(config: &Config) -> api::Settings {
         certificate_lifetime: config.api.certificate_lifetime,
         credential_lifetime: config.api.credential_lifetime,
         snapshots: config.drivers.openstack.as_ref().is_some_and(|settings| settings.snapshots.is_some()),
-        development: config.cluster.is_development.then(|| Arc::new(crate::dev::Docker(config.drivers.local.clone())) as _),
+        development: config
+            .cluster
+            .is_development
+            .then(|| Arc::new(crate::dev::Docker(config.drivers.local.clone())) as _),
         network_drivers: config.api.network_drivers.clone(),
         one_service: config.api.one_service,
         console: config.api.console,
@@ -267,7 +305,10 @@ mod tests {
     use super::*;
 
     fn config(flags: &[(&str, &str)]) -> Config {
-        let flags = [("peer.insecure", "true")].iter().chain(flags).map(|(key, value)| ((*key).into(), (*value).into(), "--set".into()));
+        let flags = [("peer.insecure", "true")]
+            .iter()
+            .chain(flags)
+            .map(|(key, value)| ((*key).into(), (*value).into(), "--set".into()));
         Config::load(&config::Sources { flags: flags.collect(), ..config::Sources::default() }).unwrap()
     }
 
@@ -291,8 +332,13 @@ mod tests {
     #[tokio::test]
     async fn component_panic_is_reported() {
         let own = Executor::new(tokio::runtime::Handle::current());
-        let platform =
-            Platform { rng: Arc::new(OsRandom), wall: Arc::new(OsWallClock), network: Arc::new(Tcp), raft: own.clone(), rest: own };
+        let platform = Platform {
+            rng: Arc::new(OsRandom),
+            wall: Arc::new(OsWallClock),
+            network: Arc::new(Tcp),
+            raft: own.clone(),
+            rest: own,
+        };
         let (fatal, mut fatal_reason) = watch::channel(None);
         let part = Task::start(&platform, ("registration", &fatal), |_| async { panic!("it breaks") });
         fatal_reason.changed().await.unwrap();

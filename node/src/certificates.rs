@@ -4,8 +4,9 @@
 //! PKI/ca.pem  ca.key  cluster.id  secrets.key            from `jeroboam pki init`; only discovery needs ca.key on members
 //! PKI/member-N/ca.pem  member.pem  member.key  cluster.id  secrets.key    from `jeroboam pki member N`; this is `peer.tls_dir`
 //! ```
-//! `secrets.key` is not a TLS key but the master key that all members share (see `encryption`). The Raft group's ID is chosen with the CA
-//! because it is part of every certificate's name; the first member reads it from `cluster.id`.
+//! `secrets.key` is not a TLS key but the master key that all members share (see `encryption`). The Raft
+//! group's ID is chosen with the CA because it is part of every certificate's name; the first member reads it
+//! from `cluster.id`.
 
 mod peer;
 mod validity;
@@ -44,7 +45,8 @@ pub(crate) const CA_FILES: [&str; 4] = [CA_KEY, SECRETS, CA_CERTIFICATE, CLUSTER
 /// The staging directory in which a new CA is written.
 const STAGING: &str = ".authority.new";
 
-/// The staging directory's name once it is complete. Its files are then moved into place, by this run or the next.
+/// The staging directory's name once it is complete. Its files are then moved into place, by this run or the
+/// next.
 const STAGED: &str = ".authority";
 
 /// Creates a CA and returns the Raft group's new ID. Running it again completes an interrupted run.
@@ -91,7 +93,8 @@ fn write_ca(staging: &Path) -> Result<(), Error> {
 /// # Errors
 /// Fails if the file exists or cannot be written.
 pub fn create_master_key(path: &Path) -> Result<(), Error> {
-    let key = Keyring::generate().map_err(|error| Error::Certificates(format!("{}: {error}", path.display())))?;
+    let key =
+        Keyring::generate().map_err(|error| Error::Certificates(format!("{}: {error}", path.display())))?;
     write(path, key.text().unwrap_or_default(), 0o600)
 }
 
@@ -121,7 +124,9 @@ pub fn issue(directory: &Path, spec: &Spec) -> Result<PathBuf, Error> {
     let name = raft::tls::certificate_name(cluster, spec.member);
     let names = std::iter::once(name.clone()).chain(spec.names.iter().cloned()).collect();
     let request = Request { name, names, now_ms: OsWallClock.now_ms(), valid: spec.valid };
-    let issued = ca.issue_backdated(&request).map_err(failed(&format!("failed to issue a certificate for member {}", spec.member)))?;
+    let issued = ca
+        .issue_backdated(&request)
+        .map_err(failed(&format!("failed to issue a certificate for member {}", spec.member)))?;
     model::fault_point!("certificate::member::signed");
     let mut target = directory.join(format!("member-{}", spec.member));
     // A recovered member keeps its number in a Raft group with a new ID.
@@ -172,7 +177,11 @@ pub fn cluster_id(directory: &Path) -> Result<Option<Uuid>, Error> {
     if !path.exists() {
         return Ok(None);
     }
-    read(&path)?.trim().parse().map(Some).map_err(|_| Error::Certificates(format!("{} does not contain a UUID", path.display())))
+    read(&path)?
+        .trim()
+        .parse()
+        .map(Some)
+        .map_err(|_| Error::Certificates(format!("{} does not contain a UUID", path.display())))
 }
 
 /// Returns the path and PEM text of each readable certificate in a directory.
@@ -185,7 +194,8 @@ pub(crate) fn list(directory: &Path) -> Vec<(PathBuf, String)> {
 }
 
 fn create_directory(directory: &Path) -> Result<(), Error> {
-    fs::create_dir_all(directory).map_err(Error::system(format!("failed to create the directory {}", directory.display())))
+    fs::create_dir_all(directory)
+        .map_err(Error::system(format!("failed to create the directory {}", directory.display())))
 }
 
 /// Removes the staging directory of an interrupted run.
@@ -232,7 +242,8 @@ fn write(path: &Path, text: &str, mode: u32) -> Result<(), Error> {
         std::io::ErrorKind::AlreadyExists => already_exists(path),
         _ => Error::Certificates(format!("{}: {error}", path.display())),
     };
-    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(mode).open(path).map_err(failed)?;
+    let mut file =
+        fs::OpenOptions::new().write(true).create_new(true).mode(mode).open(path).map_err(failed)?;
     file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(failed)
 }
 
@@ -248,7 +259,12 @@ mod tests {
     use super::*;
 
     fn spec(member: u64) -> Spec {
-        Spec { member: MemberId(member), names: vec!["127.0.0.1".into()], valid: Duration::from_secs(3600), cluster: None }
+        Spec {
+            member: MemberId(member),
+            names: vec!["127.0.0.1".into()],
+            valid: Duration::from_secs(3600),
+            cluster: None,
+        }
     }
 
     #[test]
@@ -260,14 +276,29 @@ mod tests {
         PeerCertificate::load(&target).unwrap();
         assert_eq!(cluster_id(&target).unwrap(), Some(cluster));
         for secret in [target.join(KEY), target.join(SECRETS), directory.path().join(SECRETS)] {
-            assert_eq!(fs::metadata(&secret).unwrap().permissions().mode() & 0o777, 0o600, "{}", secret.display());
+            assert_eq!(
+                fs::metadata(&secret).unwrap().permissions().mode() & 0o777,
+                0o600,
+                "{}",
+                secret.display()
+            );
         }
         let key = |directory: &Path| fs::read_to_string(directory.join(SECRETS)).unwrap();
         assert_eq!(key(&target), key(directory.path()), "all members have the same");
-        assert_ne!(key(&issue(directory.path(), &spec(4)).unwrap()), fs::read_to_string(directory.path().join(CA_KEY)).unwrap());
+        assert_ne!(
+            key(&issue(directory.path(), &spec(4)).unwrap()),
+            fs::read_to_string(directory.path().join(CA_KEY)).unwrap()
+        );
         assert_eq!(fs::metadata(directory.path().join(CA_KEY)).unwrap().permissions().mode() & 0o777, 0o600);
-        assert!(init(directory.path()).unwrap_err().to_string().ends_with("ca.key already exists; nothing was overwritten"));
-        assert!(issue(directory.path(), &spec(3)).unwrap_err().to_string().contains("nothing was overwritten"));
+        assert!(
+            init(directory.path())
+                .unwrap_err()
+                .to_string()
+                .ends_with("ca.key already exists; nothing was overwritten")
+        );
+        assert!(
+            issue(directory.path(), &spec(3)).unwrap_err().to_string().contains("nothing was overwritten")
+        );
     }
 
     #[test]
@@ -295,7 +326,9 @@ mod tests {
     #[test]
     fn a_missing_file_is_named() {
         let directory = tempfile::tempdir().unwrap();
-        assert!(PeerCertificate::load(directory.path()).unwrap_err().to_string().contains("ca.pem: No such file"));
+        assert!(
+            PeerCertificate::load(directory.path()).unwrap_err().to_string().contains("ca.pem: No such file")
+        );
         assert!(issue(directory.path(), &spec(1)).unwrap_err().to_string().contains("ca.pem: No such file"));
     }
 }

@@ -1,7 +1,8 @@
 //! A client connection with a write timeout, bounded buffers and request framing checks.
 //!
-//! A client that never reads its response would pin the response in memory, so a stalled write closes the connection. Incoming bytes pass
-//! through [`crate::framing`], in pieces that keep hyper's read buffer small. Only a large head makes it grow, which needs a permit.
+//! A client that never reads its response would pin the response in memory, so a stalled write closes the
+//! connection. Incoming bytes pass through [`crate::framing`], in pieces that keep hyper's read buffer small.
+//! Only a large head makes it grow, which needs a permit.
 
 use std::{
     future::Future,
@@ -24,7 +25,8 @@ use tokio::{
 
 use crate::{connections::Slot, framing::Scanner};
 
-/// The largest read, and the largest head without a permit. hyper doubles its buffer after each read that fills its first 8 KiB.
+/// The largest read, and the largest head without a permit. hyper doubles its buffer after each read that
+/// fills its first 8 KiB.
 const READ_MAX: usize = (8 << 10) - 1;
 
 /// A client's byte stream.
@@ -32,7 +34,8 @@ pub(crate) struct ClientStream {
     io: BoxedIo,
     scan: Scanner,
     slot: Arc<Slot>,
-    /// The wait for the permit for large heads, and then the permit. It is kept, because hyper keeps its buffer.
+    /// The wait for the permit for large heads, and then the permit. It is kept, because hyper keeps its
+    /// buffer.
     large_head: Option<MaybeDone<BoxedFuture<'static, OwnedSemaphorePermit>>>,
     /// The longest time that a write may make no progress.
     write_timeout: Duration,
@@ -60,12 +63,17 @@ impl ClientStream {
         if room > 0 {
             return Poll::Ready(room);
         }
-        let permit = self.large_head.get_or_insert_with(|| maybe_done(Box::pin(Arc::clone(&self.slot).large_head())));
+        let permit =
+            self.large_head.get_or_insert_with(|| maybe_done(Box::pin(Arc::clone(&self.slot).large_head())));
         Pin::new(permit).poll(context).map(|()| READ_MAX)
     }
 
     /// [`Self::check_stall`] for a write of data, which counts as progress.
-    fn check_write(&mut self, polled: Poll<io::Result<usize>>, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
+    fn check_write(
+        &mut self,
+        polled: Poll<io::Result<usize>>,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<usize>> {
         if polled.is_ready() {
             self.slot.note_progress();
         }
@@ -73,19 +81,30 @@ impl ClientStream {
     }
 
     /// Passes on the result of a write, or fails once writes have stalled for too long.
-    fn check_stall<T>(&mut self, polled: Poll<io::Result<T>>, context: &mut Context<'_>) -> Poll<io::Result<T>> {
+    fn check_stall<T>(
+        &mut self,
+        polled: Poll<io::Result<T>>,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<T>> {
         if polled.is_ready() {
             self.stalled = None;
             return polled;
         }
         let stalled = self.stalled.get_or_insert_with(|| Box::pin(tokio::time::sleep(self.write_timeout)));
         ready!(stalled.as_mut().poll(context));
-        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "write timed out: the client is not reading the response")))
+        Poll::Ready(Err(io::Error::new(
+            io::ErrorKind::TimedOut,
+            "write timed out: the client is not reading the response",
+        )))
     }
 }
 
 impl AsyncRead for ClientStream {
-    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
         let room = ready!(self.poll_room(context)).min(buffer.remaining());
         let mut bytes = [MaybeUninit::uninit(); READ_MAX];
         let mut piece = ReadBuf::uninit(&mut bytes[..room]);
@@ -97,7 +116,11 @@ impl AsyncRead for ClientStream {
 }
 
 impl AsyncWrite for ClientStream {
-    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.io).poll_write(context, bytes);
         self.check_write(polled, context)
     }
@@ -109,7 +132,11 @@ impl AsyncWrite for ClientStream {
         let polled = Pin::new(&mut self.io).poll_shutdown(context);
         self.check_stall(polled, context)
     }
-    fn poll_write_vectored(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[io::IoSlice<'_>]) -> Poll<io::Result<usize>> {
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.io).poll_write_vectored(context, bytes);
         self.check_write(polled, context)
     }
@@ -130,9 +157,20 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 
-    async fn client_of(connections: &Arc<Connections>, room: usize) -> (tokio::io::DuplexStream, ClientStream) {
+    async fn client_of(
+        connections: &Arc<Connections>,
+        room: usize,
+    ) -> (tokio::io::DuplexStream, ClientStream) {
         let (there, here) = tokio::io::duplex(room);
-        (there, ClientStream::new(Box::new(here), TIMEOUT, Framing::default(), Arc::new(connections.admit().await)))
+        (
+            there,
+            ClientStream::new(
+                Box::new(here),
+                TIMEOUT,
+                Framing::default(),
+                Arc::new(connections.admit().await),
+            ),
+        )
     }
 
     async fn client(room: usize) -> (tokio::io::DuplexStream, ClientStream) {
@@ -159,7 +197,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn client_that_stops_reading_is_dropped() {
         let (_deaf, mut stream) = client(8).await;
-        let ended = timeout(TIMEOUT * 2, stream.write_all(&[0; 64])).await.expect("it does not wait for ever");
+        let ended =
+            timeout(TIMEOUT * 2, stream.write_all(&[0; 64])).await.expect("it does not wait for ever");
         assert_eq!(ended.unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 

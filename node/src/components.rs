@@ -1,7 +1,7 @@
 //! Builds the components that need only the configuration and the files that it names.
 //!
-//! Nothing is started or contacted here. A configuration reload and `jeroboam doctor` build the same components and drop them, so they
-//! refuse whatever a start refuses.
+//! Nothing is started or contacted here. A configuration reload and `jeroboam doctor` build the same
+//! components and drop them, so they refuse whatever a start refuses.
 
 use std::sync::Arc;
 
@@ -38,12 +38,14 @@ impl Components {
     /// Fails if a setting or a file cannot be used.
     pub(crate) fn load(config: &Config, platform: &Platform) -> Result<Self, Error> {
         let lookups = identity::lookups(config)?;
-        let registry = drivers::registry(&config.drivers).map_err(|error| config::Error(error.to_string()))?;
+        let registry =
+            drivers::registry(&config.drivers).map_err(|error| config::Error(error.to_string()))?;
         let key_store = barbican::key_store(config)?;
         let tls = config.api.tls.as_ref().map(|tls| Tls::load(&tls.certificate, &tls.key)).transpose()?;
         let autoscaler_tls = config.autoscaler.as_ref().map(autoscaler::load_tls).transpose()?;
         let (tracer, exporter) = otlp::tracer(config.tracing.as_ref(), platform)?;
-        // These two are built again later: the sinks once the group is known, and the session by a start only.
+        // These two are built again later: the sinks once the group is known, and the session by a start
+        // only.
         audit::sinks(&config.audit, &config.member.name, Uuid::nil())?;
         config.keystone.as_ref().map(identity::session).transpose()?;
         Ok(Self { lookups, registry, key_store, tls, autoscaler_tls, tracer, exporter })

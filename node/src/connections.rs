@@ -1,8 +1,9 @@
 //! Bounds the number and the memory of client connections, and shares them fairly when they run out.
 //!
-//! Each connection has a slot, which covers buffers for ordinary requests. Few connections may also have a buffer for large headers. While
-//! either kind is free, anyone may take it. When none is, the project with the most connections loses those that have waited longest for
-//! their client. Connections without a valid token count as one project.
+//! Each connection has a slot, which covers buffers for ordinary requests. Few connections may also have a
+//! buffer for large headers. While either kind is free, anyone may take it. When none is, the project with
+//! the most connections loses those that have waited longest for their client. Connections without a valid
+//! token count as one project.
 //!
 //! A connection whose handler is running is never closed, because that could interrupt a write.
 
@@ -36,7 +37,8 @@ const TLS_BYTES: usize = 72 << 10;
 /// Large headers get `api.connection_memory_bytes` divided by this.
 const LARGE_HEADS_DIVISOR: usize = 8;
 
-/// A connection is kept for this long after it was accepted or its response made progress, so that a working client is not cut off.
+/// A connection is kept for this long after it was accepted or its response made progress, so that a working
+/// client is not cut off.
 const GRACE: Duration = Duration::from_millis(250);
 
 /// The delay before looking again for a connection to close.
@@ -87,7 +89,12 @@ pub(crate) struct Slot {
 impl Pool {
     fn new(size: usize) -> Self {
         let size = size.max(1);
-        Self { size, free: Arc::new(Semaphore::new(size)), turn: tokio::sync::Mutex::default(), exhausted: AtomicBool::new(false) }
+        Self {
+            size,
+            free: Arc::new(Semaphore::new(size)),
+            turn: tokio::sync::Mutex::default(),
+            exhausted: AtomicBool::new(false),
+        }
     }
 }
 
@@ -97,7 +104,10 @@ impl Connections {
         let each = if settings.tls.is_some() { TLS_BYTES } else { PLAIN_BYTES };
         let slots = settings.connections.min((settings.connection_memory_bytes - large_heads) / each);
         if slots < settings.connections {
-            tracing::info!(connections = slots, "api.connection_memory_bytes allows fewer connections than api.connections");
+            tracing::info!(
+                connections = slots,
+                "api.connection_memory_bytes allows fewer connections than api.connections"
+            );
         }
         // A buffer grows by doubling.
         Self::with_sizes(slots, large_heads / (2 * settings.header_bytes))
@@ -114,10 +124,16 @@ impl Connections {
         }
     }
 
-    /// Returns a slot for a new connection. Waits only while every connection is being served, which the API's timeouts bound.
+    /// Returns a slot for a new connection. Waits only while every connection is being served, which the
+    /// API's timeouts bound.
     pub(crate) async fn admit(self: &Arc<Self>) -> Slot {
         let permit = self.acquire(&self.slots, |_| true).await;
-        let slot = Slot { connections: Arc::clone(self), id: self.next_id.fetch_add(1, Relaxed), entry: Arc::default(), _permit: permit };
+        let slot = Slot {
+            connections: Arc::clone(self),
+            id: self.next_id.fetch_add(1, Relaxed),
+            entry: Arc::default(),
+            _permit: permit,
+        };
         slot.note_progress();
         self.open().insert(slot.id, Arc::clone(&slot.entry));
         slot
@@ -127,7 +143,11 @@ impl Connections {
         let open = self.slots.size - self.slots.free.available_permits();
         out.gauge(New("http_connections"), "Open client connections.", open as u64)?;
         out.gauge(New("http_connections_limit"), "The most client connections.", self.slots.size as u64)?;
-        out.counter(New("http_evicted_connections"), "Connections closed to make room for others.", self.evicted.load(Relaxed))
+        out.counter(
+            New("http_evicted_connections"),
+            "Connections closed to make room for others.",
+            self.evicted.load(Relaxed),
+        )
     }
 
     async fn acquire(&self, pool: &Pool, holds: fn(&Entry) -> bool) -> OwnedSemaphorePermit {
@@ -144,7 +164,8 @@ impl Connections {
         }
     }
 
-    /// Closes a batch of connections of one project, among those for which `holds` is true. Returns their number.
+    /// Closes a batch of connections of one project, among those for which `holds` is true. Returns their
+    /// number.
     fn evict(&self, holds: fn(&Entry) -> bool) -> usize {
         let mut open = self.open();
         let now = self.started.elapsed();
@@ -159,7 +180,10 @@ impl Connections {
             }
         }
         let candidates = projects.into_iter().filter(|(_, (_, waiting))| !waiting.is_empty());
-        let Some((_, (_, mut waiting))) = candidates.max_by_key(|(project, (total, _))| (*total, *project)) else { return 0 };
+        let Some((_, (_, mut waiting))) = candidates.max_by_key(|(project, (total, _))| (*total, *project))
+        else {
+            return 0;
+        };
         waiting.sort_unstable();
         waiting.truncate(open.len().div_ceil(BATCH_DIVISOR));
         waiting.iter().filter_map(|(_, id)| open.remove(id)).for_each(|entry| entry.evicted.notify_one());
@@ -179,7 +203,10 @@ impl Slot {
 
     /// Starts a new grace period.
     pub(crate) fn note_progress(&self) {
-        self.entry.progress_ms.store(u64::try_from(self.connections.started.elapsed().as_millis()).unwrap_or(u64::MAX), Relaxed);
+        self.entry.progress_ms.store(
+            u64::try_from(self.connections.started.elapsed().as_millis()).unwrap_or(u64::MAX),
+            Relaxed,
+        );
     }
 
     /// Resolves when the connection must be closed.
@@ -187,14 +214,19 @@ impl Slot {
         self.entry.evicted.notified().await;
     }
 
-    /// Whether a new connection is waiting and none can be closed, so that this one should end after its response.
+    /// Whether a new connection is waiting and none can be closed, so that this one should end after its
+    /// response.
     pub(crate) fn is_wanted(&self) -> bool {
         self.connections.slots.exhausted.load(Relaxed)
     }
 
-    /// Returns the permit to buffer large headers, which must be kept as long as the buffer. `api.header_timeout` bounds the wait.
+    /// Returns the permit to buffer large headers, which must be kept as long as the buffer.
+    /// `api.header_timeout` bounds the wait.
     pub(crate) async fn large_head(self: Arc<Self>) -> OwnedSemaphorePermit {
-        let permit = self.connections.acquire(&self.connections.large_heads, |entry| entry.large_head.load(Relaxed)).await;
+        let permit = self
+            .connections
+            .acquire(&self.connections.large_heads, |entry| entry.large_head.load(Relaxed))
+            .await;
         self.note_progress();
         self.entry.large_head.store(true, Relaxed);
         permit

@@ -1,9 +1,10 @@
 //! Loads the master keys and checks that they include the Raft group's active key.
 //!
-//! The keys come from Barbican if that is configured. Otherwise they come from `secrets.key_file`, the systemd credential or the
-//! certificate directory, in that order. A member without any key starts with a warning. A member with only other keys does not start,
-//! because it could not exchange secrets with the other members. A member whose state lags may not know the active key yet. Once
-//! it does, it raises an alarm, owns no cluster and stops encrypting (`api`); apply rejects anything that it encrypted earlier.
+//! The keys come from Barbican if that is configured. Otherwise they come from `secrets.key_file`, the
+//! systemd credential or the certificate directory, in that order. A member without any key starts with a
+//! warning. A member with only other keys does not start, because it could not exchange secrets with the
+//! other members. A member whose state lags may not know the active key yet. Once it does, it raises an
+//! alarm, owns no cluster and stops encrypting (`api`); apply rejects anything that it encrypted earlier.
 
 use std::{
     os::unix::fs::MetadataExt as _,
@@ -60,7 +61,8 @@ fn in_file(config: &Config) -> Result<Option<Keyring>, Error> {
         Some(path) => read(&path).inspect(|keyring| log_loaded(&path, keyring)).map(Some),
         None => {
             tracing::warn!(
-                "no master key (secrets.key_file): clusters created through this member have no CA, and requests that need a secret get 503"
+                "no master key (secrets.key_file): clusters created through this member have no CA, and \
+                 requests that need a secret get 503"
             );
             Ok(None)
         }
@@ -95,7 +97,11 @@ pub(crate) fn read_replacement(path: &Path, handle: &Handle) -> Result<Keyring, 
 
 /// Searches the default locations for a key file.
 fn search(credentials: Option<&Path>, tls_dir: Option<&Path>) -> Option<PathBuf> {
-    [credentials, tls_dir].into_iter().flatten().map(|directory| directory.join(certificates::SECRETS)).find(|path| path.exists())
+    [credentials, tls_dir]
+        .into_iter()
+        .flatten()
+        .map(|directory| directory.join(certificates::SECRETS))
+        .find(|path| path.exists())
 }
 
 /// Reads a key file.
@@ -103,7 +109,9 @@ fn search(credentials: Option<&Path>, tls_dir: Option<&Path>) -> Option<PathBuf>
 /// # Errors
 /// Fails if it is unreadable or invalid.
 pub(crate) fn read(path: &Path) -> Result<Keyring, Error> {
-    let invalid = |reason: &dyn std::fmt::Display| config::Error(format!("secrets.key_file {}: {reason}", path.display()));
+    let invalid = |reason: &dyn std::fmt::Display| {
+        config::Error(format!("secrets.key_file {}: {reason}", path.display()))
+    };
     let text = input::read(path).map_err(|error| config::Error(format!("secrets.key_file {error}")))?;
     Ok(Keyring::read(&text).map_err(|error| invalid(&error))?)
 }
@@ -120,7 +128,8 @@ pub(crate) fn is_world_accessible(path: &Path) -> std::io::Result<bool> {
     Ok(std::fs::metadata(path)?.mode() & 0o007 != 0)
 }
 
-/// Checks the keys of a starting member. Its state may name a retired key, so only a state that a quorum confirms prevents the start.
+/// Checks the keys of a starting member. Its state may name a retired key, so only a state that a quorum
+/// confirms prevents the start.
 ///
 /// # Errors
 /// Fails if the keyring contains only other keys than the Raft group's active one.
@@ -137,13 +146,19 @@ pub(crate) async fn check_at_start(keyring: Option<&Keyring>, handle: &Handle) -
 /// As [`check_at_start`].
 pub(crate) async fn require_active_key(keyring: &Keyring, handle: &Handle) -> Result<(), Error> {
     match compare(Some(keyring), handle, Consistency::Stale).await {
-        Some(Err(local)) => compare(Some(keyring), handle, Consistency::Linearizable).await.unwrap_or(Err(local)),
+        Some(Err(local)) => {
+            compare(Some(keyring), handle, Consistency::Linearizable).await.unwrap_or(Err(local))
+        }
         _ => Ok(()),
     }
 }
 
 /// Returns `None` if the state is not available in time.
-async fn compare(keyring: Option<&Keyring>, handle: &Handle, consistency: Consistency) -> Option<Result<(), Error>> {
+async fn compare(
+    keyring: Option<&Keyring>,
+    handle: &Handle,
+    consistency: Consistency,
+) -> Option<Result<(), Error>> {
     let reading = handle.read(consistency, Instant::now() + CATCH_UP).await.ok()?;
     Some(active_key(&*reading.view).and_then(|key| require_key(keyring, &key)))
 }
@@ -175,11 +190,20 @@ pub(crate) fn require_key(keyring: Option<&Keyring>, encrypted: &str) -> Result<
         Some(keyring) if keyring.names().iter().any(|name| name == encrypted) => Ok(()),
         Some(keyring) => {
             let present = keyring.names().join(" and ");
-            let reason = format!("this member has only {present}, but the stored secrets are encrypted with the master key {encrypted}");
-            Err(config::Error(format!("[secrets]: {reason}; copy that key from another member, or from its backup")).into())
+            let reason = format!(
+                "this member has only {present}, but the stored secrets are encrypted with the master key \
+                 {encrypted}"
+            );
+            Err(config::Error(format!(
+                "[secrets]: {reason}; copy that key from another member, or from its backup"
+            ))
+            .into())
         }
         None => {
-            tracing::warn!(key = encrypted, "this member has no master key and cannot decrypt secrets; copy the key from another member");
+            tracing::warn!(
+                key = encrypted,
+                "this member has no master key and cannot decrypt secrets; copy the key from another member"
+            );
             Ok(())
         }
     }
@@ -202,7 +226,12 @@ mod tests {
         assert_eq!(search(), Some(key_in(&tls)));
         certificates::create_master_key(&key_in(&credentials)).unwrap();
         assert_eq!(search(), Some(key_in(&credentials)));
-        assert!(certificates::create_master_key(&key_in(&tls)).unwrap_err().to_string().contains("nothing was overwritten"));
+        assert!(
+            certificates::create_master_key(&key_in(&tls))
+                .unwrap_err()
+                .to_string()
+                .contains("nothing was overwritten")
+        );
     }
 
     #[test]
@@ -214,6 +243,9 @@ mod tests {
         let told = read(&path).unwrap_err().to_string();
         assert!(told.contains("k: invalid encryption key") && !told.contains("nonsense"), "{told}");
         certificates::create_master_key(&directory.path().join("good")).unwrap();
-        assert_eq!(read(&directory.path().join("good")).unwrap().name(), read(&directory.path().join("good")).unwrap().name());
+        assert_eq!(
+            read(&directory.path().join("good")).unwrap().name(),
+            read(&directory.path().join("good")).unwrap().name()
+        );
     }
 }

@@ -6,7 +6,8 @@ pub enum Error {
     /// The configuration is wrong.
     #[error("{0}")]
     Config(#[from] crate::config::Error),
-    /// The data directory is in use, foreign, damaged or not writable, or it is empty and there is neither a bootstrap flag nor a token.
+    /// The data directory is in use, foreign, damaged or not writable, or it is empty and there is neither a
+    /// bootstrap flag nor a token.
     #[error("{0}")]
     Directory(String),
     /// An address cannot be listened on.
@@ -63,7 +64,8 @@ impl Error {
         move |source| Self::System { what, source }
     }
 
-    /// Returns the exit status: 1 general failure, 2 configuration or usage, 3 data directory, 4 listen address, 5 fatal error.
+    /// Returns the exit status: 1 general failure, 2 configuration or usage, 3 data directory, 4 listen
+    /// address, 5 fatal error.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Config(_) | Self::Cloud(openstack_client::Error::Settings(_)) => 2,

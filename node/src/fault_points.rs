@@ -35,10 +35,17 @@ fn in_code() -> BTreeSet<(String, bool)> {
     }) {
         let text = fs::read_to_string(file).unwrap();
         for rest in text.split("fault_point!(").skip(1) {
-            let rest = rest.trim_start().strip_prefix('"').unwrap_or_else(|| panic!("{}: a point without a literal name", file.display()));
+            let rest = rest
+                .trim_start()
+                .strip_prefix('"')
+                .unwrap_or_else(|| panic!("{}: a point without a literal name", file.display()));
             let (name, rest) = rest.split_once('"').unwrap();
             let lossy = rest.trim_start().starts_with(',');
-            assert!(found.insert((name.to_owned(), lossy)), "{name} is there twice, again in {}", file.display());
+            assert!(
+                found.insert((name.to_owned(), lossy)),
+                "{name} is there twice, again in {}",
+                file.display()
+            );
         }
     }
     found
@@ -58,6 +65,12 @@ fn in_list() -> BTreeSet<(String, bool)> {
 fn the_list_of_fault_points_is_that_of_the_code() {
     let code = in_code();
     let list = in_list();
-    let only = |these: &BTreeSet<_>, those: &BTreeSet<_>| these.difference(those).cloned().collect::<Vec<(String, bool)>>();
-    assert_eq!((only(&code, &list), only(&list, &code)), (Vec::new(), Vec::new()), "(only in the code, only in the list)");
+    let only = |these: &BTreeSet<_>, those: &BTreeSet<_>| {
+        these.difference(those).cloned().collect::<Vec<(String, bool)>>()
+    };
+    assert_eq!(
+        (only(&code, &list), only(&list, &code)),
+        (Vec::new(), Vec::new()),
+        "(only in the code, only in the list)"
+    );
 }

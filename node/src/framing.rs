@@ -1,12 +1,12 @@
 //! Detects ambiguous HTTP/1 request framing, to prevent request smuggling.
 //!
-//! hyper silently resolves conflicting lengths as the standard says, but a proxy that resolves them differently could attribute one
-//! client's request to another. This scanner therefore inspects each request head and flags ambiguity ([`api::Framing`]); `api` then
-//! rejects the request and the connection closes.
+//! hyper silently resolves conflicting lengths as the standard says, but a proxy that resolves them
+//! differently could attribute one client's request to another. This scanner therefore inspects each request
+//! head and flags ambiguity ([`api::Framing`]); `api` then rejects the request and the connection closes.
 //!
-//! The scanner follows the same lengths as hyper and buffers only the start of one line. It stops at the first chunked body, after which
-//! [`crate::serve`] closes the connection. It never takes a length from a truncated line, because a wrong length would hide requests from
-//! it.
+//! The scanner follows the same lengths as hyper and buffers only the start of one line. It stops at the
+//! first chunked body, after which [`crate::serve`] closes the connection. It never takes a length from a
+//! truncated line, because a wrong length would hide requests from it.
 
 use api::Framing;
 
@@ -41,7 +41,16 @@ pub(crate) struct Scanner {
 
 impl Scanner {
     pub(crate) fn new(framing: Framing) -> Self {
-        Self { state: State::Start, line: Vec::new(), truncated: false, last: 0, head_bytes: 0, length: None, chunked: false, framing }
+        Self {
+            state: State::Start,
+            line: Vec::new(),
+            truncated: false,
+            last: 0,
+            head_bytes: 0,
+            length: None,
+            chunked: false,
+            framing,
+        }
     }
 
     /// The bytes that have arrived of an unfinished head.
@@ -113,12 +122,14 @@ impl Scanner {
 
     fn header(&mut self, line: &[u8]) {
         let folded = line.first().is_some_and(u8::is_ascii_whitespace);
-        let (name, value) = line.iter().position(|byte| *byte == b':').map_or((line, &[][..]), |colon| line.split_at(colon));
+        let (name, value) =
+            line.iter().position(|byte| *byte == b':').map_or((line, &[][..]), |colon| line.split_at(colon));
         let value = value.get(1..).unwrap_or_default().trim_ascii();
         if folded || name.last().is_some_and(u8::is_ascii_whitespace) {
             self.framing.set_ambiguous();
         } else if name.eq_ignore_ascii_case(b"content-length") {
-            let digits = std::str::from_utf8(value).ok().filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
+            let digits =
+                std::str::from_utf8(value).ok().filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
             match (digits.and_then(|text| text.parse().ok()), self.length) {
                 (Some(length), None) if !self.truncated => self.length = Some(length),
                 // A repeated header is rejected even if the values agree.
@@ -208,7 +219,9 @@ mod tests {
             "GET / HTTP/1.1\r\nhost: a\n\r\n".to_owned(),
             "GET / HTTP/1.1\r\nhost: a\r\n\n".to_owned(),
             format!("GET / HTTP/1.1\r\nx: {long}\nhost: a\r\n\r\n"),
-            "GET / HTTP/1.1\r\n\r\nPOST / HTTP/1.1\r\ncontent-length: 1\r\ntransfer-encoding: chunked\r\n\r\n".to_owned(),
+            "GET / HTTP/1.1\r\n\r\nPOST / HTTP/1.1\r\ncontent-length: 1\r\ntransfer-encoding: \
+             chunked\r\n\r\n"
+                .to_owned(),
         ] {
             assert!(ambiguous(&bad), "{bad:?}");
         }

@@ -1,7 +1,7 @@
 //! Discards the rest of a request that was answered before it had been read.
 //!
-//! Closing a socket with unread input resets the connection. Most clients send their whole body before they read, so they would see the
-//! reset instead of the 413, 429 or 503.
+//! Closing a socket with unread input resets the connection. Most clients send their whole body before they
+//! read, so they would see the reset instead of the 413, 429 or 503.
 
 use std::{
     future::poll_fn,
@@ -36,7 +36,8 @@ impl Linger {
     pub(crate) async fn drain(&self, mut io: BoxedIo, limit: Duration) {
         let draining = async {
             while let Ok(Ok(1..)) = timeout(SILENCE, poll_fn(|context| discard(&mut io, context))).await {
-                // All refused requests together get the processor time of one task, so that they do not delay the admitted ones.
+                // All refused requests together get the processor time of one task, so that they do not delay
+                // the admitted ones.
                 let _turn = self.turn.lock().await;
                 tokio::task::yield_now().await;
             }

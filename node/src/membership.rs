@@ -1,6 +1,7 @@
 //! Starts Raft on the data directory: as a restart, a bootstrap or a join.
 //!
-//! `plan` decides which. `record` is the evidence that keeps an emptied member from bootstrapping, and `record_keeper` writes it in time.
+//! `plan` decides which. `record` is the evidence that keeps an emptied member from bootstrapping, and
+//! `record_keeper` writes it in time.
 //!
 //! The directory is locked first, so a second process on it reads and changes nothing.
 
@@ -39,8 +40,8 @@ const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The warning for a member that has `cluster.bootstrap` and no place for its record.
-pub(crate) const UNPROTECTED: &str =
-    "cluster.bootstrap is set and no place for the membership record is writable, so a disk loss can create a second, empty Raft group";
+pub(crate) const UNPROTECTED: &str = "cluster.bootstrap is set and no place for the membership record is \
+                                      writable, so a disk loss can create a second, empty Raft group";
 
 /// A member whose Raft node is running.
 #[derive(Debug)]
@@ -67,7 +68,9 @@ pub(crate) async fn start(config: &Config, platform: &Platform) -> Result<Starte
     }
     let Plan { store, group, member, mode, certificate } = plan::plan(config, disk.clone(), platform)?;
     if is_unprotected(config) {
-        tracing::warn!("{UNPROTECTED}; set cluster.record_dir, or remove cluster.bootstrap after the first start");
+        tracing::warn!(
+            "{UNPROTECTED}; set cluster.record_dir, or remove cluster.bootstrap after the first start"
+        );
     }
     let store = match store {
         Some(store) => store,
@@ -90,7 +93,11 @@ async fn start_with_discovery(
 ) -> Result<Started, Error> {
     let (store, joined) = plan::open_for_discovery(config, settings, disk.clone())?;
     let group = store.as_ref().filter(|_| joined).map(|store| store.identity().cluster);
-    let listener = platform.network.listen(&settings.listen).await.map_err(address_error(&settings.listen, "discovery.listen"))?;
+    let listener = platform
+        .network
+        .listen(&settings.listen)
+        .await
+        .map_err(address_error(&settings.listen, "discovery.listen"))?;
     let mut discovery = Discovery::new(settings, listener, &config.peer.advertise, group, platform)?;
     let start = |local: Arc<LocalPeer>| async move {
         let (store, mode) = match store {
@@ -105,8 +112,13 @@ async fn start_with_discovery(
     Ok(Started { discovery: Some(discovery), ..started })
 }
 
-/// Gives a directory without data its identity. An `unused` store has neither a log nor a vote, so it can take any.
-async fn discover(local: &LocalPeer, disk: Arc<RocksDisk>, unused: Option<Store>) -> Result<(Store, StartMode), Error> {
+/// Gives a directory without data its identity. An `unused` store has neither a log nor a vote, so it can
+/// take any.
+async fn discover(
+    local: &LocalPeer,
+    disk: Arc<RocksDisk>,
+    unused: Option<Store>,
+) -> Result<(Store, StartMode), Error> {
     let identity = unused.as_ref().map(|store| store.identity().clone());
     let (cluster, member, mode) = match local.find_group(identity.as_ref()).await {
         Found::NoGroup(cluster) => (cluster, 1, StartMode::Bootstrap),
@@ -124,17 +136,25 @@ async fn start_raft(config: &Config, mut boot: Boot, mode: StartMode) -> Result<
     let join = Join::begin(config, &boot.store, &mode)?;
     let group = boot.store.identity().cluster;
     let number = MemberId(boot.store.identity().member);
-    let keeper = RecordKeeper::new((!config.cluster.is_development).then(|| Records::of(config)), group, number);
+    let keeper =
+        RecordKeeper::new((!config.cluster.is_development).then(|| Records::of(config)), group, number);
     boot.platform.network = keeper.guard(boot.platform.network.clone());
     if let StartMode::Join(token) = &mode {
-        keeper.write(Some(token.contacts.iter().map(|(member, address)| (member.0, address.clone())).collect()), 0).await;
+        keeper
+            .write(
+                Some(token.contacts.iter().map(|(member, address)| (member.0, address.clone())).collect()),
+                0,
+            )
+            .await;
     } else if has_had_peers(&*boot.store.state.view().map_err(directory_error)?) {
         keeper.write(None, 0).await;
     }
     let started = Instant::now();
     let member = match mode {
         StartMode::Restart => raft::restart(boot).await,
-        StartMode::Bootstrap => raft::bootstrap(boot, started + config.raft.bootstrap_wait + BOOTSTRAP_TIMEOUT).await,
+        StartMode::Bootstrap => {
+            raft::bootstrap(boot, started + config.raft.bootstrap_wait + BOOTSTRAP_TIMEOUT).await
+        }
         StartMode::Join(token) => raft::join(boot, &token, started + JOIN_TIMEOUT).await,
     };
     let member = member.map_err(|error| match error {
@@ -159,7 +179,9 @@ async fn require_recorded_peers(config: &Config, member: &Member) -> Result<(), 
     let reading = reading.map_err(|error| match error {
         // Raft has found the damage itself.
         raft::Error::Fatal(reason) => Error::Fatal(reason),
-        other => Error::Membership(format!("failed to compare the state with the membership record: {other}")),
+        other => {
+            Error::Membership(format!("failed to compare the state with the membership record: {other}"))
+        }
     })?;
     plan::require_recorded_peers(config, handle.cluster(), FIRST, &*reading.view)
 }
@@ -171,7 +193,11 @@ fn boot(config: &Config, platform: &Platform, store: Store, tls: Option<PeerTls>
         settings: config.raft.clone(),
         tls,
         listen: config.peer.listen.clone(),
-        addresses: Addresses { peer: config.peer.advertise.clone(), api: config.api.advertise.clone(), name: config.member.name.clone() },
+        addresses: Addresses {
+            peer: config.peer.advertise.clone(),
+            api: config.api.advertise.clone(),
+            name: config.member.name.clone(),
+        },
     }
 }
 
@@ -196,7 +222,8 @@ pub(crate) fn address_error(address: &str, key: &'static str) -> impl FnOnce(std
 /// Converts a storage error into one with the right exit status.
 pub(crate) fn directory_error(error: storage::Error) -> Error {
     match error {
-        // Space can be freed, so a supervisor should try again; the status of a bad directory tells it not to.
+        // Space can be freed, so a supervisor should try again; the status of a bad directory tells it not
+        // to.
         storage::Error::NoSpace { .. } => Error::Fatal(error.to_string()),
         _ => Error::Directory(error.to_string()),
     }

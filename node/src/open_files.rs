@@ -17,14 +17,18 @@ pub(crate) fn fit(config: &mut Config) {
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: hard, maximum: hard }) {
         tracing::warn!(%error, "failed to raise the limit of open files");
     }
-    let Some(limit) = getrlimit(Resource::Nofile).current.and_then(|limit| usize::try_from(limit).ok()) else { return };
+    let Some(limit) = getrlimit(Resource::Nofile).current.and_then(|limit| usize::try_from(limit).ok())
+    else {
+        return;
+    };
     // Autoscalers get at most a quarter.
     let limit = limit
         - config.autoscaler.as_mut().map_or(0, |autoscaler| {
             if autoscaler.connections > limit / 4 {
                 tracing::warn!(
                     limit,
-                    "the limit of open files allows fewer than autoscaler.connections; raise it (LimitNOFILE=, ulimit -n)"
+                    "the limit of open files allows fewer than autoscaler.connections; raise it \
+                     (LimitNOFILE=, ulimit -n)"
                 );
                 autoscaler.connections = limit / 4;
             }
@@ -37,7 +41,8 @@ pub(crate) fn fit(config: &mut Config) {
             limit,
             api,
             peers,
-            "the limit of open files allows fewer connections than configured; raise it (LimitNOFILE=, ulimit -n)"
+            "the limit of open files allows fewer connections than configured; raise it (LimitNOFILE=, \
+             ulimit -n)"
         );
     }
     config.api.connections = api;

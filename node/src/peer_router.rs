@@ -24,7 +24,12 @@ pub struct PeerRouter {
 
 impl PeerRouter {
     /// Wraps the conductor's handler.
-    pub(crate) fn new(handle: Handle, conductor: Arc<dyn CallHandler>, diagnostics: Weak<Diagnostics>, alarms: Alarms) -> Self {
+    pub(crate) fn new(
+        handle: Handle,
+        conductor: Arc<dyn CallHandler>,
+        diagnostics: Weak<Diagnostics>,
+        alarms: Alarms,
+    ) -> Self {
         Self { handle, conductor, diagnostics, alarms }
     }
 }
@@ -46,7 +51,12 @@ impl CallHandler for PeerRouter {
         self.conductor.is_urgent(method)
     }
 
-    async fn stream(&self, from: MemberId, method: &str, body: Bytes) -> Result<ByteStream<Refused>, Refused> {
+    async fn stream(
+        &self,
+        from: MemberId,
+        method: &str,
+        body: Bytes,
+    ) -> Result<ByteStream<Refused>, Refused> {
         self.conductor.stream(from, method, body).await
     }
 }

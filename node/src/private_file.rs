@@ -18,7 +18,11 @@ pub(crate) fn replace(path: &Path, text: &str) -> io::Result<()> {
     write(path, text, |file, path| file.persist(path))
 }
 
-fn write(path: &Path, text: &str, persist: fn(NamedTempFile, &Path) -> Result<File, PersistError>) -> io::Result<()> {
+fn write(
+    path: &Path,
+    text: &str,
+    persist: fn(NamedTempFile, &Path) -> Result<File, PersistError>,
+) -> io::Result<()> {
     let path = std::path::absolute(path)?;
     let directory = path.parent().unwrap_or(&path);
     let mut file = NamedTempFile::new_in(directory)?;

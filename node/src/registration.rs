@@ -1,10 +1,10 @@
 //! Registers a started member in the Raft log: its incarnation, addresses, drivers and version.
 //!
-//! From then on the leader assigns it clusters, and assignments to its earlier incarnations are void. A member that is joining also
-//! requests promotion to voter once it has caught up.
+//! From then on the leader assigns it clusters, and assignments to its earlier incarnations are void. A
+//! member that is joining also requests promotion to voter once it has caught up.
 //!
-//! The drivers include the ID of the member's Docker Engine. The engine can start late or be replaced, so the member registers again when
-//! that ID changes.
+//! The drivers include the ID of the member's Docker Engine. The engine can start late or be replaced, so the
+//! member registers again when that ID changes.
 
 use std::time::Duration;
 
@@ -23,7 +23,8 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// A new leader refuses a promotion until it has heard from enough voters, so this many refusals pass without a warning.
+/// A new leader refuses a promotion until it has heard from enough voters, so this many refusals pass without
+/// a warning.
 const QUIET_REFUSALS: u32 = 25;
 /// The delay after each further one.
 const REFUSAL_DELAY: Duration = Duration::from_secs(10);
@@ -52,7 +53,13 @@ pub(crate) fn record(config: &Config, handle: &Handle, platform: &Platform, open
 }
 
 /// Registers the member, finishes its `join`, and keeps the registered drivers current until `stop`.
-pub(crate) async fn run(handle: Handle, record: Member, registry: Registry, join: Option<Join>, stop: CancellationToken) {
+pub(crate) async fn run(
+    handle: Handle,
+    record: Member,
+    registry: Registry,
+    join: Option<Join>,
+    stop: CancellationToken,
+) {
     let work = async {
         if timeout(ENGINE_WAIT, query_engines(&handle, &registry)).await.is_err() {
             tracing::warn!("the Docker Engine does not respond; its ID will be registered later");
@@ -78,7 +85,14 @@ pub(crate) async fn run(handle: Handle, record: Member, registry: Registry, join
 async fn query_engines(handle: &Handle, registry: &Registry) {
     let member = handle.member();
     let incarnation = handle.incarnation();
-    let caller = Caller { member, incarnation, cluster: ClusterId::default(), epoch: 0, operation: None, step: "engine-id" };
+    let caller = Caller {
+        member,
+        incarnation,
+        cluster: ClusterId::default(),
+        epoch: 0,
+        operation: None,
+        step: "engine-id",
+    };
     caller.makes(registry.refresh_engine_ids()).await;
 }
 
@@ -103,11 +117,14 @@ async fn register(handle: &Handle, record: Member) {
         match result {
             Ok(written) => match written.outcome.into_result() {
                 Ok(_) => return tracing::info!(index = written.index, "member registered"),
-                // A bootstrapping member is recorded shortly after it becomes leader; a removed member never is.
+                // A bootstrapping member is recorded shortly after it becomes leader; a removed member never
+                // is.
                 Err(refusal) => tracing::info!(reason = refusal.message, "registration rejected; retrying"),
             },
             Err(error) if error.retryable() => tracing::debug!(%error, "registration failed; retrying"),
-            Err(error) => return tracing::error!(%error, "failed to register; this member will be assigned no clusters"),
+            Err(error) => {
+                return tracing::error!(%error, "failed to register; this member will be assigned no clusters");
+            }
         }
         sleep(RETRY_DELAY).await;
     }

@@ -1,8 +1,9 @@
 //! Reloads certificates and keys without a restart.
 //!
-//! Files are polled rather than watched, because tools replace them in many ways: in place, by renaming, or by switching a symlink. A set
-//! that a start would refuse, such as a new certificate with the old key, is logged and ignored. It is tried again at every poll, because
-//! the obstacle may be the clock or the Raft group's state. Open connections keep their certificates.
+//! Files are polled rather than watched, because tools replace them in many ways: in place, by renaming, or
+//! by switching a symlink. A set that a start would refuse, such as a new certificate with the old key, is
+//! logged and ignored. It is tried again at every poll, because the obstacle may be the clock or the Raft
+//! group's state. Open connections keep their certificates.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -28,14 +29,20 @@ pub(crate) struct ReloadJob {
 }
 
 impl ReloadJob {
-    /// Creates a job that polls `files` every `interval`. `prepare` reads and checks them without changing anything.
+    /// Creates a job that polls `files` every `interval`. `prepare` reads and checks them without changing
+    /// anything.
     pub(crate) fn new<A: FnOnce() + Send + 'static>(
         what: &'static str,
         files: Vec<PathBuf>,
         interval: Duration,
         prepare: impl Fn() -> Result<A, Error> + Send + Sync + 'static,
     ) -> Self {
-        Self { what, files, interval, prepare: Arc::new(move || prepare().map(|apply| Box::new(apply) as Apply)) }
+        Self {
+            what,
+            files,
+            interval,
+            prepare: Arc::new(move || prepare().map(|apply| Box::new(apply) as Apply)),
+        }
     }
 
     /// Reads and checks the files. It blocks.
@@ -54,7 +61,11 @@ impl ReloadJob {
 }
 
 /// Polls the files, and Barbican if it holds the master keys, until `stop`.
-pub(crate) async fn run(jobs: Vec<ReloadJob>, keys: Option<(barbican::KeyPoller, Handle)>, stop: CancellationToken) {
+pub(crate) async fn run(
+    jobs: Vec<ReloadJob>,
+    keys: Option<(barbican::KeyPoller, Handle)>,
+    stop: CancellationToken,
+) {
     let files = join_all(jobs.iter().map(poll));
     let keys = OptionFuture::from(keys.map(|(poller, handle)| poller.run(handle)));
     tokio::select! {
@@ -64,7 +75,8 @@ pub(crate) async fn run(jobs: Vec<ReloadJob>, keys: Option<(barbican::KeyPoller,
 }
 
 async fn poll(job: &ReloadJob) {
-    // The first round always loads: the files may have changed since startup read them, and joining can take minutes.
+    // The first round always loads: the files may have changed since startup read them, and joining can take
+    // minutes.
     let mut seen = None;
     let mut failure = None;
     loop {

@@ -29,7 +29,8 @@ pub(crate) fn run(mut config: Config, listening: impl FnOnce() -> Result<(), Err
     }
     let log_filter = telemetry::start(&config.log)?;
     open_files::fit(&mut config);
-    // Huge pages add about 45 MiB to a member and make it no faster. The allocator asks for none, but a host may give them unasked.
+    // Huge pages add about 45 MiB to a member and make it no faster. The allocator asks for none, but a host
+    // may give them unasked.
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
         tracing::debug!(%error, "failed to disable transparent huge pages");
     }
@@ -43,7 +44,8 @@ pub(crate) fn run(mut config: Config, listening: impl FnOnce() -> Result<(), Err
     };
     let watched = vec![("rest", runtimes.rest.handle().clone()), ("raft", runtimes.raft.handle().clone())];
     let diagnostics = Arc::new(Diagnostics::new(&config, log_filter, watched));
-    let signal_thread = SignalThread::start(diagnostics.clone()).map_err(Error::system("failed to start the signal thread"))?;
+    let signal_thread = SignalThread::start(diagnostics.clone())
+        .map_err(Error::system("failed to start the signal thread"))?;
     let ended = runtimes.rest.block_on(run_until_stopped(config, platform, &diagnostics, listening));
     drop((signal_thread, diagnostics));
     if let Err(error @ Error::Fatal(_)) = &ended {

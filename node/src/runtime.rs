@@ -1,7 +1,7 @@
 //! A member's two runtimes: one thread for Raft, and a worker pool for everything else.
 //!
-//! A heartbeat must never wait behind a REST request, a driver call or a scan. The Raft thread therefore also raises its priority where the
-//! system allows it (as root, or with CAP_SYS_NICE or RLIMIT_NICE).
+//! A heartbeat must never wait behind a REST request, a driver call or a scan. The Raft thread therefore also
+//! raises its priority where the system allows it (as root, or with CAP_SYS_NICE or RLIMIT_NICE).
 
 use std::{io, panic, thread::JoinHandle, time::Duration};
 
@@ -29,19 +29,26 @@ impl Runtimes {
     /// Starts both.
     pub(crate) fn start(config: config::Runtime) -> Result<Self, Error> {
         let rest = Builder::new_multi_thread()
-            .worker_threads(workers(config.workers, std::thread::available_parallelism().map_or(1, usize::from)))
+            .worker_threads(workers(
+                config.workers,
+                std::thread::available_parallelism().map_or(1, usize::from),
+            ))
             .max_blocking_threads(BLOCKING)
             .thread_name("rest")
             .enable_all()
             .build()
             .map_err(Error::system("failed to start the async runtime"))?;
-        Ok(Self { rest, raft: RaftThread::start(config.raft_nice).map_err(Error::system("failed to start the Raft thread"))? })
+        Ok(Self {
+            rest,
+            raft: RaftThread::start(config.raft_nice)
+                .map_err(Error::system("failed to start the Raft thread"))?,
+        })
     }
 
     /// Cancels all tasks, and gives those that block `grace` to finish.
     pub(crate) fn stop(self, grace: Duration) {
-        // A shutdown cannot cancel a task inside `raft::platform::blocking`. Tokio does that at the task's next timer, by a panic that
-        // would look like a crash in the log.
+        // A shutdown cannot cancel a task inside `raft::platform::blocking`. Tokio does that at the task's
+        // next timer, by a panic that would look like a crash in the log.
         let report = panic::take_hook();
         panic::set_hook(Box::new(move |panic| {
             if panic.payload_as_str() != Some(RUNTIME_STOPPED) {
@@ -53,7 +60,8 @@ impl Runtimes {
     }
 }
 
-/// Leaves a core to Raft. Beyond 16 workers the single Raft thread is the limit, and each worker only adds memory.
+/// Leaves a core to Raft. Beyond 16 workers the single Raft thread is the limit, and each worker only adds
+/// memory.
 fn workers(configured: usize, cores: usize) -> usize {
     if configured == 0 { cores.saturating_sub(1).clamp(1, 16) } else { configured }
 }
@@ -68,7 +76,11 @@ pub(crate) struct RaftThread {
 
 impl RaftThread {
     fn start(nice: i32) -> io::Result<Self> {
-        let runtime = Builder::new_current_thread().enable_all().max_blocking_threads(4).thread_name("raft-blocking").build()?;
+        let runtime = Builder::new_current_thread()
+            .enable_all()
+            .max_blocking_threads(4)
+            .thread_name("raft-blocking")
+            .build()?;
         let handle = runtime.handle().clone();
         let stop = CancellationToken::new();
         let stopped = stop.clone();
@@ -115,7 +127,8 @@ mod tests {
 
     #[test]
     fn raft_runs_on_a_thread_of_its_own_that_ends_with_its_owner() {
-        let runtimes = Runtimes::start(config::Runtime { workers: 1, raft_nice: 0, core_dumps: true }).unwrap();
+        let runtimes =
+            Runtimes::start(config::Runtime { workers: 1, raft_nice: 0, core_dumps: true }).unwrap();
         let name = async { std::thread::current().name().map(str::to_owned) };
         let raft = runtimes.raft.handle().spawn(name);
         assert_eq!(runtimes.rest.block_on(raft).unwrap().as_deref(), Some("raft"));
@@ -132,7 +145,8 @@ mod tests {
             Some("rest") => drop(reports.send(panic.payload_as_str().map(str::to_owned))),
             _ => default(panic),
         }));
-        let runtimes = Runtimes::start(config::Runtime { workers: 1, raft_nice: 0, core_dumps: true }).unwrap();
+        let runtimes =
+            Runtimes::start(config::Runtime { workers: 1, raft_nice: 0, core_dumps: true }).unwrap();
         let (scanning, scans) = std::sync::mpsc::channel();
         let tasks = [false, true].map(|crashes| {
             let _entered = runtimes.rest.enter();
@@ -144,7 +158,10 @@ mod tests {
                     scanning.send(()).unwrap();
                     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
                     // The poll panics once the runtime has stopped.
-                    let mut is_running = || panic::catch_unwind(panic::AssertUnwindSafe(|| timer.as_mut().poll(&mut context))).is_ok();
+                    let mut is_running = || {
+                        panic::catch_unwind(panic::AssertUnwindSafe(|| timer.as_mut().poll(&mut context)))
+                            .is_ok()
+                    };
                     while is_running() {
                         std::thread::yield_now();
                     }

@@ -1,13 +1,16 @@
-//! The REST listener: accepts connections, enforces their limits and shuts down gracefully. `api` handles the requests.
+//! The REST listener: accepts connections, enforces their limits and shuts down gracefully. `api` handles the
+//! requests.
 //!
-//! It speaks HTTP/1.1, with or without TLS. It limits the total connections ([`crate::connections`]), the connections per source (further
-//! ones are closed), the time and size of request headers, and stalled writes; `api` limits bodies and whole requests.
-//! Shutdown closes idle connections at once and gives running requests a limited time.
+//! It speaks HTTP/1.1, with or without TLS. It limits the total connections ([`crate::connections`]), the
+//! connections per source (further ones are closed), the time and size of request headers, and stalled
+//! writes; `api` limits bodies and whole requests. Shutdown closes idle connections at once and gives running
+//! requests a limited time.
 //!
-//! A request with a chunked body or ambiguous framing is the last on its connection, so leftover bytes cannot be taken for another request.
+//! A request with a chunked body or ambiguous framing is the last on its connection, so leftover bytes cannot
+//! be taken for another request.
 //!
-//! HTTP/2 is not offered: no Magnum client uses it, and a client that closes its flow-control window could pin responses beyond these
-//! limits.
+//! HTTP/2 is not offered: no Magnum client uses it, and a client that closes its flow-control window could
+//! pin responses beyond these limits.
 
 use std::{
     convert::Infallible,
@@ -75,7 +78,15 @@ impl RestServer {
     ) -> Self {
         let connections = Arc::new(Connections::new(&settings));
         let builder = builder(&settings);
-        let shared = Shared { router, settings, builder, tls, tunnels, linger: Linger::default(), stop: CancellationToken::new() };
+        let shared = Shared {
+            router,
+            settings,
+            builder,
+            tls,
+            tunnels,
+            linger: Linger::default(),
+            stop: CancellationToken::new(),
+        };
         Self { listener, shared: Arc::new(shared), sources: Arc::default(), connections }
     }
 
@@ -105,12 +116,16 @@ impl RestServer {
             }
         };
         if timeout(limit, finished).await.is_err() {
-            tracing::warn!(open = tasks.len(), "requests did not finish within stop.requests; closing their connections");
+            tracing::warn!(
+                open = tasks.len(),
+                "requests did not finish within stop.requests; closing their connections"
+            );
         }
         tasks.shutdown().await;
     }
 
-    /// Returns the next connection within the limits. It is accepted before it has a slot, so that room is made only for a real client.
+    /// Returns the next connection within the limits. It is accepted before it has a slot, so that room is
+    /// made only for a real client.
     async fn accept(&mut self) -> (BoxedIo, ConnectionInfo) {
         loop {
             let (io, from) = match self.listener.accept().await {
@@ -122,13 +137,18 @@ impl RestServer {
                 }
             };
             let address = source_limit::address(&from);
-            let Some(source_permit) = self.sources.try_acquire(address, self.shared.settings.connections_per_source) else {
+            let Some(source_permit) =
+                self.sources.try_acquire(address, self.shared.settings.connections_per_source)
+            else {
                 tracing::debug!(from, "connection closed: the source has reached api.connections_per_source");
                 continue;
             };
             let slot = Arc::new(self.connections.admit().await);
             let peer = Peer { address, framing: Framing::default(), activity: slot.activity().clone() };
-            return (io, ConnectionInfo { from, peer, slot, tunnel: OnceLock::new(), _source_permit: source_permit });
+            return (
+                io,
+                ConnectionInfo { from, peer, slot, tunnel: OnceLock::new(), _source_permit: source_permit },
+            );
         }
     }
 }
@@ -174,8 +194,10 @@ async fn serve(shared: &Shared, io: BoxedIo, info: &ConnectionInfo) {
         return http.await.unwrap_or_else(|error| tracing::debug!(%error, from, "connection failed"));
     };
     // hyper responds to a malformed head before it fails.
-    let responded =
-        ended.inspect_err(|error| tracing::debug!(%error, from, "connection failed")).err().is_none_or(|error| error.is_parse());
+    let responded = ended
+        .inspect_err(|error| tracing::debug!(%error, from, "connection failed"))
+        .err()
+        .is_none_or(|error| error.is_parse());
     let stream = http.into_parts().io.into_inner();
     if let Some((tunnels, cluster)) = shared.tunnels.as_ref().zip(info.tunnel.get()) {
         return tunnels.add(*cluster, stream.into_inner());
@@ -186,7 +208,11 @@ async fn serve(shared: &Shared, io: BoxedIo, info: &ConnectionInfo) {
 }
 
 /// Passes one request to the router.
-async fn handle_request(shared: &Shared, info: &ConnectionInfo, mut request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+async fn handle_request(
+    shared: &Shared,
+    info: &ConnectionInfo,
+    mut request: Request<Incoming>,
+) -> Result<Response<Body>, Infallible> {
     if let Some(tunnels) = shared.tunnels.as_ref().filter(|_| tunnel::is_requested(&request)) {
         let (response, cluster) = Box::pin(tunnel::accept(tunnels, request.headers())).await;
         cluster.map(|cluster| info.tunnel.get_or_init(|| cluster));
@@ -207,14 +233,22 @@ async fn handle_request(shared: &Shared, info: &ConnectionInfo, mut request: Req
 async fn handshake(tls: Option<&Tls>, io: BoxedIo) -> io::Result<BoxedIo> {
     Ok(match tls {
         None => io,
-        Some(tls) => Box::new(tls.acceptor().accept_with(io, |session| session.set_buffer_limit(Some(TLS_BUFFER_BYTES))).await?),
+        Some(tls) => Box::new(
+            tls.acceptor()
+                .accept_with(io, |session| session.set_buffer_limit(Some(TLS_BUFFER_BYTES)))
+                .await?,
+        ),
     })
 }
 
 fn builder(settings: &config::Api) -> http1::Builder {
     let mut builder = http1::Builder::new();
     // The timer starts when hyper begins to wait for a head, so it also closes idle connections.
-    builder.timer(TokioTimer::new()).header_read_timeout(settings.header_timeout).max_buf_size(settings.header_bytes).keep_alive(true);
+    builder
+        .timer(TokioTimer::new())
+        .header_read_timeout(settings.header_timeout)
+        .max_buf_size(settings.header_bytes)
+        .keep_alive(true);
     builder
 }
 

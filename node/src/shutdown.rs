@@ -2,7 +2,8 @@
 //!
 //! 1. `/readyz` fails, so that load balancers stop sending requests (`stop.readiness_delay`).
 //! 2. The listener closes and running requests finish (`stop.requests`).
-//! 3. The conductor finishes or parks its steps and releases its clusters while Raft still runs (`stop.conductor`).
+//! 3. The conductor finishes or parks its steps and releases its clusters while Raft still runs
+//!    (`stop.conductor`).
 //! 4. The leadership is transferred, Raft stops and the disk is flushed (`stop.transfer` within `stop.raft`).
 //!
 //! The control socket closes last, so commands work until the end.
@@ -48,14 +49,25 @@ pub(crate) async fn stop(running: Running, limits: config::Stop) {
     record_keeper.stop(GRACE).await;
     traces.stop(GRACE).await;
     control_socket.stop(GRACE).await;
-    tracing::info!(took_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX), "the member has stopped");
+    tracing::info!(
+        took_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
+        "the member has stopped"
+    );
 }
 
 async fn step(name: &'static str, limit: Duration, work: impl Future<Output = ()>) {
     let started = Instant::now();
     if timeout(limit, work).await.is_err() {
-        tracing::warn!(step = name, limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX), "shutdown step timed out; continuing");
+        tracing::warn!(
+            step = name,
+            limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX),
+            "shutdown step timed out; continuing"
+        );
     } else {
-        tracing::info!(step = name, took_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX), "stopped");
+        tracing::info!(
+            step = name,
+            took_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
+            "stopped"
+        );
     }
 }

@@ -38,10 +38,18 @@ pub(crate) struct SignalThread {
 
 impl SignalThread {
     pub(crate) fn start(diagnostics: Arc<Diagnostics>) -> io::Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(4).thread_name("reload").build()?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .max_blocking_threads(4)
+            .thread_name("reload")
+            .build()?;
         let (hangup, user1, user2) = {
             let _entered = runtime.enter();
-            (signal(SignalKind::hangup())?, signal(SignalKind::user_defined1())?, signal(SignalKind::user_defined2())?)
+            (
+                signal(SignalKind::hangup())?,
+                signal(SignalKind::user_defined1())?,
+                signal(SignalKind::user_defined2())?,
+            )
         };
         let stop = CancellationToken::new();
         let stopped = stop.clone();

@@ -1,5 +1,5 @@
-//! Limits the connections per source, so that one client cannot take them all. As for rate limits, an IPv6 /64 is one source
-//! ([`api::grouped`]).
+//! Limits the connections per source, so that one client cannot take them all. As for rate limits, an IPv6
+//! /64 is one source ([`api::grouped`]).
 //!
 //! The map has at most one entry per open connection, so it is bounded.
 
@@ -28,8 +28,13 @@ pub(crate) fn address(from: &str) -> Option<IpAddr> {
 }
 
 impl SourceLimit {
-    /// Returns a permit unless the source already holds `limit`. Connections without a known address are not counted.
-    pub(crate) fn try_acquire(self: &Arc<Self>, address: Option<IpAddr>, limit: usize) -> Option<SourcePermit> {
+    /// Returns a permit unless the source already holds `limit`. Connections without a known address are not
+    /// counted.
+    pub(crate) fn try_acquire(
+        self: &Arc<Self>,
+        address: Option<IpAddr>,
+        limit: usize,
+    ) -> Option<SourcePermit> {
         let address = address.map(api::grouped);
         if let Some(address) = address {
             let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);

@@ -6,7 +6,8 @@ use sd_notify::NotifyState;
 
 /// Reports that the member is listening.
 ///
-/// This does not wait for a quorum: the first member of a restarting Raft group has none until the second one starts.
+/// This does not wait for a quorum: the first member of a restarting Raft group has none until the second one
+/// starts.
 pub(crate) fn ready() {
     notify(NotifyState::Ready);
 }

@@ -1,10 +1,13 @@
-//! Logging, as text or JSON. Logs go to standard error; standard output is for command results. [`otlp`] exports traces.
+//! Logging, as text or JSON. Logs go to standard error; standard output is for command results. [`otlp`]
+//! exports traces.
 
 pub(crate) mod otlp;
 
 use std::io::IsTerminal as _;
 
-use tracing_subscriber::{EnvFilter, Registry, fmt, layer::SubscriberExt as _, reload, util::SubscriberInitExt as _};
+use tracing_subscriber::{
+    EnvFilter, Registry, fmt, layer::SubscriberExt as _, reload, util::SubscriberInitExt as _,
+};
 
 use crate::config::{Error, Format, Log};
 
@@ -30,7 +33,9 @@ fn parse(directives: &str) -> Result<EnvFilter, Error> {
 /// Translates the targets of releases in which all drivers were one crate.
 fn with_current_target(directive: &str) -> String {
     let Some(rest) = directive.trim_start().strip_prefix("drivers::") else {
-        return directive.strip_prefix("openstack::").map_or_else(|| directive.to_owned(), |rest| format!("openstack_client::{rest}"));
+        return directive
+            .strip_prefix("openstack::")
+            .map_or_else(|| directive.to_owned(), |rest| format!("openstack_client::{rest}"));
     };
     match rest.split([':', '=', '[']).next().unwrap_or_default() {
         "native" => rest.replacen("native", "drivers_openstack", 1),
@@ -53,7 +58,9 @@ pub(crate) fn start(log: &Log) -> Result<LogFilter, Error> {
             let colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
             registry.with(fmt::layer().with_writer(std::io::stderr).with_ansi(colours)).try_init()
         }
-        Format::Json => registry.with(fmt::layer().json().flatten_event(true).with_writer(std::io::stderr)).try_init(),
+        Format::Json => {
+            registry.with(fmt::layer().json().flatten_event(true).with_writer(std::io::stderr)).try_init()
+        }
     };
     started.map(|()| LogFilter(handle)).map_err(|error| Error(format!("failed to start logging: {error}")))
 }
@@ -62,8 +69,20 @@ pub(crate) fn start(log: &Log) -> Result<LogFilter, Error> {
 mod tests {
     #[test]
     fn released_targets_keep_their_meaning() {
-        let given = ["drivers::native::join=debug", "drivers::swarm", "openstack::session=off", "drivers_openstack::join", "drivers=trace"];
-        let current = ["drivers_openstack::join=debug", "drivers_engines::swarm", "openstack_client::session=off", given[3], given[4]];
+        let given = [
+            "drivers::native::join=debug",
+            "drivers::swarm",
+            "openstack::session=off",
+            "drivers_openstack::join",
+            "drivers=trace",
+        ];
+        let current = [
+            "drivers_openstack::join=debug",
+            "drivers_engines::swarm",
+            "openstack_client::session=off",
+            given[3],
+            given[4],
+        ];
         assert_eq!(given.map(super::with_current_target), current);
     }
 }

@@ -44,7 +44,11 @@ impl Tls {
     /// # Errors
     /// Fails if a file is missing, or the key does not match the certificate.
     pub(crate) fn load(certificate: &Path, key: &Path) -> Result<Arc<Self>, Error> {
-        Self::load_for(Profile { name: "API certificate", protocol: b"http/1.1", clients: Arc::new(NoClientAuth) }, certificate, key)
+        Self::load_for(
+            Profile { name: "API certificate", protocol: b"http/1.1", clients: Arc::new(NoClientAuth) },
+            certificate,
+            key,
+        )
     }
 
     /// As [`Self::load`], for another listener.
@@ -52,20 +56,31 @@ impl Tls {
         let (config, validity) = read(&profile, certificate, key)?;
         let config = RwLock::new(config);
         let validity = ValidityInUse::new(certificate, validity);
-        Ok(Arc::new(Self { profile, certificate: certificate.to_owned(), key: key.to_owned(), config, validity }))
+        Ok(Arc::new(Self {
+            profile,
+            certificate: certificate.to_owned(),
+            key: key.to_owned(),
+            config,
+            validity,
+        }))
     }
 
     /// Returns the job that reloads both files for new connections.
     pub(crate) fn reload_job(self: Arc<Self>, interval: Duration) -> ReloadJob {
-        ReloadJob::new(self.profile.name, vec![self.certificate.clone(), self.key.clone()], interval, move || {
-            let (config, validity) = read(&self.profile, &self.certificate, &self.key)?;
-            self.validity.check_replacement(&self.certificate, validity)?;
-            let tls = Arc::clone(&self);
-            Ok(move || {
-                *tls.config.write().unwrap_or_else(PoisonError::into_inner) = config;
-                tls.validity.set(validity);
-            })
-        })
+        ReloadJob::new(
+            self.profile.name,
+            vec![self.certificate.clone(), self.key.clone()],
+            interval,
+            move || {
+                let (config, validity) = read(&self.profile, &self.certificate, &self.key)?;
+                self.validity.check_replacement(&self.certificate, validity)?;
+                let tls = Arc::clone(&self);
+                Ok(move || {
+                    *tls.config.write().unwrap_or_else(PoisonError::into_inner) = config;
+                    tls.validity.set(validity);
+                })
+            },
+        )
     }
 
     /// Returns an acceptor with the current certificate.
@@ -75,10 +90,13 @@ impl Tls {
 }
 
 fn read(profile: &Profile, certificate: &Path, key: &Path) -> Result<(Arc<ServerConfig>, Validity), Error> {
-    let invalid = |path: &Path, reason: &dyn std::fmt::Display| Error::Certificates(format!("{}: {reason}", path.display()));
+    let invalid = |path: &Path, reason: &dyn std::fmt::Display| {
+        Error::Certificates(format!("{}: {reason}", path.display()))
+    };
     let pem = read_certificates(certificate)?;
-    let chain: Vec<CertificateDer<'static>> =
-        CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().map_err(|error| invalid(certificate, &error))?;
+    let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(pem.as_bytes())
+        .collect::<Result<_, _>>()
+        .map_err(|error| invalid(certificate, &error))?;
     let validity = Validity::of_file(certificate, &pem)?;
     let pem = read_key(key)?;
     let secret = PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|error| invalid(key, &error))?;
@@ -101,8 +119,12 @@ mod tests {
     use super::*;
 
     fn write(authority: &CertificateAuthority, certificate: &Path, key: &Path, now_ms: u64) {
-        let request =
-            Request { name: "rest.example".to_owned(), names: vec!["rest.example".to_owned()], now_ms, valid: Duration::from_secs(3600) };
+        let request = Request {
+            name: "rest.example".to_owned(),
+            names: vec!["rest.example".to_owned()],
+            now_ms,
+            valid: Duration::from_secs(3600),
+        };
         let issued = authority.issue(&request).unwrap();
         std::fs::write(certificate, issued.certificate_pem).unwrap();
         std::fs::write(key, issued.key.pem()).unwrap();

@@ -39,7 +39,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay between attempts to record the first member.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A new log begins with this many entries that have no timestamp: the membership and the first leader's blank entry.
+/// A new log begins with this many entries that have no timestamp: the membership and the first leader's
+/// blank entry.
 const FIRST_ENTRIES: u64 = 2;
 
 /// Everything needed to start a member.
@@ -65,14 +66,17 @@ pub struct Member {
     handle: Handle,
 }
 
-/// Starts the first member of a new Raft group as its only voter. The store must be empty and belong to member 1.
+/// Starts the first member of a new Raft group as its only voter. The store must be empty and belong to
+/// member 1.
 ///
 /// # Errors
-/// [`Error::Refused`] if the store is not empty; [`Error::Storage`] if members of an existing group connect within
-/// [`Settings::bootstrap_wait`]; [`Error::Fatal`] if Raft cannot start.
+/// [`Error::Refused`] if the store is not empty; [`Error::Storage`] if members of an existing group connect
+/// within [`Settings::bootstrap_wait`]; [`Error::Fatal`] if Raft cannot start.
 pub async fn bootstrap(boot: Boot, deadline: Instant) -> Result<Member, Error> {
     if boot.store.identity().member != 1 || boot.store.log.vote().is_some() {
-        return Err(Error::Refused(String::from("cannot bootstrap: a new Raft group needs member 1 with an empty data directory")));
+        return Err(Error::Refused(String::from(
+            "cannot bootstrap: a new Raft group needs member 1 with an empty data directory",
+        )));
     }
     let addresses = boot.addresses.clone();
     let member = start(boot, Admission::Founding).await?;
@@ -104,15 +108,18 @@ pub async fn restart(boot: Boot) -> Result<Member, Error> {
     Ok(member)
 }
 
-/// Starts a new member and adds it as a learner. The store must have the token's group id and member id. Idempotent.
+/// Starts a new member and adds it as a learner. The store must have the token's group id and member id.
+/// Idempotent.
 ///
 /// # Errors
-/// [`Error::Refused`] if the token is invalid or expired; [`Error::Unreachable`] or [`Error::NotNow`] at the deadline.
+/// [`Error::Refused`] if the token is invalid or expired; [`Error::Unreachable`] or [`Error::NotNow`] at the
+/// deadline.
 pub async fn join(mut boot: Boot, token: &JoinToken, deadline: Instant) -> Result<Member, Error> {
     let identity = boot.store.identity();
     if identity.cluster != token.cluster || identity.member != token.member.0 {
         let message = format!(
-            "the join token is for member {} of Raft group {}, but the data directory belongs to another member",
+            "the join token is for member {} of Raft group {}, but the data directory belongs to another \
+             member",
             token.member, token.cluster
         );
         return Err(Error::Refused(message));
@@ -142,8 +149,8 @@ impl Member {
         self.handle.fatal().await
     }
 
-    /// Shuts down gracefully: transfers leadership, waits for pending writes, stops Raft and all tasks, and flushes. Bounded by
-    /// [`Settings::transfer_timeout`] plus a few seconds.
+    /// Shuts down gracefully: transfers leadership, waits for pending writes, stops Raft and all tasks, and
+    /// flushes. Bounded by [`Settings::transfer_timeout`] plus a few seconds.
     pub async fn stop(self) {
         let core = &self.handle.core;
         let shared = &core.shared;
@@ -199,8 +206,8 @@ enum Admission {
     /// It creates the group.
     Founding,
     Settled,
-    /// The token may already have been used. The member would then be a wiped voter, whose vote could elect a leader without the committed
-    /// entries.
+    /// The token may already have been used. The member would then be a wiped voter, whose vote could elect a
+    /// leader without the committed entries.
     Pending,
 }
 
@@ -225,7 +232,8 @@ async fn start_on_runtime(boot: Boot, tasks: Arc<Tasks>, admission: Admission) -
     let Boot { store, platform, settings, tls, listen, addresses } = boot;
     let Store { log, state, snapshots, directory } = store;
     let config = config(&settings, directory.identity().cluster)?;
-    let cannot_listen = |error: io::Error| Error::Refused(format!("cannot listen for members on {listen}: {error}"));
+    let cannot_listen =
+        |error: io::Error| Error::Refused(format!("cannot listen for members on {listen}: {error}"));
     let listener = platform.network.listen(&listen).await.map_err(cannot_listen)?;
     let applied = read_applied(state.applied()).map_err(Error::storage)?;
     let mut clock = clock::stored(&log, &applied)?;
@@ -233,7 +241,8 @@ async fn start_on_runtime(boot: Boot, tasks: Arc<Tasks>, admission: Admission) -
     if clock.at_ms == 0 && directory.identity().member == 1 && log.last_index() < FIRST_ENTRIES {
         clock.at_ms = platform.wall.now_ms();
     }
-    let shared = Arc::new(Shared::new(Parts { directory, settings, platform, log, state, applied, clock, tasks }));
+    let shared =
+        Arc::new(Shared::new(Parts { directory, settings, platform, log, state, applied, clock, tasks }));
     let identity = shared.identity;
     let settings = &shared.settings;
     let peers = Arc::new(Peers::new(PeersParts {
@@ -247,12 +256,18 @@ async fn start_on_runtime(boot: Boot, tasks: Arc<Tasks>, admission: Admission) -
     }));
     let machine = StateMachine::new(shared.clone(), snapshots.clone()).map_err(Error::storage)?;
     let network = Network::new(peers.clone(), shared.clone());
-    let raft = Raft::new(identity.member.0, Arc::new(config), network, LogStore::new(shared.clone()), machine)
-        .await
-        .map_err(|fatal| Error::Fatal(shared.fatal.get().unwrap_or_else(|| fatal.to_string())))?;
-    let core = Arc::new(MemberCore { shared: shared.clone(), raft, peers, snapshots, started: Instant::now() });
-    let alone = core.raft.with_raft_state(|state| state.membership_state.effective().nodes().count() == 1).await;
-    rebootstrap::establish_founding(&core, admission == Admission::Founding || admission == Admission::Settled && alone == Ok(true))?;
+    let raft =
+        Raft::new(identity.member.0, Arc::new(config), network, LogStore::new(shared.clone()), machine)
+            .await
+            .map_err(|fatal| Error::Fatal(shared.fatal.get().unwrap_or_else(|| fatal.to_string())))?;
+    let core =
+        Arc::new(MemberCore { shared: shared.clone(), raft, peers, snapshots, started: Instant::now() });
+    let alone =
+        core.raft.with_raft_state(|state| state.membership_state.effective().nodes().count() == 1).await;
+    rebootstrap::establish_founding(
+        &core,
+        admission == Admission::Founding || admission == Admission::Settled && alone == Ok(true),
+    )?;
     let server = PeerServer {
         cluster: identity.cluster,
         member: identity.member,
@@ -265,7 +280,8 @@ async fn start_on_runtime(boot: Boot, tasks: Arc<Tasks>, admission: Admission) -
     spawn_tasks(&core, accept(Arc::new(server), listener));
     let member = Member { handle: Handle::new(core.clone()) };
     let member = if admission == Admission::Pending { member } else { participate(member).await? };
-    if let Some(recorded) = core.addresses(identity.member).filter(|recorded| recorded.peer != addresses.peer) {
+    if let Some(recorded) = core.addresses(identity.member).filter(|recorded| recorded.peer != addresses.peer)
+    {
         let advice = format!("jeroboam member set-address {} {}", identity.member, addresses.peer);
         tracing::warn!(
             recorded = recorded.peer,
@@ -301,18 +317,26 @@ fn spawn_tasks(core: &Arc<MemberCore>, accept: impl Future<Output = ()> + Send +
     tasks.spawn(supervised("compaction", compaction::run(core.clone()), on_panic()));
     tasks.spawn(supervised("divergence", divergence::run(core.clone()), on_panic()));
     tasks.spawn_on(&shared.platform.rest, supervised("reader", reader::run(core.clone()), on_panic()));
-    tasks.spawn_on(&shared.platform.rest, supervised("disk monitor", disk_monitor::run(shared.clone()), on_panic()));
+    tasks.spawn_on(
+        &shared.platform.rest,
+        supervised("disk monitor", disk_monitor::run(shared.clone()), on_panic()),
+    );
 }
 
 fn config(settings: &Settings, cluster: Uuid) -> Result<Config, Error> {
-    if settings.heartbeat.is_zero() || settings.heartbeat >= settings.election_min || settings.election_min >= settings.election_max {
-        return Err(Error::Refused(String::from("invalid Raft timeouts: 0 < heartbeat < election_min < election_max must hold")));
+    if settings.heartbeat.is_zero()
+        || settings.heartbeat >= settings.election_min
+        || settings.election_min >= settings.election_max
+    {
+        return Err(Error::Refused(String::from(
+            "invalid Raft timeouts: 0 < heartbeat < election_min < election_max must hold",
+        )));
     }
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     Config {
         cluster_name: cluster.to_string(),
-        // The timers are in `election` and `heartbeat`. To openraft, these three are then only the timeout of a heartbeat, the timeout of a
-        // vote, and how long a leader without a quorum accepts proposals.
+        // The timers are in `election` and `heartbeat`. To openraft, these three are then only the timeout of
+        // a heartbeat, the timeout of a vote, and how long a leader without a quorum accepts proposals.
         enable_tick: false,
         enable_elect: false,
         enable_heartbeat: false,
@@ -394,11 +418,20 @@ async fn record_first_member(core: Arc<MemberCore>) {
         let deadline = Instant::now() + Duration::from_secs(5);
         if let Ok(reading) = core.read(Consistency::Linearizable, deadline).await {
             match model::record::all::<MemberRecord>(&*reading.view) {
-                Ok(members) if members.is_empty() && model::meta::Meta::read(&*reading.view).is_ok_and(|meta| meta.members == 0) => {
+                Ok(members)
+                    if members.is_empty()
+                        && model::meta::Meta::read(&*reading.view).is_ok_and(|meta| meta.members == 0) =>
+                {
                     let addresses = core.addresses(own).unwrap_or_default();
                     let Addresses { peer, api, name } = addresses;
-                    let record = MemberRecord { name, peer_address: peer, api_address: api, ..MemberRecord::default() };
-                    // The version comes first, so that a start that is interrupted between the two entries repeats both.
+                    let record = MemberRecord {
+                        name,
+                        peer_address: peer,
+                        api_address: api,
+                        ..MemberRecord::default()
+                    };
+                    // The version comes first, so that a start that is interrupted between the two entries
+                    // repeats both.
                     let recorded = async {
                         upgrade::finalize(&core, None, deadline).await?;
                         membership::join_member(&core, record, deadline).await

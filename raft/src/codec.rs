@@ -1,6 +1,7 @@
 //! The encoding of Raft's types, on disk and on the wire.
 //!
-//! The prost tags below define the format, and a tag is never reused. openraft's own serialization is not used.
+//! The prost tags below define the format, and a tag is never reused. openraft's own serialization is not
+//! used.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +34,10 @@ impl From<DecodeError> for std::io::Error {
 }
 
 /// Decodes a message. `what` names it in the error.
-pub(crate) fn decode<M: Message + Default>(what: &'static str, bytes: impl bytes::Buf) -> Result<M, DecodeError> {
+pub(crate) fn decode<M: Message + Default>(
+    what: &'static str,
+    bytes: impl bytes::Buf,
+) -> Result<M, DecodeError> {
     M::decode(bytes).map_err(|error| DecodeError::new(what, error))
 }
 
@@ -79,7 +83,10 @@ impl From<Vote> for VoteRecord {
 
 impl From<VoteRecord> for Vote {
     fn from(record: VoteRecord) -> Self {
-        Self { leader_id: LeaderId { term: record.term, node_id: record.member }, committed: record.committed }
+        Self {
+            leader_id: LeaderId { term: record.term, node_id: record.member },
+            committed: record.committed,
+        }
     }
 }
 
@@ -112,7 +119,10 @@ impl From<&Node> for NodeRecord {
 
 impl From<NodeRecord> for Node {
     fn from(record: NodeRecord) -> Self {
-        Self { addresses: Addresses { peer: record.peer, api: record.api, name: record.name }, leaving: record.leaving }
+        Self {
+            addresses: Addresses { peer: record.peer, api: record.api, name: record.name },
+            leaving: record.leaving,
+        }
     }
 }
 
@@ -128,7 +138,11 @@ pub(crate) struct MembershipRecord {
 impl From<&Membership> for MembershipRecord {
     fn from(membership: &Membership) -> Self {
         Self {
-            voters: membership.get_joint_config().iter().map(|set| VotersRecord { members: set.iter().copied().collect() }).collect(),
+            voters: membership
+                .get_joint_config()
+                .iter()
+                .map(|set| VotersRecord { members: set.iter().copied().collect() })
+                .collect(),
             members: membership.nodes().map(|(id, node)| (*id, node.into())).collect(),
         }
     }
@@ -138,8 +152,10 @@ impl TryFrom<MembershipRecord> for Membership {
     type Error = DecodeError;
 
     fn try_from(record: MembershipRecord) -> Result<Self, DecodeError> {
-        let voters: Vec<BTreeSet<u64>> = record.voters.into_iter().map(|set| set.members.into_iter().collect()).collect();
-        let members: BTreeMap<u64, Node> = record.members.into_iter().map(|(id, node)| (id, node.into())).collect();
+        let voters: Vec<BTreeSet<u64>> =
+            record.voters.into_iter().map(|set| set.members.into_iter().collect()).collect();
+        let members: BTreeMap<u64, Node> =
+            record.members.into_iter().map(|(id, node)| (id, node.into())).collect();
         if voters.is_empty() && members.is_empty() {
             return Ok(Self::default());
         }
@@ -259,7 +275,10 @@ pub(crate) fn decode_entry(bytes: Bytes) -> Result<Entry, DecodeError> {
 
 /// Decodes a stored membership. `None` gives the empty membership.
 pub(crate) fn decode_membership(bytes: Option<&[u8]>) -> Result<StoredMembership, DecodeError> {
-    bytes.map_or_else(|| Ok(StoredMembership::default()), |bytes| decode::<StoredMembershipRecord>("membership", bytes)?.try_into())
+    bytes.map_or_else(
+        || Ok(StoredMembership::default()),
+        |bytes| decode::<StoredMembershipRecord>("membership", bytes)?.try_into(),
+    )
 }
 
 /// Encodes a stored membership.
@@ -282,7 +301,11 @@ mod tests {
 
     #[test]
     fn entries_round_trip() {
-        let addresses = Addresses { peer: String::from("10.0.0.1:7000"), api: String::from("http://x"), name: String::from("one") };
+        let addresses = Addresses {
+            peer: String::from("10.0.0.1:7000"),
+            api: String::from("http://x"),
+            name: String::from("one"),
+        };
         let nodes = BTreeMap::from([
             (1, Node { addresses: addresses.clone(), leaving: true }),
             (2, addresses.clone().into()),

@@ -31,7 +31,8 @@ pub enum Error {
     /// The request is invalid in the current state; a retry will not help.
     #[error("{0}")]
     Refused(String),
-    /// The request cannot be served now, but a retry may succeed, possibly on another member. A write may have been applied.
+    /// The request cannot be served now, but a retry may succeed, possibly on another member. A write may
+    /// have been applied.
     #[error("temporarily unavailable: {0}")]
     NotNow(String),
     /// The other member could not be reached, or the connection broke before its response.
@@ -53,8 +54,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether the same request may succeed later without a change by the caller. For writes this says nothing about whether the first
-    /// attempt took effect; see [`Error::Timeout`].
+    /// Whether the same request may succeed later without a change by the caller. For writes this says
+    /// nothing about whether the first attempt took effect; see [`Error::Timeout`].
     pub fn retryable(&self) -> bool {
         match self {
             Self::NoLeader { .. }

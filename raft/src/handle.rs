@@ -1,7 +1,7 @@
 //! The public interface to consensus: a cheap, cloneable handle.
 //!
-//! Methods may be called from any runtime. Each takes a short lock and uses one channel; tasks on the Raft runtime do the work in batches.
-//! No wait outlasts the caller's deadline.
+//! Methods may be called from any runtime. Each takes a short lock and uses one channel; tasks on the Raft
+//! runtime do the work in batches. No wait outlasts the caller's deadline.
 
 use std::{sync::Arc, time::Duration};
 
@@ -37,8 +37,9 @@ impl Handle {
         Self { core, fail_fast: false }
     }
 
-    /// Returns a handle for client requests. While this member cannot serve, its reads and writes fail immediately instead of at their
-    /// deadline, so that the client can try another member. They still wait out an ordinary failover.
+    /// Returns a handle for client requests. While this member cannot serve, its reads and writes fail
+    /// immediately instead of at their deadline, so that the client can try another member. They still wait
+    /// out an ordinary failover.
     #[must_use]
     pub fn fail_fast(self) -> Self {
         Self { fail_fast: true, ..self }
@@ -49,8 +50,13 @@ impl Handle {
         readiness::unready(&self.core)
     }
 
-    /// Runs a request that needs a quorum. `abandoned` gives its error if this member stops being able to serve meanwhile.
-    async fn with_quorum<T>(&self, request: impl Future<Output = Result<T, Error>>, abandoned: fn(Unready) -> Error) -> Result<T, Error> {
+    /// Runs a request that needs a quorum. `abandoned` gives its error if this member stops being able to
+    /// serve meanwhile.
+    async fn with_quorum<T>(
+        &self,
+        request: impl Future<Output = Result<T, Error>>,
+        abandoned: fn(Unready) -> Error,
+    ) -> Result<T, Error> {
         if self.fail_fast
             && let Some(reason) = readiness::refusal(&self.core)
         {
@@ -83,8 +89,8 @@ impl Handle {
         &self.core.shared.platform
     }
 
-    /// Proposes a command through the leader and waits until this member has applied it. After a leader change the command is proposed
-    /// again, but applied only once.
+    /// Proposes a command through the leader and waits until this member has applied it. After a leader
+    /// change the command is proposed again, but applied only once.
     ///
     /// # Errors
     /// [`Error::Timeout`], [`Error::Fatal`]: the outcome is unknown. Any other: it was not accepted.
@@ -95,7 +101,8 @@ impl Handle {
     /// Returns a view of the state with the given consistency.
     ///
     /// # Errors
-    /// [`Error::NoLeader`] or [`Error::Timeout`] if it was not fresh enough in time; never for [`Consistency::Stale`].
+    /// [`Error::NoLeader`] or [`Error::Timeout`] if it was not fresh enough in time; never for
+    /// [`Consistency::Stale`].
     pub async fn read(&self, consistency: Consistency, deadline: Instant) -> Result<Reading, Error> {
         let needs_quorum = match consistency {
             Consistency::Linearizable => true,
@@ -106,8 +113,8 @@ impl Handle {
         if needs_quorum { self.with_quorum(read, refused).await } else { read.await }
     }
 
-    /// Returns a log index that covers every write acknowledged before this call, from a read-index round that began after it. Does not
-    /// wait until this member has applied that index.
+    /// Returns a log index that covers every write acknowledged before this call, from a read-index round
+    /// that began after it. Does not wait until this member has applied that index.
     ///
     /// # Errors
     /// [`Error::NoLeader`] or [`Error::Timeout`].
@@ -115,14 +122,19 @@ impl Handle {
         self.with_quorum(self.core.read_index(deadline), refused).await
     }
 
-    /// Like [`Self::read_index`], but succeeds only on the leader, and does not depend on the application runtime.
+    /// Like [`Self::read_index`], but succeeds only on the leader, and does not depend on the application
+    /// runtime.
     ///
     /// # Errors
     /// [`Error::NoLeader`] if this member is not the leader, or cannot confirm that in time.
     pub async fn confirm_leadership(&self, deadline: Instant) -> Result<u64, Error> {
         self.core.ensure_running()?;
-        let confirmed = tokio::time::timeout_at(deadline, crate::read::reader::confirm_leadership(&self.core)).await;
-        confirmed.ok().flatten().ok_or(Error::NoLeader { retry_after: self.core.shared.settings.election_max })
+        let confirmed =
+            tokio::time::timeout_at(deadline, crate::read::reader::confirm_leadership(&self.core)).await;
+        confirmed
+            .ok()
+            .flatten()
+            .ok_or(Error::NoLeader { retry_after: self.core.shared.settings.election_max })
     }
 
     /// Waits until this member has applied `index`.
@@ -148,14 +160,16 @@ impl Handle {
         *self.core.peers.removal().removed().borrow()
     }
 
-    /// Returns the log index of the applied membership, once the one at `known` is replaced, or at the deadline.
+    /// Returns the log index of the applied membership, once the one at `known` is replaced, or at the
+    /// deadline.
     pub async fn next_membership(&self, known: u64, deadline: Instant) -> u64 {
         self.core.next_membership(known, deadline).await
     }
 
     /// Returns the ID of another Raft group that listens at this peer address, as after a recovery.
     pub async fn other_group_at(&self, address: &str, deadline: Instant) -> Option<Uuid> {
-        let occupant = tokio::time::timeout_at(deadline, Box::pin(self.core.peers.identify(address))).await.ok()??;
+        let occupant =
+            tokio::time::timeout_at(deadline, Box::pin(self.core.peers.identify(address))).await.ok()??;
         if let Occupant::OtherGroup(group) = occupant { Some(group) } else { None }
     }
 
@@ -172,17 +186,30 @@ impl Handle {
     /// Makes a unary application call to another member, or to this one.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] or [`Error::Timeout`], after which the call may have taken effect; [`Error::Refused`] with the handler's
-    /// message.
-    pub async fn call(&self, to: MemberId, method: &str, body: Bytes, deadline: Instant) -> Result<Bytes, Error> {
+    /// [`Error::Unreachable`] or [`Error::Timeout`], after which the call may have taken effect;
+    /// [`Error::Refused`] with the handler's message.
+    pub async fn call(
+        &self,
+        to: MemberId,
+        method: &str,
+        body: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, Error> {
         calls::call(&self.core, to, method, body, deadline).await
     }
 
-    /// Makes a server-streaming call to another member, or to this one. The deadline covers only opening the stream; drop it to end it.
+    /// Makes a server-streaming call to another member, or to this one. The deadline covers only opening the
+    /// stream; drop it to end it.
     ///
     /// # Errors
     /// As [`Handle::call`].
-    pub async fn call_stream(&self, to: MemberId, method: &str, body: Bytes, deadline: Instant) -> Result<ByteStream<Error>, Error> {
+    pub async fn call_stream(
+        &self,
+        to: MemberId,
+        method: &str,
+        body: Bytes,
+        deadline: Instant,
+    ) -> Result<ByteStream<Error>, Error> {
         calls::call_stream(&self.core, to, method, body, deadline).await
     }
 
@@ -196,7 +223,8 @@ impl Handle {
         self.core.shared.write.clock.now_ms()
     }
 
-    /// Returns the applied index and a digest of the whole state. The digest is equal on all members at the same index.
+    /// Returns the applied index and a digest of the whole state. The digest is equal on all members at the
+    /// same index.
     ///
     /// # Errors
     /// [`Error::Storage`].
@@ -228,7 +256,8 @@ impl Handle {
         upgrade::status(&self.core, view)
     }
 
-    /// Raises the cluster version to this program's, and returns the previous one. Repeating it changes nothing.
+    /// Raises the cluster version to this program's, and returns the previous one. Repeating it changes
+    /// nothing.
     ///
     /// # Errors
     /// [`Error::Refused`] while a member runs an older program; otherwise as [`Handle::write`].
@@ -240,7 +269,12 @@ impl Handle {
     ///
     /// # Errors
     /// [`Error::Refused`] with the reason; otherwise as [`Handle::write`].
-    pub async fn add_learner(&self, member: MemberId, addresses: Addresses, deadline: Instant) -> Result<(), Error> {
+    pub async fn add_learner(
+        &self,
+        member: MemberId,
+        addresses: Addresses,
+        deadline: Instant,
+    ) -> Result<(), Error> {
         membership::change(&self.core, Change::AddLearner(member, addresses), deadline).await
     }
 
@@ -284,7 +318,8 @@ impl Handle {
         membership::change(&self.core, Change::SetAddress(member, peer), deadline).await
     }
 
-    /// Transfers leadership to `to`, or to the most up-to-date other voter. Returns once this member sees the new leader.
+    /// Transfers leadership to `to`, or to the most up-to-date other voter. Returns once this member sees the
+    /// new leader.
     ///
     /// # Errors
     /// [`Error::Refused`] if no other voter can take over; [`Error::Timeout`].

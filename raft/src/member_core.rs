@@ -58,7 +58,12 @@ impl MemberCore {
 
     /// Returns a member's addresses in the effective membership.
     pub(crate) fn addresses(&self, member: MemberId) -> Option<Addresses> {
-        self.raft.server_metrics().borrow_watched().membership_config.get_node(&member.0).map(|node| node.addresses.clone())
+        self.raft
+            .server_metrics()
+            .borrow_watched()
+            .membership_config
+            .get_node(&member.0)
+            .map(|node| node.addresses.clone())
     }
 
     /// Returns whether `member` is in the effective membership.
@@ -74,9 +79,17 @@ impl MemberCore {
     /// See [`crate::Handle::next_membership`].
     pub(crate) async fn next_membership(&self, known: u64, deadline: Instant) -> u64 {
         let index = |membership: &StoredMembership| index_of(membership.log_id().as_ref());
-        let applied = || decode_membership(self.shared.store.state.membership().as_deref()).map_or(0, |stored| index(&stored));
+        let applied = || {
+            decode_membership(self.shared.store.state.membership().as_deref())
+                .map_or(0, |stored| index(&stored))
+        };
         let change = async {
-            let next = self.raft.server_metrics().wait_until(|metrics| index(&metrics.membership_config) > known).await.ok()?;
+            let next = self
+                .raft
+                .server_metrics()
+                .wait_until(|metrics| index(&metrics.membership_config) > known)
+                .await
+                .ok()?;
             self.wait_applied(index(&next.membership_config), deadline).await.ok()
         };
         drop(timeout_at(deadline, change).await);

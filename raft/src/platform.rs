@@ -1,8 +1,9 @@
 //! Injectable dependencies: wall clock, RNG, network and runtimes.
 //!
-//! Monotonic time is `tokio::time` everywhere, so a simulation can pause and advance it, and the disk is `storage::Engine`. Production uses
-//! the implementations at the end of this file; a simulation supplies its own. No other product code may open sockets, read the wall clock,
-//! generate random bytes or choose a runtime.
+//! Monotonic time is `tokio::time` everywhere, so a simulation can pause and advance it, and the disk is
+//! `storage::Engine`. Production uses the implementations at the end of this file; a simulation supplies its
+//! own. No other product code may open sockets, read the wall clock, generate random bytes or choose a
+//! runtime.
 
 use std::{
     fmt::Debug,
@@ -20,8 +21,8 @@ use tokio::{
     task::JoinHandle,
 };
 
-/// Runs work that may take more than a few milliseconds, such as a scan. The runtime's other tasks move to another thread meanwhile.
-/// A runtime with a single thread, as in a simulation, waits for the work instead.
+/// Runs work that may take more than a few milliseconds, such as a scan. The runtime's other tasks move to
+/// another thread meanwhile. A runtime with a single thread, as in a simulation, waits for the work instead.
 pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
     match tokio::runtime::Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(tokio::runtime::RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
@@ -131,8 +132,9 @@ pub struct Platform {
 }
 
 impl Platform {
-    /// Generates a version 7 UUID (RFC 9562) for a new object. Its timestamp prefix keeps objects that were created together adjacent in
-    /// the state, near recently used rows. No logic may depend on the order of ids.
+    /// Generates a version 7 UUID (RFC 9562) for a new object. Its timestamp prefix keeps objects that were
+    /// created together adjacent in the state, near recently used rows. No logic may depend on the order of
+    /// ids.
     pub fn id(&self) -> uuid::Uuid {
         let mut bytes = [0; 10];
         self.rng.fill(&mut bytes);
@@ -146,8 +148,8 @@ pub struct OsRandom;
 
 impl RandomSource for OsRandom {
     fn fill(&self, bytes: &mut [u8]) {
-        // The system call fails only on a broken machine. Zeroes, which every user of ids rejects, are then better than a panic in a
-        // consensus task.
+        // The system call fails only on a broken machine. Zeroes, which every user of ids rejects, are then
+        // better than a panic in a consensus task.
         if let Err(error) = getrandom::fill(bytes) {
             tracing::error!(%error, "failed to get random bytes from the operating system");
         }
@@ -161,7 +163,9 @@ pub struct OsWallClock;
 impl WallClock for OsWallClock {
     #[expect(clippy::disallowed_methods, reason = "the one place that reads the wall clock")]
     fn now_ms(&self) -> u64 {
-        SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+        SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
     }
 }
 
@@ -189,7 +193,8 @@ impl Network for Tcp {
     }
 }
 
-/// Connections that may wait to be accepted. With the default of 128, one client's burst costs the others a retransmission of a second.
+/// Connections that may wait to be accepted. With the default of 128, one client's burst costs the others a
+/// retransmission of a second.
 const BACKLOG: u32 = 4_096;
 
 fn bind(address: SocketAddr) -> io::Result<tokio::net::TcpListener> {

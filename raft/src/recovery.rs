@@ -33,7 +33,11 @@ pub struct Recovered {
 /// [`Error::Storage`].
 pub fn recorded_addresses(store: &Store) -> Result<Option<Addresses>, Error> {
     let member = store.identity().member;
-    Ok(memberships(store)?.iter().rev().find_map(|membership| membership.get_node(&member)).map(|node| node.addresses.clone()))
+    Ok(memberships(store)?
+        .iter()
+        .rev()
+        .find_map(|membership| membership.get_node(&member))
+        .map(|node| node.addresses.clone()))
 }
 
 /// Returns whether a stopped member would lead alone, under a membership from before the log entry `index`.
@@ -46,7 +50,9 @@ pub fn leads_alone_before(store: &Store, index: u64) -> Result<bool, Error> {
     if !is_older(&decode_membership(store.state.membership().as_deref()).map_err(Error::storage)?) {
         return Ok(false);
     }
-    Ok(memberships(store)?.last().is_some_and(|last| is_older(last) && last.voter_ids().eq([store.identity().member])))
+    Ok(memberships(store)?
+        .last()
+        .is_some_and(|last| is_older(last) && last.voter_ids().eq([store.identity().member])))
 }
 
 /// Returns the state's membership, and then those in the log, which may be far ahead of the flushed state.
@@ -58,32 +64,40 @@ fn memberships(store: &Store) -> Result<Vec<StoredMembership>, Error> {
         let Some((last, _)) = entries.last() else { return Ok(found) };
         next = last + 1;
         for (_, bytes) in entries {
-            if let Entry { log_id, payload: Payload::Membership(membership) } = decode_entry(bytes).map_err(Error::storage)? {
+            if let Entry { log_id, payload: Payload::Membership(membership) } =
+                decode_entry(bytes).map_err(Error::storage)?
+            {
                 found.push(StoredMembership::new(Some(log_id), membership));
             }
         }
     }
 }
 
-/// Returns the term of a stopped member's last entry. Of two logs, the one with the higher term is newer, whatever their lengths.
+/// Returns the term of a stopped member's last entry. Of two logs, the one with the higher term is newer,
+/// whatever their lengths.
 ///
 /// # Errors
 /// [`Error::Storage`].
 pub fn last_term(store: &Store) -> Result<u64, Error> {
     let applied = read_applied(store.state.applied()).map_err(Error::storage)?.log_id.map(LogId::from);
-    Ok(log_store::last_log_id(&store.log).map_err(Error::storage)?.max(applied).map_or(0, |last| last.leader_id.term))
+    Ok(log_store::last_log_id(&store.log)
+        .map_err(Error::storage)?
+        .max(applied)
+        .map_or(0, |last| last.leader_id.term))
 }
 
 /// Turns a stopped member into the only voter of a new Raft group, after a permanent loss of quorum.
 ///
-/// The whole log is kept, including entries not known to be committed. The new group id fences the old members, because both ends of every
-/// connection check it. Afterwards call [`crate::restart`], join new members, and remove the records of the old ones.
+/// The whole log is kept, including entries not known to be committed. The new group id fences the old
+/// members, because both ends of every connection check it. Afterwards call [`crate::restart`], join new
+/// members, and remove the records of the old ones.
 ///
 /// # Errors
 /// [`Error::Storage`] if the directory cannot be read or written.
 pub async fn recover(mut store: Store, addresses: Addresses, cluster: Uuid) -> Result<Recovered, Error> {
     let member = store.identity().member;
-    let applied: Option<LogId> = read_applied(store.state.applied()).map_err(Error::storage)?.log_id.map(Into::into);
+    let applied: Option<LogId> =
+        read_applied(store.state.applied()).map_err(Error::storage)?.log_id.map(Into::into);
     let mut last = match store.log.last().map_err(Error::storage)? {
         Some((_, bytes)) => Some(decode_entry(bytes).map_err(Error::storage)?.log_id),
         None => None,
@@ -106,7 +120,8 @@ pub async fn recover(mut store: Store, addresses: Addresses, cluster: Uuid) -> R
     let term = vote.map_or(0, |vote| vote.leader_id.term).max(last.leader_id.term) + 1;
     let log_id = LogId::new(LeaderId { term, node_id: member }, last.index + 1);
     let voters = vec![[member].into()];
-    let membership = Membership::new(voters, BTreeMap::from([(member, addresses.into())])).map_err(Error::storage)?;
+    let membership =
+        Membership::new(voters, BTreeMap::from([(member, addresses.into())])).map_err(Error::storage)?;
     let entry = encode_entry(Entry { log_id, payload: Payload::Membership(membership) });
     let vote = crate::codec::VoteRecord::from(Vote { leader_id: log_id.leader_id, committed: true });
     // Save the vote first: the log must never hold an entry of a term above the vote.

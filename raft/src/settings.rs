@@ -11,13 +11,15 @@ pub struct Settings {
     pub election_min: Duration,
     /// The maximum election timeout, and the length of a leader's lease. Default 300 ms.
     pub election_max: Duration,
-    /// Maximum pending writes on this member; more are rejected as overloaded. Default 8,192, the size of apply's deduplication window.
+    /// Maximum pending writes on this member; more are rejected as overloaded. Default 8,192, the size of
+    /// apply's deduplication window.
     pub max_pending_writes: usize,
     /// Maximum total bytes of pending writes. Default 64 MiB.
     pub max_pending_bytes: usize,
     /// The largest encoded command. Default 1 MiB.
     pub max_command_bytes: usize,
-    /// Maximum unapplied proposals on the leader, across all members; more are rejected and retried. Default 65,536.
+    /// Maximum unapplied proposals on the leader, across all members; more are rejected and retried. Default
+    /// 65,536.
     pub max_proposals: usize,
     /// The leader appends this many waiting proposals without further delay. Default 64.
     pub batch_entries: usize,
@@ -31,7 +33,8 @@ pub struct Settings {
     pub purge_step: u64,
     /// Interval between checks for a snapshot and a purge. Default 5 s.
     pub purge_interval: Duration,
-    /// A learner or follower that is this many entries behind is sent a snapshot if the entries are gone. Default 20,000.
+    /// A learner or follower that is this many entries behind is sent a snapshot if the entries are gone.
+    /// Default 20,000.
     pub lag_threshold: u64,
     /// Entries in one message of the replication stream. Default 1,024.
     pub max_append_entries: u64,
@@ -45,18 +48,22 @@ pub struct Settings {
     pub changes_capacity: usize,
     /// Time limit for the leadership transfer of a graceful stop. Default 2 s.
     pub transfer_timeout: Duration,
-    /// Time that a bootstrap listens for members of an existing Raft group before it creates a new one. Default 0.
+    /// Time that a bootstrap listens for members of an existing Raft group before it creates a new one.
+    /// Default 0.
     pub bootstrap_wait: Duration,
-    /// With fewer free bytes than this (or than half the file system), the space alarm is raised. Default 1 GiB.
+    /// With fewer free bytes than this (or than half the file system), the space alarm is raised. Default 1
+    /// GiB.
     pub space_reserve: u64,
-    /// Interval, in log time, at which members compare their state digests. Must be equal on all members. Default 10 minutes.
+    /// Interval, in log time, at which members compare their state digests. Must be equal on all members.
+    /// Default 10 minutes.
     pub digest_interval: Duration,
     /// Connections from other members that may be open at once. Default 1,024.
     pub max_connections: usize,
 }
 
 impl Settings {
-    /// Returns the timeout for connecting and for Raft's own RPCs. No failover waits for it, so it can cover any usable round trip.
+    /// Returns the timeout for connecting and for Raft's own RPCs. No failover waits for it, so it can cover
+    /// any usable round trip.
     pub(crate) fn rpc_timeout(&self) -> Duration {
         self.election_max.max(Duration::from_secs(2))
     }

@@ -27,7 +27,8 @@ pub(crate) struct Identity {
     pub(crate) member: MemberId,
 }
 
-/// A member's state, by subsystem. Created before the Raft instance, because the log store and the state machine hold it too.
+/// A member's state, by subsystem. Created before the Raft instance, because the log store and the state
+/// machine hold it too.
 #[derive(derive_more::Debug)]
 #[debug("Shared({identity:?}, ..)")]
 pub(crate) struct Shared {
@@ -63,7 +64,10 @@ impl Shared {
         let index = applied.log_id.map_or(0, |id| id.index);
         let incarnation = directory.identity().incarnation;
         Self {
-            identity: Identity { cluster: directory.identity().cluster, member: MemberId(directory.identity().member) },
+            identity: Identity {
+                cluster: directory.identity().cluster,
+                member: MemberId(directory.identity().member),
+            },
             store: StoreState::new(&settings, directory, log, state),
             write: WriteState::new(&settings, incarnation, clock),
             read: ReadState::new(index),
@@ -82,7 +86,8 @@ impl Shared {
         self.write.incarnation.get()
     }
 
-    /// Stops the member and fails all pending reads and writes. An earlier reason takes precedence over `message`.
+    /// Stops the member and fails all pending reads and writes. An earlier reason takes precedence over
+    /// `message`.
     pub(crate) fn fail(&self, message: &str) {
         if !message.is_empty() {
             self.fatal.set(message);

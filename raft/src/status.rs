@@ -1,4 +1,5 @@
-//! A member's view of itself and, on the leader, of its peers. For operators, metrics and health checks, never for safety decisions.
+//! A member's view of itself and, on the leader, of its peers. For operators, metrics and health checks,
+//! never for safety decisions.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -82,7 +83,8 @@ pub struct Status {
     pub losses: BTreeSet<Loss>,
     /// The members whose state digest differed from this member's when they were last compared.
     pub diverged: BTreeSet<MemberId>,
-    /// The last entry at which its state digest was compared with another member's; 0 if none since the start.
+    /// The last entry at which its state digest was compared with another member's; 0 if none since the
+    /// start.
     pub compared: u64,
     /// The measured round trip or fsync time that the election timeouts follow.
     pub latency: Duration,
@@ -108,7 +110,8 @@ pub struct Status {
     pub changing: bool,
     /// On a leader: the other members.
     pub peers: BTreeMap<MemberId, PeerStatus>,
-    /// The time since a quorum last acknowledged this leader, or since this follower last heard the leader. `None` if never.
+    /// The time since a quorum last acknowledged this leader, or since this follower last heard the leader.
+    /// `None` if never.
     pub quorum_age: Option<Duration>,
     /// Writes of this member that wait for their outcome.
     pub pending_writes: usize,
@@ -126,8 +129,13 @@ impl Status {
     /// Returns the active alarms, in words.
     pub fn alarms(&self) -> Vec<String> {
         let losses = self.losses.iter().map(ToString::to_string);
-        let space = self.space_alarm.then(|| "a member's disk is nearly full; creates and updates are refused".to_owned());
-        let diverged = self.diverged.iter().map(|other| format!("the state digests of members {} and {other} differ", self.member));
+        let space = self
+            .space_alarm
+            .then(|| "a member's disk is nearly full; creates and updates are refused".to_owned());
+        let diverged = self
+            .diverged
+            .iter()
+            .map(|other| format!("the state digests of members {} and {other} differ", self.member));
         losses.chain(space).chain(diverged).collect()
     }
 }
@@ -137,7 +145,8 @@ impl Status {
 pub struct DiskStatus {
     /// Writes and syncs of the log since the start.
     pub log: storage::Counters,
-    /// The file system's size, and the free bytes below which the space alarm is raised. `None` if the size is unknown.
+    /// The file system's size, and the free bytes below which the space alarm is raised. `None` if the size
+    /// is unknown.
     pub space: Option<(storage::Space, u64)>,
     /// Whether this member's own disk raises the space alarm.
     pub low: bool,
@@ -158,11 +167,15 @@ pub(crate) fn of(core: &MemberCore) -> Status {
     let (pending_writes, pending_bytes) = shared.write.pending.load();
     let fatal = shared.fatal.get().is_some() || metrics.running_state.is_err();
     let leads = metrics.state == ServerState::Leader;
-    let quorum_age =
-        if leads { metrics.last_quorum_acked.as_ref().map(|acked| acked.elapsed()) } else { shared.liveness.contact.silence() };
+    let quorum_age = if leads {
+        metrics.last_quorum_acked.as_ref().map(|acked| acked.elapsed())
+    } else {
+        shared.liveness.contact.silence()
+    };
     let (voters, learners) = split(membership);
     let unready = readiness::unready(core);
-    let heard = shared.liveness.quorum.silence().unwrap_or_else(|| core.started.elapsed()) < shared.liveness.timing.outage()
+    let heard = shared.liveness.quorum.silence().unwrap_or_else(|| core.started.elapsed())
+        < shared.liveness.timing.outage()
         || readiness::leads_alone(core);
     Status {
         member: identity.member,
@@ -173,8 +186,17 @@ pub(crate) fn of(core: &MemberCore) -> Status {
         leader: metrics.current_leader.filter(|_| heard).map(MemberId),
         unready,
         space_alarm: shared.store.space.is_raised(),
-        losses: shared.store.losses.all(|member| member == identity.member || membership.get_node(&member.0).is_some()),
-        diverged: shared.store.checkpoints.mismatched().into_iter().filter(|member| membership.get_node(&member.0).is_some()).collect(),
+        losses: shared
+            .store
+            .losses
+            .all(|member| member == identity.member || membership.get_node(&member.0).is_some()),
+        diverged: shared
+            .store
+            .checkpoints
+            .mismatched()
+            .into_iter()
+            .filter(|member| membership.get_node(&member.0).is_some())
+            .collect(),
         compared: shared.store.checkpoints.compared(),
         latency: shared.liveness.timing.latency(),
         applied: shared.read.progress.applied(),
@@ -184,7 +206,11 @@ pub(crate) fn of(core: &MemberCore) -> Status {
         snapshot: index_of(metrics.snapshot.as_ref()),
         purged: index_of(metrics.purged.as_ref()),
         voters,
-        voter_sets: membership.get_joint_config().iter().map(|set| set.iter().copied().map(MemberId).collect()).collect(),
+        voter_sets: membership
+            .get_joint_config()
+            .iter()
+            .map(|set| set.iter().copied().map(MemberId).collect())
+            .collect(),
         learners,
         changing: membership.get_joint_config().len() > 1
             || membership.nodes().any(|(_, node)| node.leaving)

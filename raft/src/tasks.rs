@@ -1,4 +1,5 @@
-//! Owns a member's tasks. They run on Raft's runtime, in the scope that seeds openraft's RNG, and are cancelled when the member stops.
+//! Owns a member's tasks. They run on Raft's runtime, in the scope that seeds openraft's RNG, and are
+//! cancelled when the member stops.
 
 use std::{
     future::Future,
@@ -23,7 +24,12 @@ pub(crate) struct Tasks {
 
 impl Tasks {
     pub(crate) fn new(executor: Executor, seed: u64) -> Self {
-        Self { tracker: TaskTracker::new(), token: CancellationToken::new(), executor, seed: AtomicU64::new(seed) }
+        Self {
+            tracker: TaskTracker::new(),
+            token: CancellationToken::new(),
+            executor,
+            seed: AtomicU64::new(seed),
+        }
     }
 
     /// Starts a task that is dropped when the member stops.
@@ -69,7 +75,11 @@ impl Tasks {
 }
 
 /// Runs a task that the member cannot work without, and calls `on_panic` if it panics.
-pub(crate) async fn supervised(name: &'static str, future: impl Future<Output = ()>, on_panic: impl FnOnce(String)) {
+pub(crate) async fn supervised(
+    name: &'static str,
+    future: impl Future<Output = ()>,
+    on_panic: impl FnOnce(String),
+) {
     if AssertUnwindSafe(future).catch_unwind().await.is_err() {
         on_panic(format!("the {name} task panicked"));
     }
@@ -83,10 +93,14 @@ mod tests {
     async fn critical_task_panic_is_reported() {
         let tasks = Tasks::new(Executor::new(tokio::runtime::Handle::current()), 1);
         let (sender, receiver) = tokio::sync::oneshot::channel();
-        tasks.spawn(supervised("dispatcher", async { panic!("it breaks") }, move |message| sender.send(message).unwrap()));
+        tasks.spawn(supervised("dispatcher", async { panic!("it breaks") }, move |message| {
+            sender.send(message).unwrap()
+        }));
         assert_eq!(receiver.await.unwrap(), "the dispatcher task panicked");
         let (sender, receiver) = tokio::sync::oneshot::channel::<String>();
-        tasks.spawn(supervised("dispatcher", std::future::pending(), move |message| sender.send(message).unwrap()));
+        tasks.spawn(supervised("dispatcher", std::future::pending(), move |message| {
+            sender.send(message).unwrap()
+        }));
         tasks.stop(Duration::from_secs(5)).await;
         assert!(receiver.await.is_err(), "a stop is no break");
     }

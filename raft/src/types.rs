@@ -13,8 +13,8 @@ use openraft_rt_tokio::TokioRuntime;
 
 use crate::addresses::Node;
 
-/// Tokio with a seeded RNG, in production (seeded from [`crate::platform::RandomSource`]) and in simulation alike. Any openraft call that
-/// may spawn must run inside [`crate::tasks::Tasks`], which sets the seed.
+/// Tokio with a seeded RNG, in production (seeded from [`crate::platform::RandomSource`]) and in simulation
+/// alike. Any openraft call that may spawn must run inside [`crate::tasks::Tasks`], which sets the seed.
 pub(crate) type Runtime = DeterministicRng<TokioRuntime>;
 
 /// openraft's type configuration.
@@ -83,7 +83,8 @@ impl fmt::Display for Command {
 /// The reason why a proposal did not reach the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rejection {
-    /// This member is not the leader, cannot confirm that it is, or was deposed before the entry was committed.
+    /// This member is not the leader, cannot confirm that it is, or was deposed before the entry was
+    /// committed.
     NotLeader,
     /// The leader has too many proposals already.
     Overloaded,
@@ -110,7 +111,8 @@ impl<T: OptionalSend + 'static> Responder<Types, T> for ProposalResponder<T> {
     }
 }
 
-/// Returns the index of `id`, or 0 for `None`. Entry 0 is the first membership, so it is never the result of a request.
+/// Returns the index of `id`, or 0 for `None`. Entry 0 is the first membership, so it is never the result of
+/// a request.
 pub(crate) fn index_of(id: Option<&LogId>) -> u64 {
     id.copied().index().unwrap_or(0)
 }

@@ -1,7 +1,7 @@
 //! A batch of changes that becomes visible and durable as one.
 //!
-//! All keys and values share one buffer, so a batch of hundreds of log entries costs only a few allocations. The engine copies them once
-//! more into its own format.
+//! All keys and values share one buffer, so a batch of hundreds of log entries costs only a few allocations.
+//! The engine copies them once more into its own format.
 
 use crate::engine::Family;
 
@@ -73,7 +73,8 @@ impl Batch {
         self.push(Operation::Delete, family, key, &[]);
     }
 
-    /// Removes all keys from `start` (inclusive) to `end` (exclusive); an empty or inverted range removes nothing.
+    /// Removes all keys from `start` (inclusive) to `end` (exclusive); an empty or inverted range removes
+    /// nothing.
     pub fn delete_range(&mut self, family: Family, start: &[u8], end: &[u8]) {
         if start < end {
             self.push(Operation::DeleteRange, family, start, end);
@@ -105,7 +106,9 @@ impl Batch {
             Some(match step.operation {
                 Operation::Put => Change::Put { family: step.family, key: first, value: second },
                 Operation::Delete => Change::Delete { family: step.family, key: first },
-                Operation::DeleteRange => Change::DeleteRange { family: step.family, start: first, end: second },
+                Operation::DeleteRange => {
+                    Change::DeleteRange { family: step.family, start: first, end: second }
+                }
             })
         })
     }

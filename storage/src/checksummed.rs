@@ -12,7 +12,8 @@ pub(crate) fn encode(title: &str, values: &[(&str, String)]) -> Vec<u8> {
     let mut text = format!("{title}\n");
     for (name, value) in values {
         // Each value must stay on one line.
-        let value: String = value.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect();
+        let value: String =
+            value.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect();
         let _infallible = writeln!(text, "{name} = {value}");
     }
     let sum = crc32c::crc32c(text.as_bytes());
@@ -34,5 +35,8 @@ pub(crate) fn decode(title: &str, bytes: &[u8]) -> Result<BTreeMap<String, Strin
     if lines.next() != Some(title) {
         return Err(format!("its first line is not \"{title}\""));
     }
-    Ok(lines.filter_map(|line| line.split_once(" = ")).map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+    Ok(lines
+        .filter_map(|line| line.split_once(" = "))
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect())
 }

@@ -1,6 +1,7 @@
 //! The marker of a data directory that holds committed entries which its Raft group has lost.
 //!
-//! The directory may be the only copy of acknowledged writes. The marker keeps the member from following a leader, also after a restart.
+//! The directory may be the only copy of acknowledged writes. The marker keeps the member from following a
+//! leader, also after a restart.
 
 use crate::checksummed;
 use crate::disk::Disk;

@@ -17,7 +17,8 @@ pub struct Counters {
     pub sync_seconds: f64,
     /// Duration of the last sync, in seconds.
     pub last_sync_seconds: f64,
-    /// Syncs by duration. Each counts for the first of [`Self::SYNC_BOUNDS`] that it does not exceed; slower ones count only in `syncs`.
+    /// Syncs by duration. Each counts for the first of [`Self::SYNC_BOUNDS`] that it does not exceed; slower
+    /// ones count only in `syncs`.
     pub sync_buckets: [u64; Self::SYNC_BOUNDS.len()],
     /// Bytes submitted but not yet written.
     pub queued_bytes: u64,
@@ -25,7 +26,8 @@ pub struct Counters {
 
 impl Counters {
     /// Upper bounds of the sync histogram, in seconds.
-    pub const SYNC_BOUNDS: [f64; 14] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0];
+    pub const SYNC_BOUNDS: [f64; 14] =
+        [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0];
 
     /// Counts one sync.
     pub(crate) fn record_sync(&mut self, took: Duration) {

@@ -1,11 +1,12 @@
 //! The identity of a data directory, and the checks before it is used.
 //!
-//! The identity is a small file beside the databases, so installing a snapshot, which replaces the state, cannot change it. It holds the
-//! format, the Raft group, the member, and an incarnation that is incremented first thing at every open, so that no two runs share one. A
-//! foreign, newer, damaged or fenced directory is rejected. The disk locks out other processes ([`crate::rocks::RocksDisk::open`]).
+//! The identity is a small file beside the databases, so installing a snapshot, which replaces the state,
+//! cannot change it. It holds the format, the Raft group, the member, and an incarnation that is incremented
+//! first thing at every open, so that no two runs share one. A foreign, newer, damaged or fenced directory is
+//! rejected. The disk locks out other processes ([`crate::rocks::RocksDisk::open`]).
 //!
-//! A directory is created under a `CREATING` marker, and the identity is written last. A directory with an identity is therefore complete,
-//! and one with only the marker is wiped and created again.
+//! A directory is created under a `CREATING` marker, and the identity is written last. A directory with an
+//! identity is therefore complete, and one with only the marker is wiped and created again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -72,7 +73,10 @@ impl DataDirectory {
             return Err(if is_bare(disk)? {
                 Error::Empty { directory }
             } else {
-                Error::Damaged { directory, reason: "it holds databases but the file IDENTITY is missing".into() }
+                Error::Damaged {
+                    directory,
+                    reason: "it holds databases but the file IDENTITY is missing".into(),
+                }
             });
         };
         let damaged = |reason: String| Error::Damaged {
@@ -108,7 +112,10 @@ impl DataDirectory {
         }
         let interrupted = disk.read(paths::CREATING, 0, 1)?.is_some();
         if !interrupted && !is_bare(disk)? {
-            return Err(Error::Damaged { directory: disk.name(), reason: "it holds databases but the file IDENTITY is missing".into() });
+            return Err(Error::Damaged {
+                directory: disk.name(),
+                reason: "it holds databases but the file IDENTITY is missing".into(),
+            });
         }
         disk.replace(paths::CREATING, b"a member is being created here\n")?;
         wipe(disk)
@@ -126,7 +133,17 @@ impl DataDirectory {
 
     /// Finishes creating a directory. The first open sets incarnation 1.
     pub(crate) fn finish(disk: &dyn Disk, cluster: Uuid, member: u64) -> Result<(), Error> {
-        write(disk, &Identity { format: Format::NEWEST, cluster, founding: None, member, incarnation: 0, fenced: None })?;
+        write(
+            disk,
+            &Identity {
+                format: Format::NEWEST,
+                cluster,
+                founding: None,
+                member,
+                incarnation: 0,
+                fenced: None,
+            },
+        )?;
         disk.remove(paths::CREATING)
     }
 
@@ -135,14 +152,15 @@ impl DataDirectory {
         &self.identity
     }
 
-    /// Marks the directory as never to be opened again, because the member was removed or its Raft group continued without it. The current
-    /// process may keep running.
+    /// Marks the directory as never to be opened again, because the member was removed or its Raft group
+    /// continued without it. The current process may keep running.
     pub fn fence(&mut self, reason: &str) -> Result<(), Error> {
         self.identity.fenced = Some(reason.to_owned());
         write(&*self.disk, &self.identity)
     }
 
-    /// Raises the incarnation above `used`, durably: the directory was rolled back, and the member has used numbers that it forgot.
+    /// Raises the incarnation above `used`, durably: the directory was rolled back, and the member has used
+    /// numbers that it forgot.
     pub fn skip_incarnations(&mut self, used: u64) -> Result<(), Error> {
         self.identity.incarnation = self.identity.incarnation.max(used.saturating_add(1));
         write(&*self.disk, &self.identity)
@@ -158,7 +176,8 @@ impl DataDirectory {
         repair::mark(&*self.disk, repair)
     }
 
-    /// Records that the log and the vote can be trusted again. If a crash undoes this, the repair is repeated.
+    /// Records that the log and the vote can be trusted again. If a crash undoes this, the repair is
+    /// repeated.
     pub fn finish_repair(&self) -> Result<(), Error> {
         self.disk.remove(paths::REPAIR)
     }
@@ -189,7 +208,8 @@ impl DataDirectory {
         self.disk.clone()
     }
 
-    /// Assigns the directory to another Raft group or member. This is the last step of an offline recovery, after the state and the log.
+    /// Assigns the directory to another Raft group or member. This is the last step of an offline recovery,
+    /// after the state and the log.
     pub fn adopt(&mut self, cluster: Uuid, member: u64) -> Result<(), Error> {
         self.identity.cluster = cluster;
         self.identity.founding = None;
@@ -204,15 +224,23 @@ fn check(directory: &Arc<str>, found: &Identity, expect: Expect) -> Result<(), E
     if (cluster, member) == (found.cluster, found.member) {
         return Ok(());
     }
-    let describe = |cluster: Uuid, member: u64| -> Arc<str> { format!("member {member} of Raft group {cluster}").into() };
-    Err(Error::Foreign { directory: directory.clone(), expected: describe(cluster, member), found: describe(found.cluster, found.member) })
+    let describe = |cluster: Uuid, member: u64| -> Arc<str> {
+        format!("member {member} of Raft group {cluster}").into()
+    };
+    Err(Error::Foreign {
+        directory: directory.clone(),
+        expected: describe(cluster, member),
+        found: describe(found.cluster, found.member),
+    })
 }
 
 fn wipe(disk: &dyn Disk) -> Result<(), Error> {
     let names = disk.list("")?;
     names
         .iter()
-        .filter(|name| is_ours(name) || [paths::REPAIR, paths::CONFLICT, paths::VERIFY].contains(&name.as_str()))
+        .filter(|name| {
+            is_ours(name) || [paths::REPAIR, paths::CONFLICT, paths::VERIFY].contains(&name.as_str())
+        })
         .try_for_each(|name| disk.remove(name))
 }
 
@@ -245,16 +273,25 @@ fn write(disk: &dyn Disk, identity: &Identity) -> Result<(), Error> {
     disk.replace(paths::IDENTITY, &checksummed::encode(TITLE, &values))
 }
 
-fn parse(values: &BTreeMap<String, String>, what: &str, damaged: &dyn Fn(String) -> Error) -> Result<Identity, Error> {
+fn parse(
+    values: &BTreeMap<String, String>,
+    what: &str,
+    damaged: &dyn Fn(String) -> Error,
+) -> Result<Identity, Error> {
     let text = |name: &str| values.get(name).ok_or_else(|| damaged(format!("the field {name} is missing")));
-    let number = |name: &str| text(name)?.parse::<u64>().map_err(|_| damaged(format!("its {name} is not a number")));
+    let number =
+        |name: &str| text(name)?.parse::<u64>().map_err(|_| damaged(format!("its {name} is not a number")));
     let format = u32::try_from(number("format")?).map_err(|_| damaged("its format is too large".into()))?;
     // Check the format first: in a newer one the other fields may mean something else.
     let format = Format::check(format, what)?;
     Ok(Identity {
         format,
         cluster: text("cluster")?.parse().map_err(|_| damaged("its cluster is not a uuid".into()))?,
-        founding: values.get("founding").map(|text| text.parse()).transpose().map_err(|_| damaged("its founding is not a uuid".into()))?,
+        founding: values
+            .get("founding")
+            .map(|text| text.parse())
+            .transpose()
+            .map_err(|_| damaged("its founding is not a uuid".into()))?,
         member: number("member")?,
         incarnation: number("incarnation")?,
         fenced: values.get("fenced").cloned(),

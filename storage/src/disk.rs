@@ -1,8 +1,8 @@
 //! The abstraction of a data directory: engines in subdirectories, and a few plain files.
 //!
-//! There are two implementations: RocksDB on the file system, and the simulated disk. The identity, the state pointer and snapshots are
-//! built on this trait, so the simulation runs the same code as production. Paths are relative to the root and use `/`. All file operations
-//! block; async callers use `on_disk`.
+//! There are two implementations: RocksDB on the file system, and the simulated disk. The identity, the state
+//! pointer and snapshots are built on this trait, so the simulation runs the same code as production. Paths
+//! are relative to the root and use `/`. All file operations block; async callers use `on_disk`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,7 +41,8 @@ pub trait Disk: Send + Sync + 'static {
     /// Opens the engine in the directory `location`.
     fn engine(&self, location: &str, kind: Kind, open: Open) -> Result<Arc<dyn Engine>, Error>;
 
-    /// Reads at most `max` bytes from `offset`. Returns no bytes at the end of the file, and `None` if the file does not exist.
+    /// Reads at most `max` bytes from `offset`. Returns no bytes at the end of the file, and `None` if the
+    /// file does not exist.
     fn read(&self, path: &str, offset: u64, max: usize) -> Result<Option<Bytes>, Error>;
 
     /// Appends to a file, creating it if necessary. Not durable before `sync`.
@@ -85,7 +86,10 @@ pub trait Disk: Send + Sync + 'static {
 }
 
 /// Runs blocking work on the disk's I/O thread.
-pub(crate) fn on_disk<T: Send + 'static>(disk: &Arc<dyn Disk>, work: impl FnOnce() -> Result<T, Error> + Send + 'static) -> Pending<T> {
+pub(crate) fn on_disk<T: Send + 'static>(
+    disk: &Arc<dyn Disk>,
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Pending<T> {
     if let Some(delay) = disk.delay() {
         return Pending::timed(async move {
             tokio::time::sleep(delay).await;

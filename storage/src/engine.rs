@@ -1,14 +1,18 @@
-//! The key-value engine under the log and the state: ordered bytes in column families, atomic batches and explicit durability.
+//! The key-value engine under the log and the state: ordered bytes in column families, atomic batches and
+//! explicit durability.
 //!
-//! RocksDB ([`crate::rocks`]) and the simulated disk implement it, and `tests/it/conformance.rs` checks both. Every engine guarantees:
+//! RocksDB ([`crate::rocks`]) and the simulated disk implement it, and `tests/it/conformance.rs` checks both.
+//! Every engine guarantees:
 //! * A batch is atomic across families, in memory and after a crash.
-//! * Batches take effect in submission order. A crash keeps a prefix of that order, including every batch whose [`Flushed`] returned `Ok`.
+//! * Batches take effect in submission order. A crash keeps a prefix of that order, including every batch
+//!   whose [`Flushed`] returned `Ok`.
 //! * A batch is visible to `get` and `scan` when `submit` returns, before it is durable.
-//! * The first write error is sticky: every later submit returns it, because the disk's content is unknown from then on.
+//! * The first write error is sticky: every later submit returns it, because the disk's content is unknown
+//!   from then on.
 //! * A read returns the bytes that were written, or [`Error::Corrupt`].
 //!
-//! Deliberately absent: transactions, merge operators, TTLs, and iterators that outlive a call. Reads copy values, so that a value never
-//! pins a cache block.
+//! Deliberately absent: transactions, merge operators, TTLs, and iterators that outlive a call. Reads copy
+//! values, so that a value never pins a cache block.
 
 use std::sync::Arc;
 
@@ -52,7 +56,8 @@ impl Family {
 pub enum Kind {
     /// The Raft log: a write-ahead log, synced by one thread that drains what is queued (group commit).
     Log,
-    /// The state: no write-ahead log, durable by `flush` only. Writes lost in a crash are replayed from the Raft log.
+    /// The state: no write-ahead log, durable by `flush` only. Writes lost in a crash are replayed from the
+    /// Raft log.
     State,
 }
 
@@ -109,7 +114,8 @@ pub struct FileEntry {
 
 /// An ordered key-value store. The [module documentation](self) lists its guarantees.
 pub trait Engine: Send + Sync + 'static {
-    /// Submits a batch. Returns once it is visible; the future resolves once it is durable. May block if the write queue is full.
+    /// Submits a batch. Returns once it is visible; the future resolves once it is durable. May block if the
+    /// write queue is full.
     fn submit(&self, batch: Batch, durability: Durability) -> Flushed;
 
     /// Returns the value of a key.
@@ -124,8 +130,8 @@ pub trait Engine: Send + Sync + 'static {
     /// Makes everything submitted so far durable.
     fn flush(&self) -> Flushed;
 
-    /// Writes everything submitted so far durably into the new directory `location`, and lists its files. `Disk::engine` can open that
-    /// directory on any member, which is how snapshots are installed.
+    /// Writes everything submitted so far durably into the new directory `location`, and lists its files.
+    /// `Disk::engine` can open that directory on any member, which is how snapshots are installed.
     fn checkpoint(&self, location: &str) -> Pending<Vec<FileEntry>>;
 
     /// Hints that a large range was deleted, so that its space can be reclaimed in the background.
@@ -159,7 +165,12 @@ pub trait EngineView: Send + Sync + 'static {
     }
 
     /// Visits the rows that begin with each prefix, one prefix after the other; a stop ends that prefix only.
-    fn scan_each(&self, family: Family, prefixes: &[Vec<u8>], visit: &mut VisitEach<'_>) -> Result<(), Error> {
+    fn scan_each(
+        &self,
+        family: Family,
+        prefixes: &[Vec<u8>],
+        visit: &mut VisitEach<'_>,
+    ) -> Result<(), Error> {
         for (number, prefix) in prefixes.iter().enumerate() {
             self.scan(family, Range { start: prefix, end: None, reverse: false }, &mut |key, value| {
                 if key.starts_with(prefix) { visit(number, key, value) } else { Visit::Stop }

@@ -1,8 +1,8 @@
 //! Storage errors.
 //!
-//! Errors are cheap to clone because a write failure is sticky: after a failed fsync the disk's content is unknown, so every later write
-//! returns the same error and the member stops. Errors from opening a data directory are read by operators, and name the directory, the
-//! problem and the remedy.
+//! Errors are cheap to clone because a write failure is sticky: after a failed fsync the disk's content is
+//! unknown, so every later write returns the same error and the member stops. Errors from opening a data
+//! directory are read by operators, and name the directory, the problem and the remedy.
 
 use std::sync::Arc;
 
@@ -18,13 +18,17 @@ pub enum Error {
         reason: Arc<str>,
     },
     /// The disk is full; sticky for writes until the member restarts.
-    #[error("{what} failed: no space left on the data directory's device; free some space and restart the member")]
+    #[error(
+        "{what} failed: no space left on the data directory's device; free some space and restart the member"
+    )]
     NoSpace {
         /// The operation that failed.
         what: Arc<str>,
     },
     /// Stored data failed an integrity check.
-    #[error("{what} is corrupt: {reason}; wipe this member's data directory and rejoin under a new member id")]
+    #[error(
+        "{what} is corrupt: {reason}; wipe this member's data directory and rejoin under a new member id"
+    )]
     Corrupt {
         /// The affected rows or file.
         what: Arc<str>,
@@ -43,7 +47,10 @@ pub enum Error {
         got: u64,
     },
     /// An entry in the middle of the log is missing.
-    #[error("the log has a hole: entry {missing} is missing; wipe this member's data directory and rejoin under a new member id")]
+    #[error(
+        "the log has a hole: entry {missing} is missing; wipe this member's data directory and rejoin under \
+         a new member id"
+    )]
     Hole {
         /// First missing index.
         missing: u64,
@@ -69,7 +76,10 @@ pub enum Error {
     #[error("{0}")]
     Backup(Arc<str>),
     /// Another process uses the data directory.
-    #[error("the data directory {directory} is in use by another process ({holder}); stop it first, or use another directory")]
+    #[error(
+        "the data directory {directory} is in use by another process ({holder}); stop it first, or use \
+         another directory"
+    )]
     Locked {
         /// The directory.
         directory: Arc<str>,
@@ -83,14 +93,17 @@ pub enum Error {
         directory: Arc<str>,
     },
     /// There already is a member in the directory.
-    #[error("the data directory {directory} already holds a member; use another directory or start that member")]
+    #[error(
+        "the data directory {directory} already holds a member; use another directory or start that member"
+    )]
     Occupied {
         /// The directory.
         directory: Arc<str>,
     },
     /// The directory belongs to another Raft group or member.
     #[error(
-        "the data directory {directory} belongs to {found}, but {expected} was expected; check member.data_dir, and after `jeroboam recover` install a certificate for the new ID"
+        "the data directory {directory} belongs to {found}, but {expected} was expected; check \
+         member.data_dir, and after `jeroboam recover` install a certificate for the new ID"
     )]
     Foreign {
         /// The directory.
@@ -101,7 +114,9 @@ pub enum Error {
         found: Arc<str>,
     },
     /// The data was written by a newer version.
-    #[error("{what} has format {found}, this program reads up to {newest}; start the newer program that wrote it")]
+    #[error(
+        "{what} has format {found}, this program reads up to {newest}; start the newer program that wrote it"
+    )]
     Newer {
         /// The file or database.
         what: Arc<str>,
@@ -111,7 +126,10 @@ pub enum Error {
         newest: u32,
     },
     /// Parts of the directory are missing or inconsistent.
-    #[error("the data directory {directory} is damaged: {reason}; do not repair it by hand: wipe it and rejoin under a new member id")]
+    #[error(
+        "the data directory {directory} is damaged: {reason}; do not repair it by hand: wipe it and rejoin \
+         under a new member id"
+    )]
     Damaged {
         /// The directory.
         directory: Arc<str>,
@@ -120,7 +138,8 @@ pub enum Error {
     },
     /// The member was permanently excluded from its Raft group.
     #[error(
-        "the member in {directory} is fenced: {reason}; its data must not be used again, wipe the directory to join under a new member id"
+        "the member in {directory} is fenced: {reason}; its data must not be used again, wipe the directory \
+         to join under a new member id"
     )]
     Fenced {
         /// The directory.
@@ -144,9 +163,17 @@ impl Error {
         Self::Corrupt { what: what.into(), reason: reason.into() }
     }
 
-    /// Returns whether the member must stop because the store cannot be trusted. False for a caller's mistake or a lost race.
+    /// Returns whether the member must stop because the store cannot be trusted. False for a caller's mistake
+    /// or a lost race.
     pub fn is_fatal(&self) -> bool {
-        !matches!(self, Self::Purged { .. } | Self::OutOfOrder { .. } | Self::Refused(_) | Self::Snapshot { .. } | Self::Backup(_))
+        !matches!(
+            self,
+            Self::Purged { .. }
+                | Self::OutOfOrder { .. }
+                | Self::Refused(_)
+                | Self::Snapshot { .. }
+                | Self::Backup(_)
+        )
     }
 }
 
@@ -160,7 +187,9 @@ impl From<Error> for std::io::Error {
     fn from(error: Error) -> Self {
         let kind = match &error {
             Error::NoSpace { .. } => std::io::ErrorKind::StorageFull,
-            Error::Corrupt { .. } | Error::Hole { .. } | Error::Damaged { .. } => std::io::ErrorKind::InvalidData,
+            Error::Corrupt { .. } | Error::Hole { .. } | Error::Damaged { .. } => {
+                std::io::ErrorKind::InvalidData
+            }
             Error::Closed => std::io::ErrorKind::BrokenPipe,
             Error::Purged { .. } | Error::Empty { .. } => std::io::ErrorKind::NotFound,
             _ => std::io::ErrorKind::Other,

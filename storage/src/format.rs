@@ -1,16 +1,19 @@
 //! On-disk format versions.
 //!
-//! A build reads every listed version and writes [`Format::NEWEST`], so a second version must be gated on the cluster version, or it
-//! prevents rollback. An unlisted version was written by a newer program and is rejected. Versions are never reused or removed.
+//! A build reads every listed version and writes [`Format::NEWEST`], so a second version must be gated on the
+//! cluster version, or it prevents rollback. An unlisted version was written by a newer program and is
+//! rejected. Versions are never reused or removed.
 
 use crate::error::Error;
 
-/// A version of the data directory's layout: identity file, pointer file, names of directories, families and keys.
+/// A version of the data directory's layout: identity file, pointer file, names of directories, families and
+/// keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u32)]
 pub enum Format {
-    /// 2026-11-20: the first. Log and state in RocksDB databases of their own (families `default` and `rows`), identity file with
-    /// checksum, `CURRENT_STATE` pointer, snapshots as RocksDB 11 table files with a listing.
+    /// 2026-11-20: the first. Log and state in RocksDB databases of their own (families `default` and
+    /// `rows`), identity file with checksum, `CURRENT_STATE` pointer, snapshots as RocksDB 11 table files
+    /// with a listing.
     First = 1,
 }
 

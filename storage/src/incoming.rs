@@ -1,7 +1,7 @@
 //! Receives a snapshot.
 //!
-//! Chunks arrive in listing order, and each file's checksum is verified after its last byte. Nothing is used before all files are complete
-//! and synced. An unfinished snapshot is removed on drop.
+//! Chunks arrive in listing order, and each file's checksum is verified after its last byte. Nothing is used
+//! before all files are complete and synced. An unfinished snapshot is removed on drop.
 
 use std::sync::Arc;
 
@@ -37,7 +37,8 @@ struct TempDirectory {
 
 impl Incoming {
     pub(crate) fn new(disk: Arc<dyn Disk>, path: String, listing: Listing) -> Self {
-        let mut incoming = Self { directory: TempDirectory { disk, path }, listing, file: 0, offset: 0, crc: 0 };
+        let mut incoming =
+            Self { directory: TempDirectory { disk, path }, listing, file: 0, offset: 0, crc: 0 };
         incoming.skip_empty();
         incoming
     }
@@ -50,7 +51,8 @@ impl Incoming {
     /// Writes a chunk. The next one may be passed before the future resolves, but its error must be checked.
     ///
     /// # Errors
-    /// [`Error::Snapshot`] when the chunk is not the next one, is too long, or ends a file with the wrong checksum.
+    /// [`Error::Snapshot`] when the chunk is not the next one, is too long, or ends a file with the wrong
+    /// checksum.
     pub fn write(&mut self, file: &str, offset: u64, bytes: Bytes) -> Pending<()> {
         if let Err(error) = self.advance(file, offset, &bytes) {
             return Pending::ready(Err(error));
@@ -65,9 +67,10 @@ impl Incoming {
             return Err(self.error("received more data than its listing announces"));
         };
         if entry.name != file || offset != self.offset {
-            return Err(
-                self.error(&format!("received a chunk of {file} at offset {offset}, expected {} at offset {}", entry.name, self.offset))
-            );
+            return Err(self.error(&format!(
+                "received a chunk of {file} at offset {offset}, expected {} at offset {}",
+                entry.name, self.offset
+            )));
         }
         let end = offset + u64::try_from(bytes.len()).unwrap_or(u64::MAX);
         if end > entry.length {
@@ -109,13 +112,16 @@ impl Incoming {
                 disk.append(&format!("{}/{}", directory.path, file.name), &[])?;
             }
             disk.sync(&directory.path)?;
-            // The sender computes the files' checksums from its own disk, so only the engine's checksums reveal damage there.
-            // A database that does not open at all is refused by the installation.
+            // The sender computes the files' checksums from its own disk, so only the engine's checksums
+            // reveal damage there. A database that does not open at all is refused by the installation.
             if let Ok(engine) = disk.engine(&directory.path, Kind::State, Open::ReadOnly)
                 && engine.scan(Family::Rows, Range::ALL, &mut |_, _| Visit::Continue).is_err()
             {
                 let name = format!("at {}", listing.applied.index).into();
-                return Err(Error::Snapshot { name, reason: "its files are damaged on the sender's disk".into() });
+                return Err(Error::Snapshot {
+                    name,
+                    reason: "its files are damaged on the sender's disk".into(),
+                });
             }
             Ok(Received { directory, listing })
         })

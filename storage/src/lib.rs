@@ -1,19 +1,21 @@
 //! A member's persistent data: the Raft log, the state, snapshots and the member's identity.
 //!
 //! From the bottom up:
-//! * [`engine`] is the key-value store trait, and [`disk`] the data directory trait. [`rocks`] implements both on RocksDB. The `sim`
-//!   feature, which only tests enable, adds an in-memory disk with seeded crashes and corruption. All code above these traits is the same
-//!   for both.
-//! * [`log`] is the Raft log with its vote and marks, made durable by group commit. [`state`] holds the applied rows, durable only by
-//!   flush.
-//! * [`snapshot`] builds, sends, receives and installs checkpoints of the state. [`directory`] holds the identity, and
-//!   [`format`](mod@format) the on-disk versions. [`Store`] opens all of them together.
+//! * [`engine`] is the key-value store trait, and [`disk`] the data directory trait. [`rocks`] implements
+//!   both on RocksDB. The `sim` feature, which only tests enable, adds an in-memory disk with seeded crashes
+//!   and corruption. All code above these traits is the same for both.
+//! * [`log`] is the Raft log with its vote and marks, made durable by group commit. [`state`] holds the
+//!   applied rows, durable only by flush.
+//! * [`snapshot`] builds, sends, receives and installs checkpoints of the state. [`directory`] holds the
+//!   identity, and [`format`](mod@format) the on-disk versions. [`Store`] opens all of them together.
 //! * [`backup`] is the format of backup files, and [`Restore`] creates a data directory from one.
 //!
-//! Guarantees to Raft: a write whose [`Flushed`] has resolved survives a power loss. The state survives up to [`State::flushed_applied`],
-//! and the log is purged no further. A read returns the bytes that were written, or an error.
+//! Guarantees to Raft: a write whose [`Flushed`] has resolved survives a power loss. The state survives up to
+//! [`State::flushed_applied`], and the log is purged no further. A read returns the bytes that were written,
+//! or an error.
 //!
-//! Deliberately absent: Raft's types (entries, votes and marks are opaque bytes), the meaning of rows (`model`), and any clock.
+//! Deliberately absent: Raft's types (entries, votes and marks are opaque bytes), the meaning of rows
+//! (`model`), and any clock.
 
 pub mod backup;
 pub mod batch;

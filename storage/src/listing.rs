@@ -33,7 +33,11 @@ impl Listing {
 
     /// Encodes the listing with a checksum, for the wire and the disk.
     pub fn encode(&self) -> Bytes {
-        let files = self.files.iter().map(|file| WireFile { name: file.name.clone(), length: file.length, crc32c: file.crc32c });
+        let files = self.files.iter().map(|file| WireFile {
+            name: file.name.clone(),
+            length: file.length,
+            crc32c: file.crc32c,
+        });
         let wire = Wire {
             format: self.format.number(),
             index: self.applied.index,
@@ -57,21 +61,37 @@ impl Listing {
         if u32::from_le_bytes(*sum) != crc32c::crc32c(body) {
             return Err(bad("the checksum of its listing does not match"));
         }
-        let wire = Wire::decode(body).map_err(|error| bad(&format!("its listing cannot be decoded: {error}")))?;
+        let wire =
+            Wire::decode(body).map_err(|error| bad(&format!("its listing cannot be decoded: {error}")))?;
         let format = Format::check(wire.format, "the snapshot")?;
-        if wire.files.is_empty() || wire.files.len() > FILES || wire.files.iter().any(|file| file.length > BYTES) {
+        if wire.files.is_empty()
+            || wire.files.len() > FILES
+            || wire.files.iter().any(|file| file.length > BYTES)
+        {
             return Err(bad("its listing announces no files, or too many or too large ones"));
         }
         // Names become paths, so only plain file names are accepted.
-        let plain = |name: &str| !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_' || b == b'.');
+        let plain = |name: &str| {
+            !name.is_empty()
+                && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_' || b == b'.')
+        };
         let mut names: Vec<&str> = wire.files.iter().map(|file| file.name.as_str()).collect();
         names.sort_unstable();
         names.dedup();
         if names.len() != wire.files.len() || names.iter().any(|name| !plain(name) || name.starts_with('.')) {
             return Err(bad("its listing has invalid or duplicate file names"));
         }
-        let files = wire.files.into_iter().map(|file| FileEntry { name: file.name, length: file.length, crc32c: file.crc32c });
-        Ok(Self { format, applied: Mark::new(wire.index, wire.id), membership: wire.membership, files: files.collect() })
+        let files = wire.files.into_iter().map(|file| FileEntry {
+            name: file.name,
+            length: file.length,
+            crc32c: file.crc32c,
+        });
+        Ok(Self {
+            format,
+            applied: Mark::new(wire.index, wire.id),
+            membership: wire.membership,
+            files: files.collect(),
+        })
     }
 }
 

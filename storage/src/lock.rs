@@ -1,6 +1,7 @@
 //! Lock helpers that ignore poisoning.
 //!
-//! Every critical section in this crate keeps its data consistent at each step, so a panic elsewhere need not propagate.
+//! Every critical section in this crate keeps its data consistent at each step, so a panic elsewhere need not
+//! propagate.
 
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 

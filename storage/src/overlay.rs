@@ -1,7 +1,8 @@
-//! Uncommitted changes layered over an ordered store: a transaction's own writes, or batches that are not written yet.
+//! Uncommitted changes layered over an ordered store: a transaction's own writes, or batches that are not
+//! written yet.
 //!
-//! A put or delete hides the underlying row. A range deletion hides the underlying rows, but not later puts. Merged scans, forward or
-//! reverse, see exactly what the store would show with the changes applied.
+//! A put or delete hides the underlying row. A range deletion hides the underlying rows, but not later puts.
+//! Merged scans, forward or reverse, see exactly what the store would show with the changes applied.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, btree_map};
@@ -38,7 +39,11 @@ impl<'a> Key<'a> {
 
 /// Returns the first bytes of a key, padded with zeros. A lower head means a lower key.
 pub(crate) fn head(key: &[u8]) -> u64 {
-    u64::from_be_bytes(key.first_chunk().copied().unwrap_or_else(|| std::array::from_fn(|at| key.get(at).copied().unwrap_or(0))))
+    u64::from_be_bytes(
+        key.first_chunk()
+            .copied()
+            .unwrap_or_else(|| std::array::from_fn(|at| key.get(at).copied().unwrap_or(0))),
+    )
 }
 
 /// The result of looking up a key.
@@ -67,7 +72,9 @@ impl Overlay {
     pub(crate) fn apply(&mut self, batch: &Batch, of: Family) {
         for change in batch.changes() {
             match change {
-                Change::Put { family, key, value } if family == of => self.set(key.to_vec(), Some(Bytes::copy_from_slice(value))),
+                Change::Put { family, key, value } if family == of => {
+                    self.set(key.to_vec(), Some(Bytes::copy_from_slice(value)))
+                }
                 Change::Delete { family, key } if family == of => self.set(key.to_vec(), None),
                 Change::DeleteRange { family, start, end } if family == of => self.delete_range(start, end),
                 _ => {}

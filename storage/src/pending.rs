@@ -1,8 +1,9 @@
 //! Deferred results that need no runtime of their own.
 //!
-//! A [`Pending`] is ready immediately, or resolved by an I/O thread (RocksDB) or a `tokio::time` timer (simulated disk). It can be awaited,
-//! or given a callback with [`Pending::then`]. The log's hot path uses callbacks, which cost no task and no wake-up. A promise dropped
-//! unresolved yields [`Error::Closed`], so no caller waits forever for a closed engine.
+//! A [`Pending`] is ready immediately, or resolved by an I/O thread (RocksDB) or a `tokio::time` timer
+//! (simulated disk). It can be awaited, or given a callback with [`Pending::then`]. The log's hot path uses
+//! callbacks, which cost no task and no wake-up. A promise dropped unresolved yields [`Error::Closed`], so no
+//! caller waits forever for a closed engine.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -67,13 +68,15 @@ impl<T: Send + 'static> Pending<T> {
         (Promise(Some(slot.clone())), Self(Inner::Shared(slot)))
     }
 
-    /// Calls `callback` with the result: immediately if it is ready, otherwise on the resolving thread (RocksDB's I/O thread). The callback
-    /// must be short and must not block. A simulated disk with a delay needs a tokio runtime for this.
+    /// Calls `callback` with the result: immediately if it is ready, otherwise on the resolving thread
+    /// (RocksDB's I/O thread). The callback must be short and must not block. A simulated disk with a delay
+    /// needs a tokio runtime for this.
     pub fn then(self, callback: impl FnOnce(Result<T, Error>) + Send + 'static) {
         match self.0 {
             Inner::Ready(result) => callback(result.unwrap_or(Err(Error::Closed))),
             Inner::Shared(slot) => slot.set_callback(Box::new(callback)),
-            // Only the simulated disk gets here; its runtime dies with the simulated host, and the task with it.
+            // Only the simulated disk gets here; its runtime dies with the simulated host, and the task with
+            // it.
             Inner::Timed(future) => drop(tokio::spawn(async move { callback(future.await) })),
         }
     }

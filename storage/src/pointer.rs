@@ -1,4 +1,5 @@
-//! The `CURRENT_STATE` file, which names the state's directory. Replacing it is the commit point of a snapshot installation.
+//! The `CURRENT_STATE` file, which names the state's directory. Replacing it is the commit point of a
+//! snapshot installation.
 
 use crate::checksummed;
 use crate::disk::Disk;
@@ -10,9 +11,13 @@ const LIMIT: usize = 4 << 10;
 
 /// Returns the name of the state's directory.
 pub(crate) fn read(disk: &dyn Disk) -> Result<String, Error> {
-    let damaged = |reason: String| Error::Damaged { directory: disk.name(), reason: format!("the file CURRENT_STATE {reason}").into() };
+    let damaged = |reason: String| Error::Damaged {
+        directory: disk.name(),
+        reason: format!("the file CURRENT_STATE {reason}").into(),
+    };
     let bytes = disk.read(paths::CURRENT_STATE, 0, LIMIT)?.ok_or_else(|| damaged("is missing".into()))?;
-    let values = checksummed::decode(TITLE, &bytes).map_err(|reason| damaged(format!("is unreadable: {reason}")))?;
+    let values =
+        checksummed::decode(TITLE, &bytes).map_err(|reason| damaged(format!("is unreadable: {reason}")))?;
     let directory = values.get("folder").filter(|name| paths::state_number(name).is_some());
     directory.cloned().ok_or_else(|| damaged("names no state directory".into()))
 }

@@ -1,7 +1,8 @@
 //! The marker of a data directory whose log or vote may have gone backwards.
 //!
-//! Raft is safe only if a member remembers every vote and entry that it acknowledged. While this marker exists, that cannot be assumed, and
-//! the member must not vote. The marker is durable, because the evidence for it is usually gone after the first start.
+//! Raft is safe only if a member remembers every vote and entry that it acknowledged. While this marker
+//! exists, that cannot be assumed, and the member must not vote. The marker is durable, because the evidence
+//! for it is usually gone after the first start.
 
 use crate::checksummed;
 use crate::disk::Disk;
@@ -16,7 +17,8 @@ const LIMIT: usize = 16 << 10;
 pub struct Repair {
     /// The evidence, for the operator.
     pub reason: String,
-    /// Whether acknowledged data is known to be missing. Otherwise it only may be, as in a copy of the directory.
+    /// Whether acknowledged data is known to be missing. Otherwise it only may be, as in a copy of the
+    /// directory.
     pub certain: bool,
 }
 
@@ -28,7 +30,9 @@ pub(crate) fn read(disk: &dyn Disk) -> Result<Option<Repair>, Error> {
             reason: values.remove("reason").unwrap_or_default(),
             certain: values.get("certain").is_none_or(|certain| certain != "false"),
         },
-        Err(reason) => Repair { reason: format!("the file {} is unreadable: {reason}", paths::REPAIR), certain: true },
+        Err(reason) => {
+            Repair { reason: format!("the file {} is unreadable: {reason}", paths::REPAIR), certain: true }
+        }
     }))
 }
 
@@ -37,5 +41,11 @@ pub(crate) fn mark(disk: &dyn Disk, repair: &Repair) -> Result<(), Error> {
     if read(disk)?.is_some_and(|existing| existing.certain || !repair.certain) {
         return Ok(());
     }
-    disk.replace(paths::REPAIR, &checksummed::encode(TITLE, &[("reason", repair.reason.clone()), ("certain", repair.certain.to_string())]))
+    disk.replace(
+        paths::REPAIR,
+        &checksummed::encode(
+            TITLE,
+            &[("reason", repair.reason.clone()), ("certain", repair.certain.to_string())],
+        ),
+    )
 }

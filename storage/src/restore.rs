@@ -1,7 +1,8 @@
 //! Creates a data directory from a backup.
 //!
-//! The directory is filled in place, because it may be a mount point or have a parent that the member's user cannot write. As in any new
-//! directory the identity is written last. Until then it holds no member: nothing starts on it, and the next attempt wipes it.
+//! The directory is filled in place, because it may be a mount point or have a parent that the member's user
+//! cannot write. As in any new directory the identity is written last. Until then it holds no member: nothing
+//! starts on it, and the next attempt wipes it.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -45,7 +46,8 @@ impl Restore {
         Ok(Self { log: Log::open(log)?, state: State::open(state)?, unfinished })
     }
 
-    /// Writes a backup's rows into the state, then reads them back from the disk and compares their digest with the backup's. Blocks.
+    /// Writes a backup's rows into the state, then reads them back from the disk and compares their digest
+    /// with the backup's. Blocks.
     ///
     /// # Errors
     /// [`Error::Backup`], or an engine error.
@@ -54,7 +56,11 @@ impl Restore {
         let mut batch = Batch::default();
         let summary = backup.rows(|key, value| {
             batch.put(Family::Rows, key, value);
-            if batch.size() >= BATCH_BYTES { engine.submit(std::mem::take(&mut batch), Durability::Buffered).now() } else { Ok(()) }
+            if batch.size() >= BATCH_BYTES {
+                engine.submit(std::mem::take(&mut batch), Durability::Buffered).now()
+            } else {
+                Ok(())
+            }
         })?;
         engine.submit(batch, Durability::Synced).await?;
         if self.state.view()?.digest(&[])? != summary.digest {

@@ -1,13 +1,16 @@
 //! Snapshots: file checkpoints of the state.
 //!
-//! * **Build**: flush the state, link a checkpoint into `snapshots/<name>/`, and read the applied mark and membership from the checkpoint
-//!   itself, because apply continues meanwhile. `<name>.listing` is written last; a directory without one is garbage.
+//! * **Build**: flush the state, link a checkpoint into `snapshots/<name>/`, and read the applied mark and
+//!   membership from the checkpoint itself, because apply continues meanwhile. `<name>.listing` is written
+//!   last; a directory without one is garbage.
 //! * **Send**: the listing, then its files in order and in chunks, any number of times.
 //! * **Receive**: [`Incoming`] writes the chunks, verifies lengths and checksums, and syncs.
-//! * **Install**: the files become a new state directory, which is opened and checked. Replacing `CURRENT_STATE` then commits the switch.
-//!   The old directory is removed once it has no readers, or at the next start.
+//! * **Install**: the files become a new state directory, which is opened and checked. Replacing
+//!   `CURRENT_STATE` then commits the switch. The old directory is removed once it has no readers, or at the
+//!   next start.
 //!
-//! The newest snapshot is kept, and older ones while they are referenced. All file I/O runs on the disk's I/O thread.
+//! The newest snapshot is kept, and older ones while they are referenced. All file I/O runs on the disk's I/O
+//! thread.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -100,7 +103,10 @@ impl Snapshots {
             let path = listing_path(listed);
             match read_listing(&*disk, &path) {
                 Ok(listing) => {
-                    registry.snapshots.insert(listed.to_owned(), Arc::new(SnapshotInner { name: listed.to_owned(), listing, serial: 0 }));
+                    registry.snapshots.insert(
+                        listed.to_owned(),
+                        Arc::new(SnapshotInner { name: listed.to_owned(), listing, serial: 0 }),
+                    );
                 }
                 Err(error) => {
                     // A snapshot is only a copy, and can be rebuilt.
@@ -109,7 +115,9 @@ impl Snapshots {
                 }
             }
         }
-        for name in names.iter().filter(|name| !name.ends_with(LISTING) && !registry.snapshots.contains_key(*name)) {
+        for name in
+            names.iter().filter(|name| !name.ends_with(LISTING) && !registry.snapshots.contains_key(*name))
+        {
             disk.remove(&directory_path(name))?;
         }
         let snapshots = Self(Arc::new(Inner { disk, state, incarnation, registry: Mutex::new(registry) }));
@@ -127,7 +135,8 @@ impl Snapshots {
         on_disk(&self.0.disk, move || view.digest(&[]))
     }
 
-    /// Builds a durable snapshot of the current state, advances [`State::flushed_applied`], and removes older snapshots.
+    /// Builds a durable snapshot of the current state, advances [`State::flushed_applied`], and removes older
+    /// snapshots.
     ///
     /// # Errors
     /// [`Error::Refused`] if nothing was ever applied, or an engine error.
@@ -141,18 +150,25 @@ impl Snapshots {
             let (name, serial) = {
                 let mut registry = lock(&this.0.registry);
                 registry.last_serial += 1;
-                (format!("{:020}-{}-{}", mark.index, this.0.incarnation, registry.last_serial), registry.last_serial)
+                (
+                    format!("{:020}-{}-{}", mark.index, this.0.incarnation, registry.last_serial),
+                    registry.last_serial,
+                )
             };
             let files = live.engine.checkpoint(&directory_path(&name)).await?;
-            // After the checkpoint, so that the flushed mark covers the entries that were applied meanwhile. Otherwise the log would keep
-            // them until the next snapshot.
+            // After the checkpoint, so that the flushed mark covers the entries that were applied meanwhile.
+            // Otherwise the log would keep them until the next snapshot.
             state::flush(live).await?;
             model::fault_point!("storage::snapshot::linked");
             let disk = this.0.disk.clone();
             on_disk(&disk.clone(), move || {
-                let checkpoint = disk.engine(&directory_path(&name), Kind::State, Open::ReadOnly).and_then(Live::open)?;
-                let applied = checkpoint.applied().ok_or_else(|| Error::corrupt("the new snapshot", "it has no applied mark"))?;
-                let listing = Listing { format: Format::NEWEST, applied, membership: checkpoint.membership(), files };
+                let checkpoint =
+                    disk.engine(&directory_path(&name), Kind::State, Open::ReadOnly).and_then(Live::open)?;
+                let applied = checkpoint
+                    .applied()
+                    .ok_or_else(|| Error::corrupt("the new snapshot", "it has no applied mark"))?;
+                let listing =
+                    Listing { format: Format::NEWEST, applied, membership: checkpoint.membership(), files };
                 drop(checkpoint);
                 disk.replace(&listing_path(&name), &listing.encode())?;
                 model::fault_point!("storage::snapshot::listed");
@@ -170,7 +186,8 @@ impl Snapshots {
     /// # Errors
     /// [`Error::Snapshot`] when the snapshot has no such file.
     pub fn read(&self, snapshot: &Snapshot, file: &str, offset: u64, max: usize) -> Pending<Bytes> {
-        let no_file = Error::Snapshot { name: snapshot.name().into(), reason: format!("it has no file {file}").into() };
+        let no_file =
+            Error::Snapshot { name: snapshot.name().into(), reason: format!("it has no file {file}").into() };
         if !snapshot.listing().files.iter().any(|entry| entry.name == file) {
             return Pending::ready(Err(no_file));
         }
@@ -195,13 +212,19 @@ impl Snapshots {
             registry.last_serial += 1;
             registry.last_serial
         };
-        Ok(Incoming::new(self.0.disk.clone(), format!("{}/{}-{serial}", paths::INCOMING, listing.applied.index), listing))
+        Ok(Incoming::new(
+            self.0.disk.clone(),
+            format!("{}/{}-{serial}", paths::INCOMING, listing.applied.index),
+            listing,
+        ))
     }
 
-    /// Replaces the state with a received snapshot. On return the switch is durable, and new views see the new state.
+    /// Replaces the state with a received snapshot. On return the switch is durable, and new views see the
+    /// new state.
     ///
     /// # Errors
-    /// [`Error::Snapshot`] if the files do not match the listing or the state has become newer. The old state is then kept.
+    /// [`Error::Snapshot`] if the files do not match the listing or the state has become newer. The old state
+    /// is then kept.
     pub fn install(&self, received: Received) -> Pending<()> {
         let this = self.clone();
         on_disk(&self.0.disk, move || this.switch(&received))
@@ -219,7 +242,10 @@ impl Snapshots {
             if live.applied().as_ref() == Some(&listing.applied) && live.membership() == listing.membership {
                 return Ok(live);
             }
-            Err(snapshot_error(listing, "the applied index or membership in its files differs from its listing"))
+            Err(snapshot_error(
+                listing,
+                "the applied index or membership in its files differs from its listing",
+            ))
         });
         let live = match live {
             Ok(live) => live,
@@ -250,7 +276,10 @@ impl Snapshots {
         let gone: Vec<String> = {
             let mut registry = lock(&self.0.registry);
             let newest = registry.newest().map(|held| held.name.clone());
-            let gone = registry.snapshots.values().filter(|held| Some(&held.name) != newest.as_ref() && Arc::strong_count(held) == 1);
+            let gone = registry
+                .snapshots
+                .values()
+                .filter(|held| Some(&held.name) != newest.as_ref() && Arc::strong_count(held) == 1);
             let gone: Vec<String> = gone.map(|held| held.name.clone()).collect();
             for name in &gone {
                 registry.snapshots.remove(name);
@@ -268,7 +297,9 @@ impl Snapshots {
     fn sweep(&self) -> Result<(), Error> {
         let gone: Vec<String> = {
             let mut registry = lock(&self.0.registry);
-            let (idle, busy) = std::mem::take(&mut registry.retired).into_iter().partition(|(_, in_use)| in_use.strong_count() == 0);
+            let (idle, busy) = std::mem::take(&mut registry.retired)
+                .into_iter()
+                .partition(|(_, in_use)| in_use.strong_count() == 0);
             registry.retired = busy;
             let idle: Vec<(String, Weak<()>)> = idle;
             idle.into_iter().map(|(directory, _)| directory).collect()

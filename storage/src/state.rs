@@ -1,13 +1,14 @@
 //! The state: the applied rows, the applied mark and the membership, in one engine without a write-ahead log.
 //!
-//! All three change in one atomic batch, so a crash leaves the exact state of some earlier index, and the rest is replayed from the log.
-//! The log may therefore be purged only up to [`State::flushed_applied`]. That mark is taken before a flush starts and published after it
-//! succeeds, or read on open.
+//! All three change in one atomic batch, so a crash leaves the exact state of some earlier index, and the
+//! rest is replayed from the log. The log may therefore be purged only up to [`State::flushed_applied`]. That
+//! mark is taken before a flush starts and published after it succeeds, or read on open.
 //!
-//! There is one writer (Raft's apply) and any number of readers. Readers get a point-in-time [`StateView`]. They share it until the next
-//! commit, so a burst of reads costs one view.
+//! There is one writer (Raft's apply) and any number of readers. Readers get a point-in-time [`StateView`].
+//! They share it until the next commit, so a burst of reads costs one view.
 //!
-//! Installing a snapshot replaces the engine. Existing views keep the old engine alive, and its transactions can no longer commit.
+//! Installing a snapshot replaces the engine. Existing views keep the old engine alive, and its transactions
+//! can no longer commit.
 
 use std::sync::{Arc, Mutex, RwLock, Weak};
 
@@ -43,7 +44,8 @@ pub(crate) struct Live {
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) cache: Arc<RowCache>,
     metadata: Mutex<Metadata>,
-    /// Shared with every view, and dropped after the engine. The engine's files must stay while this token lives.
+    /// Shared with every view, and dropped after the engine. The engine's files must stay while this token
+    /// lives.
     in_use: Arc<()>,
 }
 
@@ -67,13 +69,25 @@ impl Live {
     /// Checks an engine's format and reads its marks. Everything in a freshly opened engine is durable.
     pub(crate) fn open(engine: Arc<dyn Engine>) -> Result<Arc<Self>, Error> {
         let stored = engine.get(Family::Meta, FORMAT)?;
-        let number = stored.as_deref().and_then(|bytes| bytes.first_chunk::<4>().copied()).map(u32::from_be_bytes);
+        let number =
+            stored.as_deref().and_then(|bytes| bytes.first_chunk::<4>().copied()).map(u32::from_be_bytes);
         Format::check(number.ok_or_else(|| Error::corrupt("the state", "it has no format"))?, "the state")?;
         let applied = decode_applied(engine.get(Family::Meta, APPLIED)?)?;
         let membership = engine.get(Family::Meta, MEMBERSHIP)?;
-        let metadata =
-            Metadata { flushed: applied.clone(), applied, membership, commits: 0, shared: None, unflushed: ChangeCounts::default() };
-        Ok(Arc::new(Self { engine, cache: Arc::default(), metadata: Mutex::new(metadata), in_use: Arc::new(()) }))
+        let metadata = Metadata {
+            flushed: applied.clone(),
+            applied,
+            membership,
+            commits: 0,
+            shared: None,
+            unflushed: ChangeCounts::default(),
+        };
+        Ok(Arc::new(Self {
+            engine,
+            cache: Arc::default(),
+            metadata: Mutex::new(metadata),
+            in_use: Arc::new(()),
+        }))
     }
 
     pub(crate) fn applied(&self) -> Option<Mark> {
@@ -132,7 +146,8 @@ impl State {
         };
         let engine = live.engine.view()?;
         let applied = decode_applied(engine.get(Family::Meta, APPLIED)?)?;
-        let view = Arc::new(StateView::new(engine, live.cache.clone(), commits, applied, live.in_use.clone()));
+        let view =
+            Arc::new(StateView::new(engine, live.cache.clone(), commits, applied, live.in_use.clone()));
         let mut metadata = lock(&live.metadata);
         if metadata.commits == commits {
             metadata.shared = Some(view.clone());
@@ -145,12 +160,18 @@ impl State {
         Transaction::new(self.live())
     }
 
-    /// Commits a transaction's rows, the applied mark and any new membership in one atomic batch. The batch is visible on return, but not
-    /// durable before a flush.
+    /// Commits a transaction's rows, the applied mark and any new membership in one atomic batch. The batch
+    /// is visible on return, but not durable before a flush.
     ///
     /// # Errors
-    /// [`Error::Refused`] if a snapshot was installed meanwhile or `applied` goes back; an engine error, which is fatal.
-    pub fn commit(&self, transaction: Transaction, applied: Mark, membership: Option<Bytes>) -> Result<(), Error> {
+    /// [`Error::Refused`] if a snapshot was installed meanwhile or `applied` goes back; an engine error,
+    /// which is fatal.
+    pub fn commit(
+        &self,
+        transaction: Transaction,
+        applied: Mark,
+        membership: Option<Bytes>,
+    ) -> Result<(), Error> {
         let live = self.live();
         if !Arc::ptr_eq(&live, transaction.live()) {
             return Err(Error::Refused("the state was replaced by a snapshot during a transaction".into()));
@@ -204,12 +225,16 @@ impl State {
         flush(self.live())
     }
 
-    /// Frees the disk space of deleted rows now, if many of the changes since the last flush were deletions. On a full disk, no further
-    /// writes come that would do so. May rewrite the whole state.
+    /// Frees the disk space of deleted rows now, if many of the changes since the last flush were deletions.
+    /// On a full disk, no further writes come that would do so. May rewrite the whole state.
     pub fn compact_deleted(&self) -> Pending<()> {
         let live = self.live();
         let ChangeCounts { all, deletions } = lock(&live.metadata).unflushed;
-        if deletions > 0 && deletions * 100 >= all * DELETIONS_PERCENT { live.engine.compact() } else { Pending::ready(Ok(())) }
+        if deletions > 0 && deletions * 100 >= all * DELETIONS_PERCENT {
+            live.engine.compact()
+        } else {
+            Pending::ready(Ok(()))
+        }
     }
 
     /// Rewrites the files without the old versions of rows, except those that an open view can still read.
@@ -244,5 +269,7 @@ pub(crate) fn flush(live: Arc<Live>) -> impl Future<Output = Result<(), Error>> 
 
 fn decode_applied(stored: Option<Bytes>) -> Result<Option<Mark>, Error> {
     let Some(stored) = stored else { return Ok(None) };
-    Mark::decode(&stored).map(Some).ok_or_else(|| Error::corrupt("the state", "its applied mark cannot be decoded"))
+    Mark::decode(&stored)
+        .map(Some)
+        .ok_or_else(|| Error::corrupt("the state", "its applied mark cannot be decoded"))
 }

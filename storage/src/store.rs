@@ -1,7 +1,7 @@
 //! Opens all of a member's data and checks its parts against each other.
 //!
-//! The state must reach the log's purge mark, or the entries in between are lost. The log or the state must reach the committed mark, or
-//! acknowledged entries are lost. Each part also checks itself.
+//! The state must reach the log's purge mark, or the entries in between are lost. The log or the state must
+//! reach the committed mark, or acknowledged entries are lost. Each part also checks itself.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -45,7 +45,8 @@ impl Store {
     /// Creates and opens an empty store for a new member. Everything is durable on return.
     ///
     /// # Errors
-    /// [`Error::Occupied`] if the directory holds a member; [`Error::Damaged`] if it holds the remains of one.
+    /// [`Error::Occupied`] if the directory holds a member; [`Error::Damaged`] if it holds the remains of
+    /// one.
     pub async fn create(disk: Arc<dyn Disk>, cluster: Uuid, member: u64) -> Result<Self, Error> {
         DataDirectory::begin(&*disk)?;
         drop(create_engines(&*disk).await?);
@@ -56,21 +57,26 @@ impl Store {
     /// Opens the store of a member for a new incarnation.
     ///
     /// # Errors
-    /// [`Error::Empty`], [`Error::Foreign`], [`Error::Newer`], [`Error::Damaged`], [`Error::Fenced`], [`Error::Corrupt`], [`Error::Hole`].
+    /// [`Error::Empty`], [`Error::Foreign`], [`Error::Newer`], [`Error::Damaged`], [`Error::Fenced`],
+    /// [`Error::Corrupt`], [`Error::Hole`].
     pub fn open(disk: Arc<dyn Disk>, expect: Expect) -> Result<Self, Error> {
         let directory = DataDirectory::open(disk.clone(), expect)?;
         let current = pointer::read(&*disk)?;
         pointer::sweep(&*disk, &current)?;
         for location in [paths::LOG, &current] {
             if disk.list(location)?.is_empty() {
-                return Err(Error::Damaged { directory: disk.name(), reason: format!("the subdirectory {location} is missing").into() });
+                return Err(Error::Damaged {
+                    directory: disk.name(),
+                    reason: format!("the subdirectory {location} is missing").into(),
+                });
             }
         }
         let log = Log::open(disk.engine(paths::LOG, Kind::Log, Open::Existing)?)?;
         let state = State::open(disk.engine(&current, Kind::State, Open::Existing)?)?;
         check(&disk, &log, &state)?;
         if disk.read(paths::VERIFY, 0, 1)?.is_some() {
-            // Opening the log has read all of it. If the state is readable too, the mismatch was not on the disk.
+            // Opening the log has read all of it. If the state is readable too, the mismatch was not on the
+            // disk.
             state.view()?.digest(&[])?;
             disk.remove(paths::VERIFY)?;
         }
@@ -93,7 +99,8 @@ impl Store {
         self.directory.identity()
     }
 
-    /// Makes everything durable. A graceful stop calls this last, so that the next start has nothing to replay.
+    /// Makes everything durable. A graceful stop calls this last, so that the next start has nothing to
+    /// replay.
     pub async fn flush(&self) -> Result<(), Error> {
         self.log.flush().await?;
         self.state.flush().await
@@ -120,11 +127,17 @@ fn check(disk: &Arc<dyn Disk>, log: &Log, state: &State) -> Result<(), Error> {
     let applied = state.applied().map_or(0, |mark| mark.index);
     let damaged = |reason: String| Err(Error::Damaged { directory: disk.name(), reason: reason.into() });
     if let Some(purged) = log.purged().filter(|mark| mark.index > applied) {
-        return damaged(format!("the state ends at entry {applied}, but the log begins after entry {}", purged.index));
+        return damaged(format!(
+            "the state ends at entry {applied}, but the log begins after entry {}",
+            purged.index
+        ));
     }
     let last = log.last_index().max(applied);
     if let Some(committed) = log.committed().filter(|mark| mark.index > last) {
-        return damaged(format!("the log ends at entry {last}, but entries up to {} were acknowledged", committed.index));
+        return damaged(format!(
+            "the log ends at entry {last}, but entries up to {} were acknowledged",
+            committed.index
+        ));
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! The changes of one or more log entries, readable before they are committed as one batch.
 //!
-//! There is only one writer, so reads of the underlying state need no snapshot. Dropping a transaction discards it.
+//! There is only one writer, so reads of the underlying state need no snapshot. Dropping a transaction
+//! discards it.
 
 use std::sync::Arc;
 
@@ -67,7 +68,11 @@ impl View for Transaction {
         let range = Range { start: &range.start, end: Some(&range.end), reverse: range.reverse };
         let Live { cache, engine, .. } = &*self.live;
         Ok(self.changes.scan(range, visit, |visit| {
-            if cache.scan(range, self.commits, visit) { Ok(()) } else { engine.scan(Family::Rows, range, visit) }
+            if cache.scan(range, self.commits, visit) {
+                Ok(())
+            } else {
+                engine.scan(Family::Rows, range, visit)
+            }
         })?)
     }
 }

@@ -23,7 +23,13 @@ pub struct StateView {
 }
 
 impl StateView {
-    pub(crate) fn new(engine: Arc<dyn EngineView>, cache: Arc<RowCache>, commits: u64, applied: Option<Mark>, in_use: Arc<()>) -> Self {
+    pub(crate) fn new(
+        engine: Arc<dyn EngineView>,
+        cache: Arc<RowCache>,
+        commits: u64,
+        applied: Option<Mark>,
+        in_use: Arc<()>,
+    ) -> Self {
         Self { engine, cache, commits, applied, _in_use: in_use }
     }
 
@@ -37,8 +43,8 @@ impl StateView {
         self.applied.as_ref().map_or(0, |mark| mark.index)
     }
 
-    /// Computes the SHA-256 of all rows in key order, except keys with a prefix in `skip`. Equal on all members at the same index. Reads
-    /// the whole state, so it must not run on a latency-sensitive runtime.
+    /// Computes the SHA-256 of all rows in key order, except keys with a prefix in `skip`. Equal on all
+    /// members at the same index. Reads the whole state, so it must not run on a latency-sensitive runtime.
     pub fn digest(&self, skip: &[&[u8]]) -> Result<[u8; 32], Error> {
         let mut digest = RowDigest::default();
         self.rows(Range::ALL, &mut |key, value| {

@@ -1,4 +1,5 @@
-//! Lets a long suite resume: records the steps that have passed on the present sources, until the whole suite has.
+//! Lets a long suite resume: records the steps that have passed on the present sources, until the whole suite
+//! has.
 
 use anyhow::Result;
 
@@ -30,7 +31,8 @@ impl Checkpoint {
         Some(files::read(&self.path(step)).ok()?.strip_prefix(&self.fingerprint)?.to_owned())
     }
 
-    /// Records nothing if the sources have been edited during the run, because the step may have tested either version.
+    /// Records nothing if the sources have been edited during the run, because the step may have tested
+    /// either version.
     pub(crate) fn record(&self, step: &str, log: &str) -> Result<()> {
         if fingerprint(&self.checkout)? == self.fingerprint {
             files::write(&self.path(step), self.fingerprint.clone() + log)
@@ -49,12 +51,21 @@ impl Checkpoint {
     }
 }
 
-/// Returns a digest of the sources, the compiler, the variables that select tests, and a member that the user has provided.
+/// Returns a digest of the sources, the compiler, the variables that select tests, and a member that the user
+/// has provided.
 fn fingerprint(checkout: &str) -> Result<String> {
-    let selects = |name: &str| ["JEROBOAM_", "TEST_CLOUD_", "PROPTEST_", "RUSTFLAGS"].iter().any(|prefix| name.starts_with(prefix));
+    let selects = |name: &str| {
+        ["JEROBOAM_", "TEST_CLOUD_", "PROPTEST_", "RUSTFLAGS"].iter().any(|prefix| name.starts_with(prefix))
+    };
     let variables = std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(selects));
-    let member =
-        files::variable("JEROBOAM_BINARY").map(|path| cmd!("git hash-object").args([files::argument(&path)]).read()).transpose()?;
-    let inputs = (source_times::hashes(checkout)?, cmd!("rustc -V").read()?, std::collections::BTreeMap::from_iter(variables), member);
+    let member = files::variable("JEROBOAM_BINARY")
+        .map(|path| cmd!("git hash-object").args([files::argument(&path)]).read())
+        .transpose()?;
+    let inputs = (
+        source_times::hashes(checkout)?,
+        cmd!("rustc -V").read()?,
+        std::collections::BTreeMap::from_iter(variables),
+        member,
+    );
     Ok(cmd!("git hash-object --stdin").input(format!("{inputs:?}")).read()? + "\n")
 }

@@ -19,7 +19,8 @@ use crate::{files, log, wait};
 /// The exit status of a task that lacks something which it cannot install.
 pub(crate) const SKIPPED: u8 = 77;
 
-/// Builds a [`Command`]. `{name}` is part of one word whatever it contains, `{names...}` is several, and `'…'` is literal. No shell runs.
+/// Builds a [`Command`]. `{name}` is part of one word whatever it contains, `{names...}` is several, and
+/// `'…'` is literal. No shell runs.
 macro_rules! cmd {
     ($line:literal) => {
         $crate::command::Command::new(|shell| xshell::cmd!(shell, $line))
@@ -73,11 +74,18 @@ pub(crate) fn is_root() -> bool {
 }
 
 pub(crate) fn search_path() -> String {
-    format!("{}:{}:/usr/sbin:/sbin", files::variable("PATH").unwrap_or_else(|| "/usr/bin:/bin".to_owned()), files::home(".cargo/bin"))
+    format!(
+        "{}:{}:/usr/sbin:/sbin",
+        files::variable("PATH").unwrap_or_else(|| "/usr/bin:/bin".to_owned()),
+        files::home(".cargo/bin")
+    )
 }
 
 pub(crate) fn which(program: &str) -> Option<String> {
-    search_path().split(':').map(|directory| format!("{directory}/{program}")).find(|path| files::exists(path))
+    search_path()
+        .split(':')
+        .map(|directory| format!("{directory}/{program}"))
+        .find(|path| files::exists(path))
 }
 
 /// This program.
@@ -94,10 +102,17 @@ pub(crate) struct Command {
 
 impl Command {
     pub(crate) fn new(build: impl FnOnce(&xshell::Shell) -> xshell::Cmd<'_>) -> Self {
-        #[expect(clippy::expect_used, reason = "it only reads the working directory, which `main` has entered")]
-        let mut inner = process::Command::from(build(&xshell::Shell::new().expect("the checkout was removed")));
+        #[expect(
+            clippy::expect_used,
+            reason = "it only reads the working directory, which `main` has entered"
+        )]
+        let mut inner =
+            process::Command::from(build(&xshell::Shell::new().expect("the checkout was removed")));
         // `cargo run` describes this package in them, and some build scripts run again whenever they change.
-        let own = |name: &OsStr| name.to_str().is_some_and(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"));
+        let own = |name: &OsStr| {
+            name.to_str()
+                .is_some_and(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"))
+        };
         for (name, _) in env::vars_os().filter(|(name, _)| own(name)) {
             inner.env_remove(name);
         }
@@ -127,7 +142,9 @@ impl Command {
 
     /// Removes the inherited variables whose names start with one of these.
     pub(crate) fn without(mut self, prefixes: &[&str]) -> Self {
-        for (name, _) in env::vars_os().filter(|(name, _)| prefixes.iter().any(|prefix| name.to_string_lossy().starts_with(prefix))) {
+        for (name, _) in env::vars_os()
+            .filter(|(name, _)| prefixes.iter().any(|prefix| name.to_string_lossy().starts_with(prefix)))
+        {
             self.inner.env_remove(name);
         }
         self
@@ -166,7 +183,8 @@ impl Command {
 
     /// Gives the program only the CPU time that others leave, for up to three hours.
     pub(crate) fn in_idle_time(self) -> Self {
-        // A kernel with autogroups divides the time among sessions first, and compares nice values only inside one.
+        // A kernel with autogroups divides the time among sessions first, and compares nice values only
+        // inside one.
         let script = "{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec nice -n 19 \"$@\"";
         self.through(&["setsid", "--wait", "sh", "-c", script, "sh"]).limit(3 * 3600)
     }
@@ -176,7 +194,10 @@ impl Command {
         if is_root() {
             return self;
         }
-        let set = self.inner.get_envs().filter_map(|(name, value)| Some(format!("{}={}", name.display(), value?.display())));
+        let set = self
+            .inner
+            .get_envs()
+            .filter_map(|(name, value)| Some(format!("{}={}", name.display(), value?.display())));
         let set: Vec<_> = set.filter(|pair| !pair.starts_with("HOME=")).collect();
         self.through(&["sudo", "env"].into_iter().chain(set.iter().map(String::as_str)).collect::<Vec<_>>())
     }
@@ -197,7 +218,9 @@ impl Command {
             Ok(()) => Ok(output.strip_suffix('\n').unwrap_or(&output).to_owned()),
             Err(error) => {
                 let lines: Vec<_> = output.lines().chain(errors.lines()).collect();
-                let message = format!("{error:#}\n{}", lines[lines.len().saturating_sub(20)..].join("\n")).trim_end().to_owned();
+                let message = format!("{error:#}\n{}", lines[lines.len().saturating_sub(20)..].join("\n"))
+                    .trim_end()
+                    .to_owned();
                 // Only the project's own programs mean a skip by this status, and their output is not read.
                 let status = Some(status::<()>(&Err(error))).filter(|status| *status != SKIPPED).unwrap_or(1);
                 Err(Failed { status, message }.into())
@@ -234,21 +257,34 @@ impl Command {
         input.write_all(self.input.as_deref().unwrap_or_default())?;
         input.rewind()?;
         let stream = |file: Option<File>| file.map_or_else(Stdio::inherit, Stdio::from);
-        self.inner.stdin(input).stdout(stream(output)).stderr(stream(errors)).spawn().with_context(|| format!("failed to start `{self}`"))
+        self.inner
+            .stdin(input)
+            .stdout(stream(output))
+            .stderr(stream(errors))
+            .spawn()
+            .with_context(|| format!("failed to start `{self}`"))
     }
 
     fn finish(mut self, output: Option<File>, errors: Option<File>) -> Result<()> {
         let mut child = self.spawn(output, errors)?;
-        let exit = |child: &mut Child, seconds| wait::poll(seconds, Duration::from_millis(30), || Ok(child.try_wait()?));
+        let exit = |child: &mut Child, seconds| {
+            wait::poll(seconds, Duration::from_millis(30), || Ok(child.try_wait()?))
+        };
         match exit(&mut child, self.seconds) {
             Ok(Some(status)) if status.success() => Ok(()),
             Ok(Some(exit)) => {
-                let status = exit.code().or(exit.signal().map(|signal| 128 + signal)).and_then(|code| code.try_into().ok()).unwrap_or(1);
+                let status = exit
+                    .code()
+                    .or(exit.signal().map(|signal| 128 + signal))
+                    .and_then(|code| code.try_into().ok())
+                    .unwrap_or(1);
                 Err(Failed { status, message: format!("`{self}` failed with {exit}") }.into())
             }
             late => {
                 // A program that runs through sudo may refuse our signals; its end is then not awaited.
-                if kill_process(Pid::from_child(&child), Signal::TERM).is_ok() && wait::uninterrupted(|| exit(&mut child, 60))?.is_none() {
+                if kill_process(Pid::from_child(&child), Signal::TERM).is_ok()
+                    && wait::uninterrupted(|| exit(&mut child, 60))?.is_none()
+                {
                     child.kill()?;
                 }
                 late?;
@@ -293,6 +329,9 @@ mod tests {
 
     #[test]
     fn a_program_is_stopped_at_its_limit() {
-        assert_eq!(cmd!("sleep 1000").limit(0).run().unwrap_err().to_string(), "`sleep 1000` timed out after 0 s");
+        assert_eq!(
+            cmd!("sleep 1000").limit(0).run().unwrap_err().to_string(),
+            "`sleep 1000` timed out after 0 s"
+        );
     }
 }

@@ -19,7 +19,10 @@ impl Daemon {
 
     /// All that were started in a directory.
     pub(crate) fn all(directory: &str) -> Vec<Self> {
-        files::list(directory).iter().filter_map(|path| Some(Self { stem: path.strip_suffix(".pid")?.to_owned() })).collect()
+        files::list(directory)
+            .iter()
+            .filter_map(|path| Some(Self { stem: path.strip_suffix(".pid")?.to_owned() }))
+            .collect()
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -60,9 +63,15 @@ impl Daemon {
 
     /// Repeats the probe until it succeeds. Fails at once if the process exits.
     pub(crate) fn wait(&self, seconds: u64, probe: impl Fn() -> Result<()>) -> Result<()> {
-        let ready = wait::until("it is ready", seconds, || if self.runs() { probe().map(|()| true) } else { Ok(false) });
+        let ready =
+            wait::until(
+                "it is ready",
+                seconds,
+                || if self.runs() { probe().map(|()| true) } else { Ok(false) },
+            );
         let log = self.file("log");
-        let failed = || format!("{} did not start; its log {log} ends:\n{}\n", self.name(), files::tail(&log, 15));
+        let failed =
+            || format!("{} did not start; its log {log} ends:\n{}\n", self.name(), files::tail(&log, 15));
         ensure!(ready.with_context(failed)?, failed());
         Ok(())
     }
@@ -84,7 +93,8 @@ impl Daemon {
     fn end(&self, signals: &[&str]) -> Result<()> {
         for signal in signals {
             let Some(pid) = self.pid() else { break };
-            // The process group, because some have workers. Adopted processes lead none, and some belong to root.
+            // The process group, because some have workers. Adopted processes lead none, and some belong to
+            // root.
             let kill = |target: &str| cmd!("sh -c 'kill -s $0 -- $1' {signal} {target}");
             let group = format!("-{pid}");
             let process = pid.to_string();
@@ -136,7 +146,8 @@ mod tests {
     fn a_daemon_that_exits_is_reported_with_its_log() {
         let (_directory, path) = files::temporary().unwrap();
         let daemon = Daemon::new(&path, "broken");
-        let error = daemon.start(cmd!("echo no such option")).unwrap().wait(600, || bail!("refused")).unwrap_err();
+        let error =
+            daemon.start(cmd!("echo no such option")).unwrap().wait(600, || bail!("refused")).unwrap_err();
         assert!(error.to_string().contains("no such option"), "{error}");
     }
 }

@@ -1,4 +1,5 @@
-//! Where things are, and file operations whose errors name the file. Paths are strings, since most end up in commands and templates.
+//! Where things are, and file operations whose errors name the file. Paths are strings, since most end up in
+//! commands and templates.
 
 use std::{
     env, fs,
@@ -26,7 +27,10 @@ pub(crate) fn variable(name: &str) -> Option<String> {
 
 pub(crate) fn port_variable(name: &str, default: u16) -> Result<u16> {
     variable(name).map_or(Ok(default), |port| {
-        port.parse().ok().filter(|port| *port < 64_000).with_context(|| format!("{name} is no port below 64000"))
+        port.parse()
+            .ok()
+            .filter(|port| *port < 64_000)
+            .with_context(|| format!("{name} is no port below 64000"))
     })
 }
 
@@ -66,7 +70,8 @@ pub(crate) fn base_name(path: &str) -> &str {
 }
 
 pub(crate) fn read(path: &str) -> Result<String> {
-    Ok(String::from_utf8_lossy(&fs::read(path).with_context(|| format!("failed to read {path}"))?).into_owned())
+    Ok(String::from_utf8_lossy(&fs::read(path).with_context(|| format!("failed to read {path}"))?)
+        .into_owned())
 }
 
 /// The last lines of a file; none if it is missing.
@@ -77,8 +82,12 @@ pub(crate) fn tail(path: &str, count: usize) -> String {
 
 /// The sorted paths in a directory; none if it is missing.
 pub(crate) fn list(directory: &str) -> Vec<String> {
-    let mut paths: Vec<_> =
-        fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path().display().to_string()).collect();
+    let mut paths: Vec<_> = fs::read_dir(directory)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path().display().to_string())
+        .collect();
     paths.sort();
     paths
 }
@@ -91,7 +100,8 @@ pub(crate) fn create_directories(parent: &str, names: &[&str]) -> Result<()> {
     names.iter().try_for_each(|name| create_directory(&join(parent, name)))
 }
 
-/// Makes room for a new file. The old one is unlinked, not written into, because it may have other hard links.
+/// Makes room for a new file. The old one is unlinked, not written into, because it may have other hard
+/// links.
 fn prepare(path: &str) -> Result<()> {
     create_directory(path.rsplit_once('/').map_or(".", |(directory, _)| directory))?;
     remove(path)
@@ -108,7 +118,8 @@ pub(crate) fn write_program(path: &str, text: &str) -> Result<()> {
 }
 
 pub(crate) fn set_mode(path: &str, mode: u32) -> Result<()> {
-    fs::set_permissions(path, fs::Permissions::from_mode(mode)).with_context(|| format!("failed to change the mode of {path}"))
+    fs::set_permissions(path, fs::Permissions::from_mode(mode))
+        .with_context(|| format!("failed to change the mode of {path}"))
 }
 
 /// Copies a file with its mode. A destination that ends in `/` is a directory.
@@ -131,7 +142,8 @@ pub(crate) fn rename(from: &str, to: &str) -> Result<()> {
 /// Removes a file or a tree, if it exists.
 pub(crate) fn remove(path: &str) -> Result<()> {
     let Ok(metadata) = fs::symlink_metadata(path) else { return Ok(()) };
-    if metadata.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }.with_context(|| format!("failed to remove {path}"))
+    if metadata.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }
+        .with_context(|| format!("failed to remove {path}"))
 }
 
 /// Leaves an empty directory.
@@ -152,7 +164,8 @@ pub(crate) fn render(template: &str, value: &dyn Fn(&str) -> Option<String>) -> 
     let mut parts = template.split("${");
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let Some((value, rest)) = part.split_once('}').and_then(|(name, rest)| Some((value(name)?, rest))) else {
+        let Some((value, rest)) = part.split_once('}').and_then(|(name, rest)| Some((value(name)?, rest)))
+        else {
             bail!("unknown placeholder ${{{}", part.lines().next().unwrap_or_default());
         };
         text.extend([&value, rest]);
@@ -162,8 +175,10 @@ pub(crate) fn render(template: &str, value: &dyn Fn(&str) -> Option<String>) -> 
 
 /// Renders a template of `xtask/templates` with these values.
 pub(crate) fn template(name: &str, values: &[(&str, &str)]) -> Result<String> {
-    let value = |name: &str| values.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned());
-    render(&read(&checkout(&format!("xtask/templates/{name}")))?, &value).with_context(|| format!("in the template {name}"))
+    let value =
+        |name: &str| values.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned());
+    render(&read(&checkout(&format!("xtask/templates/{name}")))?, &value)
+        .with_context(|| format!("in the template {name}"))
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Installs what is missing: Debian's packages on the machine, and those of PyPI, conda-forge and npm in the cache.
+//! Installs what is missing: Debian's packages on the machine, and those of PyPI, conda-forge and npm in the
+//! cache.
 
 use anyhow::{Context, Result, ensure};
 
@@ -10,7 +11,8 @@ use crate::{
 
 const LIMIT: u64 = 900;
 
-/// For packages that have no program of their name: a program or a file that shows them to be there, from Debian or elsewhere.
+/// For packages that have no program of their name: a program or a file that shows them to be there, from
+/// Debian or elsewhere.
 const PROBES: &[(&str, &str)] = &[
     ("ansible-core", "ansible-playbook"),
     ("busybox-static", "/bin/busybox"),
@@ -22,7 +24,10 @@ const PROBES: &[(&str, &str)] = &[
     ("etcd-server", "etcd"),
     ("fdisk", "sfdisk"),
     ("golang-1.19-go", "/usr/lib/go-1.19/bin/go"),
-    ("golang-github-modern-go-reflect2-dev", "/usr/share/gocode/src/github.com/modern-go/reflect2/go_above_118.go"),
+    (
+        "golang-github-modern-go-reflect2-dev",
+        "/usr/share/gocode/src/github.com/modern-go/reflect2/go_above_118.go",
+    ),
     ("iproute2", "ip"),
     ("libvirt-dev", "/usr/include/libvirt/libvirt.h"),
     ("mariadb-client-core", "mariadb"),
@@ -42,7 +47,9 @@ fn is_present(package: &str) -> bool {
         // libclang-cpp does not serve bindgen.
         ("libclang-dev", _) => {
             let directories = files::list("/usr/lib").into_iter().filter(|path| path.contains("/llvm-"));
-            directories.flat_map(|path| files::list(&format!("{path}/lib"))).any(|path| files::base_name(&path).starts_with("libclang.so"))
+            directories
+                .flat_map(|path| files::list(&format!("{path}/lib")))
+                .any(|path| files::base_name(&path).starts_with("libclang.so"))
         }
         (_, probe) if probe.starts_with('/') => files::exists(probe),
         (_, program) => which(program).is_some(),
@@ -50,7 +57,9 @@ fn is_present(package: &str) -> bool {
 }
 
 pub(crate) fn apt_get() -> Command {
-    cmd!("apt-get -y -q -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3").env("DEBIAN_FRONTEND", "noninteractive").limit(LIMIT)
+    cmd!("apt-get -y -q -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3")
+        .env("DEBIAN_FRONTEND", "noninteractive")
+        .limit(LIMIT)
 }
 
 pub(crate) fn debian(packages: &[&str]) -> Result<()> {
@@ -66,12 +75,16 @@ pub(crate) fn debian(packages: &[&str]) -> Result<()> {
         skip!("packages are missing; as root, run: apt-get install {names}");
     }
     say!("installing {names} (apt-get)");
-    // Servers that only tests start must not be left running as services of the system. Docker's is started on demand.
+    // Servers that only tests start must not be left running as services of the system. Docker's is started
+    // on demand.
     let policy = "/usr/sbin/policy-rc.d";
     let mut _policy = Cleanup::default();
     if !files::exists(policy) {
         _policy = Cleanup::new(|| cmd!("rm -f {policy}").privileged().quietly());
-        cmd!("sh -c 'cat >$0 && chmod 755 $0' {policy}").input("#!/bin/sh\nexit 101\n").privileged().quietly()?;
+        cmd!("sh -c 'cat >$0 && chmod 755 $0' {policy}")
+            .input("#!/bin/sh\nexit 101\n")
+            .privileged()
+            .quietly()?;
     }
     apt_get().args(["update"]).privileged().quietly()?;
     apt_get().args(["install", "--no-install-recommends"]).args(missing).privileged().quietly()
@@ -79,21 +92,33 @@ pub(crate) fn debian(packages: &[&str]) -> Result<()> {
 
 /// The URL of the Debian mirror that this machine uses.
 pub(crate) fn debian_mirror() -> Result<String> {
-    let mirror = || cmd!("apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 'Identifier: Packages'").read();
+    let mirror =
+        || cmd!("apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 'Identifier: Packages'").read();
     if mirror()?.is_empty() {
         apt_get().args(["update"]).privileged().quietly()?;
     }
     mirror()?.lines().next().map(str::to_owned).context("apt knows no Debian mirror")
 }
 
-/// Runs apt-get in `directory` on one line of `sources.list`, with package lists of its own, so that the machine's stay as they are.
+/// Runs apt-get in `directory` on one line of `sources.list`, with package lists of its own, so that the
+/// machine's stay as they are.
 pub(crate) fn download(directory: &str, source: &str, arguments: &[&str]) -> Result<()> {
     let (_lists, lists) = files::temporary()?;
     files::create_directories(&lists, &["lists/partial", "none"])?;
     files::write(&format!("{lists}/sources.list"), source)?;
-    let places = [("Etc::SourceList", "sources.list"), ("Etc::SourceParts", "none"), ("State::Lists", "lists"), ("Cache", "none")];
+    let places = [
+        ("Etc::SourceList", "sources.list"),
+        ("Etc::SourceParts", "none"),
+        ("State::Lists", "lists"),
+        ("Cache", "none"),
+    ];
     let options = places.map(|(option, name)| format!("-oDir::{option}={lists}/{name}"));
-    let apt = || apt_get().args(&options).args(["-oAcquire::Languages=none", "-oAPT::Sandbox::User=root"]).directory(directory);
+    let apt = || {
+        apt_get()
+            .args(&options)
+            .args(["-oAcquire::Languages=none", "-oAPT::Sandbox::User=root"])
+            .directory(directory)
+    };
     apt().args(["update"]).quietly()?;
     apt().args(arguments).quietly()
 }
@@ -102,9 +127,16 @@ pub(crate) fn download(directory: &str, source: &str, arguments: &[&str]) -> Res
 pub(crate) fn unpack(root: &str, release: &str, arguments: &[&str]) -> Result<()> {
     let (_directory, packages) = files::temporary()?;
     let archives = format!("-oDir::Cache::Archives={packages}");
-    download(&packages, &format!("deb {} {release} main", debian_mirror()?), &[arguments, &[&archives]].concat())?;
+    download(
+        &packages,
+        &format!("deb {} {release} main", debian_mirror()?),
+        &[arguments, &[&archives]].concat(),
+    )?;
     files::create_directory(root)?;
-    files::list(&packages).iter().filter(|path| path.ends_with(".deb")).try_for_each(|path| cmd!("dpkg-deb -x {path} {root}").quietly())
+    files::list(&packages)
+        .iter()
+        .filter(|path| path.ends_with(".deb"))
+        .try_for_each(|path| cmd!("dpkg-deb -x {path} {root}").quietly())
 }
 
 /// Fills a directory, unless it was filled completely from the same `recipe`. Returns the directory.
@@ -115,7 +147,8 @@ pub(crate) fn once(directory: &str, recipe: &str, fill: impl FnOnce() -> Result<
     let lock = std::fs::File::open(lock)?;
     lock.lock()?;
     let marker = format!("{directory}/complete");
-    // An empty marker dates from before recipes were recorded; such directories have their version in their name.
+    // An empty marker dates from before recipes were recorded; such directories have their version in their
+    // name.
     if !files::read(&marker).is_ok_and(|recorded| recorded.is_empty() || recorded.trim() == recipe.trim()) {
         say!("installing {}", directory.trim_start_matches(&cache("")).trim_start_matches('/'));
         files::remove(directory)?;
@@ -135,23 +168,31 @@ pub(crate) fn python_pinned(name: &str, requirements: &str) -> Result<String> {
     venv(&cache(name), &files::read(requirements)?, &["--no-deps", "-r", requirements])
 }
 
-/// A directory for `PYTHONPATH` with these packages. The virtual environment has their requirements, and stays as it is.
+/// A directory for `PYTHONPATH` with these packages. The virtual environment has their requirements, and
+/// stays as it is.
 pub(crate) fn python_beside(venv: &str, directory: &str, packages: &[&str]) -> Result<()> {
     // Some are compiled for one version of Python.
     let recipe = format!("{} {}", packages.join(" "), cmd!("{venv}/bin/python --version").read()?);
-    let pip = cmd!("{venv}/bin/pip install -q --disable-pip-version-check --no-deps --target {directory} {packages...}");
+    let pip = cmd!(
+        "{venv}/bin/pip install -q --disable-pip-version-check --no-deps --target {directory} {packages...}"
+    );
     once(directory, &recipe, || pip.limit(LIMIT).quietly()).map(drop)
 }
 
 fn venv(directory: &str, recipe: &str, arguments: &[&str]) -> Result<String> {
-    // It only links to its interpreter, which an upgrade may have removed, or which the machine that filled the cache had.
+    // It only links to its interpreter, which an upgrade may have removed, or which the machine that filled
+    // the cache had.
     if !files::exists(&format!("{directory}/bin/python")) {
         files::remove(directory)?;
     }
     once(directory, recipe, || {
         debian(&["python3", "python3-venv"])?;
         cmd!("python3 -m venv {directory}").quietly()?;
-        let pip = || cmd!("{directory}/bin/pip install -q --disable-pip-version-check {arguments...}").limit(LIMIT).quietly();
+        let pip = || {
+            cmd!("{directory}/bin/pip install -q --disable-pip-version-check {arguments...}")
+                .limit(LIMIT)
+                .quietly()
+        };
         // Package indexes have short outages.
         pip().or_else(|_| pip())
     })
@@ -168,14 +209,18 @@ pub(crate) fn conda(name: &str, packages: &[&str]) -> Result<String> {
     once(&directory, &names, || {
         let Some(installer) = conda_installer() else {
             skip!(
-                "installing {names} needs micromamba, mamba or conda; its makers' installer is: bash <(curl -L micro.mamba.pm/install.sh)"
+                "installing {names} needs micromamba, mamba or conda; its makers' installer is: bash <(curl \
+                 -L micro.mamba.pm/install.sh)"
             );
         };
-        cmd!("{installer} create -y -q -p {directory} --override-channels -c conda-forge {packages...}").limit(LIMIT).quietly()
+        cmd!("{installer} create -y -q -p {directory} --override-channels -c conda-forge {packages...}")
+            .limit(LIMIT)
+            .quietly()
     })
 }
 
-/// Installs the pinned npm packages that check the web console, and links them to `tests/console/node_modules`.
+/// Installs the pinned npm packages that check the web console, and links them to
+/// `tests/console/node_modules`.
 pub(crate) fn npm() -> Result<()> {
     debian(&["nodejs", "npm"])?;
     let directory = cache(&format!("npm-{:.12}", sha256("tests/console/package-lock.json")?));
@@ -211,7 +256,11 @@ pub(crate) fn check_free_space() -> Result<()> {
     let needed = 6;
     let disk = rustix::fs::statvfs(&directory)?;
     let free = (disk.f_bavail * disk.f_frsize) >> 30;
-    ensure!(free >= needed, "{directory} has {free} GiB free and needs {needed}, or 25 from nothing; free some, or set JEROBOAM_CACHE");
+    ensure!(
+        free >= needed,
+        "{directory} has {free} GiB free and needs {needed}, or 25 from nothing; free some, or set \
+         JEROBOAM_CACHE"
+    );
     Ok(())
 }
 

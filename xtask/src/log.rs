@@ -1,4 +1,5 @@
-//! The destination of a thread's messages and of its commands' output: the log of its step, or else the terminal.
+//! The destination of a thread's messages and of its commands' output: the log of its step, or else the
+//! terminal.
 
 use std::{cell::RefCell, fs::File, io::Write};
 

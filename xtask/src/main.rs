@@ -1,7 +1,8 @@
 //! The task runner behind the make targets: `cargo xtask` lists its tasks.
 //!
-//! It does not depend on the product. [`tasks`] declares each task with its packages and services. There is one way to run a program
-//! ([`command`]), to install ([`install`]), to start and stop a service ([`daemon`]) and to wait ([`wait`]).
+//! It does not depend on the product. [`tasks`] declares each task with its packages and services. There is
+//! one way to run a program ([`command`]), to install ([`install`]), to start and stop a service ([`daemon`])
+//! and to wait ([`wait`]).
 
 #[macro_use]
 mod log;
@@ -36,13 +37,18 @@ use crate::command::Skipped;
 fn main() -> ExitCode {
     let result = run();
     if let Err(error) = &result {
-        error.downcast_ref().map_or_else(|| eprintln!("xtask: {error:#}"), |Skipped(reason)| eprintln!("SKIPPED: {reason}"));
+        error
+            .downcast_ref()
+            .map_or_else(|| eprintln!("xtask: {error:#}"), |Skipped(reason)| eprintln!("SKIPPED: {reason}"));
     }
-    if result.as_ref().is_err_and(anyhow::Error::is::<tasks::Usage>) { 2 } else { command::status(&result) }.into()
+    if result.as_ref().is_err_and(anyhow::Error::is::<tasks::Usage>) { 2 } else { command::status(&result) }
+        .into()
 }
 
 fn run() -> Result<()> {
-    let arguments = std::env::args_os().skip(1).map(|word| word.into_string().map_err(|word| anyhow::anyhow!("{word:?} is not UTF-8")));
+    let arguments = std::env::args_os()
+        .skip(1)
+        .map(|word| word.into_string().map_err(|word| anyhow::anyhow!("{word:?} is not UTF-8")));
     let arguments = arguments.collect::<Result<Vec<_>>>()?;
     files::enter_checkout()?;
     wait::catch_signals()?;

@@ -20,12 +20,17 @@ pub(crate) fn kit_variables() -> Variables {
     vec![("TESTKIT", testkit()), ("PYTHONPATH", checkout("tests/kit"))]
 }
 
-/// Writes the configuration of members behind a test Keystone, which ends with `further`, and returns its path. `password` lies beside it.
+/// Writes the configuration of members behind a test Keystone, which ends with `further`, and returns its
+/// path. `password` lies beside it.
 pub(crate) fn configure(directory: &str, keystone: &str, further: &str) -> Result<String> {
     let config = format!("{directory}/jeroboam.toml");
     let password = format!("{directory}/password");
     files::write(&password, PASSWORD)?;
-    files::write(&config, files::template("keystone-members.toml", &[("keystone", keystone), ("password_file", &password)])? + further)?;
+    files::write(
+        &config,
+        files::template("keystone-members.toml", &[("keystone", keystone), ("password_file", &password)])?
+            + further,
+    )?;
     Ok(config)
 }
 
@@ -33,21 +38,34 @@ pub(crate) fn configure(directory: &str, keystone: &str, further: &str) -> Resul
 pub(crate) fn start_fake_heat(directory: &str) -> Result<Value> {
     let testkit = testkit();
     let requests = format!("{}\n\"boot-stacks\"", json!({"mock": directory}));
-    let response = || Ok(serde_json::from_str::<Value>(&files::read(&format!("{directory}/fake-heat.log"))?)?);
+    let response =
+        || Ok(serde_json::from_str::<Value>(&files::read(&format!("{directory}/fake-heat.log"))?)?);
     let daemon = Daemon::new(directory, "fake-heat");
-    daemon.start(cmd!("bash -c 'exec \"$0\" <<<\"$1\"' {testkit} {requests}"))?.wait(30, || response().map(drop))?;
+    daemon
+        .start(cmd!("bash -c 'exec \"$0\" <<<\"$1\"' {testkit} {requests}"))?
+        .wait(30, || response().map(drop))?;
     let mut settings = response()?["settings"].take();
-    settings.as_object_mut().context("the kit's Heat did not start")?.retain(|key, _| key.starts_with("drivers.heat."));
+    settings
+        .as_object_mut()
+        .context("the kit's Heat did not start")?
+        .retain(|key, _| key.starts_with("drivers.heat."));
     Ok(settings)
 }
 
-/// Starts those of three members on loopback that do not run. Their API ports are `ports`, and the peer ports one higher.
-/// `group` has the further fields of the kit's description. With `[autoscaler]` in its configuration, that port is three higher.
+/// Starts those of three members on loopback that do not run. Their API ports are `ports`, and the peer ports
+/// one higher. `group` has the further fields of the kit's description. With `[autoscaler]` in its
+/// configuration, that port is three higher.
 pub(crate) fn start(binary: &str, directory: &str, ports: [u16; 3], mut group: Value) -> Result<()> {
     let config = group["config"].as_str().map(files::read).transpose()?.unwrap_or_default();
-    let listeners = [("api", 0), ("peer", 1)].into_iter().chain(config.contains("\n[autoscaler]\n").then_some(("autoscaler", 3)));
+    let listeners = [("api", 0), ("peer", 1)]
+        .into_iter()
+        .chain(config.contains("\n[autoscaler]\n").then_some(("autoscaler", 3)));
     let addresses = |port: u16| {
-        Value::from_iter(listeners.clone().map(|(name, offset)| (format!("{name}.listen"), format!("127.0.0.1:{}", port + offset))))
+        Value::from_iter(
+            listeners
+                .clone()
+                .map(|(name, offset)| (format!("{name}.listen"), format!("127.0.0.1:{}", port + offset))),
+        )
     };
     group["binary"] = json!(binary);
     group["directory"] = json!(directory);
@@ -59,8 +77,14 @@ pub(crate) fn start(binary: &str, directory: &str, ports: [u16; 3], mut group: V
         if let Some(error) = response["error"].as_str() {
             bail!("{error}; the logs are in {directory}");
         }
-        for (number, member) in (1..).zip(response.as_array().into_iter().flatten()).filter(|(_, member)| !member["pid"].is_null()) {
-            let pid = member["pid"].as_u64().and_then(|pid| pid.try_into().ok()).context("testkit printed no pid")?;
+        for (number, member) in (1..)
+            .zip(response.as_array().into_iter().flatten())
+            .filter(|(_, member)| !member["pid"].is_null())
+        {
+            let pid = member["pid"]
+                .as_u64()
+                .and_then(|pid| pid.try_into().ok())
+                .context("testkit printed no pid")?;
             daemon(directory, number).adopt(pid)?;
         }
     }

@@ -1,4 +1,5 @@
-//! Docker images for the nodes of the driver `local`, from this machine's programs and the libraries that they need.
+//! Docker images for the nodes of the driver `local`, from this machine's programs and the libraries that
+//! they need.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +22,11 @@ pub(crate) fn libraries(root: &str, programs: &[impl AsRef<std::ffi::OsStr>]) ->
     // ldd fails if any program is static.
     let listing = cmd!("sh -c 'ldd \"$@\" || true' sh {programs...}");
     let listing = if root == "/" { listing } else { listing.through(&["chroot", root]) }.read()?;
-    Ok(listing.split_whitespace().filter(|word| word.starts_with('/') && !word.ends_with(':')).map(str::to_owned).collect())
+    Ok(listing
+        .split_whitespace()
+        .filter(|word| word.starts_with('/') && !word.ends_with(':'))
+        .map(str::to_owned)
+        .collect())
 }
 
 /// The plugins of iptables in a root directory.
@@ -38,7 +43,8 @@ fn add_files(root: &str, paths: impl IntoIterator<Item = impl AsRef<str>>) -> Re
 /// Takes each from `directory` or else from the search path. In the image they come before BusyBox's.
 fn add_programs(root: &str, directory: &str, names: &[&str]) -> Result<()> {
     for name in names {
-        let path = Some(format!("{directory}/{name}")).filter(|path| files::exists(path)).or_else(|| which(name));
+        let path =
+            Some(format!("{directory}/{name}")).filter(|path| files::exists(path)).or_else(|| which(name));
         let path = path.with_context(|| format!("{name} is missing"))?;
         files::copy(&path, &format!("{root}/usr/bin/"))?;
         add_files(root, libraries("/", &[path])?)?;
@@ -51,8 +57,13 @@ fn add_base(root: &str, images: &[&str]) -> Result<()> {
     docker::add_busybox(root)?;
     files::create_directories(root, &["run", "var/lib", "var/log", "images"])?;
     files::link("/run", &format!("{root}/var/run"))?;
-    let filters = ["iptables", "iptables-save", "iptables-restore", "ip6tables", "ip6tables-save", "ip6tables-restore"];
-    add_programs(root, "/usr/bin", &[&["containerd", "containerd-shim-runc-v2", "ctr", "runc"][..], &filters].concat())?;
+    let filters =
+        ["iptables", "iptables-save", "iptables-restore", "ip6tables", "ip6tables-save", "ip6tables-restore"];
+    add_programs(
+        root,
+        "/usr/bin",
+        &[&["containerd", "containerd-shim-runc-v2", "ctr", "runc"][..], &filters].concat(),
+    )?;
     add_files(root, libraries("/", &xtables("/"))?.into_iter().chain(xtables("/")))?;
     add_files(root, ["/etc/ssl/certs/ca-certificates.crt"])?;
     files::write(&format!("{root}/etc/group"), "root:x:0:\ndocker:x:999:\n")?;
@@ -75,7 +86,10 @@ pub(crate) fn swarm(rebuild: bool) -> Result<()> {
 /// Takes Kubernetes, and etcd if it is there, from `programs`.
 pub(crate) fn kubernetes(programs: Option<&str>) -> Result<()> {
     install::debian(&["etcd-server", "containernetworking-plugins", "iproute2", "openssl", "curl", "gcc"])?;
-    let programs = programs.map_or_else(|| Kubernetes::shared()?.install(&["kubelet", "kube-proxy"]), |path| Ok(files::argument(path)))?;
+    let programs = programs.map_or_else(
+        || Kubernetes::shared()?.install(&["kubelet", "kube-proxy"]),
+        |path| Ok(files::argument(path)),
+    )?;
     let parts = ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy"];
     for part in parts {
         ensure!(files::exists(&format!("{programs}/{part}")), "there is no {part} in {programs}");
@@ -84,8 +98,15 @@ pub(crate) fn kubernetes(programs: Option<&str>) -> Result<()> {
     let (_directory, root) = files::temporary()?;
     add_base(&root, &[kubelet::PAUSE, BUSYBOX])?;
     add_programs(&root, &programs, &[&parts[..], &["etcd"]].concat())?;
-    add_programs(&root, "/usr/bin", &["bash", "curl", "openssl", "ip", "mount", "umount", "mountpoint", "setsid", "sleep", "timeout"])?;
-    add_files(&root, ["bridge", "host-local", "portmap", "loopback"].map(|plugin| format!("/usr/lib/cni/{plugin}")))?;
+    add_programs(
+        &root,
+        "/usr/bin",
+        &["bash", "curl", "openssl", "ip", "mount", "umount", "mountpoint", "setsid", "sleep", "timeout"],
+    )?;
+    add_files(
+        &root,
+        ["bridge", "host-local", "portmap", "loopback"].map(|plugin| format!("/usr/lib/cni/{plugin}")),
+    )?;
     add_files(&root, ["/usr/lib/ssl/openssl.cnf", "/etc/os-release"])?;
     files::copy("xtask/templates/node-containerd.toml", &format!("{root}/etc/containerd/config.toml"))?;
     docker::import(&root, KUBERNETES, &[])

@@ -1,4 +1,5 @@
-//! The skips that each suite expects. Any other fails it, because a test that has stopped running would otherwise go unnoticed.
+//! The skips that each suite expects. Any other fails it, because a test that has stopped running would
+//! otherwise go unnoticed.
 
 use anyhow::{Result, ensure};
 
@@ -14,19 +15,30 @@ const EVERYWHERE: &[&str] = &[
     "this machine is on no network",
     "this machine writes no core dumps",
 ];
-const WITHOUT_CLUSTERS: &[&str] =
-    &["JEROBOAM_TEST_KUBERNETES names no kubeconfig", "JEROBOAM_TEST_SWARM is not set", "no cloud (JEROBOAM_TEST_OPENSTACK)"];
+const WITHOUT_CLUSTERS: &[&str] = &[
+    "JEROBOAM_TEST_KUBERNETES names no kubeconfig",
+    "JEROBOAM_TEST_SWARM is not set",
+    "no cloud (JEROBOAM_TEST_OPENSTACK)",
+];
 
 /// Groups of such parts.
 pub(crate) type Expected = &'static [&'static [&'static str]];
 
-pub(crate) const CHECK: Expected =
-    &[EVERYWHERE, WITHOUT_CLUSTERS, &["`make test` runs it", "no Docker Engine to test against", "no Keystone ("]];
+pub(crate) const CHECK: Expected = &[
+    EVERYWHERE,
+    WITHOUT_CLUSTERS,
+    &["`make test` runs it", "no Docker Engine to test against", "no Keystone ("],
+];
 pub(crate) const TEST: Expected = &[EVERYWHERE, WITHOUT_CLUSTERS];
 pub(crate) const FULL: Expected = &[
     EVERYWHERE,
     // `make kubelet` and `make openstack` run these.
-    &["its nodes are hollow", "this version has no policy/v1", "1.34 takes its place", "has no endpoint for Octavia"],
+    &[
+        "its nodes are hollow",
+        "this version has no policy/v1",
+        "1.34 takes its place",
+        "has no endpoint for Octavia",
+    ],
     &["the advisory database cannot be reached"],
 ];
 /// The real add-ons are optional.
@@ -34,7 +46,8 @@ pub(crate) const OPENSTACK: Expected = &[EVERYWHERE, &["TEST_CLOUD_ADDONS names 
 
 /// Returns the reasons of the skips in a step's log.
 pub(crate) fn reasons(log: &str) -> impl Iterator<Item = &str> {
-    let found = log.lines().filter_map(|line| line.split_once("SKIPPED").or_else(|| line.split_once("... ignored")));
+    let found =
+        log.lines().filter_map(|line| line.split_once("SKIPPED").or_else(|| line.split_once("... ignored")));
     found.map(|(_, reason)| reason.trim_start_matches([':', ',', ' ']))
 }
 
@@ -46,6 +59,9 @@ pub(crate) fn unexpected(expected: Expected, log: &str) -> Option<&str> {
 /// Whether the user accepts any skip, as on a host without root.
 pub(crate) fn are_allowed() -> Result<bool> {
     let mode = files::variable("JEROBOAM_SKIPS").unwrap_or_else(|| "expected".to_owned());
-    ensure!(["expected", "any"].contains(&mode.as_str()), "JEROBOAM_SKIPS is {mode:?}; it must be expected or any");
+    ensure!(
+        ["expected", "any"].contains(&mode.as_str()),
+        "JEROBOAM_SKIPS is {mode:?}; it must be expected or any"
+    );
     Ok(mode == "any")
 }

@@ -32,7 +32,13 @@ struct Tally {
 
 impl Steps {
     pub(crate) fn new(expected_skips: skips::Expected) -> Self {
-        Self { began: Instant::now(), logs: files::cache("logs"), expected_skips, checkpoint: None, tally: Mutex::default() }
+        Self {
+            began: Instant::now(),
+            logs: files::cache("logs"),
+            expected_skips,
+            checkpoint: None,
+            tally: Mutex::default(),
+        }
     }
 
     /// Leaves out the steps that have passed before, unless they are selected by name.
@@ -59,7 +65,8 @@ impl Steps {
         self.select(texts);
         self.tally().is_listing = true;
         suite()?;
-        let unmatched = std::mem::take(&mut *self.tally()).selection.into_iter().find(|(_, matched)| !matched);
+        let unmatched =
+            std::mem::take(&mut *self.tally()).selection.into_iter().find(|(_, matched)| !matched);
         unmatched.map_or(Ok(()), |(text, _)| bail!("no step's name contains {text:?}"))
     }
 
@@ -77,11 +84,19 @@ impl Steps {
         self.execute(name, self.checkpoint.as_ref(), work)
     }
 
-    fn execute(&self, name: &str, checkpoint: Option<&Checkpoint>, work: impl FnOnce() -> Result<()>) -> Result<()> {
+    fn execute(
+        &self,
+        name: &str,
+        checkpoint: Option<&Checkpoint>,
+        work: impl FnOnce() -> Result<()>,
+    ) -> Result<()> {
         if !self.tally().selects(name) {
             return Ok(());
         }
-        if let Some(log) = checkpoint.and_then(|checkpoint| checkpoint.passed(name)).filter(|_| self.tally().selection.is_empty()) {
+        if let Some(log) = checkpoint
+            .and_then(|checkpoint| checkpoint.passed(name))
+            .filter(|_| self.tally().selection.is_empty())
+        {
             self.tally().count(&log);
             println!("{name:<52}ok in an earlier run");
             return Ok(());
@@ -99,7 +114,9 @@ impl Steps {
         let status = log::redirected(File::options().append(true).open(&path)?, || {
             let result = work();
             if let Err(error) = &result {
-                error.downcast_ref().map_or_else(|| say!("{error:#}"), |Skipped(reason)| say!("SKIPPED: {reason}"));
+                error
+                    .downcast_ref()
+                    .map_or_else(|| say!("{error:#}"), |Skipped(reason)| say!("SKIPPED: {reason}"));
             }
             command::status(&result)
         });
@@ -109,11 +126,17 @@ impl Steps {
         let seconds = began.elapsed().as_secs();
         let log = files::read(&path)?;
         let unexpected = skips::unexpected(self.expected_skips, &log);
-        checkpoint.filter(|_| status == 0 && unexpected.is_none()).map(|checkpoint| checkpoint.record(name, &log)).transpose()?;
+        checkpoint
+            .filter(|_| status == 0 && unexpected.is_none())
+            .map(|checkpoint| checkpoint.record(name, &log))
+            .transpose()?;
         let mut tally = self.tally();
         match (status, tally.count(&log)) {
             (0 | SKIPPED, _) if unexpected.is_some() && !allows_skips => {
-                println!("{name:<52}FAILED: an unexpected skip: {}\nJEROBOAM_SKIPS=any accepts it", unexpected.unwrap_or_default());
+                println!(
+                    "{name:<52}FAILED: an unexpected skip: {}\nJEROBOAM_SKIPS=any accepts it",
+                    unexpected.unwrap_or_default()
+                );
                 tally.fail(name)?;
             }
             (0, 0) => println!("{name:<52}ok   {seconds:4} s"),
@@ -121,7 +144,10 @@ impl Steps {
             // A skip without a reason is a failure.
             (SKIPPED, 1..) => println!("{name:<52}skipped"),
             _ => {
-                println!("{name:<52}FAILED after {seconds} s\n{}\nthe whole output: {path}", files::tail(&path, 60));
+                println!(
+                    "{name:<52}FAILED after {seconds} s\n{}\nthe whole output: {path}",
+                    files::tail(&path, 60)
+                );
                 tally.fail(name)?;
             }
         }
@@ -152,7 +178,12 @@ impl Tally {
 
     /// A step that is left out counts as skipped.
     fn selects(&mut self, name: &str) -> bool {
-        let matches = self.selection.iter_mut().filter(|(text, _)| name.contains(*text)).map(|(_, matched)| *matched = true).count();
+        let matches = self
+            .selection
+            .iter_mut()
+            .filter(|(text, _)| name.contains(*text))
+            .map(|(_, matched)| *matched = true)
+            .count();
         if matches == 0 && !self.selection.is_empty() {
             self.count("SKIPPED: the step was not selected");
             return false;
@@ -162,8 +193,12 @@ impl Tally {
 
     /// Adds a step's tests and skips, and returns the number of its skips.
     fn count(&mut self, log: &str) -> usize {
-        let passed: usize =
-            log.lines().filter_map(|line| line.strip_prefix("test result: ok. ")?.split(' ').next()?.parse::<usize>().ok()).sum();
+        let passed: usize = log
+            .lines()
+            .filter_map(|line| {
+                line.strip_prefix("test result: ok. ")?.split(' ').next()?.parse::<usize>().ok()
+            })
+            .sum();
         // To cargo, a test that has skipped itself has passed.
         self.passed += passed.saturating_sub(log.lines().filter(|line| line.contains("SKIPPED")).count());
         let reasons: Vec<_> = skips::reasons(log).collect();
@@ -175,14 +210,18 @@ impl Tally {
 }
 
 /// Runs two things at once, and waits for both even if one fails.
-pub(crate) fn side_by_side(first: impl FnOnce() -> Result<()>, second: impl FnOnce() -> Result<()> + Send) -> Result<()> {
+pub(crate) fn side_by_side(
+    first: impl FnOnce() -> Result<()>,
+    second: impl FnOnce() -> Result<()> + Send,
+) -> Result<()> {
     std::thread::scope(|scope| {
         let second = scope.spawn(second);
         first().and(second.join().unwrap_or_else(|_| bail!("a thread panicked")))
     })
 }
 
-/// Runs `work` on each item, at most `width` at a time, each with its output in the log that `log` names. Returns the results in order.
+/// Runs `work` on each item, at most `width` at a time, each with its output in the log that `log` names.
+/// Returns the results in order.
 pub(crate) fn in_parallel<T: Sync>(
     items: &[T],
     width: usize,
@@ -221,9 +260,13 @@ mod tests {
     #[test]
     fn tests_that_skip_themselves_or_are_ignored_do_not_count_as_passed() {
         let mut tally = Tally::default();
-        let log = "SKIPPED: no cloud\nSKIPPED: no cloud\ntest a ... ignored, slow\ntest result: ok. 5 passed; 0 failed; 1 ignored\n";
+        let log = "SKIPPED: no cloud\nSKIPPED: no cloud\ntest a ... ignored, slow\ntest result: ok. 5 \
+                   passed; 0 failed; 1 ignored\n";
         assert_eq!((tally.count(log), tally.passed), (3, 3));
-        assert_eq!(tally.skips, [("SKIPPED: no cloud".to_owned(), 2), ("SKIPPED: slow".to_owned(), 1)].into());
+        assert_eq!(
+            tally.skips,
+            [("SKIPPED: no cloud".to_owned(), 2), ("SKIPPED: slow".to_owned(), 1)].into()
+        );
     }
 
     #[test]
@@ -239,7 +282,10 @@ mod tests {
     #[test]
     fn an_unexpected_skip_fails() {
         let (_directory, steps) = steps();
-        let results = [steps.run("step", || skip!("no cloud")), steps.run("test", || cmd!("echo test a ... ignored").run())];
+        let results = [
+            steps.run("step", || skip!("no cloud")),
+            steps.run("test", || cmd!("echo test a ... ignored").run()),
+        ];
         assert_eq!(results.map(|result| result.is_ok()), [skips::are_allowed().unwrap(); 2]);
     }
 
@@ -251,7 +297,8 @@ mod tests {
         let run = |failing: &str, selection: &[&str]| {
             let (_logs, steps) = steps();
             let mut ran = String::new();
-            let steps = steps.resuming(Checkpoint::new(format!("{base}/passed"), format!("{base}/checkout")).unwrap());
+            let steps = steps
+                .resuming(Checkpoint::new(format!("{base}/passed"), format!("{base}/checkout")).unwrap());
             let mut work = |name| {
                 ran += name;
                 ensure!(!failing.contains(name));
@@ -285,8 +332,15 @@ mod tests {
     #[test]
     fn other_steps_than_the_selected_are_skipped_and_a_selection_must_match() {
         let (_directory, steps) = steps();
-        let suite = || ["packages", "upgrade from a3c8d5e"].into_iter().try_for_each(|name| steps.run(name, || bail!("it ran")));
-        assert_eq!(steps.check_selection(&["upgrade", "pakages"], suite).unwrap_err().to_string(), "no step's name contains \"pakages\"");
+        let suite = || {
+            ["packages", "upgrade from a3c8d5e"]
+                .into_iter()
+                .try_for_each(|name| steps.run(name, || bail!("it ran")))
+        };
+        assert_eq!(
+            steps.check_selection(&["upgrade", "pakages"], suite).unwrap_err().to_string(),
+            "no step's name contains \"pakages\""
+        );
         steps.check_selection(&["upgrade"], suite).unwrap();
         steps.select(&["upgrade"]);
         assert_eq!(suite().unwrap_err().to_string(), "FAILED: upgrade from a3c8d5e");
@@ -297,7 +351,8 @@ mod tests {
     fn parallel_results_and_logs_belong_to_their_items() {
         let (_directory, path) = files::temporary().unwrap();
         let log = |code: &&str| format!("{path}/{code}");
-        let results = in_parallel(&["0", "3", "4"], 2, log, |code| cmd!("sh -c 'echo $0; exit $0' {code}").run());
+        let results =
+            in_parallel(&["0", "3", "4"], 2, log, |code| cmd!("sh -c 'echo $0; exit $0' {code}").run());
         assert_eq!(results.iter().map(command::status).collect::<Vec<_>>(), [0, 3, 4]);
         assert_eq!(files::read(&log(&"3")).unwrap(), "3\n");
     }

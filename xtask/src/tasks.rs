@@ -16,7 +16,8 @@ use crate::{
     },
     steps::Steps,
     suites::{
-        boot, chaos, conformance, dependencies, docs, helm, installation, integrations, lint, measure, recordings, test, virtual_machine,
+        boot, chaos, conformance, dependencies, docs, helm, installation, integrations, lint, measure,
+        recordings, test, virtual_machine,
     },
     wait::Cleanup,
 };
@@ -58,7 +59,8 @@ const TOOLS: Need = Packages(&[
     "systemd",
 ]);
 const DPKG: Need = Packages(&["dpkg-dev"]);
-const NODES: Need = Packages(&["containernetworking-plugins", "iproute2", "jq", "openssl", "python3", "systemd"]);
+const NODES: Need =
+    Packages(&["containernetworking-plugins", "iproute2", "jq", "openssl", "python3", "systemd"]);
 
 struct Task {
     /// The name and the arguments. A task without arguments refuses any.
@@ -167,7 +169,10 @@ const TASKS: &[Task] = &[
 
 pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     let ([] | ["help" | "--help" | "-h"]) = arguments else { return run_task(arguments[0], &arguments[1..]) };
-    println!("usage: cargo xtask TASK\n\nSuites, with their approximate duration on two cores once everything is compiled and installed:");
+    println!(
+        "usage: cargo xtask TASK\n\nSuites, with their approximate duration on two cores once everything is \
+         compiled and installed:"
+    );
     for (index, Task { usage, duration, summary, .. }) in TASKS.iter().enumerate() {
         if duration.is_empty() && !TASKS[index - 1].duration.is_empty() {
             println!("\nTools and services:");
@@ -180,7 +185,8 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
 
 fn run_task(name: &str, arguments: &[&str]) -> Result<()> {
     let task = TASKS.iter().find(|task| task.usage.split(' ').next() == Some(name));
-    let task = task.ok_or(Usage).with_context(|| format!("there is no task {name}; `cargo xtask` lists them"))?;
+    let task =
+        task.ok_or(Usage).with_context(|| format!("there is no task {name}; `cargo xtask` lists them"))?;
     let run = || {
         ensure!(task.usage != name || arguments.is_empty(), Usage);
         let provide = |need: &Need| match need {
@@ -191,7 +197,9 @@ fn run_task(name: &str, arguments: &[&str]) -> Result<()> {
         let _services = task.needs.iter().map(provide).collect::<Result<Vec<_>>>()?;
         (task.run)(arguments)
     };
-    run().map_err(|error| if error.is::<Usage>() { error.context(format!("usage: cargo xtask {}", task.usage)) } else { error })
+    run().map_err(|error| {
+        if error.is::<Usage>() { error.context(format!("usage: cargo xtask {}", task.usage)) } else { error }
+    })
 }
 
 fn optional<'a>(arguments: &[&'a str]) -> Result<Option<&'a str>> {
@@ -217,9 +225,13 @@ fn test_install(arguments: &[&str]) -> Result<()> {
 
 fn node_image(arguments: &[&str]) -> Result<()> {
     match arguments {
-        ["swarm"] | ["swarm", "--rebuild"] => node_image::swarm(arguments.len() > 1).map(|()| println!("{}", node_image::SWARM)),
+        ["swarm"] | ["swarm", "--rebuild"] => {
+            node_image::swarm(arguments.len() > 1).map(|()| println!("{}", node_image::SWARM))
+        }
         ["kind"] => machines::kind_image::build().map(|()| println!("{}", machines::kind_image::NAME)),
-        ["kubernetes", rest @ ..] => node_image::kubernetes(optional(rest)?).map(|()| println!("{}", node_image::KUBERNETES)),
+        ["kubernetes", rest @ ..] => {
+            node_image::kubernetes(optional(rest)?).map(|()| println!("{}", node_image::KUBERNETES))
+        }
         _ => Err(Usage.into()),
     }
 }
@@ -255,7 +267,9 @@ fn kubernetes(arguments: &[&str]) -> Result<()> {
 
 fn openstack(arguments: &[&str]) -> Result<()> {
     match (OpenStack::shared()?, arguments) {
-        (cloud, ["up", names @ ..]) => cloud.up(if names.is_empty() { openstack::USUAL } else { names }).map(Cleanup::cancel),
+        (cloud, ["up", names @ ..]) => {
+            cloud.up(if names.is_empty() { openstack::USUAL } else { names }).map(Cleanup::cancel)
+        }
         (cloud, ["env"]) => print(cloud.variables()),
         (cloud, ["down"]) => cloud.down(),
         _ => Err(Usage.into()),
@@ -277,7 +291,8 @@ mod tests {
     #[test]
     fn every_make_target_names_a_task() {
         let makefile = files::read(&files::checkout("Makefile")).unwrap();
-        let calls: Vec<_> = makefile.split("$(XTASK) ").skip(1).filter_map(|rest| rest.split_whitespace().next()).collect();
+        let calls: Vec<_> =
+            makefile.split("$(XTASK) ").skip(1).filter_map(|rest| rest.split_whitespace().next()).collect();
         assert!(calls.len() > 20);
         for name in calls.into_iter().filter(|name| *name != "help") {
             assert!(TASKS.iter().any(|task| task.usage.split(' ').next() == Some(name)), "{name}");

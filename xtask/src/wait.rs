@@ -22,7 +22,10 @@ thread_local! {
 pub(crate) fn catch_signals() -> Result<()> {
     // Those that the caller ignores, as `nohup` does, stay ignored.
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok()).unwrap_or(0);
+    let ignored = status
+        .lines()
+        .find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok())
+        .unwrap_or(0);
     for signal in [SIGINT, SIGTERM, SIGHUP].into_iter().filter(|signal| ignored & (1 << (signal - 1)) == 0) {
         signal_hook::flag::register(signal, Arc::clone(&INTERRUPTED))?;
     }
@@ -37,12 +40,17 @@ pub(crate) fn check_interrupt() -> Result<()> {
 /// Repeats `attempt` until it succeeds. After `seconds`, fails with its last error.
 pub(crate) fn until<T>(condition: &str, seconds: u64, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     let mut last = anyhow!("not tried");
-    let found = poll(seconds, Duration::from_millis(500), || Ok(attempt().map_err(|error| last = error).ok()))?;
+    let found =
+        poll(seconds, Duration::from_millis(500), || Ok(attempt().map_err(|error| last = error).ok()))?;
     found.ok_or_else(|| anyhow!("timed out after {seconds} s waiting until {condition}: {last:#}"))
 }
 
 /// Polls, less and less often, until `check` returns a value or an error. Returns `None` after `seconds`.
-pub(crate) fn poll<T>(seconds: u64, longest_pause: Duration, mut check: impl FnMut() -> Result<Option<T>>) -> Result<Option<T>> {
+pub(crate) fn poll<T>(
+    seconds: u64,
+    longest_pause: Duration,
+    mut check: impl FnMut() -> Result<Option<T>>,
+) -> Result<Option<T>> {
     let deadline = Instant::now() + Duration::from_secs(seconds);
     let mut pause = longest_pause / 32;
     loop {

@@ -1,7 +1,8 @@
 //! Commands that the `jeroboam` CLI sends from another machine.
 //!
-//! The embedding process defines and executes them, as it does on its control socket. This module authorizes the caller and names the
-//! actor. The format may change in any release; other programs should use the other routes.
+//! The embedding process defines and executes them, as it does on its control socket. This module authorizes
+//! the caller and names the actor. The format may change in any release; other programs should use the other
+//! routes.
 
 use axum::body::Body as HttpBody;
 use http::header;
@@ -38,8 +39,17 @@ pub(crate) async fn command(call: &Call<'_>) -> Result<Reply<Value>, Error> {
     let mut fields = call.fields()?;
     declare_fields(&mut fields);
     fields.finish()?;
-    let control = call.app.settings.control.as_ref().ok_or_else(|| Error::missing("this member does not accept remote commands"))?;
-    let unknown = |_| Error::invalid("this member does not understand the command; use the same version of jeroboam as the member");
+    let control = call
+        .app
+        .settings
+        .control
+        .as_ref()
+        .ok_or_else(|| Error::missing("this member does not accept remote commands"))?;
+    let unknown = |_| {
+        Error::invalid(
+            "this member does not understand the command; use the same version of jeroboam as the member",
+        )
+    };
     let text = input::decode(&call.body).map_err(|error| Error::invalid(error.to_string()))?;
     let Body { command } = serde_json::from_str(&text).map_err(unknown)?;
     let operator = Operator { actor: call.actor(), key: call.options.key.clone() };
@@ -58,7 +68,12 @@ impl MediaType for BackupFile {
 /// `GET /v1/jeroboam/backup`
 pub(crate) async fn backup(call: &Call<'_>) -> Result<Reply<Raw<BackupFile>>, Error> {
     call.allow(RULE)?;
-    let control = call.app.settings.control.as_ref().ok_or_else(|| Error::missing("this member does not serve backups"))?;
+    let control = call
+        .app
+        .settings
+        .control
+        .as_ref()
+        .ok_or_else(|| Error::missing("this member does not serve backups"))?;
     let bytes = control.backup(&Operator { actor: call.actor(), key: None }).await.map_err(Error::busy)?;
     Ok(Reply::raw(HttpBody::from_stream(bytes)).with(header::CACHE_CONTROL, "no-store"))
 }

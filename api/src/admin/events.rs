@@ -74,7 +74,9 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Events<'static>>, Erro
         Some(name) => {
             let cluster = match ident(name) {
                 model::Ident::Id(uuid) => model::id::ClusterId::new(uuid),
-                by_name @ model::Ident::Name(_) => require_one(cluster::query::find(view, by_name, Scope::All)?, "cluster", name)?.id,
+                by_name @ model::Ident::Name(_) => {
+                    require_one(cluster::query::find(view, by_name, Scope::All)?, "cluster", name)?.id
+                }
             };
             query::of_cluster(view, cluster, after, limit)?
         }

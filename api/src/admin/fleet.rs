@@ -1,4 +1,5 @@
-//! `/v1/jeroboam/catalog/{template}/upgrade`: starts, shows and stops the [fleet upgrade](model::catalog::fleet) of a template.
+//! `/v1/jeroboam/catalog/{template}/upgrade`: starts, shows and stops the [fleet
+//! upgrade](model::catalog::fleet) of a template.
 
 use std::collections::BTreeMap;
 
@@ -61,18 +62,29 @@ struct FleetMember {
 /// Returns the entry of the template in the path, and the spec of its successor.
 fn entry(call: &Call<'_>, view: &dyn View) -> Result<(CatalogEntry, TemplateSpec), Error> {
     let entry = catalog::entry(view, find(call, view, call.param(0))?.id)?;
-    let successor = entry.as_ref().and_then(|entry| entry.successor).map(|id| template::query::by_id(view, id)).transpose()?.flatten();
+    let successor = entry
+        .as_ref()
+        .and_then(|entry| entry.successor)
+        .map(|id| template::query::by_id(view, id))
+        .transpose()?
+        .flatten();
     let missing = || Error::class(Class::Conflict, "the version catalog names no successor of this template");
     entry.zip(successor.map(|successor| successor.spec)).ok_or_else(missing)
 }
 
 /// Whether the cluster's driver could upgrade it to `to`.
-fn is_upgradable(call: &Call<'_>, view: &dyn View, cluster: &Cluster, to: &TemplateSpec) -> Result<bool, Error> {
+fn is_upgradable(
+    call: &Call<'_>,
+    view: &dyn View,
+    cluster: &Cluster,
+    to: &TemplateSpec,
+) -> Result<bool, Error> {
     let from = template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec;
     let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(view, cluster.id)?).masters;
     let subject = Subject { cluster: &cluster.wanted, template: &from };
-    let checked =
-        driver::check(call, &cluster.driver, |driver| driver.check_upgrade(subject, masters).and(driver.check_template(subject, to)));
+    let checked = driver::check(call, &cluster.driver, |driver| {
+        driver.check_upgrade(subject, masters).and(driver.check_template(subject, to))
+    });
     Ok(checked.is_ok() && driver::maintains_clusters(call, &cluster.driver))
 }
 
@@ -81,11 +93,16 @@ async fn response(call: &Call<'_>, view: &(dyn View + Sync)) -> Result<FleetResp
     let fleet = entry.fleet.as_ref().ok_or_else(|| Error::missing("this template has no fleet upgrade"))?;
     let mut waiting = BTreeMap::new();
     let wall_ms = call.app.handle.platform().wall.now_ms();
-    for id in fleet::clusters(view, &entry)?.into_iter().filter(|id| fleet.running().all(|member| member.cluster != *id)) {
+    for id in fleet::clusters(view, &entry)?
+        .into_iter()
+        .filter(|id| fleet.running().all(|member| member.cluster != *id))
+    {
         let Some(cluster) = cluster::query::by_id(view, id)? else { continue };
         let reason = match fleet::eligibility(view, &entry, &cluster, wall_ms)? {
             Eligibility::Done => continue,
-            _ if !is_upgradable(call, view, &cluster, &to)? => "cannot be upgraded to the successor by its driver",
+            _ if !is_upgradable(call, view, &cluster, &to)? => {
+                "cannot be upgraded to the successor by its driver"
+            }
             Eligibility::Due(_) => "is due",
             Eligibility::Waiting(reason) => reason,
         };
@@ -94,7 +111,11 @@ async fn response(call: &Call<'_>, view: &(dyn View + Sync)) -> Result<FleetResp
     }
     let member = |member: &WaveMember| {
         let reason = operation::query::by_id(view, member.operation)?.and_then(|operation| operation.reason);
-        Ok::<_, Error>(FleetMember { cluster: member.cluster.uuid(), operation: member.operation.uuid(), reason })
+        Ok::<_, Error>(FleetMember {
+            cluster: member.cluster.uuid(),
+            operation: member.operation.uuid(),
+            reason,
+        })
     };
     let Limits { first_wave, max_wave, max_failures } = fleet.limits;
     Ok(FleetResponse {
@@ -138,21 +159,36 @@ pub(crate) async fn start(call: &Call<'_>) -> Result<Reply<FleetResponse>, Error
     fields.finish()?;
     let (entry, to) = entry(call, &*call.read_newest().await?.view)?;
     let facts = lookup::machines(call, None, Some(&to.image_id), &to.labels).await?;
-    let version =
-        skew::control_plane(facts.kube_version, to.labels.get(KUBE_TAG).and_then(|tag| KubeVersion::parse(tag))).map_err(Error::invalid)?;
+    let version = skew::control_plane(
+        facts.kube_version,
+        to.labels.get(KUBE_TAG).and_then(|tag| KubeVersion::parse(tag)),
+    )
+    .map_err(Error::invalid)?;
     let unknown = || {
-        Error::invalid(format!("the successor's version is unknown; give its image the property kube_version, or it the label {KUBE_TAG}"))
+        Error::invalid(format!(
+            "the successor's version is unknown; give its image the property kube_version, or it the label \
+             {KUBE_TAG}"
+        ))
     };
     let kube_version = version.ok_or_else(unknown)?.to_string();
     let resolved_image = facts.ids.image;
-    let command = FleetSet { template: entry.template, expected_revision: entry.revision, limits, resolved_image, kube_version };
+    let command = FleetSet {
+        template: entry.template,
+        expected_revision: entry.revision,
+        limits,
+        resolved_image,
+        kube_version,
+    };
     let applied = call.write(Command::FleetSet(command)).await?;
-    Ok(Reply::json(&response(call, &*call.read_after(applied.index).await?.view).await?)?.replayed(applied.replayed))
+    Ok(Reply::json(&response(call, &*call.read_after(applied.index).await?.view).await?)?
+        .replayed(applied.replayed))
 }
 
 /// `DELETE`: starts no further wave.
 pub(crate) async fn stop(call: &Call<'_>) -> Result<NoContent, Error> {
     call.allow(RULE)?;
     let template = find(call, &*call.read_newest().await?.view, call.param(0))?.id;
-    Ok(Reply::nothing().replayed(call.write(Command::FleetSet(FleetSet { template, ..FleetSet::default() })).await?.replayed))
+    Ok(Reply::nothing().replayed(
+        call.write(Command::FleetSet(FleetSet { template, ..FleetSet::default() })).await?.replayed,
+    ))
 }

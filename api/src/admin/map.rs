@@ -1,7 +1,7 @@
 //! The ownership map: each member with its load and lease age, and each cluster with its owner.
 //!
-//! Replicated data is read locally. Only the leader knows the lease ages; if it does not respond they are omitted, because the map is
-//! needed most during an outage.
+//! Replicated data is read locally. Only the leader knows the lease ages; if it does not respond they are
+//! omitted, because the map is needed most during an outage.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -90,7 +90,10 @@ pub struct MapCluster {
 pub async fn leases(handle: &Handle, deadline: Instant) -> Option<Vec<Granted>> {
     let leader = handle.leadership().borrow().leader?;
     let body = Bytes::from(StatusRequest {}.encode_to_vec());
-    let answer = handle.call(leader, method::STATUS, body, deadline.min(Instant::now() + LEADER_TIMEOUT)).await.ok()?;
+    let answer = handle
+        .call(leader, method::STATUS, body, deadline.min(Instant::now() + LEADER_TIMEOUT))
+        .await
+        .ok()?;
     OwnershipStatus::decode(answer).ok().map(|status| status.grants)
 }
 
@@ -98,7 +101,11 @@ pub async fn leases(handle: &Handle, deadline: Instant) -> Option<Vec<Granted>> 
 ///
 /// # Errors
 /// If the state cannot be read.
-pub fn map(view: &(impl View + ?Sized), leader: Option<u64>, leases: Option<&[Granted]>) -> Result<Map, Fault> {
+pub fn map(
+    view: &(impl View + ?Sized),
+    leader: Option<u64>,
+    leases: Option<&[Granted]>,
+) -> Result<Map, Fault> {
     let mut names: BTreeMap<ClusterId, String> = BTreeMap::new();
     record::each(view, &mut |cluster: Cluster| {
         names.insert(cluster.id, cluster.wanted.name);

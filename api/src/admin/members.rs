@@ -89,7 +89,9 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Members>, Error> {
             joined_at: Timestamp(member.joined_ms),
             started_at: Timestamp(member.started_ms),
             lag: peer.map(|peer| peer.lag),
-            silence_ms: peer.and_then(|peer| peer.silence).map(|silence| u64::try_from(silence.as_millis()).unwrap_or(u64::MAX)),
+            silence_ms: peer
+                .and_then(|peer| peer.silence)
+                .map(|silence| u64::try_from(silence.as_millis()).unwrap_or(u64::MAX)),
         }
     });
     Reply::json(&Members { members: rows.collect() })
@@ -109,7 +111,8 @@ pub(crate) async fn token(call: &Call<'_>) -> Result<Reply<Token, 201>, Error> {
     call.no_body()?;
     let life = call.app.settings.join_token_life;
     let token = call.app.handle.create_token(life, call.deadline).await?;
-    let reply = Reply::json(&Token { token: token.to_string(), member: token.member.0, seconds: life.as_secs() })?;
+    let reply =
+        Reply::json(&Token { token: token.to_string(), member: token.member.0, seconds: life.as_secs() })?;
     Ok(reply.with(header::CACHE_CONTROL, "no-store"))
 }
 

@@ -27,7 +27,9 @@ const LIMIT: usize = 1000;
 /// Parses `limit`, capped at [`LIMIT`].
 pub(crate) fn limit(call: &Call<'_>) -> Result<usize, Error> {
     let Some(text) = call.query.get("limit") else { return Ok(LIMIT) };
-    let limit = scalar::digits(text).filter(|limit| *limit > 0).ok_or_else(|| Error::invalid("limit must be a positive integer"))?;
+    let limit = scalar::digits(text)
+        .filter(|limit| *limit > 0)
+        .ok_or_else(|| Error::invalid("limit must be a positive integer"))?;
     Ok(usize::try_from(limit).unwrap_or(LIMIT).min(LIMIT))
 }
 

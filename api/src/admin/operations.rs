@@ -25,8 +25,8 @@ use crate::{
 /// The most open operations scanned for stuck ones.
 const SCAN_MAX: usize = 100_000;
 
-/// `GET /v1/jeroboam/operations?cluster=&stuck=`: a cluster's latest operations in order of acceptance, or all open ones. A deleted
-/// cluster is found by id.
+/// `GET /v1/jeroboam/operations?cluster=&stuck=`: a cluster's latest operations in order of acceptance, or
+/// all open ones. A deleted cluster is found by id.
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Operations<'static>>, Error> {
     call.allow(RULE)?;
     let limit = super::limit(call)?;
@@ -36,14 +36,21 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Operations<'static>>, 
     if only_stuck { call.scanner().whole(select).await? } else { select() }
 }
 
-fn select(call: &Call<'_>, view: &dyn model::View, limit: usize, only_stuck: bool) -> Result<Reply<Operations<'static>>, Error> {
+fn select(
+    call: &Call<'_>,
+    view: &dyn model::View,
+    limit: usize,
+    only_stuck: bool,
+) -> Result<Reply<Operations<'static>>, Error> {
     let now = Moment::now(&call.app.handle);
     let mut operations: Vec<Operation> = match call.query.get("cluster") {
         None => query::all_open(view, if only_stuck { SCAN_MAX } else { limit })?,
         Some(name) => {
             let cluster = match ident(name) {
                 model::Ident::Id(uuid) => model::id::ClusterId::new(uuid),
-                by_name @ model::Ident::Name(_) => require_one(cluster::query::find(view, by_name, Scope::All)?, "cluster", name)?.id,
+                by_name @ model::Ident::Name(_) => {
+                    require_one(cluster::query::find(view, by_name, Scope::All)?, "cluster", name)?.id
+                }
             };
             query::of_cluster(view, cluster, usize::MAX)?
         }
@@ -60,7 +67,8 @@ fn select(call: &Call<'_>, view: &dyn model::View, limit: usize, only_stuck: boo
         let surplus = operations.len().saturating_sub(limit);
         operations.drain(..surplus);
     }
-    let rows = operations.iter().map(|operation| to_response(view, operation, now)).collect::<Result<_, _>>()?;
+    let rows =
+        operations.iter().map(|operation| to_response(view, operation, now)).collect::<Result<_, _>>()?;
     Reply::json(&Operations { operations: rows })
 }
 
@@ -122,7 +130,8 @@ pub(crate) async fn reset(call: &Call<'_>) -> Result<Reply<Reset>, Error> {
     if let Some(applied) = call.prior_outcome(&reading)? {
         return Ok(Reply::json(&Reset { cluster: applied.object(), status: status.word() })?.replayed(true));
     }
-    let cluster = require_one(cluster::query::find(&*reading.view, ident(name), Scope::All)?, "cluster", name)?;
+    let cluster =
+        require_one(cluster::query::find(&*reading.view, ident(name), Scope::All)?, "cluster", name)?;
     drop(reading);
     let command = ClusterReset { id: cluster.id, status: status.into(), reason };
     let applied = call.write(Command::ClusterReset(command)).await?;

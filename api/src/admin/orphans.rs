@@ -1,7 +1,8 @@
-//! Orphaned backend resources: those that forced deletions left behind, and those tagged with a cluster that no longer exists.
+//! Orphaned backend resources: those that forced deletions left behind, and those tagged with a cluster that
+//! no longer exists.
 //!
-//! The former are recorded in the state. For the latter, every member scans its drivers' backends on request. Members that fail to scan
-//! are listed, so that an empty result is not mistaken for a clean backend.
+//! The former are recorded in the state. For the latter, every member scans its drivers' backends on request.
+//! Members that fail to scan are listed, so that an empty result is not mistaken for a clean backend.
 
 use std::time::Duration;
 
@@ -35,7 +36,8 @@ const RESPONSE_RESERVE: Duration = Duration::from_millis(200);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(description = "")]
 pub struct Outside {
-    /// Resources whose cluster no longer exists and, after a restore, containers and workloads that are not in the backup.
+    /// Resources whose cluster no longer exists and, after a restore, containers and workloads that are not
+    /// in the backup.
     pub strays: Vec<Row>,
     /// Members or drivers that failed to scan, with the reason.
     pub unseen: Vec<String>,
@@ -70,7 +72,10 @@ pub async fn outside(handle: &Handle, members: &[Member], deadline: Instant) -> 
 }
 
 async fn ask(handle: &Handle, member: MemberId, deadline: Instant) -> Result<OrphanReport, String> {
-    let answer = handle.call(member, method::STRAYS, Bytes::new(), deadline).await.map_err(|error| error.to_string())?;
+    let answer = handle
+        .call(member, method::STRAYS, Bytes::new(), deadline)
+        .await
+        .map_err(|error| error.to_string())?;
     OrphanReport::decode(answer).map_err(|_| "failed to decode its response".to_owned())
 }
 
@@ -80,21 +85,37 @@ fn merge(answers: Vec<(u64, Result<OrphanReport, String>)>) -> Outside {
     for (member, answer) in answers {
         match answer {
             Ok(strays) => {
-                outside.unseen.extend(strays.unseen.into_iter().map(|reason| format!("member {member}: {reason}")));
+                outside
+                    .unseen
+                    .extend(strays.unseen.into_iter().map(|reason| format!("member {member}: {reason}")));
                 outside.strays.extend(strays.things.into_iter().map(|thing| row(member, thing)));
             }
             Err(reason) => outside.unseen.push(format!("member {member}: {reason}")),
         }
     }
-    outside
-        .strays
-        .sort_by(|one, other| (one.cluster, &one.what, &one.id, one.member).cmp(&(other.cluster, &other.what, &other.id, other.member)));
-    outside.strays.dedup_by(|one, other| (one.cluster, &one.driver, &one.id) == (other.cluster, &other.driver, &other.id));
+    outside.strays.sort_by(|one, other| {
+        (one.cluster, &one.what, &one.id, one.member).cmp(&(
+            other.cluster,
+            &other.what,
+            &other.id,
+            other.member,
+        ))
+    });
+    outside.strays.dedup_by(|one, other| {
+        (one.cluster, &one.driver, &one.id) == (other.cluster, &other.driver, &other.id)
+    });
     outside
 }
 
 fn row(member: u64, thing: Orphan) -> Row {
-    Row { cluster: thing.cluster.uuid(), driver: thing.driver, what: thing.what, name: thing.name, id: thing.id, member }
+    Row {
+        cluster: thing.cluster.uuid(),
+        driver: thing.driver,
+        what: thing.what,
+        name: thing.name,
+        id: thing.id,
+        member,
+    }
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -123,7 +144,12 @@ mod tests {
 
     #[test]
     fn merges_member_reports_and_names_silent_members() {
-        let thing = Orphan { driver: "local".to_owned(), what: "network".to_owned(), id: "n1".to_owned(), ..Orphan::default() };
+        let thing = Orphan {
+            driver: "local".to_owned(),
+            what: "network".to_owned(),
+            id: "n1".to_owned(),
+            ..Orphan::default()
+        };
         let other = Orphan { id: "n2".to_owned(), ..thing.clone() };
         let first = OrphanReport { things: vec![thing.clone()], unseen: Vec::new() };
         let second = OrphanReport { things: vec![thing, other], unseen: vec!["heat: no".to_owned()] };

@@ -50,7 +50,9 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Map>, Error> {
 fn found(view: &(impl View + ?Sized), name: &str) -> Result<ClusterId, Error> {
     Ok(match ident(name) {
         Ident::Id(uuid) => ClusterId::new(uuid),
-        by_name @ Ident::Name(_) => require_one(cluster::query::find(view, by_name, Scope::All)?, "cluster", name)?.id,
+        by_name @ Ident::Name(_) => {
+            require_one(cluster::query::find(view, by_name, Scope::All)?, "cluster", name)?.id
+        }
     })
 }
 
@@ -62,7 +64,8 @@ pub(crate) struct Pinned {
     remark: Option<String>,
 }
 
-/// Returns the leader's reason why a cluster's pin is not satisfied. `None` if it is, or if the leader is unreachable.
+/// Returns the leader's reason why a cluster's pin is not satisfied. `None` if it is, or if the leader is
+/// unreachable.
 pub async fn remark(handle: &Handle, cluster: ClusterId, deadline: Instant) -> Option<String> {
     let request = PlanRequest { question: Question::Now.into(), member: 0, limit: 0 };
     let planned = plan(handle, request, deadline.min(Instant::now() + REMARK)).await.ok()?;

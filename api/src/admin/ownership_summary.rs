@@ -1,4 +1,5 @@
-//! `GET /v1/jeroboam/ownership/summary`: the ownership map with each cluster's condition, in a response of bounded size.
+//! `GET /v1/jeroboam/ownership/summary`: the ownership map with each cluster's condition, in a response of
+//! bounded size.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +23,8 @@ const LISTED_MAX: usize = 500;
 /// Clusters read at once.
 const BATCH_SIZE: usize = 128;
 
-/// A cluster's status and health in one word. A status that is failed or in progress takes precedence over the health.
+/// A cluster's status and health in one word. A status that is failed or in progress takes precedence over
+/// the health.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
@@ -75,7 +77,12 @@ pub(crate) struct Summary {
 
 fn describe(view: &dyn View, cluster: Cluster) -> Result<Listed, Fault> {
     let member = ownership::query::of(view, cluster.id)?.and_then(|row| row.owner()).map(|member| member.0);
-    Ok(Listed { cluster: cluster.id.uuid(), condition: Condition::of(&cluster), name: cluster.wanted.name, member })
+    Ok(Listed {
+        cluster: cluster.id.uuid(),
+        condition: Condition::of(&cluster),
+        name: cluster.wanted.name,
+        member,
+    })
 }
 
 /// `GET /v1/jeroboam/ownership/summary`
@@ -101,6 +108,9 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Summary>, Error> {
         Ok((!more).then_some(()))
     };
     call.scanner().run(step).await?;
-    let counts = counts.into_iter().map(|((member, condition), clusters)| Count { member, condition, clusters }).collect();
+    let counts = counts
+        .into_iter()
+        .map(|((member, condition), clusters)| Count { member, condition, clusters })
+        .collect();
     Reply::json(&Summary { total, counts, clusters: (total <= LISTED_MAX).then_some(listed) })
 }

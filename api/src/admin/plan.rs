@@ -1,4 +1,5 @@
-//! Placement plans: the moves that the leader would make, now or in a hypothetical situation, and the request to rebalance.
+//! Placement plans: the moves that the leader would make, now or in a hypothetical situation, and the request
+//! to rebalance.
 
 use std::time::Duration;
 
@@ -157,7 +158,9 @@ async fn ask(handle: &Handle, method: &str, body: Bytes, deadline: Instant) -> R
             match handle.call(leader, method, body.clone(), deadline).await {
                 Ok(answer) => {
                     let answer = PlanResponse::decode(answer);
-                    return answer.map(Planned::from).map_err(|_| raft::Error::Refused("failed to decode the leader's plan".to_owned()));
+                    return answer
+                        .map(Planned::from)
+                        .map_err(|_| raft::Error::Refused("failed to decode the leader's plan".to_owned()));
                 }
                 Err(error) if error.retryable() => last = error,
                 Err(error) => return Err(error),
@@ -187,12 +190,16 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Planned>, Error> {
         _ => return Err(Error::invalid("goal, without and drain are mutually exclusive; give one of them")),
     };
     let reading = call.read().await?;
-    let known = member == 0 || model::member::query::by_number(&*reading.view, model::MemberId(member))?.is_some();
+    let known =
+        member == 0 || model::member::query::by_number(&*reading.view, model::MemberId(member))?.is_some();
     drop(reading);
     if !known {
         return Err(Error::missing(format!("there is no member {member}")));
     }
-    Reply::json(&plan(&call.app.handle, PlanRequest { question: question.into(), member, limit }, call.deadline).await?)
+    Reply::json(
+        &plan(&call.app.handle, PlanRequest { question: question.into(), member, limit }, call.deadline)
+            .await?,
+    )
 }
 
 /// `POST /v1/jeroboam/rebalance`: starts a rebalance and returns its plan.

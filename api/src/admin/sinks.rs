@@ -59,7 +59,8 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Sinks<'static>>, Error
     Reply::json(&Sinks { sinks: rows.collect(), events: meta.events, keep, backlog })
 }
 
-/// `DELETE /v1/jeroboam/sinks/{sink}`: stops retaining events for a sink. One that is still configured reopens as a new sink.
+/// `DELETE /v1/jeroboam/sinks/{sink}`: stops retaining events for a sink. One that is still configured
+/// reopens as a new sink.
 pub(crate) async fn close(call: &Call<'_>) -> Result<NoContent, Error> {
     call.allow(RULE)?;
     call.write(Command::SinkClose(SinkClose { name: call.param(0).to_owned() })).await?;

@@ -104,7 +104,12 @@ struct Content<'a> {
     imported_into: Option<&'a str>,
 }
 
-pub(super) fn record<'a>(event: &'a Event, class: Classification<'a>, group: Uuid, publisher: &str) -> Record<'a> {
+pub(super) fn record<'a>(
+    event: &'a Event,
+    class: Classification<'a>,
+    group: Uuid,
+    publisher: &str,
+) -> Record<'a> {
     let id = Uuid::new_v5(&group, event.place().as_bytes());
     Record {
         message_id: id,
@@ -119,11 +124,22 @@ pub(super) fn record<'a>(event: &'a Event, class: Classification<'a>, group: Uui
             event_time: CadfTimestamp(event.at_ms),
             action: class.action,
             outcome: class.outcome,
-            reason: event.reason.as_deref().map(|words| Reason { reason_type: "status_reason", reason_code: words }),
+            reason: event
+                .reason
+                .as_deref()
+                .map(|words| Reason { reason_type: "status_reason", reason_code: words }),
             initiator: initiator(event, group),
-            target: Target { type_uri: format!("service/magnum/{}", class.resource), id: target(event), name: &event.name },
+            target: Target {
+                type_uri: format!("service/magnum/{}", class.resource),
+                id: target(event),
+                name: &event.name,
+            },
             observer: Observer { type_uri: "service/magnum/cluster", id: group },
-            attachments: [Attachment { type_uri: "service/magnum/event", name: "event", content: content(event) }],
+            attachments: [Attachment {
+                type_uri: "service/magnum/event",
+                name: "event",
+                content: content(event),
+            }],
         },
     }
 }

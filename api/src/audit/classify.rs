@@ -51,13 +51,16 @@ fn of_cluster(event: &Event) -> Option<&'static str> {
     }
 }
 
-/// Audits the start and end of container and node group operations. Of cluster operations only supersession, which no status shows.
+/// Audits the start and end of container and node group operations. Of cluster operations only supersession,
+/// which no status shows.
 fn of_operation(event: &Event) -> Option<(&'static str, &str)> {
     let (resource, action) = event.kind.split_once('.')?;
     match (resource, event.action.as_str()) {
         ("container", "accepted" | "ended") => Some(("container", action)),
         ("nodegroup", "accepted" | "ended") => Some(("nodegroup", action)),
-        ("cluster", "ended") if event.detail.split(' ').nth(1) == Some("SUPERSEDED") => Some(("cluster", action)),
+        ("cluster", "ended") if event.detail.split(' ').nth(1) == Some("SUPERSEDED") => {
+            Some(("cluster", action))
+        }
         _ => None,
     }
 }
@@ -111,7 +114,8 @@ mod tests {
 
     fn said(object: &str, action: &str, detail: &str, kind: &str, verdict: Verdict) -> Option<String> {
         let event = event(object, action, detail, kind, verdict);
-        classify(&event).map(|classify| format!("{}.{} {}", classify.resource, classify.action, classify.outcome))
+        classify(&event)
+            .map(|classify| format!("{}.{} {}", classify.resource, classify.action, classify.outcome))
     }
 
     #[test]
@@ -120,18 +124,48 @@ mod tests {
         let cases = [
             (("cluster", "created", "CREATE_IN_PROGRESS", "", Pending), Some("cluster.create pending")),
             (("operation", "accepted", "cluster.create", "cluster.create", Pending), None),
-            (("operation", "step.begun", "cluster.create provision.create attempt 1", "cluster.create", Pending), None),
+            (
+                (
+                    "operation",
+                    "step.begun",
+                    "cluster.create provision.create attempt 1",
+                    "cluster.create",
+                    Pending,
+                ),
+                None,
+            ),
             (("operation", "ended", "cluster.create SUCCEEDED", "cluster.create", Success), None),
-            (("cluster", "status", "CREATE_COMPLETE", "cluster.create", Success), Some("cluster.create success")),
-            (("cluster", "status", "UPDATE_FAILED", "cluster.update", Failure), Some("cluster.update failure")),
+            (
+                ("cluster", "status", "CREATE_COMPLETE", "cluster.create", Success),
+                Some("cluster.create success"),
+            ),
+            (
+                ("cluster", "status", "UPDATE_FAILED", "cluster.update", Failure),
+                Some("cluster.update failure"),
+            ),
             (("cluster", "deleting", "DELETE_IN_PROGRESS", "", Pending), Some("cluster.delete pending")),
-            (("operation", "ended", "cluster.create SUPERSEDED it goes", "cluster.create", Failure), Some("cluster.create failure")),
-            (("cluster", "deleted", "DELETE_IN_PROGRESS", "cluster.delete", Success), Some("cluster.delete success")),
+            (
+                ("operation", "ended", "cluster.create SUPERSEDED it goes", "cluster.create", Failure),
+                Some("cluster.create failure"),
+            ),
+            (
+                ("cluster", "deleted", "DELETE_IN_PROGRESS", "cluster.delete", Success),
+                Some("cluster.delete success"),
+            ),
             (("cluster", "observed", "CREATE_COMPLETE", "", Nothing), None),
-            (("operation", "accepted", "container.start", "container.start", Pending), Some("container.start pending")),
-            (("operation", "ended", "container.start FAILED no", "container.start", Failure), Some("container.start failure")),
+            (
+                ("operation", "accepted", "container.start", "container.start", Pending),
+                Some("container.start pending"),
+            ),
+            (
+                ("operation", "ended", "container.start FAILED no", "container.start", Failure),
+                Some("container.start failure"),
+            ),
             (("container", "status", "RUNNING", "container.start", Success), None),
-            (("operation", "accepted", "nodegroup.create", "nodegroup.create", Pending), Some("nodegroup.create pending")),
+            (
+                ("operation", "accepted", "nodegroup.create", "nodegroup.create", Pending),
+                Some("nodegroup.create pending"),
+            ),
             (("pod", "created", "Unknown", "", Pending), Some("pod.create pending")),
             (("pod", "status", "Failed", "workload.create", Failure), Some("pod.create failure")),
             (("rc", "observed", "Running", "", Nothing), None),
@@ -142,7 +176,11 @@ mod tests {
             (("ownership", "assigned", "", "", Nothing), None),
         ];
         for ((object, action, detail, kind, verdict), expected) in cases {
-            assert_eq!(said(object, action, detail, kind, verdict).as_deref(), expected, "{object}.{action} {detail}");
+            assert_eq!(
+                said(object, action, detail, kind, verdict).as_deref(),
+                expected,
+                "{object}.{action} {detail}"
+            );
         }
     }
 }

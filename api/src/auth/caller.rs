@@ -55,7 +55,8 @@ mod tests {
 
     #[test]
     fn higher_roles_imply_lower_ones() {
-        let caller = |role: &str| Caller { roles: vec![role.to_owned()], ..Caller::default() }.with_implied_roles();
+        let caller =
+            |role: &str| Caller { roles: vec![role.to_owned()], ..Caller::default() }.with_implied_roles();
         assert!(caller("admin").has("reader") && caller("Admin").has("admin"));
         assert!(caller("manager").has("reader") && !caller("manager").has("admin"));
         assert!(caller("member").has("reader") && !caller("member").has("admin"));

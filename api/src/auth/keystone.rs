@@ -1,17 +1,20 @@
 //! Validates tokens with Keystone.
 //!
-//! Results, including negative ones, are cached under the token's SHA-256. Concurrent requests with the same token share one validation; if
-//! an older result exists, they fall back to it after [`REVALIDATION_WAIT`].
+//! Results, including negative ones, are cached under the token's SHA-256. Concurrent requests with the same
+//! token share one validation; if an older result exists, they fall back to it after [`REVALIDATION_WAIT`].
 //!
 //! # Invariants
-//! * A token is never accepted after it expires, and is validated again after [`Settings::cache_ttl`]. A revoked token may be accepted for
-//!   that long.
-//! * While Keystone is down, cached results stay valid for another [`Settings::grace`]; other tokens get 503 with `Retry-After`. After a
-//!   failure, no call is made for [`BACKOFF`], so a hung Keystone costs one timeout, not one per request. Any response ends the backoff.
-//! * The caches and the concurrent calls are bounded. Invalid tokens have their own cache, so they cannot evict valid ones.
+//! * A token is never accepted after it expires, and is validated again after [`Settings::cache_ttl`]. A
+//!   revoked token may be accepted for that long.
+//! * While Keystone is down, cached results stay valid for another [`Settings::grace`]; other tokens get 503
+//!   with `Retry-After`. After a failure, no call is made for [`BACKOFF`], so a hung Keystone costs one
+//!   timeout, not one per request. Any response ends the backoff.
+//! * The caches and the concurrent calls are bounded. Invalid tokens have their own cache, so they cannot
+//!   evict valid ones.
 //!
 //! # Not supported
-//! Access rules of application credentials. We do not tell Keystone that we enforce them, so it rejects such tokens.
+//! Access rules of application credentials. We do not tell Keystone that we enforce them, so it rejects such
+//! tokens.
 
 use std::{
     num::NonZeroUsize,
@@ -42,8 +45,8 @@ const UNKNOWN_MAX: NonZeroUsize = NonZeroUsize::new(5_000).unwrap();
 /// Concurrent calls to Keystone.
 const CONCURRENCY: usize = 32;
 
-/// The time for which a request with a stale result waits for another request's validation. It exceeds a healthy Keystone's latency, so
-/// that concurrent requests do not extend the life of a revoked token.
+/// The time for which a request with a stale result waits for another request's validation. It exceeds a
+/// healthy Keystone's latency, so that concurrent requests do not extend the life of a revoked token.
 const REVALIDATION_WAIT: Duration = Duration::from_millis(250);
 
 /// The time without calls after a Keystone failure.
@@ -62,7 +65,11 @@ pub struct Settings {
 
 impl Default for Settings {
     fn default() -> Self {
-        Self { cache_ttl: Duration::from_secs(60), grace: Duration::from_secs(300), wait: Duration::from_secs(5) }
+        Self {
+            cache_ttl: Duration::from_secs(60),
+            grace: Duration::from_secs(300),
+            wait: Duration::from_secs(5),
+        }
     }
 }
 
@@ -156,7 +163,8 @@ impl Keystone {
         }
     }
 
-    /// Whether a token has a fresh result or was once valid. Such tokens are few, so validating them again is cheap.
+    /// Whether a token has a fresh result or was once valid. Such tokens are few, so validating them again is
+    /// cheap.
     pub(crate) fn knows(&self, token: &str) -> bool {
         if token.is_empty() || token.len() > TOKEN_MAX {
             return true;
@@ -186,7 +194,9 @@ impl Keystone {
     /// Whether the project exists. Fails if Keystone is unavailable.
     pub(crate) async fn has_project(&self, id: &str) -> Result<bool, Unavailable> {
         let found = timeout(self.settings.wait, keystone::has_project(&self.session, id)).await;
-        found.map_err(|_| Unavailable("timed out waiting for Keystone".to_owned()))?.map_err(|error| Unavailable(error.to_string()))
+        found
+            .map_err(|_| Unavailable("timed out waiting for Keystone".to_owned()))?
+            .map_err(|error| Unavailable(error.to_string()))
     }
 
     fn slot(&self, digest: [u8; 32]) -> Arc<Slot> {
@@ -219,7 +229,9 @@ impl Keystone {
             self.check_backoff()?;
             keystone::validate(&self.session, token).await.map_err(|error| Unavailable(error.to_string()))
         });
-        let answer = asked.await.unwrap_or_else(|_| Err(Unavailable(format!("Keystone did not respond within {:?}", self.settings.wait))));
+        let answer = asked.await.unwrap_or_else(|_| {
+            Err(Unavailable(format!("Keystone did not respond within {:?}", self.settings.wait)))
+        });
         let mut health = lock(&self.health);
         match &answer {
             Ok(_) => *health = Health { backoff: None, answered: Some(Instant::now()) },
@@ -260,7 +272,11 @@ fn caller(token: &Token) -> Caller {
         user_domain_id: token.user.domain.id.clone(),
         user_domain_name: token.user.domain.name.clone(),
         domain_id: token.domain.as_ref().map(|domain| domain.id.clone()).unwrap_or_default(),
-        system_scope: if token.system.is_some_and(|system| system.all) { "all".to_owned() } else { String::new() },
+        system_scope: if token.system.is_some_and(|system| system.all) {
+            "all".to_owned()
+        } else {
+            String::new()
+        },
         roles: token.roles.iter().map(|role| role.name.clone()).collect(),
         is_admin_project: token.is_admin_project,
         trust_id: token.trust.as_ref().map(|trust| trust.id.clone()).unwrap_or_default(),

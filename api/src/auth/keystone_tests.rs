@@ -27,7 +27,11 @@ enum Failure {
 }
 
 fn answer(status: u16, body: &str) -> HttpResponse {
-    HttpResponse { status: StatusCode::from_u16(status).unwrap(), headers: HeaderMap::new(), body: Bytes::copy_from_slice(body.as_bytes()) }
+    HttpResponse {
+        status: StatusCode::from_u16(status).unwrap(),
+        headers: HeaderMap::new(),
+        body: Bytes::copy_from_slice(body.as_bytes()),
+    }
 }
 
 #[async_trait]
@@ -52,13 +56,21 @@ impl Transport for Scripted {
         if head.method == http::Method::GET {
             self.asked.fetch_add(1, Ordering::Relaxed);
             tokio::time::sleep(Duration::from_millis(20)).await;
-            if self.forgets_us.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |times| times.checked_sub(1)).is_ok() {
+            if self
+                .forgets_us
+                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |times| times.checked_sub(1))
+                .is_ok()
+            {
                 self.cloud.lock().unwrap().identity.revoke_token(request.header("x-auth-token"));
             }
         }
         let (reply, _) = self.cloud.lock().unwrap().execute(&request, "");
         let mut response = answer(reply.status, &reply.body.to_string());
-        response.headers.extend(reply.token.map(|token| (http::HeaderName::from_static("x-subject-token"), token.parse().unwrap())));
+        response.headers.extend(
+            reply
+                .token
+                .map(|token| (http::HeaderName::from_static("x-subject-token"), token.parse().unwrap())),
+        );
         Ok(response)
     }
 }
@@ -84,7 +96,8 @@ fn bed() -> Bed {
 }
 
 fn bed_with(settings: Settings) -> Bed {
-    let (mut cloud, mut alice) = (Cloud::default(), cloud::describe_token("alice", cloud::Scope::Project("p"), &["member"]));
+    let (mut cloud, mut alice) =
+        (Cloud::default(), cloud::describe_token("alice", cloud::Scope::Project("p"), &["member"]));
     alice["issued_at"] = "1970-01-01T00:00:00.000000Z".into();
     alice["expires_at"] = "1970-01-01T01:00:00.000000Z".into();
     cloud.identity.add_token("alice", alice);
@@ -126,7 +139,10 @@ async fn tokens_are_cached_and_revalidated_after_ttl() {
     assert_eq!(bed.asked(), 1);
     assert_eq!(bed.logins(), 1);
     let caller = bed.keystone.caller("alice").await.unwrap().unwrap();
-    assert_eq!((caller.project_id.as_str(), caller.roles.as_slice()), ("p", ["member".to_owned()].as_slice()));
+    assert_eq!(
+        (caller.project_id.as_str(), caller.roles.as_slice()),
+        ("p", ["member".to_owned()].as_slice())
+    );
 }
 
 /// Regression: with a short TTL, a slow Keystone made every token look invalid.
@@ -262,7 +278,10 @@ async fn invalid_tokens_do_not_evict_valid_ones() {
 async fn cached_and_malformed_tokens_need_no_request() {
     let bed = bed();
     assert!(!bed.keystone.knows("alice") && !bed.keystone.knows("mallory"));
-    assert_eq!((bed.user("alice").await.unwrap(), bed.user("mallory").await.unwrap()), ("alice".to_owned(), String::new()));
+    assert_eq!(
+        (bed.user("alice").await.unwrap(), bed.user("mallory").await.unwrap()),
+        ("alice".to_owned(), String::new())
+    );
     assert!(bed.keystone.knows("alice") && bed.keystone.knows("mallory"));
     assert!(bed.keystone.knows("") && bed.keystone.knows(&"x".repeat(TOKEN_MAX + 1)));
     tokio::time::advance(Duration::from_secs(61)).await;

@@ -1,7 +1,7 @@
 //! Authentication and authorization.
 //!
-//! [`Identity`] turns a token into a [`Caller`], and `policy` decides what a caller may do. Identity headers (`X-Project-Id`, `X-Roles`,
-//! `X-Identity-Status`, …) are never read: only the token counts.
+//! [`Identity`] turns a token into a [`Caller`], and `policy` decides what a caller may do. Identity headers
+//! (`X-Project-Id`, `X-Roles`, `X-Identity-Status`, …) are never read: only the token counts.
 
 mod caller;
 mod keystone;

@@ -81,9 +81,13 @@ impl Tokens {
             let wrong = |reason| Error::Entry { number: position + 1, reason };
             // HTTP removes the white space around a header's value.
             let digest = match (entry.token.as_deref().map(str::trim), &entry.sha256) {
-                (Some(token), None) if token.is_empty() || token.len() > TOKEN_MAX => return Err(wrong("the token is empty or too long")),
+                (Some(token), None) if token.is_empty() || token.len() > TOKEN_MAX => {
+                    return Err(wrong("the token is empty or too long"));
+                }
                 (Some(token), None) => digest(token),
-                (None, Some(hex)) => unhex(hex).ok_or_else(|| wrong("sha256 must be 64 hexadecimal digits"))?,
+                (None, Some(hex)) => {
+                    unhex(hex).ok_or_else(|| wrong("sha256 must be 64 hexadecimal digits"))?
+                }
                 _ => return Err(wrong("give either token or sha256")),
             };
             if entry.project_id.is_empty()
@@ -92,8 +96,14 @@ impl Tokens {
             {
                 return Err(wrong("project_id and user_id must not be empty"));
             }
-            let roles = entry.roles.iter().flat_map(|roles| roles.split(',')).map(|role| role.trim().to_owned()).collect();
-            let caller = Caller { project_id: entry.project_id, user_id: entry.user_id, roles, ..Caller::default() };
+            let roles = entry
+                .roles
+                .iter()
+                .flat_map(|roles| roles.split(','))
+                .map(|role| role.trim().to_owned())
+                .collect();
+            let caller =
+                Caller { project_id: entry.project_id, user_id: entry.user_id, roles, ..Caller::default() };
             if callers.insert(digest, Arc::new(caller.with_implied_roles())).is_some() {
                 return Err(wrong("duplicate token"));
             }
@@ -111,7 +121,9 @@ impl Tokens {
 
     /// Returns the roles that have no effect: they imply no other role, and no rule of `policy` names them.
     pub fn unknown_roles(&self, policy: &Policy) -> BTreeSet<&str> {
-        let implies = |role: &str| Caller { roles: vec![role.to_owned()], ..Caller::default() }.with_implied_roles().has("reader");
+        let implies = |role: &str| {
+            Caller { roles: vec![role.to_owned()], ..Caller::default() }.with_implied_roles().has("reader")
+        };
         let roles = self.callers.values().flat_map(|caller| &caller.roles).map(String::as_str);
         roles.filter(|role| !role.is_empty() && !implies(role) && !policy.names_role(role)).collect()
     }
@@ -138,7 +150,9 @@ fn unhex(text: &str) -> Option<[u8; 32]> {
         return None;
     }
     for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
-        *byte = pair.iter().try_fold(0_u8, |byte, digit| u8::try_from(*digit).ok().map(|digit| byte << 4 | digit))?;
+        *byte = pair
+            .iter()
+            .try_fold(0_u8, |byte, digit| u8::try_from(*digit).ok().map(|digit| byte << 4 | digit))?;
     }
     Some(bytes)
 }
@@ -171,8 +185,10 @@ mod tests {
     #[test]
     fn stray_white_space_and_roles_in_one_string_lock_no_user_out() {
         let roles = |token: &str, roles: &str| {
-            let tokens =
-                Tokens::parse(&format!("[[token]]\ntoken = {token:?}\nproject_id = 'p'\nuser_id = 'u'\nroles = [{roles}]")).unwrap();
+            let tokens = Tokens::parse(&format!(
+                "[[token]]\ntoken = {token:?}\nproject_id = 'p'\nuser_id = 'u'\nroles = [{roles}]"
+            ))
+            .unwrap();
             tokens.caller("secret").unwrap().roles.clone()
         };
         let clean = roles("secret", "'member', 'audit'");
@@ -183,8 +199,10 @@ mod tests {
 
     #[test]
     fn a_role_is_unknown_unless_it_is_built_in_or_in_the_policy() {
-        let tokens =
-            Tokens::parse("[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'\nroles=['Manager', 'membr', 'audit', 'ops']").unwrap();
+        let tokens = Tokens::parse(
+            "[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'\nroles=['Manager', 'membr', 'audit', 'ops']",
+        )
+        .unwrap();
         assert_eq!(Vec::from_iter(tokens.unknown_roles(&Policy::default())), ["audit", "membr", "ops"]);
         let policy = Policy::with_file("cluster:get: role:Audit or not roles:ops").unwrap();
         assert_eq!(Vec::from_iter(tokens.unknown_roles(&policy)), ["membr"]);
@@ -198,7 +216,10 @@ mod tests {
             ("[[token]]\nsha256='xyz'\nproject_id='p'\nuser_id='u'", "hexadecimal"),
             ("[[token]]\ntoken=''\nproject_id='p'\nuser_id='u'", "empty"),
             ("[[token]]\ntoken='a'\nproject_id=''\nuser_id='u'", "empty"),
-            ("[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'\n[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'", "duplicate token"),
+            (
+                "[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'\n[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'",
+                "duplicate token",
+            ),
             ("[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'\nrole='x'", "unknown field"),
             ("[[token]]\ntoken=“hunter2”", "typographic quotes"),
         ] {

@@ -1,4 +1,5 @@
-//! The actions that can succeed on a cluster, so that the console offers no others. The API still checks every request.
+//! The actions that can succeed on a cluster, so that the console offers no others. The API still checks
+//! every request.
 
 use model::{
     cluster::{Status, adoption::Need},
@@ -20,7 +21,8 @@ use crate::{
 pub(crate) struct Features {
     driver: String,
     coe: String,
-    /// Whether it follows the requested number of nodes. Other clusters have the nodes that their endpoint has.
+    /// Whether it follows the requested number of nodes. Other clusters have the nodes that their endpoint
+    /// has.
     has_own_nodes: bool,
     /// Whether its nodes are a cloud's servers, which have the size of their flavor.
     has_servers: bool,
@@ -47,7 +49,8 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
     // Changes of size are queued behind a running update.
     let is_running = is_changeable || cluster.status() == Status::UpdateInProgress;
     let takes_changes = is_changeable && cluster.permits(Need::Whole);
-    let has_own_nodes = driver.is_some_and(|driver| driver.creates_servers() || driver.has_privileged_nodes(&cluster.coe));
+    let has_own_nodes =
+        driver.is_some_and(|driver| driver.creates_servers() || driver.has_privileged_nodes(&cluster.coe));
     let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(&*view, cluster.id)?).masters;
     let is_maintained = driver::maintains_clusters(call, &cluster.driver);
     let has_snapshots = is_maintained && call.app.settings.snapshots;
@@ -59,7 +62,9 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
         has_snapshots,
         can_take_snapshot: has_snapshots && is_running,
         can_resize: has_own_nodes && is_running && cluster.permits(Need::Workers),
-        can_upgrade: has_own_nodes && takes_changes && driver.is_some_and(|driver| driver.check_upgrade(subject, masters).is_ok()),
+        can_upgrade: has_own_nodes
+            && takes_changes
+            && driver.is_some_and(|driver| driver.check_upgrade(subject, masters).is_ok()),
         can_change: is_maintained && takes_changes,
         can_run_containers: !is_kubernetes && is_running,
         driver: cluster.driver,

@@ -16,13 +16,14 @@ use crate::{
     },
 };
 
-/// Allows only this member's own files and API. Trusted Types without a policy make the browser reject every string that is assigned
-/// as markup, so a mistake in a script cannot turn a user's text into elements.
+/// Allows only this member's own files and API. Trusted Types without a policy make the browser reject every
+/// string that is assigned as markup, so a mistake in a script cannot turn a user's text into elements.
 static CONTENT_SECURITY_POLICY: LazyLock<String> = LazyLock::new(|| {
     let inline = STANDARD.encode(Sha256::digest(INLINE_SCRIPT));
     format!(
-        "default-src 'none'; script-src 'self' 'sha256-{inline}'; style-src 'self'; img-src 'self'; connect-src 'self'; \
-        base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+        "default-src 'none'; script-src 'self' 'sha256-{inline}'; style-src 'self'; img-src 'self'; \
+         connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+         require-trusted-types-for 'script'; trusted-types 'none'"
     )
 });
 
@@ -69,21 +70,27 @@ const ASSETS: &[(&str, &str)] = embed![
 ];
 
 /// Unchanged files of the npm package `@xterm/xterm`, at the version in `tests/console/package.json`.
-const VENDORED: &[(&str, &str)] =
-    &[("xterm.mjs", include_str!("vendor/xterm.mjs")), ("xterm-LICENSE.txt", include_str!("vendor/xterm-LICENSE.txt"))];
+const VENDORED: &[(&str, &str)] = &[
+    ("xterm.mjs", include_str!("vendor/xterm.mjs")),
+    ("xterm-LICENSE.txt", include_str!("vendor/xterm-LICENSE.txt")),
+];
 
 /// `GET /console`
 pub(crate) async fn page(call: &Call<'_>) -> Result<Reply<Raw<File>>, Error> {
     require_enabled(call)?;
     let login = if session::keystone(call).is_some() { "keystone" } else { "token" };
-    let page = PAGE.replace("{prefix}", path_prefix(&call.base)).replace("{login}", login).replace("{script}", INLINE_SCRIPT);
+    let page = PAGE
+        .replace("{prefix}", path_prefix(&call.base))
+        .replace("{login}", login)
+        .replace("{script}", INLINE_SCRIPT);
     Ok(reply("text/html; charset=utf-8", Body::from(page)))
 }
 
 /// `GET /console/assets/{file}`
 pub(crate) async fn asset(call: &Call<'_>) -> Result<Reply<Raw<File>>, Error> {
     require_enabled(call)?;
-    let (name, text) = ASSETS.iter().chain(VENDORED).find(|(name, _)| *name == call.param(0)).ok_or_else(Error::path)?;
+    let (name, text) =
+        ASSETS.iter().chain(VENDORED).find(|(name, _)| *name == call.param(0)).ok_or_else(Error::path)?;
     let content_type = match name.rsplit('.').next() {
         Some("css") => "text/css; charset=utf-8",
         Some("svg") => "image/svg+xml",
@@ -93,7 +100,8 @@ pub(crate) async fn asset(call: &Call<'_>) -> Result<Reply<Raw<File>>, Error> {
     Ok(reply(content_type, Body::from(*text)))
 }
 
-/// Returns the path under which a proxy publishes the API. [`crate::rest::link::base`] admits no character that HTML would interpret.
+/// Returns the path under which a proxy publishes the API. [`crate::rest::link::base`] admits no character
+/// that HTML would interpret.
 fn path_prefix(base: &str) -> &str {
     let host_and_path = base.split_once("://").map_or(base, |(_, rest)| rest);
     host_and_path.find('/').and_then(|start| host_and_path.get(start..)).unwrap_or_default()

@@ -21,7 +21,9 @@ pub(crate) struct OfferedLabel {
     is_changeable: bool,
 }
 
-fn offer(Label { name, summary, kind, default, drivers, condition, change, is_per_group, .. }: &Label) -> OfferedLabel {
+fn offer(
+    Label { name, summary, kind, default, drivers, condition, change, is_per_group, .. }: &Label,
+) -> OfferedLabel {
     let suggestion = match (kind, *default) {
         (Kind::Boolean, Some("true")) => "false",
         (Kind::Boolean, _) => "true",
@@ -29,7 +31,10 @@ fn offer(Label { name, summary, kind, default, drivers, condition, change, is_pe
     };
     let default = default.map(|default| format!("; default {default}")).unwrap_or_default();
     let condition = condition.map(|(text, _)| format!("; {text}")).unwrap_or_default();
-    let help = format!("{summary} Value: {kind}{default}. Honoured by {drivers}{condition}. With openstack, a change {change}.");
+    let help = format!(
+        "{summary} Value: {kind}{default}. Honoured by {drivers}{condition}. With openstack, a change \
+         {change}."
+    );
     let is_changeable = !matches!(change, Change::Fixed | Change::FixedRange | Change::Elsewhere(_));
     OfferedLabel { name, help: help.replace('`', ""), suggestion, is_per_group: *is_per_group, is_changeable }
 }

@@ -1,9 +1,12 @@
-//! The web console under `/console`: static files, the calls that log a browser in and out, and the actions that it may offer.
+//! The web console under `/console`: static files, the calls that log a browser in and out, and the actions
+//! that it may offer.
 //!
-//! The console is a client of the REST API like any other. It keeps its token in the tab's session storage and sends it as `X-Auth-Token`.
-//! No cookie is set or read, so another site cannot make a request in the user's name, and members keep no sessions.
+//! The console is a client of the REST API like any other. It keeps its token in the tab's session storage
+//! and sends it as `X-Auth-Token`. No cookie is set or read, so another site cannot make a request in the
+//! user's name, and members keep no sessions.
 //!
-//! The files in `assets/` are served as they are; there is no build step. `make lint` checks their JSDoc types.
+//! The files in `assets/` are served as they are; there is no build step. `make lint` checks their JSDoc
+//! types.
 
 pub(crate) mod choices;
 pub(crate) mod features;

@@ -1,7 +1,8 @@
 //! Logging in and out, and describing the caller.
 //!
-//! A browser often cannot reach Keystone, or is stopped by its CORS rules, so the member exchanges the credentials for a token. It contacts
-//! only its configured Keystone, and neither stores nor logs the credentials.
+//! A browser often cannot reach Keystone, or is stopped by its CORS rules, so the member exchanges the
+//! credentials for a token. It contacts only its configured Keystone, and neither stores nor logs the
+//! credentials.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -28,10 +29,14 @@ const SUBJECT_TOKEN: HeaderName = HeaderName::from_static("x-subject-token");
 const PASSWORD_MAX: usize = 4096;
 
 /// The policy rules behind the console's buttons.
-const ACTIONS: &str = "certificate:create cluster:create cluster:delete cluster:resize cluster:restore cluster:update cluster:upgrade
-    clustertemplate:create clustertemplate:delete clustertemplate:update container:create container:delete container:execute container:logs
-    container:pause container:reboot container:start container:stop container:unpause container:update credential:admin credential:viewer
-    nodegroup:create nodegroup:delete nodegroup:update operation:cancel operation:pause operation:retry snapshot:create snapshot:delete";
+const ACTIONS: &str = "certificate:create cluster:create cluster:delete cluster:resize cluster:restore \
+                       cluster:update cluster:upgrade
+    clustertemplate:create clustertemplate:delete clustertemplate:update container:create container:delete \
+                       container:execute container:logs
+    container:pause container:reboot container:start container:stop container:unpause container:update \
+                       credential:admin credential:viewer
+    nodegroup:create nodegroup:delete nodegroup:update operation:cancel operation:pause operation:retry \
+                       snapshot:create snapshot:delete";
 
 /// Returns the Keystone that validates tokens, unless this member uses static tokens.
 pub(super) fn keystone(call: &Call<'_>) -> Option<Arc<Keystone>> {
@@ -58,7 +63,10 @@ fn read_credentials(fields: &mut Fields) -> Credentials {
         return Credentials::Application { id, secret: read_secret(fields, "application_credential_secret") };
     }
     Credentials::Password {
-        user: User::Name { name: fields.required("username"), domain: DomainRef::Name(fields.required("user_domain_name")) },
+        user: User::Name {
+            name: fields.required("username"),
+            domain: DomainRef::Name(fields.required("user_domain_name")),
+        },
         password: read_secret(fields, "password"),
         scope: Scope::ProjectNamed {
             name: fields.required("project_name"),
@@ -67,8 +75,12 @@ fn read_credentials(fields: &mut Fields) -> Credentials {
     }
 }
 
-/// Runs calls to Keystone within its time limit. The cause of a failure is only logged, because the client may be anonymous.
-async fn ask<T>(keystone: &Keystone, calls: impl Future<Output = Result<T, openstack_client::Error>>) -> Result<T, Error> {
+/// Runs calls to Keystone within its time limit. The cause of a failure is only logged, because the client
+/// may be anonymous.
+async fn ask<T>(
+    keystone: &Keystone,
+    calls: impl Future<Output = Result<T, openstack_client::Error>>,
+) -> Result<T, Error> {
     let reason = match tokio::time::timeout(keystone.timeout(), calls).await {
         Ok(Ok(answer)) => return Ok(answer),
         Ok(Err(error)) => error.to_string(),
@@ -92,12 +104,17 @@ pub(crate) async fn login(call: &Call<'_>) -> Result<Reply<Issued<'static>, 201>
     let session = keystone.session().with_credentials(credentials);
     let granted = ask(&keystone, async {
         match session.granted().await {
-            // Keystone answers 404 for an unknown application credential. One message for all causes reveals no names.
-            Err(openstack_client::Error::Credentials(_) | openstack_client::Error::Refused { status: 400 | 404, .. }) => Ok(None),
+            // Keystone answers 404 for an unknown application credential. One message for all causes reveals
+            // no names.
+            Err(
+                openstack_client::Error::Credentials(_)
+                | openstack_client::Error::Refused { status: 400 | 404, .. },
+            ) => Ok(None),
             other => other.map(Some),
         }
     });
-    let granted = granted.await?.ok_or_else(|| Error::unauthenticated("Keystone rejected these credentials."))?;
+    let granted =
+        granted.await?.ok_or_else(|| Error::unauthenticated("Keystone rejected these credentials."))?;
     let reply = Reply::json(&Issued { token: granted.secret.expose() })?;
     Ok(reply.with(header::CACHE_CONTROL, "no-store"))
 }
@@ -109,9 +126,15 @@ pub(crate) async fn logout(call: &Call<'_>) -> Result<NoContent, Error> {
     let mut subject = HeaderValue::try_from(call.token.expose()).map_err(Error::internal)?;
     subject.set_sensitive(true);
     let revoked = ask(&keystone, async {
-        let Some(token) = openstack_client::keystone::validate(keystone.session(), call.token.expose()).await? else { return Ok(true) };
+        let Some(token) =
+            openstack_client::keystone::validate(keystone.session(), call.token.expose()).await?
+        else {
+            return Ok(true);
+        };
         let session = keystone.session().with_guest_token(call.token.clone(), Arc::new(token));
-        let response = session.ask(Target::KEYSTONE, Method::DELETE, "/auth/tokens", None, &[(SUBJECT_TOKEN, subject)]).await?;
+        let response = session
+            .ask(Target::KEYSTONE, Method::DELETE, "/auth/tokens", None, &[(SUBJECT_TOKEN, subject)])
+            .await?;
         Ok(response.status.is_success())
     });
     if !revoked.await? {
@@ -144,7 +167,9 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Session<'static>>, Err
     // The console must open without a quorum.
     let view = call.app.handle.read(raft::Consistency::Stale, call.deadline).await?.view;
     let session = Session {
-        drivers: driver::usable(&*view, &call.app.settings)?.map(|driver| (driver.name(), driver.coes())).collect(),
+        drivers: driver::usable(&*view, &call.app.settings)?
+            .map(|driver| (driver.name(), driver.coes()))
+            .collect(),
         user_id,
         user_name,
         project_id,

@@ -54,7 +54,10 @@ impl Cache {
     pub(super) fn insert(&self, token: &Secret, reference: &Reference<'_>, resolved: &Resolved) {
         // A user who is refused an unshared network has it shared, and retries.
         let is_unshared = matches!(resolved, Resolved::ExtraNetwork { private_to: Some(_), .. });
-        if *resolved != Resolved::Skipped && !is_unshared && !matches!(reference, Reference::FreeFloatingIp(_)) {
+        if *resolved != Resolved::Skipped
+            && !is_unshared
+            && !matches!(reference, Reference::FreeFloatingIp(_))
+        {
             lock(&self.results).put(of(token, reference), (Instant::now(), resolved.clone()));
         }
     }

@@ -1,4 +1,5 @@
-//! Lists the resources that a form can offer. Each list is one request for one page, and is not cached, so new ones show at once.
+//! Lists the resources that a form can offer. Each list is one request for one page, and is not cached, so
+//! new ones show at once.
 
 use openstack_client::Target;
 use schemars::JsonSchema;
@@ -61,7 +62,9 @@ impl Kind {
             Self::Flavors => (Service::Nova, format!("/flavors/detail?limit={limit}"), "flavors"),
             // Nova's base microversion does not page them.
             Self::Keypairs => (Service::Nova, "/os-keypairs".to_owned(), "keypairs"),
-            Self::ExternalNetworks => (Service::Neutron, format!("/networks?router:external=True&limit={limit}"), "networks"),
+            Self::ExternalNetworks => {
+                (Service::Neutron, format!("/networks?router:external=True&limit={limit}"), "networks")
+            }
             Self::Networks => (Service::Neutron, format!("/networks?limit={limit}"), "networks"),
             Self::Subnets => (Service::Neutron, format!("/subnets?limit={limit}"), "subnets"),
         }
@@ -69,15 +72,21 @@ impl Kind {
 
     /// Returns the facts that help to choose, or `None` for a resource that nodes cannot use.
     fn facts(self, row: &Value) -> Option<Vec<String>> {
-        let texts = |keys: &[&str]| keys.iter().filter_map(|key| text(row, key)).map(str::to_owned).collect::<Vec<_>>();
+        let texts = |keys: &[&str]| {
+            keys.iter().filter_map(|key| text(row, key)).map(str::to_owned).collect::<Vec<_>>()
+        };
         match self {
             Self::Images => {
-                let is_usable = text(row, "os_distro").is_some() && text(row, "status").is_none_or(|status| status == "active");
+                let is_usable = text(row, "os_distro").is_some()
+                    && text(row, "status").is_none_or(|status| status == "active");
                 is_usable.then(|| texts(&["os_distro", "kube_version"]))
             }
             Self::Flavors => (row["OS-FLV-DISABLED:disabled"] != true).then(|| {
                 let sizes = [("vcpus", "vCPU"), ("ram", "MB RAM"), ("disk", "GB disk")];
-                sizes.into_iter().filter_map(|(key, unit)| Some(format!("{} {unit}", row[key].as_u64()?))).collect()
+                sizes
+                    .into_iter()
+                    .filter_map(|(key, unit)| Some(format!("{} {unit}", row[key].as_u64()?)))
+                    .collect()
             }),
             Self::Subnets => Some(texts(&["cidr"])),
             Self::Keypairs | Self::ExternalNetworks | Self::Networks => Some(Vec::new()),
@@ -103,11 +112,19 @@ impl Kind {
 
     fn read(self, body: &Value, key: &str) -> Option<Choices> {
         let page = body[key].as_array()?;
-        let rows: Vec<&Value> = page.iter().take(ROWS_MAX).map(|row| if self == Self::Keypairs { &row["keypair"] } else { row }).collect();
+        let rows: Vec<&Value> = page
+            .iter()
+            .take(ROWS_MAX)
+            .map(|row| if self == Self::Keypairs { &row["keypair"] } else { row })
+            .collect();
         let mut choices: Vec<Choice> = rows.iter().filter_map(|row| self.choice(row, &rows)).collect();
-        choices.sort_by(|one, other| (one.cores, one.ram_mb, &one.value).cmp(&(other.cores, other.ram_mb, &other.value)));
+        choices.sort_by(|one, other| {
+            (one.cores, one.ram_mb, &one.value).cmp(&(other.cores, other.ram_mb, &other.value))
+        });
         // A service may have a lower limit. Glance then sets `next`, and the others add a link.
-        let has_link = body[format!("{key}_links")].as_array().is_some_and(|links| links.iter().any(|link| link["rel"] == "next"));
+        let has_link = body[format!("{key}_links")]
+            .as_array()
+            .is_some_and(|links| links.iter().any(|link| link["rel"] == "next"));
         Some(Choices { choices, is_truncated: page.len() > ROWS_MAX || has_link || body["next"].is_string() })
     }
 }
@@ -121,7 +138,11 @@ impl Lookups {
     ///
     /// # Errors
     /// 502 if the service fails or refuses, and 503 if it is too slow.
-    pub(crate) async fn choices(&self, (token, request_id, deadline): Requester<'_>, kind: Kind) -> Result<Choices, Error> {
+    pub(crate) async fn choices(
+        &self,
+        (token, request_id, deadline): Requester<'_>,
+        kind: Kind,
+    ) -> Result<Choices, Error> {
         let (service, path, key) = kind.source();
         if !self.settings.services.contains(&service) {
             return Ok(Choices::default());

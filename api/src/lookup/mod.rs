@@ -1,19 +1,25 @@
-//! Checks that the OpenStack resources which a template or cluster refers to exist and are visible to the caller.
+//! Checks that the OpenStack resources which a template or cluster refers to exist and are visible to the
+//! caller.
 //!
-//! A request that names a missing image, flavor, key pair or network is rejected before anything is written, instead of failing minutes
-//! later during provisioning. Lookups use the caller's own token, so they reflect the caller's permissions and leak nothing.
+//! A request that names a missing image, flavor, key pair or network is rejected before anything is written,
+//! instead of failing minutes later during provisioning. Lookups use the caller's own token, so they reflect
+//! the caller's permissions and leak nothing.
 //!
 //! # Invariants
 //! * Lookups are read-only.
-//! * Hits are cached per token for [`Settings::cache_ttl`]. Misses are never cached, because users create the resource and retry.
-//! * A request's lookups run concurrently, bounded by [`Settings::wait`] and the request's deadline. A timeout is a 503 with `Retry-After`,
-//!   never a success or a 500. Only a slow read in [`suitability`] refuses nothing.
+//! * Hits are cached per token for [`Settings::cache_ttl`]. Misses are never cached, because users create the
+//!   resource and retry.
+//! * A request's lookups run concurrently, bounded by [`Settings::wait`] and the request's deadline. A
+//!   timeout is a 503 with `Retry-After`, never a success or a 500. Only a slow read in [`suitability`]
+//!   refuses nothing.
 //! * Concurrent requests with the same token and reference share one lookup.
 //! * While Keystone is down, a cached catalog stays valid for another [`Settings::grace`].
-//! * An update checks only the fields it changes, so a template whose image is gone can still be renamed or hidden.
+//! * An update checks only the fields it changes, so a template whose image is gone can still be renamed or
+//!   hidden.
 //! * The caches and the concurrency are bounded. Only the digests of tokens are stored.
 //!
-//! Services missing from the caller's catalog or from the configuration are skipped. Without OpenStack there is no [`Lookups`].
+//! Services missing from the caller's catalog or from the configuration are skipped. Without OpenStack there
+//! is no [`Lookups`].
 
 mod cache;
 pub(crate) mod choices;
@@ -63,7 +69,8 @@ pub struct Settings {
     pub wait: Duration,
     /// Whether settings that the cloud cannot serve are refused. Default: yes.
     pub check_cloud: bool,
-    /// Whether those checks assume Neutron's default policy for ports, which also keeps them off others' unshared networks. Default: yes.
+    /// Whether those checks assume Neutron's default policy for ports, which also keeps them off others'
+    /// unshared networks. Default: yes.
     pub default_port_policy: bool,
 }
 
@@ -92,7 +99,8 @@ pub struct Lookups {
 }
 
 impl Lookups {
-    /// Creates a resolver with the session's endpoint selection. Its user must be allowed to validate other users' tokens.
+    /// Creates a resolver with the session's endpoint selection. Its user must be allowed to validate other
+    /// users' tokens.
     pub fn new(own: Session, settings: Settings) -> Self {
         Self { own, cache: Cache::new(settings.cache_ttl), settings, permits: Semaphore::new(CONCURRENCY) }
     }
@@ -101,10 +109,15 @@ impl Lookups {
     ///
     /// # Errors
     /// A missing or forbidden resource takes precedence over an unavailable service (503).
-    async fn resolve(&self, (token, request_id, deadline): Requester<'_>, references: &[Reference<'_>]) -> Result<Vec<Resolved>, Error> {
+    async fn resolve(
+        &self,
+        (token, request_id, deadline): Requester<'_>,
+        references: &[Reference<'_>],
+    ) -> Result<Vec<Resolved>, Error> {
         let known = || references.iter().map(|reference| self.known(token, reference)).collect::<Vec<_>>();
         let mut results = known();
-        let Some((first, _)) = references.iter().zip(&results).find(|(_, resolved)| resolved.is_none()) else {
+        let Some((first, _)) = references.iter().zip(&results).find(|(_, resolved)| resolved.is_none())
+        else {
             return Ok(results.into_iter().flatten().collect());
         };
         let until = deadline.min(Instant::now() + self.settings.wait);
@@ -131,19 +144,28 @@ impl Lookups {
         }
     }
 
-    /// Whether Keystone is known to forbid trusts to the caller's token. Older releases allow them to unrestricted application credentials,
-    /// so Keystone is asked.
+    /// Whether Keystone is known to forbid trusts to the caller's token. Older releases allow them to
+    /// unrestricted application credentials, so Keystone is asked.
     pub(crate) async fn trusts_are_forbidden(&self, (token, request_id, deadline): Requester<'_>) -> bool {
         let until = deadline.min(Instant::now() + self.settings.wait);
         let Ok(_permit) = self.permit(until).await else { return false };
         let Ok(described) = self.described(token, until).await else { return false };
-        let Some(restricted) = described.application_credential.as_ref().map(|credential| credential.restricted) else { return false };
+        let Some(restricted) =
+            described.application_credential.as_ref().map(|credential| credential.restricted)
+        else {
+            return false;
+        };
         let session = self.own.with_guest_token(token.clone(), described).with_request_id(request_id);
         restricted || timeout_at(until, trust::may_list(&session)).await == Ok(Ok(false))
     }
 
     /// Deletes a user's application credential. Returns `None` unless it is known to be gone.
-    pub(crate) async fn delete_credential(&self, requester: Requester<'_>, user: &str, id: &str) -> Option<()> {
+    pub(crate) async fn delete_credential(
+        &self,
+        requester: Requester<'_>,
+        user: &str,
+        id: &str,
+    ) -> Option<()> {
         let until = requester.2.min(Instant::now() + self.settings.wait);
         let _permit = self.permit(until).await.ok()?;
         let session = self.session(requester, until).await.ok()?;
@@ -151,19 +173,30 @@ impl Lookups {
     }
 
     async fn session(&self, (token, request_id, _): Requester<'_>, until: Instant) -> Result<Session, Error> {
-        Ok(self.own.with_guest_token(token.clone(), self.described(token, until).await?).with_request_id(request_id))
+        Ok(self
+            .own
+            .with_guest_token(token.clone(), self.described(token, until).await?)
+            .with_request_id(request_id))
     }
 
     fn known(&self, token: &Secret, reference: &Reference<'_>) -> Option<Resolved> {
-        if self.settings.services.contains(&reference.service()) { self.cache.resolved(token, reference) } else { Some(Resolved::Skipped) }
+        if self.settings.services.contains(&reference.service()) {
+            self.cache.resolved(token, reference)
+        } else {
+            Some(Resolved::Skipped)
+        }
     }
 
     async fn permit(&self, until: Instant) -> Result<SemaphorePermit<'_>, Error> {
         let permit = timeout_at(until, self.permits.acquire()).await;
-        permit.ok().and_then(Result::ok).ok_or_else(|| Error::busy("too many concurrent OpenStack lookups; retry later"))
+        permit
+            .ok()
+            .and_then(Result::ok)
+            .ok_or_else(|| Error::busy("too many concurrent OpenStack lookups; retry later"))
     }
 
-    /// Returns a token's description with its service catalog. As for authentication, a cached one is used while Keystone is unavailable.
+    /// Returns a token's description with its service catalog. As for authentication, a cached one is used
+    /// while Keystone is unavailable.
     async fn described(&self, token: &Secret, until: Instant) -> Result<Arc<Token>, Error> {
         let before = self.cache.token(token);
         if let Some((at, known)) = &before

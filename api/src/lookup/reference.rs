@@ -68,7 +68,10 @@ impl Resolved {
     pub(super) fn id(&self) -> Option<String> {
         match self {
             Self::Skipped | Self::Exists => None,
-            Self::Image { id, .. } | Self::Network { id, .. } | Self::ExtraNetwork { id, .. } | Self::Flavor { id, .. } => Some(id.clone()),
+            Self::Image { id, .. }
+            | Self::Network { id, .. }
+            | Self::ExtraNetwork { id, .. }
+            | Self::Flavor { id, .. } => Some(id.clone()),
         }
     }
 
@@ -128,7 +131,8 @@ impl Reference<'_> {
     /// Looks the resource up.
     ///
     /// # Errors
-    /// If it is missing, 404 for a key pair and 400 otherwise; 409 if ambiguous; 403 if forbidden; 503 if the service is unavailable.
+    /// If it is missing, 404 for a key pair and 400 otherwise; 409 if ambiguous; 403 if forbidden; 503 if the
+    /// service is unavailable.
     pub(super) async fn resolve(&self, session: &Session, until: Instant) -> Result<Resolved, Error> {
         let found = match timeout_at(until, self.find(session)).await {
             Ok(Ok(found)) => found,
@@ -151,13 +155,23 @@ impl Reference<'_> {
     /// Queries the service. A match is `None` if it is an image without `os_distro`.
     async fn find(&self, session: &Session) -> Result<Found<Option<Resolved>>, openstack_client::Error> {
         let there = |things: Vec<neutron::Resource>| {
-            single(things.into_iter().map(|found| Some(Resolved::Network { id: found.id, range: found.cidr })))
+            single(
+                things.into_iter().map(|found| Some(Resolved::Network { id: found.id, range: found.cidr })),
+            )
         };
         Ok(match self {
-            Self::Keypair(name) => nova::has_keypair(session, name).await?.then_some(Some(Resolved::Exists)).into(),
+            Self::Keypair(name) => {
+                nova::has_keypair(session, name).await?.then_some(Some(Resolved::Exists)).into()
+            }
             Self::Flavor(ident) => nova::flavor(session, ident)
                 .await?
-                .map(|flavor| Some(Resolved::Flavor { id: flavor.id, disk: flavor.disk, size: (flavor.vcpus, flavor.ram) }))
+                .map(|flavor| {
+                    Some(Resolved::Flavor {
+                        id: flavor.id,
+                        disk: flavor.disk,
+                        size: (flavor.vcpus, flavor.ram),
+                    })
+                })
                 .into(),
             Self::Image(ident) => {
                 let resolved = |image: glance::Image| {
@@ -174,12 +188,14 @@ impl Reference<'_> {
             }
             Self::ExternalNetwork(ident) => there(neutron::external_networks(session, ident).await?),
             Self::FixedNetwork(ident) => there(neutron::networks(session, ident).await?),
-            Self::ExtraNetwork(ident) => {
-                single(Collection::NETWORKS.named(session, ident).await?.iter().filter_map(extra_network).map(Some))
-            }
+            Self::ExtraNetwork(ident) => single(
+                Collection::NETWORKS.named(session, ident).await?.iter().filter_map(extra_network).map(Some),
+            ),
             Self::FixedSubnet(ident) => there(neutron::subnets(session, ident).await?),
             Self::Zone(name) => exists(nova::zones(session).await?.iter().filter(|zone| zone == name)),
-            Self::SecurityGroup(ident) => exists(Collection::SECURITY_GROUPS.named(session, ident).await?.iter()),
+            Self::SecurityGroup(ident) => {
+                exists(Collection::SECURITY_GROUPS.named(session, ident).await?.iter())
+            }
             Self::FreeFloatingIp(address) => {
                 let found = Collection::FLOATING_IPS.with(session, "floating_ip_address", address).await?;
                 exists(found.iter().filter(|found| found["port_id"].is_null()))

@@ -35,12 +35,22 @@ impl Facts {
     /// # Errors
     /// 400 if the cluster's masters could not run the image.
     pub(crate) fn check_master_image(&self, cluster: &ClusterSpec) -> Result<(), Error> {
-        let reason = "master_lb_type=keepalived needs an image with that program, and with the property keepalived=true in Glance";
-        if self.lacks_keepalived && labels::uses_keepalived(cluster) { Err(Error::invalid(reason)) } else { Ok(()) }
+        let reason = "master_lb_type=keepalived needs an image with that program, and with the property \
+                      keepalived=true in Glance";
+        if self.lacks_keepalived && labels::uses_keepalived(cluster) {
+            Err(Error::invalid(reason))
+        } else {
+            Ok(())
+        }
     }
 
-    /// Collects the results. `flavors` are the names of the workers' and the masters' flavor, which may be one reference.
-    fn of(references: &[Reference<'_>], results: Vec<Resolved>, flavors: (Option<&str>, Option<&str>)) -> Self {
+    /// Collects the results. `flavors` are the names of the workers' and the masters' flavor, which may be
+    /// one reference.
+    fn of(
+        references: &[Reference<'_>],
+        results: Vec<Resolved>,
+        flavors: (Option<&str>, Option<&str>),
+    ) -> Self {
         let mut facts = Self::default();
         for (reference, resolved) in references.iter().zip(results) {
             let ids = &mut facts.ids;
@@ -51,7 +61,9 @@ impl Facts {
                     facts.kube_version = kube_version;
                     facts.lacks_keepalived = !has_keepalived;
                 }
-                (Reference::FixedSubnet(_), Resolved::Network { range, .. }) => (ids.fixed_subnet, facts.subnet) = (id, range),
+                (Reference::FixedSubnet(_), Resolved::Network { range, .. }) => {
+                    (ids.fixed_subnet, facts.subnet) = (id, range)
+                }
                 (Reference::FixedNetwork(_), _) => ids.fixed_network = id,
                 (Reference::ExternalNetwork(_), _) => ids.external_network = id,
                 (Reference::Flavor(name), _) => {
@@ -69,8 +81,13 @@ impl Facts {
     }
 }
 
-/// Checks a template's references; for an update from `before`, only the changed ones. A new image sets `cluster_distro`.
-pub(crate) async fn template(call: &Call<'_>, spec: &mut TemplateSpec, before: Option<&TemplateSpec>) -> Result<(), Error> {
+/// Checks a template's references; for an update from `before`, only the changed ones. A new image sets
+/// `cluster_distro`.
+pub(crate) async fn template(
+    call: &Call<'_>,
+    spec: &mut TemplateSpec,
+    before: Option<&TemplateSpec>,
+) -> Result<(), Error> {
     let Some(lookups) = &call.app.settings.lookups else { return Ok(()) };
     let keypair = classic::wants_keypair(call.path);
     let mut distro = None;
@@ -79,13 +96,17 @@ pub(crate) async fn template(call: &Call<'_>, spec: &mut TemplateSpec, before: O
         if let Some(before) = before {
             let old = of_template(before, keypair);
             let disks_matter = root_volume(&before.labels) != root_volume(&spec.labels);
-            references.retain(|reference| !old.contains(reference) || (disks_matter && matches!(reference, Reference::Flavor(_))));
+            references.retain(|reference| {
+                !old.contains(reference) || (disks_matter && matches!(reference, Reference::Flavor(_)))
+            });
         }
         let results = Box::pin(lookups.resolve(call.requester(), &references)).await?;
         for (reference, resolved) in references.iter().zip(results) {
             match resolved {
                 Resolved::Image { distro: found, .. } => distro = Some(found),
-                Resolved::Flavor { disk: 0, .. } if root_volume(&spec.labels) == 0 => return Err(diskless(reference.ident())),
+                Resolved::Flavor { disk: 0, .. } if root_volume(&spec.labels) == 0 => {
+                    return Err(diskless(reference.ident()));
+                }
                 Resolved::Flavor { .. }
                 | Resolved::Network { .. }
                 | Resolved::ExtraNetwork { .. }
@@ -102,7 +123,11 @@ pub(crate) async fn template(call: &Call<'_>, spec: &mut TemplateSpec, before: O
 }
 
 /// Checks the references of a new cluster.
-pub(crate) async fn cluster(call: &Call<'_>, spec: &ClusterSpec, template: &TemplateSpec) -> Result<Facts, Error> {
+pub(crate) async fn cluster(
+    call: &Call<'_>,
+    spec: &ClusterSpec,
+    template: &TemplateSpec,
+) -> Result<Facts, Error> {
     let Some(lookups) = &call.app.settings.lookups else { return Ok(Facts::default()) };
     let references = unique([
         Some(Reference::Image(&template.image_id)),
@@ -114,9 +139,15 @@ pub(crate) async fn cluster(call: &Call<'_>, spec: &ClusterSpec, template: &Temp
         spec.keypair.as_deref().map(Reference::Keypair),
     ]);
     let results = lookups.resolve(call.requester(), &references).await?;
-    match references.iter().zip(&results).find(|(_, resolved)| resolved.is_diskless() && root_volume(&spec.labels) == 0) {
+    match references
+        .iter()
+        .zip(&results)
+        .find(|(_, resolved)| resolved.is_diskless() && root_volume(&spec.labels) == 0)
+    {
         Some((flavor, _)) => Err(diskless(flavor.ident())),
-        None => Ok(Facts::of(&references, results, (spec.flavor_id.as_deref(), spec.master_flavor_id.as_deref()))),
+        None => {
+            Ok(Facts::of(&references, results, (spec.flavor_id.as_deref(), spec.master_flavor_id.as_deref())))
+        }
     }
 }
 
@@ -131,7 +162,9 @@ pub(crate) async fn machines(
     let references = unique([image.map(Reference::Image), flavor.map(Reference::Flavor)]);
     let results = lookups.resolve(call.requester(), &references).await?;
     let bare = results.iter().any(Resolved::is_diskless) && root_volume(labels) == 0;
-    flavor.filter(|_| bare).map_or_else(|| Ok(Facts::of(&references, results, (flavor, None))), |flavor| Err(diskless(flavor)))
+    flavor
+        .filter(|_| bare)
+        .map_or_else(|| Ok(Facts::of(&references, results, (flavor, None))), |flavor| Err(diskless(flavor)))
 }
 
 /// Returns the cores and the megabytes of RAM of a flavor, if the caller can see it.
@@ -147,7 +180,8 @@ pub(crate) async fn flavor_size(call: &Call<'_>, flavor: &str) -> Result<Option<
     }
 }
 
-/// Returns the version of Kubernetes of an image that nodes were created from. The image may be deleted or hidden by now.
+/// Returns the version of Kubernetes of an image that nodes were created from. The image may be deleted or
+/// hidden by now.
 ///
 /// # Errors
 /// 503 if Glance is unavailable.
@@ -188,5 +222,7 @@ pub(crate) fn root_volume(labels: &BTreeMap<String, String>) -> u64 {
 
 fn diskless(flavor: &str) -> Error {
     let flavor = shortened(flavor);
-    Error::invalid(format!("the flavor {flavor} has no root disk; choose a flavor with one, or set the label {ROOT_VOLUME}"))
+    Error::invalid(format!(
+        "the flavor {flavor} has no root disk; choose a flavor with one, or set the label {ROOT_VOLUME}"
+    ))
 }

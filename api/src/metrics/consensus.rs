@@ -9,7 +9,8 @@ use super::exposition::{
     Name::{Bare, Both, New, Renamed},
 };
 
-/// A voter that has not responded to the leader for this long counts as down: many heartbeats, and longer than a failover.
+/// A voter that has not responded to the leader for this long counts as down: many heartbeats, and longer
+/// than a failover.
 const SILENT: Duration = Duration::from_secs(5);
 
 pub(super) fn write(out: &mut Families<'_>, status: &Status) -> fmt::Result {
@@ -31,11 +32,27 @@ fn gauges(out: &mut Families<'_>, status: &Status) -> fmt::Result {
     let gauges = [
         ("raft_term", "Current Raft term.", status.term),
         ("raft_is_leader", "1 if this member is the Raft leader.", u64::from(leads(status))),
-        ("raft_has_leader", "1 if this member has recently heard from a leader with a quorum.", u64::from(status.leader.is_some())),
+        (
+            "raft_has_leader",
+            "1 if this member has recently heard from a leader with a quorum.",
+            u64::from(status.leader.is_some()),
+        ),
         ("raft_ready", "1 if this member can serve requests.", u64::from(status.unready.is_none())),
-        ("raft_space_alarm", "1 if creates are refused because a voter's disk is nearly full.", u64::from(status.space_alarm)),
-        ("raft_data_loss_alarm", "1 if a member has found that acknowledged writes were lost.", u64::from(!status.losses.is_empty())),
-        ("raft_digest_mismatches", "Members whose state digest differs from this member's.", size(status.diverged.len())),
+        (
+            "raft_space_alarm",
+            "1 if creates are refused because a voter's disk is nearly full.",
+            u64::from(status.space_alarm),
+        ),
+        (
+            "raft_data_loss_alarm",
+            "1 if a member has found that acknowledged writes were lost.",
+            u64::from(!status.losses.is_empty()),
+        ),
+        (
+            "raft_digest_mismatches",
+            "Members whose state digest differs from this member's.",
+            size(status.diverged.len()),
+        ),
         ("raft_digest_compared_index", "Log index of the last state digest comparison.", status.compared),
         ("raft_applied_index", "Index of the last applied entry.", status.applied),
         ("raft_committed_index", "Index of the last entry known to be committed.", status.committed),
@@ -45,7 +62,11 @@ fn gauges(out: &mut Families<'_>, status: &Status) -> fmt::Result {
         ("raft_purged_index", "Index of the last entry purged from the log.", status.purged),
         ("raft_voters", "Voting members.", size(status.voters.len())),
         ("raft_learners", "Non-voting members.", size(status.learners.len())),
-        ("raft_proposals_inflight", "Writes proposed by this member that await their outcome.", size(status.pending_writes)),
+        (
+            "raft_proposals_inflight",
+            "Writes proposed by this member that await their outcome.",
+            size(status.pending_writes),
+        ),
         ("raft_proposals_inflight_bytes", "Total size of the in-flight writes.", size(status.pending_bytes)),
         ("raft_incarnation", "Number of times this member has started.", status.incarnation),
     ];
@@ -70,7 +91,12 @@ fn durations(out: &mut Families<'_>, status: &Status) -> fmt::Result {
     let quorum_age = "Time since a quorum confirmed the leader, or since the last leader contact.";
     for (name, released, help, value) in [
         ("raft_latency_seconds", "raft_latency_milliseconds", latency, status.latency),
-        ("raft_quorum_age_seconds", "raft_quorum_age_milliseconds", quorum_age, status.quorum_age.unwrap_or_default()),
+        (
+            "raft_quorum_age_seconds",
+            "raft_quorum_age_milliseconds",
+            quorum_age,
+            status.quorum_age.unwrap_or_default(),
+        ),
     ] {
         out.gauge(New(name), help, value.as_secs_f64())?;
         out.gauge(Bare(released), help, u64::try_from(value.as_millis()).unwrap_or(u64::MAX))?;
@@ -84,11 +110,22 @@ fn durations(out: &mut Families<'_>, status: &Status) -> fmt::Result {
 /// Only the leader hears from all members.
 fn peers(out: &mut Families<'_>, status: &Status) -> fmt::Result {
     let lag = status.peers.iter().map(|(member, peer)| ([("peer", member.0)], peer.lag));
-    out.gauges(Both("raft_peer_lag_entries"), "Log entries by which a peer lags behind; reported by the leader.", lag)?;
+    out.gauges(
+        Both("raft_peer_lag_entries"),
+        "Log entries by which a peer lags behind; reported by the leader.",
+        lag,
+    )?;
     if !leads(status) {
         return Ok(());
     }
-    let responds = |member| status.peers.get(member).and_then(|peer| peer.silence).is_some_and(|silence| silence < SILENT);
-    let responding = status.voters.keys().filter(|member| **member == status.member || responds(*member)).count();
-    out.gauge(New("raft_voters_responding"), "Voters that responded within the last 5 seconds; reported by the leader.", size(responding))
+    let responds = |member| {
+        status.peers.get(member).and_then(|peer| peer.silence).is_some_and(|silence| silence < SILENT)
+    };
+    let responding =
+        status.voters.keys().filter(|member| **member == status.member || responds(*member)).count();
+    out.gauge(
+        New("raft_voters_responding"),
+        "Voters that responded within the last 5 seconds; reported by the leader.",
+        size(responding),
+    )
 }

@@ -1,10 +1,14 @@
-//! Writes metric families in the OpenMetrics text format, under their current names and the unprefixed names of earlier releases.
+//! Writes metric families in the OpenMetrics text format, under their current names and the unprefixed names
+//! of earlier releases.
 
 use std::fmt;
 
 use prometheus_client::{
     collector::Collector,
-    encoding::{DescriptorEncoder, EncodeCounterValue, EncodeGaugeValue, EncodeLabelSet, MetricEncoder, NoLabelSet, text::encode_registry},
+    encoding::{
+        DescriptorEncoder, EncodeCounterValue, EncodeGaugeValue, EncodeLabelSet, MetricEncoder, NoLabelSet,
+        text::encode_registry,
+    },
     metrics::MetricType,
     registry::Registry,
 };
@@ -18,7 +22,8 @@ pub enum Name {
     Both(&'static str),
     /// The first is served with the prefix. The second is the name in earlier releases.
     Renamed(&'static str, &'static str),
-    /// Served without the prefix: a standard name, or an earlier one whose successor has other labels or another unit.
+    /// Served without the prefix: a standard name, or an earlier one whose successor has other labels or
+    /// another unit.
     Bare(&'static str),
 }
 
@@ -76,7 +81,9 @@ impl Families<'_> {
 
     /// Writes a counter without labels.
     pub fn counter(&mut self, name: Name, help: &str, value: impl EncodeCounterValue) -> fmt::Result {
-        self.family(name, help, MetricType::Counter, |family| family.encode_counter::<NoLabelSet, _, u64>(&value, None))
+        self.family(name, help, MetricType::Counter, |family| {
+            family.encode_counter::<NoLabelSet, _, u64>(&value, None)
+        })
     }
 
     /// Writes a gauge without labels.
@@ -85,10 +92,17 @@ impl Families<'_> {
     }
 
     /// Writes a counter for each set of labels.
-    pub fn counters<L: EncodeLabelSet>(&mut self, name: Name, help: &str, samples: impl IntoIterator<Item = (L, u64)>) -> fmt::Result {
+    pub fn counters<L: EncodeLabelSet>(
+        &mut self,
+        name: Name,
+        help: &str,
+        samples: impl IntoIterator<Item = (L, u64)>,
+    ) -> fmt::Result {
         let samples: Vec<_> = samples.into_iter().collect();
         self.family(name, help, MetricType::Counter, |family| {
-            samples.iter().try_for_each(|(labels, value)| family.encode_family(labels)?.encode_counter::<NoLabelSet, _, u64>(value, None))
+            samples.iter().try_for_each(|(labels, value)| {
+                family.encode_family(labels)?.encode_counter::<NoLabelSet, _, u64>(value, None)
+            })
         })
     }
 

@@ -1,6 +1,7 @@
 //! The response that scrapes share while there is no memory for a copy each.
 //!
-//! `/metrics` needs no token, so anyone can leave its responses unread. It must still answer during an overload.
+//! `/metrics` needs no token, so anyone can leave its responses unread. It must still answer during an
+//! overload.
 
 use std::{
     collections::HashMap,

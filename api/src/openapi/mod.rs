@@ -1,11 +1,14 @@
 //! The OpenAPI 3.1 document (`GET /openapi.json`) and its HTML viewer (`GET /docs`).
 //!
-//! The document is built on first use from three sources: the route table (paths, methods, query parameters, authentication); the body
-//! readers, which report the fields they read ([`crate::rest::decode::Fields::known`]); and the handlers' return types, from which the
-//! statuses and response schemas are derived ([`crate::rest::reply`]). [`current`] and [`classic`] add a summary and name the reader of
-//! each route. The tests check every response they receive against the document, field by field.
+//! The document is built on first use from three sources: the route table (paths, methods, query parameters,
+//! authentication); the body readers, which report the fields they read
+//! ([`crate::rest::decode::Fields::known`]); and the handlers' return types, from which the statuses and
+//! response schemas are derived ([`crate::rest::reply`]). [`current`] and [`classic`] add a summary and name
+//! the reader of each route. The tests check every response they receive against the document, field by
+//! field.
 //!
-//! Request schemas are not derived, because bodies are decoded leniently: numbers and booleans as strings, and all errors at once.
+//! Request schemas are not derived, because bodies are decoded leniently: numbers and booleans as strings,
+//! and all errors at once.
 //!
 //! The viewer is one self-contained file, so it works without internet access.
 
@@ -40,10 +43,14 @@ const POLICY: HeaderName = HeaderName::from_static("content-security-policy");
 
 /// The viewer's Content Security Policy: run its own script and fetch the document.
 static PAGE_POLICY: LazyLock<String> = LazyLock::new(|| {
-    let script = PAGE.split_once(SCRIPT.0).and_then(|(_, rest)| rest.split_once(SCRIPT.1)).map_or("", |(script, _)| script);
+    let script = PAGE
+        .split_once(SCRIPT.0)
+        .and_then(|(_, rest)| rest.split_once(SCRIPT.1))
+        .map_or("", |(script, _)| script);
     let digest = STANDARD.encode(Sha256::digest(script));
     format!(
-        "default-src 'none'; connect-src 'self'; style-src 'unsafe-inline'; script-src 'sha256-{digest}'; frame-ancestors 'none'; base-uri 'none'"
+        "default-src 'none'; connect-src 'self'; style-src 'unsafe-inline'; script-src 'sha256-{digest}'; \
+         frame-ancestors 'none'; base-uri 'none'"
     )
 });
 
@@ -66,7 +73,9 @@ pub(crate) async fn page(_: &Call<'_>) -> Result<Reply<Raw<Html>>, Error> {
 }
 
 pub(crate) fn document(routes: &[Route]) -> Value {
-    let settings = SchemaSettings::draft2020_12().for_serialize().with(|settings| settings.definitions_path = "/components/schemas".into());
+    let settings = SchemaSettings::draft2020_12()
+        .for_serialize()
+        .with(|settings| settings.definitions_path = "/components/schemas".into());
     let mut generator = settings.into_generator();
     let mut paths: Map<String, Value> = Map::new();
     for route in routes {
@@ -107,7 +116,8 @@ mod tests {
 
     #[test]
     fn each_route_has_exactly_one_entry() {
-        let routes: BTreeSet<String> = ROUTES.iter().map(|route| format!("{} {}", route.verb.word(), route.path)).collect();
+        let routes: BTreeSet<String> =
+            ROUTES.iter().map(|route| format!("{} {}", route.verb.word(), route.path)).collect();
         let described: BTreeSet<String> = lines().map(|line| line.route.to_owned()).collect();
         assert_eq!(routes, described);
         assert_eq!(described.len(), lines().count(), "no line stands there twice");
@@ -124,8 +134,12 @@ mod tests {
         }
         for name in document["components"]["schemas"].as_object().unwrap().keys() {
             assert!(names.contains(&format!("#/components/schemas/{name}")), "nothing needs {name}");
-            // The generator numbers the second type with a name, and which is second depends on the order of the routes.
-            assert!(!name.ends_with(|last: char| last.is_ascii_digit()), "two types have the schema name of {name}");
+            // The generator numbers the second type with a name, and which is second depends on the order of
+            // the routes.
+            assert!(
+                !name.ends_with(|last: char| last.is_ascii_digit()),
+                "two types have the schema name of {name}"
+            );
         }
     }
 

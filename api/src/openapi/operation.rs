@@ -71,8 +71,11 @@ fn tag(path: &str) -> &str {
 fn parameters(route: &Route) -> Vec<Value> {
     let mut all = Vec::new();
     for name in names(route.path) {
-        let schema =
-            if name == "member" { json!({ "type": "integer", "minimum": 1 }) } else { json!({ "type": "string", "minLength": 1 }) };
+        let schema = if name == "member" {
+            json!({ "type": "integer", "minimum": 1 })
+        } else {
+            json!({ "type": "string", "minLength": 1 })
+        };
         all.push(json!({ "name": name, "in": "path", "required": true, "schema": schema }));
     }
     all.extend(route.query.iter().map(|name| json!({ "name": name, "in": "query", "schema": query(name) })));
@@ -83,14 +86,22 @@ fn parameters(route: &Route) -> Vec<Value> {
         all.push(json!({ "name": name, "in": "header", "schema": schema, "description": summary }));
     };
     let pattern = format!("^container-infra (latest|1\\.([1-9]|1[0-{}]))$", version::MAX.0 % 10);
-    header("OpenStack-API-Version", json!({ "type": "string", "pattern": pattern }), "The API microversion. Default: 1.1.");
+    header(
+        "OpenStack-API-Version",
+        json!({ "type": "string", "pattern": pattern }),
+        "The API microversion. Default: 1.1.",
+    );
     if route.verb == Verb::Get {
         header(
             "Jeroboam-Consistency",
             json!({ "enum": ["linearizable", "stale"] }),
             "Read consistency; stale allows an outdated local read.",
         );
-        header("Jeroboam-Min-Index", json!({ "type": "integer", "minimum": 0 }), "The log index that the state must contain.");
+        header(
+            "Jeroboam-Min-Index",
+            json!({ "type": "integer", "minimum": 0 }),
+            "The log index that the state must contain.",
+        );
     } else {
         let key = json!({ "type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[!-~]+$" });
         header("Idempotency-Key", key, "A retry with the same key returns the outcome of the first attempt.");
@@ -101,7 +112,11 @@ fn parameters(route: &Route) -> Vec<Value> {
         );
     }
     if route.supports_dry_run() {
-        header("Jeroboam-Dry-Run", json!({ "enum": ["true", "false"] }), "Returns the result without changing anything.");
+        header(
+            "Jeroboam-Dry-Run",
+            json!({ "enum": ["true", "false"] }),
+            "Returns the result without changing anything.",
+        );
     }
     all
 }
@@ -116,7 +131,9 @@ fn query(name: &str) -> Value {
     match name {
         "limit" => json!({ "type": "integer", "minimum": 1 }),
         "sort_dir" => json!({ "enum": ["asc", "desc"] }),
-        "force" | "rollback" | "all_tenants" | "stuck" | "follow" | "problem" | "timestamps" => json!({ "type": "boolean" }),
+        "force" | "rollback" | "all_tenants" | "stuck" | "follow" | "problem" | "timestamps" => {
+            json!({ "type": "boolean" })
+        }
         "since" | "until" => json!({ "type": "string", "format": "date-time" }),
         "without" | "drain" | "replica" => json!({ "type": "integer", "minimum": 1 }),
         "member" | "tail" => json!({ "type": "integer", "minimum": 0 }),
@@ -145,7 +162,11 @@ pub(super) fn patch_schema() -> Value {
             "type": "object",
             "properties": {
                 "op": { "enum": ["add", "replace", "remove"] },
-                "path": { "type": "string", "pattern": "^/[A-Za-z0-9_-]+(/[A-Za-z0-9_-]+)?$", "maxLength": 1024 },
+                "path": {
+                    "type": "string",
+                    "pattern": "^/[A-Za-z0-9_-]+(/[A-Za-z0-9_-]+)?$",
+                    "maxLength": 1024,
+                },
                 "value": { "type": ["string", "integer", "boolean", "object", "array"] },
             },
             "required": ["op", "path"],
@@ -156,7 +177,8 @@ pub(super) fn patch_schema() -> Value {
 
 fn fields(notes: &[Note]) -> Value {
     let properties: Map<String, Value> = notes.iter().map(|note| (note.key.clone(), field(note))).collect();
-    let required: Vec<&str> = notes.iter().filter(|note| note.mandatory).map(|note| note.key.as_str()).collect();
+    let required: Vec<&str> =
+        notes.iter().filter(|note| note.mandatory).map(|note| note.key.as_str()).collect();
     json!({ "type": "object", "properties": properties, "required": required, "additionalProperties": false })
 }
 
@@ -171,17 +193,26 @@ fn field(note: &Note) -> Value {
             let all = words.iter().map(|word| json!(word)).chain((!note.mandatory).then_some(Value::Null));
             json!({ "enum": all.collect::<Vec<_>>() })
         }
-        Kind::Dictionary => json!({ "type": kind("object"), "additionalProperties": { "type": ["string", "number", "boolean"] } }),
+        Kind::Dictionary => {
+            json!({
+                "type": kind("object"),
+                "additionalProperties": { "type": ["string", "number", "boolean"] },
+            })
+        }
         Kind::Names { max } => {
             json!({ "type": kind("array"), "maxItems": max, "items": { "type": ["string", "integer"] } })
         }
-        Kind::Texts { max } => json!({ "type": kind("array"), "maxItems": max, "items": { "type": "string" } }),
+        Kind::Texts { max } => {
+            json!({ "type": kind("array"), "maxItems": max, "items": { "type": "string" } })
+        }
         Kind::Object(notes) => {
             let mut schema = fields(notes);
             schema["type"] = kind("object");
             schema
         }
-        Kind::Objects { max, fields: notes } => json!({ "type": kind("array"), "maxItems": max, "items": fields(notes) }),
+        Kind::Objects { max, fields: notes } => {
+            json!({ "type": kind("array"), "maxItems": max, "items": fields(notes) })
+        }
     }
 }
 
@@ -196,12 +227,17 @@ fn responses(route: &Route, routes: &[Route], generator: &mut SchemaGenerator) -
     }
     let links = links(route, routes);
     for status in ["201", "202"] {
-        if let Some(response) = responses.get_mut(status).filter(|_| !links.is_empty()).and_then(Value::as_object_mut) {
+        if let Some(response) =
+            responses.get_mut(status).filter(|_| !links.is_empty()).and_then(Value::as_object_mut)
+        {
             response.insert("links".to_owned(), Value::Object(links.clone()));
         }
     }
     let content = json!({ "application/json": { "schema": generator.subschema_for::<ErrorResponse<'_>>() } });
-    responses.insert("default".to_owned(), json!({ "description": "The request failed; the body gives the reason.", "content": content }));
+    responses.insert(
+        "default".to_owned(),
+        json!({ "description": "The request failed; the body gives the reason.", "content": content }),
+    );
     Value::Object(responses)
 }
 
@@ -237,15 +273,22 @@ fn links(route: &Route, routes: &[Route]) -> Map<String, Value> {
     let below = format!("{}/{{", route.path);
     for other in routes.iter().filter(|other| other.path.starts_with(&below)) {
         let (Some(first), None) = (names(other.path).next(), names(other.path).nth(1)) else { continue };
-        // Certificates are addressed by cluster and quotas by project, so their responses have no uuid to follow.
+        // Certificates are addressed by cluster and quotas by project, so their responses have no uuid to
+        // follow.
         if route.path.ends_with(&format!("{first}s")) {
             let id = id(&name(other));
-            links.insert(id.clone(), json!({ "operationId": id, "parameters": { first: "$response.body#/uuid" } }));
+            links.insert(
+                id.clone(),
+                json!({ "operationId": id, "parameters": { first: "$response.body#/uuid" } }),
+            );
         }
     }
     for (_, to, field) in body_links().filter(|(from, _, _)| *from == name(route)) {
         let id = id(to);
-        links.insert(id.clone(), json!({ "operationId": id, "requestBody": { *field: "$response.body#/uuid" } }));
+        links.insert(
+            id.clone(),
+            json!({ "operationId": id, "requestBody": { *field: "$response.body#/uuid" } }),
+        );
     }
     links
 }
@@ -257,24 +300,39 @@ mod tests {
 
     #[test]
     fn operation_ids_are_unique_identifiers() {
-        assert_eq!(id("POST /v1/clusters/{cluster}/actions/resize"), "post_v1_clusters_cluster_actions_resize");
+        assert_eq!(
+            id("POST /v1/clusters/{cluster}/actions/resize"),
+            "post_v1_clusters_cluster_actions_resize"
+        );
         let ids: std::collections::BTreeSet<String> = ROUTES.iter().map(|route| id(&name(route))).collect();
         assert_eq!(ids.len(), ROUTES.len());
-        assert_eq!((tag("/v1/clusters/{cluster}"), tag("/"), tag("/readyz"), tag("/v1")), ("clusters", "about", "about", "about"));
+        assert_eq!(
+            (tag("/v1/clusters/{cluster}"), tag("/"), tag("/readyz"), tag("/v1")),
+            ("clusters", "about", "about", "about")
+        );
     }
 
     #[test]
     fn responses_are_selected_by_status() {
-        let of =
-            |wanted: &str| responses(ROUTES.iter().find(|route| name(route) == wanted).unwrap(), ROUTES, &mut SchemaGenerator::default());
+        let of = |wanted: &str| {
+            responses(
+                ROUTES.iter().find(|route| name(route) == wanted).unwrap(),
+                ROUTES,
+                &mut SchemaGenerator::default(),
+            )
+        };
         let body = |name: &str| json!({ "$ref": format!("#/$defs/{name}") });
         let update = of("PATCH /v1/clusters/{cluster}");
         assert_eq!(update.as_object().unwrap().keys().collect::<Vec<_>>(), ["200", "202", "default"]);
         assert_eq!(update["200"]["content"]["application/json"]["schema"], body("Planned"));
         assert_eq!(update["202"]["content"]["application/json"]["schema"], body("Accepted"));
-        let quota = &of("GET /v1/quotas/{project}/{resource}")["200"]["content"]["application/json"]["schema"]["anyOf"];
+        let quota = &of("GET /v1/quotas/{project}/{resource}")["200"]["content"]["application/json"]["schema"]
+            ["anyOf"];
         assert_eq!((&quota[0], &quota[1]["type"]), (&body("Quota"), &json!("object")));
-        assert_eq!(of("DELETE /v1/clusters/{cluster}")["204"], json!({ "description": "Success, without a body." }));
+        assert_eq!(
+            of("DELETE /v1/clusters/{cluster}")["204"],
+            json!({ "description": "Success, without a body." })
+        );
         assert_eq!(of("GET /docs")["200"]["content"], json!({ "text/html; charset=utf-8": {} }));
     }
 }

@@ -40,7 +40,12 @@ pub(crate) struct Catalog {
 
 fn response(template: Template, entry: &CatalogEntry) -> EntryResponse {
     let successor = entry.successor.map(|id| id.uuid());
-    EntryResponse { cluster_template_id: template.id.uuid(), name: template.spec.name, state: entry.support().word(), successor }
+    EntryResponse {
+        cluster_template_id: template.id.uuid(),
+        name: template.spec.name,
+        state: entry.support().word(),
+        successor,
+    }
 }
 
 /// Returns the template with this ID or name, or 404.
@@ -54,7 +59,8 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Catalog>, Error> {
     let view = call.read().await?.view;
     let mut catalog = Vec::new();
     for entry in catalog::entries(&*view)? {
-        let visible = template::query::by_id(&*view, entry.template)?.filter(|template| template::query::visible(template, scope));
+        let visible = template::query::by_id(&*view, entry.template)?
+            .filter(|template| template::query::visible(template, scope));
         catalog.extend(visible.map(|template| response(template, &entry)));
     }
     Reply::json(&Catalog { catalog })
@@ -64,7 +70,10 @@ fn read(fields: &mut Fields) -> (Support, Option<String>) {
     let is_present = fields.has("state");
     let state = fields.choice("state", &STATES.map(Support::word));
     let state = fields.mandatory("state", state, is_present);
-    (STATES.into_iter().find(|known| known.word() == state).unwrap_or_default(), fields.optional_text("successor"))
+    (
+        STATES.into_iter().find(|known| known.word() == state).unwrap_or_default(),
+        fields.optional_text("successor"),
+    )
 }
 
 /// Declares the request body for the OpenAPI document.
@@ -81,8 +90,11 @@ pub(crate) async fn set(call: &Call<'_>) -> Result<Reply<EntryResponse>, Error> 
     let view = call.read_newest().await?.view;
     let template = find(call, &*view, call.param(0))?;
     let support = support.into();
-    let successor = successor.map(|name| find(call, &*view, &name)).transpose()?.map(|successor| successor.id);
+    let successor =
+        successor.map(|name| find(call, &*view, &name)).transpose()?.map(|successor| successor.id);
     drop(view);
-    let applied = call.write(Command::CatalogSet(CatalogSet { template: template.id, support, successor })).await?;
-    Ok(Reply::json(&response(template, &CatalogEntry { support, successor, ..CatalogEntry::default() }))?.replayed(applied.replayed))
+    let applied =
+        call.write(Command::CatalogSet(CatalogSet { template: template.id, support, successor })).await?;
+    Ok(Reply::json(&response(template, &CatalogEntry { support, successor, ..CatalogEntry::default() }))?
+        .replayed(applied.replayed))
 }

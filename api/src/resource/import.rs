@@ -1,6 +1,7 @@
 //! What the routes under `/v1/jeroboam/import/` share. Each takes one object as Magnum's API shows it.
 //!
-//! An import never overwrites: an object that exists is only compared. A request can therefore be repeated without an idempotency key.
+//! An import never overwrites: an object that exists is only compared. A request can therefore be repeated
+//! without an idempotency key.
 
 use model::{Actor, Class, Command};
 use schemars::JsonSchema;
@@ -25,11 +26,16 @@ impl Timestamps {
         let mut parse = |key: &str, text: Option<String>| {
             let ms = time::parse(&text?);
             if ms.is_none() {
-                fields.add_error(format!("{key} must be a time with an offset, such as 2024-05-01T12:00:00+00:00"));
+                fields.add_error(format!(
+                    "{key} must be a time with an offset, such as 2024-05-01T12:00:00+00:00"
+                ));
             }
             ms
         };
-        Self { created_ms: parse("created_at", created).unwrap_or_default(), updated_ms: parse("updated_at", updated) }
+        Self {
+            created_ms: parse("created_at", created).unwrap_or_default(),
+            updated_ms: parse("updated_at", updated),
+        }
     }
 }
 
@@ -69,7 +75,8 @@ pub(super) async fn write(call: &Call<'_>, command: Command) -> Result<Imported,
     Ok(Imported::Created)
 }
 
-/// Runs `attempt` again if a concurrent import of the same object has won the write; it then finds the object and compares it.
+/// Runs `attempt` again if a concurrent import of the same object has won the write; it then finds the object
+/// and compares it.
 pub(super) async fn once<F: Future<Output = Result<Imported, Error>>>(
     call: &Call<'_>,
     attempt: impl Fn() -> F,

@@ -1,7 +1,7 @@
 //! The API's resources, one directory each.
 //!
-//! In each directory, `operations` holds the logic and does not deal with JSON. `current` and `classic` translate between the model and
-//! the JSON of the current API and of the classic API of 2014.
+//! In each directory, `operations` holds the logic and does not deal with JSON. `current` and `classic`
+//! translate between the model and the JSON of the current API and of the classic API of 2014.
 
 mod accepted;
 pub(crate) mod caller;

@@ -1,4 +1,5 @@
-//! `/v1/clusters/{cluster}/snapshots`: the [snapshots](model::snapshot) of a cluster's etcd. Not part of Magnum's API.
+//! `/v1/clusters/{cluster}/snapshots`: the [snapshots](model::snapshot) of a cluster's etcd. Not part of
+//! Magnum's API.
 
 use model::{
     Command, View,
@@ -52,7 +53,8 @@ impl From<Snapshot> for SnapshotResponse {
     fn from(snapshot: Snapshot) -> Self {
         let status = snapshot.state().word();
         let trigger = snapshot.trigger().word();
-        let (size, coe_version) = snapshot.contents.map(|contents| (contents.bytes, contents.kube_version)).unzip();
+        let (size, coe_version) =
+            snapshot.contents.map(|contents| (contents.bytes, contents.kube_version)).unzip();
         Self {
             uuid: snapshot.id.uuid(),
             status,
@@ -72,7 +74,8 @@ pub(crate) fn find(view: &dyn View, cluster: &Cluster, id: &str) -> Result<Snaps
 }
 
 fn cluster(call: &Call<'_>, view: &dyn View, rule: &str) -> Result<Cluster, Error> {
-    let cluster = require_one(query::find(view, ident(call.param(0)), call.own_scope())?, "cluster", call.param(0))?;
+    let cluster =
+        require_one(query::find(view, ident(call.param(0)), call.own_scope())?, "cluster", call.param(0))?;
     call.allow_cluster(rule, &cluster).map(|()| cluster)
 }
 
@@ -96,8 +99,13 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Accepted, Error> {
     call.allow_any("snapshot:create")?;
     call.no_body()?;
     let cluster = cluster(call, &*call.read_newest().await?.view, "snapshot:create")?;
-    driver::require_maintenance(call, &cluster.driver, "take snapshots").and_then(|()| admission::require_snapshot_store(call))?;
-    let command = SnapshotCreate { cluster: cluster.id, snapshot: SnapshotId::new(call.uuid()), trigger: Trigger::Manual.into() };
+    driver::require_maintenance(call, &cluster.driver, "take snapshots")
+        .and_then(|()| admission::require_snapshot_store(call))?;
+    let command = SnapshotCreate {
+        cluster: cluster.id,
+        snapshot: SnapshotId::new(call.uuid()),
+        trigger: Trigger::Manual.into(),
+    };
     let applied = call.write(Command::SnapshotCreate(command)).await?;
     Ok(Reply::json(&AcceptedResponse { uuid: applied.object() })?.replayed(applied.replayed))
 }
@@ -111,6 +119,8 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<NoContent, Error> {
     }
     let snapshot = find(&*reading.view, &cluster(call, &*reading.view, "snapshot:delete")?, call.param(1))?;
     drop(reading);
-    let applied = call.write(Command::SnapshotDelete(SnapshotDelete { cluster: snapshot.cluster, snapshot: snapshot.id })).await?;
+    let applied = call
+        .write(Command::SnapshotDelete(SnapshotDelete { cluster: snapshot.cluster, snapshot: snapshot.id }))
+        .await?;
     Ok(Reply::nothing().replayed(applied.replayed))
 }

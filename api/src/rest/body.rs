@@ -16,10 +16,20 @@ use crate::{
 
 const FORM: &str = "application/x-www-form-urlencoded";
 
-/// Reads the body and checks its type. `memory` is charged for the body, and for the tree that it will be parsed to.
-pub(crate) async fn receive(settings: &Settings, parts: &Parts, body: Body, form: Form, memory: &Charge) -> Result<Bytes, Error> {
+/// Reads the body and checks its type. `memory` is charged for the body, and for the tree that it will be
+/// parsed to.
+pub(crate) async fn receive(
+    settings: &Settings,
+    parts: &Parts,
+    body: Body,
+    form: Form,
+    memory: &Charge,
+) -> Result<Bytes, Error> {
     let limit = settings.max_body_bytes;
-    let announced = parts.headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
+    let announced = parts
+        .headers
+        .get(header::CONTENT_LENGTH)
+        .and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
     let announced = announced.map_or(0, |length| usize::try_from(length).unwrap_or(usize::MAX));
     if announced > limit {
         return Err(Error::too_large(limit));
@@ -51,9 +61,12 @@ async fn require_empty(mut body: Body) -> Result<(), Error> {
     Ok(())
 }
 
-/// An announced length is charged before the first read, so a refused body is never buffered. A chunked one is charged as it grows.
+/// An announced length is charged before the first read, so a refused body is never buffered. A chunked one
+/// is charged as it grows.
 async fn collect(mut body: Body, announced: usize, limit: usize, memory: &Charge) -> Result<Vec<u8>, Error> {
-    let charge = |length| memory.grow_to(estimate::request(length)).map_err(|shortage| Error::from(shortage).closing());
+    let charge = |length| {
+        memory.grow_to(estimate::request(length)).map_err(|shortage| Error::from(shortage).closing())
+    };
     charge(announced)?;
     let mut bytes = Vec::with_capacity(announced);
     while let Some(data) = next(&mut body).await? {
@@ -70,20 +83,30 @@ async fn collect(mut body: Body, announced: usize, limit: usize, memory: &Charge
 
 /// Returns the data of the next frame. Trailers have none.
 async fn next(body: &mut Body) -> Result<Option<Bytes>, Error> {
-    let frame = body.frame().await.transpose().map_err(|error| Error::invalid(format!("failed to read the request body: {error}")))?;
+    let frame = body
+        .frame()
+        .await
+        .transpose()
+        .map_err(|error| Error::invalid(format!("failed to read the request body: {error}")))?;
     Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
 }
 
 /// Checks the encoding and the type of a body. Returns false for one that is to be ignored.
 fn is_usable(parts: &Parts, form: Form) -> Result<bool, Error> {
-    if parts.headers.get(header::CONTENT_ENCODING).is_some_and(|encoding| !encoding.as_bytes().eq_ignore_ascii_case(b"identity")) {
+    if parts
+        .headers
+        .get(header::CONTENT_ENCODING)
+        .is_some_and(|encoding| !encoding.as_bytes().eq_ignore_ascii_case(b"identity"))
+    {
         return Err(Error::media_type("Content-Encoding is not supported; send the body uncompressed"));
     }
     match content_type(&parts.headers) {
         None => Ok(true),
         Some(kind) if kind.eq_ignore_ascii_case("application/json") => Ok(true),
         Some(kind) if kind.eq_ignore_ascii_case(FORM) && form == Form::Mixed => Ok(true),
-        Some(kind) if kind.eq_ignore_ascii_case(FORM) => Err(Error::invalid("form-encoded bodies are not supported; send JSON")),
+        Some(kind) if kind.eq_ignore_ascii_case(FORM) => {
+            Err(Error::invalid("form-encoded bodies are not supported; send JSON"))
+        }
         Some(_) if parts.method == Method::DELETE => Ok(false),
         Some(_) => Err(Error::media_type("Content-Type must be application/json")),
     }

@@ -1,4 +1,5 @@
-//! [`Call`], the argument of every handler: an authenticated request, with methods to authorize, read and write for its caller.
+//! [`Call`], the argument of every handler: an authenticated request, with methods to authorize, read and
+//! write for its caller.
 
 use std::sync::{
     Arc, Mutex, OnceLock, PoisonError,
@@ -39,14 +40,15 @@ use crate::{
 /// Percent-decoded path parameters, in path order.
 pub(crate) type Params = Vec<String>;
 
-/// Attempts at a read-modify-write that conflicts with other writers. One writer wins each round, so this is the number of competitors
-/// a request can lose to. The request's deadline may end it earlier.
+/// Attempts at a read-modify-write that conflicts with other writers. One writer wins each round, so this is
+/// the number of competitors a request can lose to. The request's deadline may end it earlier.
 const ATTEMPTS: usize = 200;
 
 /// The text of all warnings in a response. Proxies allow as little as 4 kB for its headers.
 const WARNING_BYTES: usize = 2000;
 
-/// The log index and age of the state that a response reflects and its warnings, for its headers, and the operation that it started.
+/// The log index and age of the state that a response reflects and its warnings, for its headers, and the
+/// operation that it started.
 #[derive(Debug, Default)]
 pub(crate) struct ReadStamp {
     index: AtomicU64,
@@ -94,7 +96,8 @@ pub(crate) struct Call<'a> {
     pub(crate) options: RequestOptions,
     pub(crate) headers: &'a HeaderMap,
     pub(crate) body: Bytes,
-    /// The request's part of the memory budget. A handler raises it before it holds more than its body across a wait.
+    /// The request's part of the memory budget. A handler raises it before it holds more than its body across
+    /// a wait.
     pub(crate) memory: Arc<Charge>,
     pub(crate) deadline: Instant,
     pub(crate) seen: &'a ReadStamp,
@@ -164,7 +167,8 @@ impl Call<'_> {
         Err(refused(rule))
     }
 
-    /// Checks `rule` like [`allow`](Self::allow), then returns the [`admin_scope`](Self::admin_scope) for `all`.
+    /// Checks `rule` like [`allow`](Self::allow), then returns the [`admin_scope`](Self::admin_scope) for
+    /// `all`.
     pub(crate) fn allow_scoped(&self, rule: &str, all: &str) -> Result<Scope<'_>, Error> {
         self.allow(rule)?;
         self.admin_scope(all)
@@ -186,10 +190,13 @@ impl Call<'_> {
         if self.version >= first {
             return Ok(());
         }
-        Err(Error::not_acceptable(format!("this request needs API version {first}; set it in the header OpenStack-API-Version")))
+        Err(Error::not_acceptable(format!(
+            "this request needs API version {first}; set it in the header OpenStack-API-Version"
+        )))
     }
 
-    /// Returns the position after which a stream of events resumes: `Last-Event-ID`, or else the parameter `after`.
+    /// Returns the position after which a stream of events resumes: `Last-Event-ID`, or else the parameter
+    /// `after`.
     pub(crate) fn last_event(&self) -> Option<&str> {
         self.headers.get("last-event-id").and_then(|id| id.to_str().ok()).or_else(|| self.query.get("after"))
     }
@@ -207,8 +214,13 @@ impl Call<'_> {
     /// Returns the route's path with this request's parameters filled in.
     pub(crate) fn address(&self) -> String {
         let mut params = self.params.iter();
-        let part =
-            |part: &str| if part.starts_with('{') { params.next().map(|name| encoded(name)).unwrap_or_default() } else { part.to_owned() };
+        let part = |part: &str| {
+            if part.starts_with('{') {
+                params.next().map(|name| encoded(name)).unwrap_or_default()
+            } else {
+                part.to_owned()
+            }
+        };
         self.path.split('/').map(part).collect::<Vec<_>>().join("/")
     }
 
@@ -250,7 +262,8 @@ impl Call<'_> {
         self.read_as(Consistency::Linearizable).await
     }
 
-    /// Reads the local, possibly stale state, for a first attempt at a write that apply rejects if its inputs have changed.
+    /// Reads the local, possibly stale state, for a first attempt at a write that apply rejects if its inputs
+    /// have changed.
     ///
     /// # Errors
     /// 503 if the member stops.
@@ -292,10 +305,12 @@ impl Call<'_> {
         Scanner::new(Arc::clone(&self.app.scans), &self.caller.project_id, self.deadline)
     }
 
-    /// [`Self::actor`] with the default quota that applies to `command`. Administrators have none: they could raise it anyway.
+    /// [`Self::actor`] with the default quota that applies to `command`. Administrators have none: they could
+    /// raise it anyway.
     pub(crate) fn actor_of(&self, command: &Command) -> Actor {
         let resource = model::quota::Resource::created_by(command).filter(|_| !self.admin);
-        let default_quota = resource.and_then(|resource| self.app.settings.default_quotas.get(&resource).copied());
+        let default_quota =
+            resource.and_then(|resource| self.app.settings.default_quotas.get(&resource).copied());
         Actor { default_quota, ..self.actor() }
     }
 
@@ -311,25 +326,37 @@ impl Call<'_> {
     ///
     /// # Errors
     /// The refusal, 429 or 503.
-    pub(crate) fn write_as(&self, actor: Actor, command: Command) -> impl Future<Output = Result<Applied, Error>> {
+    pub(crate) fn write_as(
+        &self,
+        actor: Actor,
+        command: Command,
+    ) -> impl Future<Output = Result<Applied, Error>> {
         self.submit(actor, Box::new(command), self.options.key.clone())
     }
 
-    /// [`Self::write`] for a command that each repetition of a request must write again, whatever its idempotency key.
+    /// [`Self::write`] for a command that each repetition of a request must write again, whatever its
+    /// idempotency key.
     pub(crate) fn write_each_time(&self, command: Command) -> impl Future<Output = Result<Applied, Error>> {
         self.submit(self.actor_of(&command), Box::new(command), None)
     }
 
     /// A command takes a kilobyte, which each level of a future would hold again without the box.
-    async fn submit(&self, actor: Actor, command: Box<Command>, key: Option<IdempotencyKey>) -> Result<Applied, Error> {
+    async fn submit(
+        &self,
+        actor: Actor,
+        command: Box<Command>,
+        key: Option<IdempotencyKey>,
+    ) -> Result<Applied, Error> {
         if self.options.dry_run {
             return Err(Error::internal("a dry run attempted a write"));
         }
-        // A short patch can produce a long command and a long response. This is the last moment at which they can be refused.
+        // A short patch can produce a long command and a long response. This is the last moment at which they
+        // can be refused.
         self.memory.grow_to(estimate::request(command.encoded_len()))?;
         model::fault_point!("api::admission::before");
         let span = Span::child(Kind::Internal, || "raft.write".to_owned());
-        let write = self.app.handle.write(Write { actor: Some(actor), command: *command, key }, self.deadline);
+        let write =
+            self.app.handle.write(Write { actor: Some(actor), command: *command, key }, self.deadline);
         let written = write.await;
         span.end_with(&written);
         let written = written?;
@@ -344,11 +371,12 @@ impl Call<'_> {
         Ok(Applied { wall_ms: (!replayed).then_some(written.wall_ms), ..applied })
     }
 
-    /// Returns the outcome of an earlier request with the same idempotency key, if any. Call it before computing a command, because the
-    /// earlier request may have changed the inputs.
+    /// Returns the outcome of an earlier request with the same idempotency key, if any. Call it before
+    /// computing a command, because the earlier request may have changed the inputs.
     ///
     /// # Errors
-    /// The earlier refusal, 422 if the key was used for a different request, or 429 or 503 for lack of memory.
+    /// The earlier refusal, 422 if the key was used for a different request, or 429 or 503 for lack of
+    /// memory.
     pub(crate) fn prior_outcome(&self, reading: &Reading) -> Result<Option<Applied>, Error> {
         let Some(key) = &self.options.key else { return Ok(None) };
         let wanted = IdempotencyRecord {
@@ -358,14 +386,17 @@ impl Call<'_> {
             ..IdempotencyRecord::default()
         };
         let held: Option<IdempotencyRecord> = record::get(&*reading.view, &wanted.key())?;
-        let Some(held) = held.filter(|held| held.expires_ms > self.app.handle.now_ms()) else { return Ok(None) };
+        let Some(held) = held.filter(|held| held.expires_ms > self.app.handle.now_ms()) else {
+            return Ok(None);
+        };
         if held.digest != key.digest {
             return Err(Error::class(
                 Class::KeyReused,
                 "this idempotency key was used with another request; use a new key for a new request",
             ));
         }
-        // The response shows the object, which may be much larger than the request, and cannot be refused once it is built.
+        // The response shows the object, which may be much larger than the request, and cannot be refused
+        // once it is built.
         self.memory.grow_to(model::workload::MANIFEST_MAX)?;
         match held.outcome {
             Some(outcome) => into_applied(outcome, reading.index, true).map(Some),
@@ -373,10 +404,15 @@ impl Call<'_> {
         }
     }
 
-    /// Runs a write's checks against the cloud. A replay gets its first outcome instead, even if the referenced resources are gone.
+    /// Runs a write's checks against the cloud. A replay gets its first outcome instead, even if the
+    /// referenced resources are gone.
     ///
-    /// Apply finds an outcome that this member has not seen yet, so only a request that is about to be refused needs a linearizable read.
-    pub(crate) async fn check_unless_replay(&self, checks: impl Future<Output = Result<(), Error>>) -> Result<Option<Applied>, Error> {
+    /// Apply finds an outcome that this member has not seen yet, so only a request that is about to be
+    /// refused needs a linearizable read.
+    pub(crate) async fn check_unless_replay(
+        &self,
+        checks: impl Future<Output = Result<(), Error>>,
+    ) -> Result<Option<Applied>, Error> {
         if self.app.settings.lookups.is_none() || self.options.key.is_none() {
             return checks.await.map(|()| None);
         }
@@ -402,7 +438,8 @@ impl Call<'_> {
         self.options.revisions.as_ref().map_or(Ok(()), |revisions| revisions.check(present))
     }
 
-    /// Returns the revision that a command must expect: the current one if `If-Match` lists revisions, otherwise 0 (any).
+    /// Returns the revision that a command must expect: the current one if `If-Match` lists revisions,
+    /// otherwise 0 (any).
     ///
     /// # Errors
     /// 412 if `If-Match` excludes the current revision.
@@ -411,18 +448,32 @@ impl Call<'_> {
         Ok(if matches!(self.options.revisions, Some(Revisions::These(_))) { present } else { 0 })
     }
 
-    /// Fails with 403 if `rule` denies the caller for every possible target. This runs before the lookup, so the 403 does not reveal
-    /// whether the object exists. Check the object afterwards with [`allow_to`](Self::allow_to).
+    /// Fails with 403 if `rule` denies the caller for every possible target. This runs before the lookup, so
+    /// the 403 does not reveal whether the object exists. Check the object afterwards with
+    /// [`allow_to`](Self::allow_to).
     pub(crate) fn allow_any(&self, rule: &str) -> Result<(), Error> {
         let rule = policy::classic::rule(self.path, rule);
         if self.app.policy.could_allow(&self.caller, rule) { Ok(()) } else { Err(refused(rule)) }
     }
 
-    /// Fails with 403 unless `rule` allows the caller to act on the object with this project, creator, id and name.
-    pub(crate) fn allow_to(&self, rule: &str, (project_id, user_id): (&str, &str), id: Uuid, name: &str) -> Result<(), Error> {
+    /// Fails with 403 unless `rule` allows the caller to act on the object with this project, creator, id and
+    /// name.
+    pub(crate) fn allow_to(
+        &self,
+        rule: &str,
+        (project_id, user_id): (&str, &str),
+        id: Uuid,
+        name: &str,
+    ) -> Result<(), Error> {
         self.allow_on(
             rule,
-            &Target { project_id, user_id, id: id.hyphenated().encode_lower(&mut Uuid::encode_buffer()), name, ..Target::default() },
+            &Target {
+                project_id,
+                user_id,
+                id: id.hyphenated().encode_lower(&mut Uuid::encode_buffer()),
+                name,
+                ..Target::default()
+            },
         )
     }
 

@@ -1,7 +1,8 @@
 //! Confines a cluster's trust to that cluster.
 //!
-//! The trust has a member's roles in the whole project, and any pod that can read a node's files has the trust. So it gets a list of
-//! allowed routes, whatever the policy says, and a new route is closed to it. Other trusts, such as those of Heat's stacks, are ordinary callers.
+//! The trust has a member's roles in the whole project, and any pod that can read a node's files has the
+//! trust. So it gets a list of allowed routes, whatever the policy says, and a new route is closed to it.
+//! Other trusts, such as those of Heat's stacks, are ordinary callers.
 
 use http::Method;
 use model::{
@@ -49,7 +50,8 @@ pub(super) async fn check(call: &Call<'_>, method: &Method) -> Result<(), Error>
     };
     match call.scanner().run(search).await? {
         Some(cluster) if coverage.includes(&*view, &cluster)? => Err(Error::forbidden(format!(
-            "the trust of cluster {} may only show, update and resize that cluster; use a user's token or an application credential",
+            "the trust of cluster {} may only show, update and resize that cluster; use a user's token or \
+             an application credential",
             cluster.id
         ))),
         Some(_) => Ok(()),
@@ -58,7 +60,8 @@ pub(super) async fn check(call: &Call<'_>, method: &Method) -> Result<(), Error>
 }
 
 fn has_trust(call: &Call<'_>, view: &dyn View, cluster: &Cluster) -> Result<bool, Error> {
-    Ok(cluster_secrets::query::of(view, cluster.id)?.is_some_and(|secrets| secrets.has_trust(&call.caller.trust_id)))
+    Ok(cluster_secrets::query::of(view, cluster.id)?
+        .is_some_and(|secrets| secrets.has_trust(&call.caller.trust_id)))
 }
 
 fn names_own_cluster(call: &Call<'_>, view: &dyn View) -> Result<bool, Error> {
@@ -73,6 +76,9 @@ async fn revalidate(call: &Call<'_>) -> Result<(), Error> {
         return Ok(());
     }
     keystone.forget(call.token.expose());
-    let caller = keystone.caller(call.token.expose()).await.map_err(|_| Error::busy("the identity service is unavailable; retry later"))?;
+    let caller = keystone
+        .caller(call.token.expose())
+        .await
+        .map_err(|_| Error::busy("the identity service is unavailable; retry later"))?;
     caller.map(drop).ok_or_else(Error::unknown_caller)
 }

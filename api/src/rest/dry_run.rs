@@ -1,8 +1,10 @@
-//! Dry runs: `Jeroboam-Dry-Run: true` on the requests that change a cluster's nodes, a template or a container, and on bulk deletion.
+//! Dry runs: `Jeroboam-Dry-Run: true` on the requests that change a cluster's nodes, a template or a
+//! container, and on bulk deletion.
 //!
-//! The request is handled as usual, but its command is applied to a throwaway overlay of the state ([`model::preview`]). The response is
-//! 200 with the resulting object, or the refusal that the request would get (quota, status, name, revision). Nothing is
-//! written, so the idempotency key stays unused. Other routes reject the header with 400, so that a real write is never mistaken for one.
+//! The request is handled as usual, but its command is applied to a throwaway overlay of the state
+//! ([`model::preview`]). The response is 200 with the resulting object, or the refusal that the request would
+//! get (quota, status, name, revision). Nothing is written, so the idempotency key stays unused. Other routes
+//! reject the header with 400, so that a real write is never mistaken for one.
 
 use std::sync::OnceLock;
 
@@ -42,14 +44,24 @@ impl Assumed {
 /// Returns the entry that would follow the one at `index`.
 pub(super) fn entry<'a>(call: &Call<'_>, index: u64, payload: &'a [u8]) -> Entry<'a> {
     let handle = &call.app.handle;
-    Entry { index: index.saturating_add(1), term: handle.leadership().borrow().term, at_ms: handle.now_ms(), payload }
+    Entry {
+        index: index.saturating_add(1),
+        term: handle.leadership().borrow().term,
+        at_ms: handle.now_ms(),
+        payload,
+    }
 }
 
 /// Returns the result of a command and the state it would produce.
 ///
 /// # Errors
 /// The refusal that the command would get.
-pub(crate) fn preview<'v>(call: &Call<'_>, view: &'v dyn View, reading: &Reading, command: Command) -> Result<(Done, DryRun<'v>), Error> {
+pub(crate) fn preview<'v>(
+    call: &Call<'_>,
+    view: &'v dyn View,
+    reading: &Reading,
+    command: Command,
+) -> Result<(Done, DryRun<'v>), Error> {
     let proposal = Proposal {
         actor: Some(call.actor_of(&command)),
         wall_ms: call.app.handle.platform().wall.now_ms(),

@@ -12,7 +12,8 @@ use crate::{
     rest::{decode::scalar, dry_run::Assumed},
 };
 
-const NAMES: [&str; 5] = ["jeroboam-dry-run", "idempotency-key", "if-match", "jeroboam-consistency", "jeroboam-min-index"];
+const NAMES: [&str; 5] =
+    ["jeroboam-dry-run", "idempotency-key", "if-match", "jeroboam-consistency", "jeroboam-min-index"];
 
 /// The longest idempotency key, bytes.
 const KEY_MAX: usize = 255;
@@ -47,9 +48,10 @@ impl Revisions {
     /// Fails with 412 if the current revision is not allowed.
     pub(crate) fn check(&self, present: u64) -> Result<(), Error> {
         match self {
-            Self::These(revisions) if !revisions.contains(&present) => {
-                Err(Error::class(Class::Precondition, format!("If-Match does not match the current revision, which is \"{present}\"")))
-            }
+            Self::These(revisions) if !revisions.contains(&present) => Err(Error::class(
+                Class::Precondition,
+                format!("If-Match does not match the current revision, which is \"{present}\""),
+            )),
             Self::Any | Self::These(_) => Ok(()),
         }
     }
@@ -62,7 +64,9 @@ impl RequestOptions {
         let changes = parts.method != Method::GET && parts.method != Method::HEAD;
         let dry_run = match dry_run {
             None => false,
-            Some(text) => scalar::word(text).ok_or_else(|| Error::invalid("Jeroboam-Dry-Run must be true or false"))?,
+            Some(text) => {
+                scalar::word(text).ok_or_else(|| Error::invalid("Jeroboam-Dry-Run must be true or false"))?
+            }
         };
         let key = match key {
             // A dry run writes nothing, so it must not use up the key.
@@ -81,20 +85,27 @@ impl RequestOptions {
         };
         let min_index = match min_index {
             None => 0,
-            Some(text) => text.parse().map_err(|_| Error::invalid("Jeroboam-Min-Index must be a log index"))?,
+            Some(text) => {
+                text.parse().map_err(|_| Error::invalid("Jeroboam-Min-Index must be a log index"))?
+            }
         };
         Ok(Self { key, revisions, stale, min_index, dry_run, assumed: None })
     }
 }
 
-/// Returns the values of the headers [`NAMES`], each of which may appear once. Most are absent, so one pass is cheaper than a lookup of each.
+/// Returns the values of the headers [`NAMES`], each of which may appear once. Most are absent, so one pass
+/// is cheaper than a lookup of each.
 fn texts(headers: &HeaderMap) -> Result<[Option<&str>; NAMES.len()], Error> {
     let mut texts = [None; NAMES.len()];
     for (name, value) in headers {
         let Some(position) = NAMES.iter().position(|known| *known == name.as_str()) else { continue };
         let text = value.to_str().ok().filter(|_| texts[position].is_none());
-        texts[position] =
-            Some(text.ok_or_else(|| Error::invalid(format!("the header {name} must appear once and be plain ASCII")))?.trim());
+        texts[position] = Some(
+            text.ok_or_else(|| {
+                Error::invalid(format!("the header {name} must appear once and be plain ASCII"))
+            })?
+            .trim(),
+        );
     }
     Ok(texts)
 }
@@ -122,8 +133,10 @@ fn revisions(text: &str) -> Result<Revisions, Error> {
     for tag in text.split(',') {
         let tag = tag.trim();
         let (weak, tag) = tag.strip_prefix("W/").map_or((false, tag), |tag| (true, tag));
-        let inner = tag.strip_prefix('"').and_then(|tag| tag.strip_suffix('"')).filter(|inner| !inner.contains('"'));
-        let inner = inner.ok_or_else(|| Error::invalid("If-Match must be * or a list of quoted entity tags"))?;
+        let inner =
+            tag.strip_prefix('"').and_then(|tag| tag.strip_suffix('"')).filter(|inner| !inner.contains('"'));
+        let inner =
+            inner.ok_or_else(|| Error::invalid("If-Match must be * or a list of quoted entity tags"))?;
         if let Ok(revision) = inner.parse()
             && !weak
         {
@@ -139,7 +152,11 @@ mod tests {
 
     use super::*;
 
-    fn of(method: Method, pairs: &[(&'static str, &str)], body: &'static str) -> Result<RequestOptions, Error> {
+    fn of(
+        method: Method,
+        pairs: &[(&'static str, &str)],
+        body: &'static str,
+    ) -> Result<RequestOptions, Error> {
         let mut request = Request::builder().method(method).uri("/v1/nodes?x=1");
         for (name, value) in pairs {
             request = request.header(*name, *value);
@@ -163,7 +180,9 @@ mod tests {
 
     #[test]
     fn revisions_are_entity_tags() {
-        let revisions = |text: &str| of(Method::PATCH, &[("if-match", text)], "").map(|options| options.revisions.unwrap());
+        let revisions = |text: &str| {
+            of(Method::PATCH, &[("if-match", text)], "").map(|options| options.revisions.unwrap())
+        };
         assert_eq!(revisions("*").unwrap(), Revisions::Any);
         assert_eq!(revisions("\"7\", \"9\"").unwrap(), Revisions::These(vec![7, 9]));
         assert_eq!(revisions("W/\"7\"").unwrap(), Revisions::These(Vec::new()));

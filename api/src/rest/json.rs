@@ -1,15 +1,20 @@
 //! A JSON serializer for responses, which have many short fields. Its output is that of `serde_json`.
 //!
-//! Two thirds of a template's JSON are keys, which `serde_json` scans for escapes byte by byte in every row. This serializer copies field
-//! names, and also short strings that need no escaping. Other strings, and numbers, go through `serde_json`.
+//! Two thirds of a template's JSON are keys, which `serde_json` scans for escapes byte by byte in every row.
+//! This serializer copies field names, and also short strings that need no escaping. Other strings, and
+//! numbers, go through `serde_json`.
 //!
-//! Left out, because no response has them: map keys that are not strings, externally tagged variants with data, and `RawValue`.
+//! Left out, because no response has them: map keys that are not strings, externally tagged variants with
+//! data, and `RawValue`.
 
 use std::{fmt::Display, io::Write as _};
 
 use serde::{
     Serialize, Serializer,
-    ser::{Error as _, Impossible, SerializeMap, SerializeSeq, SerializeStruct, SerializeTuple, SerializeTupleStruct},
+    ser::{
+        Error as _, Impossible, SerializeMap, SerializeSeq, SerializeStruct, SerializeTuple,
+        SerializeTupleStruct,
+    },
 };
 use serde_json::Error;
 
@@ -28,7 +33,8 @@ pub(super) fn write<T: Serialize + ?Sized>(bytes: &mut Vec<u8>, value: &T) -> Wr
 /// Writes a value, or the members of an open list or object.
 struct Writer<'b>(&'b mut Vec<u8>);
 
-/// Whether `text` needs no escaping (RFC 8259, section 7). It is checked in blocks, of which the last may overlap the one before.
+/// Whether `text` needs no escaping (RFC 8259, section 7). It is checked in blocks, of which the last may
+/// overlap the one before.
 #[inline]
 fn is_plain(text: &[u8]) -> bool {
     if let Some(last) = text.last_chunk::<16>() {
@@ -99,7 +105,14 @@ impl Serializer for Writer<'_> {
     type SerializeTupleVariant = Impossible<(), Error>;
     type SerializeStructVariant = Impossible<(), Error>;
 
-    delegate!(serialize_i8(i8), serialize_i16(i16), serialize_i32(i32), serialize_i64(i64), serialize_f32(f32), serialize_f64(f64));
+    delegate!(
+        serialize_i8(i8),
+        serialize_i16(i16),
+        serialize_i32(i32),
+        serialize_i64(i64),
+        serialize_f32(f32),
+        serialize_f64(f64)
+    );
     delegate!(serialize_u8(u8), serialize_u16(u16), serialize_u32(u32), serialize_u64(u64));
     delegate!(serialize_bool(bool), serialize_char(char), serialize_bytes(&[u8]));
 
@@ -160,13 +173,31 @@ impl Serializer for Writer<'_> {
     fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> Written {
         self.serialize_str(variant)
     }
-    fn serialize_newtype_variant<T: Serialize + ?Sized>(self, name: &'static str, _: u32, _: &'static str, _: &T) -> Written {
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        name: &'static str,
+        _: u32,
+        _: &'static str,
+        _: &T,
+    ) -> Written {
         tagged_variant(name)
     }
-    fn serialize_tuple_variant(self, name: &'static str, _: u32, _: &'static str, _: usize) -> Result<Impossible<(), Error>, Error> {
+    fn serialize_tuple_variant(
+        self,
+        name: &'static str,
+        _: u32,
+        _: &'static str,
+        _: usize,
+    ) -> Result<Impossible<(), Error>, Error> {
         tagged_variant(name)
     }
-    fn serialize_struct_variant(self, name: &'static str, _: u32, _: &'static str, _: usize) -> Result<Impossible<(), Error>, Error> {
+    fn serialize_struct_variant(
+        self,
+        name: &'static str,
+        _: u32,
+        _: &'static str,
+        _: usize,
+    ) -> Result<Impossible<(), Error>, Error> {
         tagged_variant(name)
     }
 }
@@ -188,7 +219,11 @@ macro_rules! list {
     )*};
 }
 
-list!(SerializeSeq::serialize_element, SerializeTuple::serialize_element, SerializeTupleStruct::serialize_field);
+list!(
+    SerializeSeq::serialize_element,
+    SerializeTuple::serialize_element,
+    SerializeTupleStruct::serialize_field
+);
 
 impl SerializeStruct for Writer<'_> {
     type Ok = ();
@@ -243,7 +278,9 @@ mod tests {
     #[test]
     fn every_character_matches_serde_json() {
         for letter in '\0'..='ÿ' {
-            for (before, after) in [(0, 0), (1, 0), (0, 12), (12, 0), (9, 12), (0, 20), (20, 0), (20, 20), (SHORT, 0)] {
+            for (before, after) in
+                [(0, 0), (1, 0), (0, 12), (12, 0), (9, 12), (0, 20), (20, 0), (20, 20), (SHORT, 0)]
+            {
                 let text = format!("{}{letter}{}", "a".repeat(before), "a".repeat(after));
                 assert_same(&(letter, BTreeMap::from([(&text, &text)]), format_args!("x{text}")));
             }
@@ -267,7 +304,10 @@ mod tests {
     #[test]
     fn output_matches_serde_json() {
         for names in [&[][..], &["a,"], &["\"\n", "é"]] {
-            let rows: Vec<_> = names.iter().map(|name| Row { name, kind: Kind::Sized { size: (-1, 0.5) }, next: None }).collect();
+            let rows: Vec<_> = names
+                .iter()
+                .map(|name| Row { name, kind: Kind::Sized { size: (-1, 0.5) }, next: None })
+                .collect();
             assert_same(&rows);
             assert_same(&json!({ "rows": rows, "empty": [{}, [], ""], "flag": true, "large": u64::MAX }));
         }

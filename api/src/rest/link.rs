@@ -65,11 +65,15 @@ pub(crate) fn base(headers: &HeaderMap, uri: &Uri, settings: &Settings) -> Strin
 
 /// Whether `host` is safe in a link: only a name or address and a port, without URL delimiters.
 fn plain(host: &str) -> bool {
-    !host.is_empty() && host.len() <= 255 && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte))
+    !host.is_empty()
+        && host.len() <= 255
+        && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte))
 }
 
 fn plain_prefix(prefix: &str) -> bool {
-    prefix.starts_with('/') && prefix.len() <= 255 && prefix.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._/".contains(&byte))
+    prefix.starts_with('/')
+        && prefix.len() <= 255
+        && prefix.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._/".contains(&byte))
 }
 
 /// Returns the URL of an object.
@@ -112,8 +116,12 @@ mod tests {
 
     #[test]
     fn forwarded_headers_count_only_when_trusted() {
-        let headers =
-            [("host", "inner:1"), ("x-forwarded-host", "outer"), ("x-forwarded-proto", "https"), ("x-forwarded-prefix", "/magnum/")];
+        let headers = [
+            ("host", "inner:1"),
+            ("x-forwarded-host", "outer"),
+            ("x-forwarded-proto", "https"),
+            ("x-forwarded-prefix", "/magnum/"),
+        ];
         assert_eq!(with(&headers, false), "http://inner:1");
         assert_eq!(with(&headers, true), "https://outer/magnum");
     }

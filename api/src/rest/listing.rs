@@ -1,6 +1,7 @@
 //! The body of a paginated list: the rows under the collection's name, and the link to the next page.
 //!
-//! A row's response exists only while it is serialized, so a page needs no memory beyond its records and its JSON, which are charged.
+//! A row's response exists only while it is serialized, so a page needs no memory beyond its records and its
+//! JSON, which are charged.
 
 use std::{borrow::Cow, marker::PhantomData};
 
@@ -26,7 +27,10 @@ pub(crate) trait Listed: Serialize {
 pub(crate) struct Listing<T>(PhantomData<T>);
 
 /// Builds the response with a page of rows.
-pub(super) fn reply<T: Listed>(rows: impl ExactSizeIterator<Item = T> + Clone, next: Option<String>) -> Result<Reply<Listing<T>>, Error> {
+pub(super) fn reply<T: Listed>(
+    rows: impl ExactSizeIterator<Item = T> + Clone,
+    next: Option<String>,
+) -> Result<Reply<Listing<T>>, Error> {
     let capacity = INITIAL_BYTES + rows.len() * T::TYPICAL_BYTES;
     UntypedReply::json(200, &Page { rows: Rows(rows), next }, capacity).map(Reply::new)
 }

@@ -1,10 +1,11 @@
 //! Pagination of lists: limit, marker, sort order and the `next` link.
 //!
-//! Creation order and name order are indexed, so they read one page. Any other order reads every visible row, as a
-//! [scan](super::scan), and keeps one page in memory. Ties are broken by creation order, in the same direction.
+//! Creation order and name order are indexed, so they read one page. Any other order reads every visible row,
+//! as a [scan](super::scan), and keeps one page in memory. Ties are broken by creation order, in the same
+//! direction.
 //!
-//! A page ends at its row limit or after 8 MiB, so that large rows cannot exhaust a member's memory. Its rows are charged to the
-//! memory budget as they are read.
+//! A page ends at its row limit or after 8 MiB, so that large rows cannot exhaust a member's memory. Its rows
+//! are charged to the memory budget as they are read.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -122,7 +123,12 @@ impl Pager {
                 _ => return Err(Error::invalid("limit must be a positive integer")),
             },
         };
-        let marker = call.query.get("marker").map(R::named).transpose().map_err(|kind| Error::invalid(format!("marker must be {kind}")))?;
+        let marker = call
+            .query
+            .get("marker")
+            .map(R::named)
+            .transpose()
+            .map_err(|kind| Error::invalid(format!("marker must be {kind}")))?;
         let sort_key = call.query.get("sort_key").unwrap_or("id").to_owned();
         if sort_key != "id" && R::default().column(&sort_key).is_none() {
             return Err(Error::invalid("sort_key must name a stored column"));
@@ -132,7 +138,10 @@ impl Pager {
             Some("desc") => true,
             Some(_) => return Err(Error::invalid("sort_dir must be asc or desc")),
         };
-        let position = call.query.get("position").map_or(Ok(None), |text| position::parse(text, call.query.get("marker"), &sort_key))?;
+        let position = call
+            .query
+            .get("position")
+            .map_or(Ok(None), |text| position::parse(text, call.query.get("marker"), &sort_key))?;
         let marker = marker.filter(|_| position.is_none());
         Ok(Self {
             limit,
@@ -147,8 +156,8 @@ impl Pager {
         })
     }
 
-    /// A project that already holds large pages needs room for a whole page before any row is read. Otherwise each of its refusals would
-    /// take as long as a page.
+    /// A project that already holds large pages needs room for a whole page before any row is read. Otherwise
+    /// each of its refusals would take as long as a page.
     fn require_room(&self) -> Result<(), Error> {
         if self.memory.holder_exceeds(PAGE_BYTES_MAX) {
             self.memory.sibling().grow_to(estimate::request(PAGE_BYTES_MAX))?;
@@ -157,11 +166,18 @@ impl Pager {
     }
 
     /// Runs the steps that read a page.
-    async fn scan<T>(&self, mut step: impl FnMut() -> Result<Option<T>, Error>) -> Result<(T, PageLock), Error> {
+    async fn scan<T>(
+        &self,
+        mut step: impl FnMut() -> Result<Option<T>, Error>,
+    ) -> Result<(T, PageLock), Error> {
         let mut is_first = true;
-        // The room is checked in the first step, because other lists of the project may take it while this one waits for its turn.
-        let step = || if std::mem::take(&mut is_first) { self.require_room().and_then(|()| step()) } else { step() };
-        self.scanner.run_weighted(|| self.is_large() || self.memory.holder_exceeds(PAGE_BYTES_MAX), step).await
+        // The room is checked in the first step, because other lists of the project may take it while this
+        // one waits for its turn.
+        let step =
+            || if std::mem::take(&mut is_first) { self.require_room().and_then(|()| step()) } else { step() };
+        self.scanner
+            .run_weighted(|| self.is_large() || self.memory.holder_exceeds(PAGE_BYTES_MAX), step)
+            .await
     }
 
     fn position_of(&self, row: &impl Row) -> Position {
@@ -177,7 +193,8 @@ impl Pager {
         self.memory.bytes() >= estimate::request(LARGE_PAGE_BYTES)
     }
 
-    /// Runs work on all rows of the page, such as decrypting or rendering them. That of a large page takes a turn as a scan.
+    /// Runs work on all rows of the page, such as decrypting or rendering them. That of a large page takes a
+    /// turn as a scan.
     ///
     /// # Errors
     /// 503 if its turn does not come in time.
@@ -190,7 +207,8 @@ impl Pager {
         Ok(self.memory.grow_to(estimate::request(bytes) + count * size_of::<R>())?)
     }
 
-    /// Charges for rows that a step has read and may not keep: just enough that a scan of large rows counts as a large page.
+    /// Charges for rows that a step has read and may not keep: just enough that a scan of large rows counts
+    /// as a large page.
     fn charge_passed(&self, bytes: usize) -> Result<(), Error> {
         Ok(self.memory.grow_to(estimate::request(bytes.min(LARGE_PAGE_BYTES)))?)
     }
@@ -221,7 +239,10 @@ impl Pager {
             return self.sort(marker, keep, fetch).await;
         }
         let descending = self.descending;
-        self.gather(marker, keep, |last, limit| fetch(&lookup::Page { after: last.map(|(_, serial)| *serial), limit, descending })).await
+        self.gather(marker, keep, |last, limit| {
+            fetch(&lookup::Page { after: last.map(|(_, serial)| *serial), limit, descending })
+        })
+        .await
     }
 
     /// Like [`select`](Self::select), for rows with a name index, which `by_name` reads.
@@ -253,7 +274,8 @@ impl Pager {
         }
         let descending = self.descending;
         let next = |last: Option<&Position>, limit| {
-            let after = last.map(|(name, serial)| (if let Key::Text(name) = name { name.as_str() } else { "" }, *serial));
+            let after = last
+                .map(|(name, serial)| (if let Key::Text(name) = name { name.as_str() } else { "" }, *serial));
             by_name(&lookup::Page { after, limit, descending })
         };
         self.gather(marker, keep, next).await
@@ -304,7 +326,8 @@ impl Pager {
         keep: impl Fn(&R) -> bool,
         fetch: impl Fn(&lookup::Page) -> Result<Vec<R>, Fault>,
     ) -> Result<Vec<R>, Error> {
-        let behind = |one: &(Key, u64), other: &(Key, u64)| if self.descending { one < other } else { one > other };
+        let behind =
+            |one: &(Key, u64), other: &(Key, u64)| if self.descending { one < other } else { one > other };
         let after = self.start(marker);
         let mut kept = PageBuffer { rows: BTreeMap::new(), bytes: 0, end: None };
         let mut page = lookup::Page::first(FIRST_BATCH_SIZE);
@@ -316,7 +339,8 @@ impl Pager {
             self.charge_passed(rows.iter().map(R::encoded_len).sum())?;
             for row in rows.into_iter().filter(&keep) {
                 let position = self.position_of(&row);
-                if after.as_ref().is_none_or(|after| behind(&position, after)) && kept.end.as_ref().is_none_or(|end| behind(end, &position))
+                if after.as_ref().is_none_or(|after| behind(&position, after))
+                    && kept.end.as_ref().is_none_or(|end| behind(end, &position))
                 {
                     kept.add(position, row, self.limit, self.descending);
                 }
@@ -345,12 +369,16 @@ impl Pager {
     async fn next<R: Row>(&self, call: &Call<'_>, rows: &[R]) -> Option<String> {
         let last = rows.last().filter(|_| self.cut || rows.len() == self.limit)?;
         let direction = if self.descending { "desc" } else { "asc" };
-        // The link may reach a member of an earlier release, which refuses the parameter. This read must not raise the page's index.
+        // The link may reach a member of an earlier release, which refuses the parameter. This read must not
+        // raise the page's index.
         let reading = call.app.handle.read(raft::Consistency::Stale, call.deadline).await;
-        let is_known =
-            reading.is_ok_and(|reading| model::meta::cluster_version(&*reading.view).is_ok_and(|version| version >= POSITIONS_SINCE));
-        let position = position::format(&last.marker(), &self.sort_key, &self.position_of(last)).filter(|_| is_known);
-        let position = position.map(|position| format!("position={}&", encoded(&position))).unwrap_or_default();
+        let is_known = reading.is_ok_and(|reading| {
+            model::meta::cluster_version(&*reading.view).is_ok_and(|version| version >= POSITIONS_SINCE)
+        });
+        let position =
+            position::format(&last.marker(), &self.sort_key, &self.position_of(last)).filter(|_| is_known);
+        let position =
+            position.map(|position| format!("position={}&", encoded(&position))).unwrap_or_default();
         let mut next = format!(
             "{}{}?{position}sort_key={}&sort_dir={direction}&limit={}&marker={}",
             call.base,
@@ -395,8 +423,13 @@ impl<R: Message> PageBuffer<R> {
 
 /// Returns a page of `rows`, which must be in creation order.
 pub(crate) fn portion<R: Row>(rows: &[R], page: &lookup::Page) -> Vec<R> {
-    let passed = |row: &&R| page.after.is_some_and(|after| if page.descending { row.serial() >= after } else { row.serial() <= after });
-    let take = |rows: &mut dyn Iterator<Item = &R>| rows.filter(|row| !passed(row)).take(page.limit).cloned().collect();
+    let passed = |row: &&R| {
+        page.after
+            .is_some_and(|after| if page.descending { row.serial() >= after } else { row.serial() <= after })
+    };
+    let take = |rows: &mut dyn Iterator<Item = &R>| {
+        rows.filter(|row| !passed(row)).take(page.limit).cloned().collect()
+    };
     if page.descending { take(&mut rows.iter().rev()) } else { take(&mut rows.iter()) }
 }
 
@@ -422,14 +455,19 @@ mod tests {
 
     /// Five rows, with names of the given length.
     fn things(length: usize) -> Vec<Thing> {
-        (1..).zip(["b", "a", "b", "c", "a"]).map(|(serial, name)| Thing(serial, name.repeat(length))).collect()
+        (1..)
+            .zip(["b", "a", "b", "c", "a"])
+            .map(|(serial, name)| Thing(serial, name.repeat(length)))
+            .collect()
     }
 
     fn fetch(mut rows: Vec<Thing>, page: &lookup::Page) -> Result<Vec<Thing>, Fault> {
         if page.descending {
             rows.reverse();
         }
-        let passed = |thing: &Thing| page.after.is_some_and(|after| if page.descending { thing.0 >= after } else { thing.0 <= after });
+        let passed = |thing: &Thing| {
+            page.after.is_some_and(|after| if page.descending { thing.0 >= after } else { thing.0 <= after })
+        };
         rows.retain(|thing| !passed(thing));
         rows.truncate(page.limit);
         Ok(rows)
@@ -449,12 +487,22 @@ mod tests {
     }
 
     /// Collects the serials page by page, and checks that the name index agrees with a full scan.
-    fn walk_where(all: &[Thing], keep: fn(&Thing) -> bool, sort_key: &str, descending: bool, limit: usize) -> Vec<Vec<u64>> {
+    fn walk_where(
+        all: &[Thing],
+        keep: fn(&Thing) -> bool,
+        sort_key: &str,
+        descending: bool,
+        limit: usize,
+    ) -> Vec<Vec<u64>> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let mut pages = Vec::new();
         let mut marker: Option<Thing> = None;
         loop {
-            let scanner = Scanner::new(Default::default(), "", tokio::time::Instant::now() + std::time::Duration::from_secs(60));
+            let scanner = Scanner::new(
+                Default::default(),
+                "",
+                tokio::time::Instant::now() + std::time::Duration::from_secs(60),
+            );
             let memory = Arc::new(Charge::new(&Arc::new(Budget::new(1 << 30)), Holder::Project(1)));
             let mut pager = Pager {
                 limit,
@@ -471,7 +519,8 @@ mod tests {
             let fetch = |page: &lookup::Page| fetch(all.to_vec(), page);
             let rows = runtime.block_on(pager.select_where(marker.as_ref(), keep, fetch)).unwrap();
             assert!(rows.len() <= limit);
-            let indexed = named.select_named_where(marker.as_ref(), keep, fetch, |page| by_name(all.to_vec(), page));
+            let indexed =
+                named.select_named_where(marker.as_ref(), keep, fetch, |page| by_name(all.to_vec(), page));
             assert!(runtime.block_on(indexed).unwrap() == rows);
             assert_eq!(named.cut, pager.cut);
             pages.push(rows.iter().map(|row| row.0).collect());
@@ -488,10 +537,14 @@ mod tests {
 
     #[test]
     fn a_filter_fills_its_pages_from_many_batches() {
-        let all: Vec<Thing> = (1..=1600).map(|serial| Thing(serial, format!("{:04}", 2000 - serial))).collect();
+        let all: Vec<Thing> =
+            (1..=1600).map(|serial| Thing(serial, format!("{:04}", 2000 - serial))).collect();
         let rare = |thing: &Thing| thing.0 % 500 < 2;
         assert_eq!(walk_where(&all, rare, "id", false, 4), [vec![1, 500, 501, 1000], vec![1001, 1500, 1501]]);
-        assert_eq!(walk_where(&all, rare, "name", false, 5), [vec![1501, 1500, 1001, 1000, 501], vec![500, 1]]);
+        assert_eq!(
+            walk_where(&all, rare, "name", false, 5),
+            [vec![1501, 1500, 1001, 1000, 501], vec![500, 1]]
+        );
     }
 
     #[test]
@@ -511,6 +564,9 @@ mod tests {
         assert_eq!(walk(half, "id", true, 3), [vec![5, 4], vec![3, 2], vec![1]]);
         assert_eq!(walk(half, "name", false, 1000), [vec![2, 5], vec![1, 3], vec![4]]);
         assert_eq!(walk(half, "name", true, 1000), [vec![4, 3], vec![1, 5], vec![2]]);
-        assert_eq!(walk(PAGE_BYTES_MAX, "name", false, 1000), [vec![2], vec![5], vec![1], vec![3], vec![4], vec![]]);
+        assert_eq!(
+            walk(PAGE_BYTES_MAX, "name", false, 1000),
+            [vec![2], vec![5], vec![1], vec![3], vec![4], vec![]]
+        );
     }
 }

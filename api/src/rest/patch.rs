@@ -1,11 +1,12 @@
 //! Magnum's dialect of JSON Patch, including the variants that clients really send.
 //!
-//! A patch is a list of `add`, `replace` and `remove`. Values are strings or integers, so dictionaries arrive as literals in a string
-//! (objects are accepted too). The operations are applied in order to one document, which is then validated like a new object, so a patch
-//! is atomic. `remove` leaves the field absent, which restores its default.
+//! A patch is a list of `add`, `replace` and `remove`. Values are strings or integers, so dictionaries arrive
+//! as literals in a string (objects are accepted too). The operations are applied in order to one document,
+//! which is then validated like a new object, so a patch is atomic. `remove` leaves the field absent, which
+//! restores its default.
 //!
-//! A patch may set a dictionary of 100,000 entries and then edit 1,000 of them. To avoid quadratic time, a dictionary with edited entries
-//! is held in a map until all operations are done.
+//! A patch may set a dictionary of 100,000 entries and then edit 1,000 of them. To avoid quadratic time, a
+//! dictionary with edited entries is held in a map until all operations are done.
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
@@ -13,7 +14,9 @@ use model::Class;
 
 use crate::{
     error::Error,
-    rest::decode::{Fields, Given, Object, ValidationErrors, Value, fields::shortened, json, literal, scalar},
+    rest::decode::{
+        Fields, Given, Object, ValidationErrors, Value, fields::shortened, json, literal, scalar,
+    },
 };
 
 /// The patch restrictions of one resource type.
@@ -28,7 +31,8 @@ pub(crate) struct Rules {
 }
 
 impl Rules {
-    /// Replaces a 404 with the 400 of a malformed patch, because Magnum validates a patch before it looks the object up.
+    /// Replaces a 404 with the 400 of a malformed patch, because Magnum validates a patch before it looks the
+    /// object up.
     pub(crate) fn prefer_malformed(&self, body: &[u8], error: Error) -> Error {
         if error.is(Class::Missing) { each(body, self, |_| Ok(())).err().unwrap_or(error) } else { error }
     }
@@ -79,7 +83,12 @@ pub(crate) fn apply(document: Object, body: &[u8], rules: &Rules) -> Result<Fiel
 }
 
 /// Like [`apply`], and appends the top-level fields that the patch touches to `named`.
-pub(crate) fn apply_noting(mut document: Object, body: &[u8], rules: &Rules, named: &mut Vec<String>) -> Result<Fields, Error> {
+pub(crate) fn apply_noting(
+    mut document: Object,
+    body: &[u8],
+    rules: &Rules,
+    named: &mut Vec<String>,
+) -> Result<Fields, Error> {
     let mut open = BTreeMap::new();
     each(body, rules, |operation| {
         named.push(operation.root.clone());
@@ -94,7 +103,8 @@ pub(crate) fn apply_noting(mut document: Object, body: &[u8], rules: &Rules, nam
     Ok(Fields::new(document))
 }
 
-/// Adds to the dictionary `root` the missing entries that the patch removes, so that their removal is no error.
+/// Adds to the dictionary `root` the missing entries that the patch removes, so that their removal is no
+/// error.
 pub(crate) fn allow_removals(document: &mut Object, root: &str, body: &[u8], rules: &Rules) {
     let Some((_, Value::Map(entries))) = document.iter_mut().find(|(name, _)| name == root) else { return };
     // Applying the patch reports its errors.
@@ -108,7 +118,11 @@ pub(crate) fn allow_removals(document: &mut Object, root: &str, body: &[u8], rul
 }
 
 /// Parses a patch and passes each valid operation to `visit`. Fails with the errors of all operations.
-fn each(body: &[u8], rules: &Rules, mut visit: impl FnMut(Operation) -> Result<(), Error>) -> Result<(), Error> {
+fn each(
+    body: &[u8],
+    rules: &Rules,
+    mut visit: impl FnMut(Operation) -> Result<(), Error>,
+) -> Result<(), Error> {
     let Value::List(items) = json(body)? else {
         return Err(Error::invalid("a patch must be a list of operations"));
     };
@@ -144,9 +158,12 @@ fn read(item: Value) -> Result<Operation, Error> {
         "remove" => Verb::Remove,
         _ => return Err(Error::invalid("op must be add, replace or remove")),
     };
-    let (root, entry) = split(&path).ok_or_else(|| Error::invalid(format!("invalid path {:?}", shortened(&path))))?;
+    let (root, entry) =
+        split(&path).ok_or_else(|| Error::invalid(format!("invalid path {:?}", shortened(&path))))?;
     match value {
-        Some(Value::Null | Value::Float(_)) if verb != Verb::Remove => Err(Error::invalid("value must be a string or an integer")),
+        Some(Value::Null | Value::Float(_)) if verb != Verb::Remove => {
+            Err(Error::invalid("value must be a string or an integer"))
+        }
         None if verb != Verb::Remove => Err(Error::invalid("value is mandatory")),
         value => Ok(Operation { verb, root, entry, value }),
     }
@@ -155,7 +172,9 @@ fn read(item: Value) -> Result<Operation, Error> {
 /// Splits a path into a field and an optional dictionary key.
 fn split(path: &str) -> Option<(String, Option<String>)> {
     let mut names = path.strip_prefix('/')?.split('/');
-    let valid = |name: &str| !name.is_empty() && name.chars().all(|char| char.is_alphanumeric() || char == '_' || char == '-');
+    let valid = |name: &str| {
+        !name.is_empty() && name.chars().all(|char| char.is_alphanumeric() || char == '_' || char == '-')
+    };
     let root = names.next().filter(|name| valid(name))?;
     let entry = match names.next() {
         None => None,
@@ -165,7 +184,12 @@ fn split(path: &str) -> Option<(String, Option<String>)> {
     names.next().is_none().then(|| (root.to_owned(), entry))
 }
 
-fn perform(document: &mut Object, open: &mut BTreeMap<String, Entries>, operation: Operation, rules: &Rules) -> Result<(), Error> {
+fn perform(
+    document: &mut Object,
+    open: &mut BTreeMap<String, Entries>,
+    operation: Operation,
+    rules: &Rules,
+) -> Result<(), Error> {
     let Operation { verb, root, entry, value } = operation;
     let dictionary = rules.dictionaries.contains(&root.as_str());
     let Some((_, field)) = document.iter_mut().find(|(name, _)| *name == root) else {
@@ -184,10 +208,15 @@ fn perform(document: &mut Object, open: &mut BTreeMap<String, Entries>, operatio
             };
             *field = match (verb, value) {
                 (Verb::Remove, _) => Value::Null,
-                (Verb::Add, _) if !empty => return Err(Error::invalid(format!("{root} has a value already; use replace"))),
+                (Verb::Add, _) if !empty => {
+                    return Err(Error::invalid(format!("{root} has a value already; use replace")));
+                }
                 (_, Some(value)) if dictionary => parsed(&root, value)?,
                 (_, Some(value @ (Value::List(_) | Value::Map(_)))) => {
-                    return Err(Error::invalid(format!("value must be a string or an integer, not {}", value.kind())));
+                    return Err(Error::invalid(format!(
+                        "value must be a string or an integer, not {}",
+                        value.kind()
+                    )));
                 }
                 (_, Some(value)) => value,
                 (_, None) => return Err(Error::invalid("value is mandatory")),
@@ -199,17 +228,29 @@ fn perform(document: &mut Object, open: &mut BTreeMap<String, Entries>, operatio
 }
 
 /// Returns a dictionary's entries, moving them from `field` into `open` on first use.
-fn opened<'o>(field: &mut Value, open: &'o mut BTreeMap<String, Entries>, root: &str) -> Result<&'o mut Entries, Error> {
+fn opened<'o>(
+    field: &mut Value,
+    open: &'o mut BTreeMap<String, Entries>,
+    root: &str,
+) -> Result<&'o mut Entries, Error> {
     match (open.entry(root.to_owned()), field) {
         (Entry::Occupied(entries), _) => Ok(entries.into_mut()),
         (Entry::Vacant(slot), Value::Null) => Ok(slot.insert(Entries::new())),
-        (Entry::Vacant(slot), Value::Map(entries)) => Ok(slot.insert(std::mem::take(entries).into_iter().collect())),
+        (Entry::Vacant(slot), Value::Map(entries)) => {
+            Ok(slot.insert(std::mem::take(entries).into_iter().collect()))
+        }
         _ => Err(Error::invalid(format!("{root} has no entries"))),
     }
 }
 
 /// Applies an operation to one entry of a dictionary.
-fn within(entries: &mut Entries, verb: Verb, root: &str, name: String, value: Option<Value>) -> Result<(), Error> {
+fn within(
+    entries: &mut Entries,
+    verb: Verb,
+    root: &str,
+    name: String,
+    value: Option<Value>,
+) -> Result<(), Error> {
     if verb != Verb::Add && !entries.contains_key(&name) {
         return Err(Error::invalid(format!("{root} has no entry {:?}", shortened(&name))));
     }
@@ -218,12 +259,15 @@ fn within(entries: &mut Entries, verb: Verb, root: &str, name: String, value: Op
         return Ok(());
     }
     let text = value.as_ref().and_then(scalar::printed);
-    entries.insert(name, Value::Text(text.ok_or_else(|| Error::invalid("value must be a string or an integer"))?));
+    entries.insert(
+        name,
+        Value::Text(text.ok_or_else(|| Error::invalid("value must be a string or an integer"))?),
+    );
     Ok(())
 }
 
-/// Parses a dictionary or list, given directly, as a Python or JSON literal, or as `k=v,k2=v2`. The field's reader checks which of the
-/// two types it needs.
+/// Parses a dictionary or list, given directly, as a Python or JSON literal, or as `k=v,k2=v2`. The field's
+/// reader checks which of the two types it needs.
 fn parsed(root: &str, value: Value) -> Result<Value, Error> {
     let value = match value {
         Value::Text(text) => literal::parse(&text).or_else(|| literal::pairs(&text)),
@@ -242,7 +286,8 @@ mod fuzz;
 mod tests {
     use super::*;
 
-    const RULES: Rules = Rules { internal: &["api_address"], fixed: &["image_id"], dictionaries: &["labels"] };
+    const RULES: Rules =
+        Rules { internal: &["api_address"], fixed: &["image_id"], dictionaries: &["labels"] };
 
     fn document() -> Object {
         let text = |text: &str| Value::Text(text.to_owned());
@@ -273,12 +318,17 @@ mod tests {
         assert_eq!(fields.text("name"), Given::Set("new".into()));
         assert_eq!(fields.text("flavor_id"), Given::Set("f".into()));
         assert_eq!(fields.integer("node_count", 0, 9), Given::Absent);
-        assert_eq!(fields.dictionary("labels").some().unwrap().into_iter().collect::<Vec<_>>(), [("a".into(), "x".into())]);
+        assert_eq!(
+            fields.dictionary("labels").some().unwrap().into_iter().collect::<Vec<_>>(),
+            [("a".into(), "x".into())]
+        );
     }
 
     #[test]
     fn entry_and_dictionary_patches_can_alternate() {
-        let labels = |operations: &str| patched(operations).unwrap().dictionary("labels").some().unwrap().into_iter().collect::<Vec<_>>();
+        let labels = |operations: &str| {
+            patched(operations).unwrap().dictionary("labels").some().unwrap().into_iter().collect::<Vec<_>>()
+        };
         let turns = r#"[{"op":"add","path":"/labels/b","value":"2"}, {"op":"replace","path":"/labels","value":{"c":"3"}},
                         {"op":"add","path":"/labels/d","value":"4"}, {"op":"remove","path":"/labels/c"}]"#;
         assert_eq!(labels(turns), [("d".into(), "4".into())]);
@@ -292,8 +342,13 @@ mod tests {
     #[test]
     fn dictionaries_can_be_patched_as_strings() {
         for value in [r#""{'b': 'c'}""#, r#"{"b": "c"}"#, r#""{\"b\": \"c\"}""#, r#""b=c""#] {
-            let mut fields = patched(&format!(r#"[{{"op":"replace","path":"/labels","value":{value}}}]"#)).unwrap();
-            assert_eq!(fields.dictionary("labels").some().unwrap().get("b").map(String::as_str), Some("c"), "{value}");
+            let mut fields =
+                patched(&format!(r#"[{{"op":"replace","path":"/labels","value":{value}}}]"#)).unwrap();
+            assert_eq!(
+                fields.dictionary("labels").some().unwrap().get("b").map(String::as_str),
+                Some("c"),
+                "{value}"
+            );
         }
     }
 
@@ -328,7 +383,9 @@ mod tests {
             let error = patched(bad).err().map(|error| error.status().as_u16());
             assert_eq!(error, Some(400), "{bad}");
         }
-        let text = patched(r#"[{"op":"x","path":"/name"},{"op":"add","path":"/name","value":"x"}]"#).unwrap_err().to_string();
+        let text = patched(r#"[{"op":"x","path":"/name"},{"op":"add","path":"/name","value":"x"}]"#)
+            .unwrap_err()
+            .to_string();
         assert!(text.contains("operation 1") && text.contains("operation 2"), "{text}");
     }
 }

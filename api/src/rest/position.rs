@@ -21,7 +21,9 @@ pub(super) fn format(marker: &str, sort_key: &str, (key, serial): &Position) -> 
 /// Returns `None` if the client has put another marker or order into the link, which then decides.
 pub(super) fn parse(text: &str, marker: Option<&str>, sort_key: &str) -> Result<Option<Position>, Error> {
     let invalid = || Error::invalid("position must be taken unchanged from the link `next`");
-    let [own_marker, own_sort_key, serial, value] = Vec::from_iter(text.splitn(4, '.'))[..] else { return Err(invalid()) };
+    let [own_marker, own_sort_key, serial, value] = Vec::from_iter(text.splitn(4, '.'))[..] else {
+        return Err(invalid());
+    };
     let key = match value.split_at_checked(1) {
         None if value.is_empty() => Key::None,
         Some(("n", number)) => Key::Number(number.parse().map_err(|_| invalid())?),

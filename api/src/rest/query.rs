@@ -19,18 +19,30 @@ impl Query {
     /// Returns a boolean parameter. Fails with 400 for any other value.
     pub(crate) fn flag(&self, name: &str) -> Result<Option<bool>, Error> {
         let Some(text) = self.get(name) else { return Ok(None) };
-        crate::rest::decode::scalar::word(text).map(Some).ok_or_else(|| Error::invalid(format!("{name} must be a boolean")))
+        crate::rest::decode::scalar::word(text)
+            .map(Some)
+            .ok_or_else(|| Error::invalid(format!("{name} must be a boolean")))
     }
 
     /// Returns a parameter that is a number within `range`. Fails with 400 for any other value.
-    pub(crate) fn number(&self, name: &str, range: std::ops::RangeInclusive<u32>) -> Result<Option<u32>, Error> {
-        let invalid = || Error::invalid(format!("{name} must be an integer from {} to {}", range.start(), range.end()));
-        self.get(name).map(|text| text.parse().ok().filter(|number| range.contains(number)).ok_or_else(invalid)).transpose()
+    pub(crate) fn number(
+        &self,
+        name: &str,
+        range: std::ops::RangeInclusive<u32>,
+    ) -> Result<Option<u32>, Error> {
+        let invalid =
+            || Error::invalid(format!("{name} must be an integer from {} to {}", range.start(), range.end()));
+        self.get(name)
+            .map(|text| text.parse().ok().filter(|number| range.contains(number)).ok_or_else(invalid))
+            .transpose()
     }
 
     /// Returns all parameters except those in `but`.
     pub(crate) fn others<'a>(&'a self, but: &'a [&str]) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.pairs.iter().map(|(key, value)| (key.as_str(), value.as_str())).filter(|(key, _)| !but.contains(key))
+        self.pairs
+            .iter()
+            .map(|(key, value)| (key.as_str(), value.as_str()))
+            .filter(|(key, _)| !but.contains(key))
     }
 }
 
@@ -44,7 +56,9 @@ pub(crate) fn parse(query: Option<&str>, known: &[&str]) -> Result<Query, Error>
             (Some(name), Some(_)) if !known.contains(&name.as_str()) => {
                 errors.add(format!("unknown query parameter {:?}", shortened(&name)));
             }
-            (Some(name), Some(_)) if parsed.get(&name).is_some() => errors.add(format!("duplicate query parameter {name}")),
+            (Some(name), Some(_)) if parsed.get(&name).is_some() => {
+                errors.add(format!("duplicate query parameter {name}"))
+            }
             (Some(name), Some(value)) => parsed.pairs.push((name, value)),
             _ => errors.add("the query string has invalid percent-encoding"),
         }
@@ -53,7 +67,8 @@ pub(crate) fn parse(query: Option<&str>, known: &[&str]) -> Result<Query, Error>
     Ok(parsed)
 }
 
-/// Percent-decodes `text`; with `plus`, `+` is a space. Returns `None` for invalid encoding, invalid UTF-8 or a NUL character.
+/// Percent-decodes `text`; with `plus`, `+` is a space. Returns `None` for invalid encoding, invalid UTF-8 or
+/// a NUL character.
 pub(crate) fn decoded(text: &str, plus: bool) -> Option<String> {
     if !text.bytes().any(|byte| byte == b'%' || (plus && byte == b'+') || byte == 0) {
         return Some(text.to_owned());

@@ -1,13 +1,16 @@
 //! Successful responses.
 //!
-//! A handler's return type declares its responses: `Reply<Body, STATUS>`, or an [`Either`] of several. The OpenAPI document is derived from
-//! that type, so a handler cannot send a body or a status that the document lacks.
+//! A handler's return type declares its responses: `Reply<Body, STATUS>`, or an [`Either`] of several. The
+//! OpenAPI document is derived from that type, so a handler cannot send a body or a status that the document
+//! lacks.
 //!
 //! # Writing a response type
-//! * Derive `Serialize` and `JsonSchema`, and borrow from the record. The handler names the type with the lifetime `'static`.
-//! * Doc comments become descriptions in the document, and the type's name becomes the schema's. `schemars(rename)` and
-//!   `schemars(inline)` change the latter.
-//! * An `Option` is null. If it is omitted instead, name the inner type with `schemars(with)`, or the schema would allow null too.
+//! * Derive `Serialize` and `JsonSchema`, and borrow from the record. The handler names the type with the
+//!   lifetime `'static`.
+//! * Doc comments become descriptions in the document, and the type's name becomes the schema's.
+//!   `schemars(rename)` and `schemars(inline)` change the latter.
+//! * An `Option` is null. If it is omitted instead, name the inner type with `schemars(with)`, or the schema
+//!   would allow null too.
 
 use std::{convert::Infallible, marker::PhantomData};
 
@@ -38,7 +41,8 @@ const REPLAYED: HeaderName = HeaderName::from_static("jeroboam-replayed");
 
 /// A response with the status `STATUS`, whose body was serialized from a `T`.
 ///
-/// It is contravariant in `T`, so the reply made from a borrowing `T<'a>` can be returned as that of a `T<'static>`.
+/// It is contravariant in `T`, so the reply made from a borrowing `T<'a>` can be returned as that of a
+/// `T<'static>`.
 pub(crate) struct Reply<T, const STATUS: u16 = 200> {
     untyped: UntypedReply,
     body: PhantomData<fn(T)>,

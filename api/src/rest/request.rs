@@ -1,13 +1,16 @@
 //! The request pipeline: everything before and after the handler.
 //!
-//! The order is fixed: framing and source rate limit ([`crate::rest::guard`]), token, project rate limit, route, microversion, `Accept`,
-//! query, memory ([`crate::rest::memory`]), body. The token comes before the route so that anonymous clients cannot probe for paths. The
-//! body has its own timeout, and one deadline covers the rest.
+//! The order is fixed: framing and source rate limit ([`crate::rest::guard`]), token, project rate limit,
+//! route, microversion, `Accept`, query, memory ([`crate::rest::memory`]), body. The token comes before the
+//! route so that anonymous clients cannot probe for paths. The body has its own timeout, and one deadline
+//! covers the rest.
 
 use std::sync::Arc;
 
 use axum::body::{Body, HttpBody};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header, request::Parts};
+use http::{
+    HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header, request::Parts,
+};
 use openstack_client::Secret;
 use tokio::time::Instant;
 use traces::{Kind, Span};
@@ -60,15 +63,23 @@ struct Ids<'a> {
     global: &'a str,
 }
 
-/// Returns the global request id that OpenStack services pass on, `req-<uuid>`. Other values are dropped to prevent log injection.
+/// Returns the global request id that OpenStack services pass on, `req-<uuid>`. Other values are dropped to
+/// prevent log injection.
 fn global_id(headers: &HeaderMap) -> String {
     let given = headers.get(REQUEST_ID).and_then(|id| id.to_str().ok()).map(str::trim);
-    let uuid = given.and_then(|id| id.strip_prefix("req-")).filter(|uuid| uuid.len() == 36).and_then(|uuid| Uuid::try_parse(uuid).ok());
+    let uuid = given
+        .and_then(|id| id.strip_prefix("req-"))
+        .filter(|uuid| uuid.len() == 36)
+        .and_then(|uuid| Uuid::try_parse(uuid).ok());
     uuid.map(|uuid| format!("req-{uuid}")).unwrap_or_default()
 }
 
 /// Handles every request.
-pub(crate) async fn answer(app: Arc<Shared>, matched: Result<Matched, Error>, request: Request<Body>) -> Response<Body> {
+pub(crate) async fn answer(
+    app: Arc<Shared>,
+    matched: Result<Matched, Error>,
+    request: Request<Body>,
+) -> Response<Body> {
     let started = Instant::now();
     let (parts, body) = request.into_parts();
     let seen = ReadStamp::default();
@@ -94,7 +105,8 @@ pub(crate) async fn answer(app: Arc<Shared>, matched: Result<Matched, Error>, re
     response
 }
 
-/// Returns the UUID of a new request ID, and the request's span. Probes and scrapes would crowd out the other traces, and get none.
+/// Returns the UUID of a new request ID, and the request's span. Probes and scrapes would crowd out the other
+/// traces, and get none.
 fn start_span(app: &Shared, parts: &Parts, matched: Option<&Matched>) -> (Uuid, Span) {
     let random = app.handle.platform().rng.uuid();
     let route = matched.map(|matched| matched.route);
@@ -127,9 +139,18 @@ fn end_span(mut span: Span, uuid: Uuid, ids: Ids<'_>, status: StatusCode, seen: 
 }
 
 /// Adds the headers that every response carries.
-async fn finish(app: &Shared, parts: &Parts, response: &mut Response<Body>, id: &str, seen: &ReadStamp, stamp: Stamp) {
+async fn finish(
+    app: &Shared,
+    parts: &Parts,
+    response: &mut Response<Body>,
+    id: &str,
+    seen: &ReadStamp,
+    stamp: Stamp,
+) {
     let index = match seen.index() {
-        0 => app.handle.read(raft::Consistency::Stale, Instant::now()).await.map_or(0, |reading| reading.index),
+        0 => {
+            app.handle.read(raft::Consistency::Stale, Instant::now()).await.map_or(0, |reading| reading.index)
+        }
         index => index,
     };
     let warnings = if response.status().is_success() { seen.take_warnings() } else { Vec::new() };
@@ -163,7 +184,9 @@ async fn serve(
     wire::check_framing(parts)?;
     let token = token(&parts.headers);
     let (caller, admin) = admit(app, parts, token, &matched).await?;
-    let public = matched.as_ref().is_ok_and(|matched| matches!(matched.route.form, Form::Public | Form::PublicVersioned));
+    let public = matched
+        .as_ref()
+        .is_ok_and(|matched| matches!(matched.route.form, Form::Public | Form::PublicVersioned));
     let holder = if public { Holder::Anonymous } else { Holder::of(&caller, admin) };
     let activity = parts.extensions.get::<Peer>().map(|peer| &peer.activity);
     if let Some(activity) = activity.filter(|_| !public) {
@@ -191,7 +214,9 @@ async fn serve(
     let body = body::receive(&app.settings, parts, body, route.form, &memory).await?;
     let options = RequestOptions::of(parts, &body)?;
     if options.dry_run && !route.supports_dry_run() {
-        return Err(Error::invalid("this request does not support a dry run; send it without Jeroboam-Dry-Run"));
+        return Err(Error::invalid(
+            "this request does not support a dry run; send it without Jeroboam-Dry-Run",
+        ));
     }
     let call = Call {
         app: Arc::clone(app),
@@ -230,11 +255,18 @@ async fn serve(
     if public { Ok(reply) } else { reply.charged_to(&call.memory).await }
 }
 
-/// Authenticates the request and applies the rate limits. Returns the caller and whether it is an administrator.
+/// Authenticates the request and applies the rate limits. Returns the caller and whether it is an
+/// administrator.
 ///
-/// Public routes are exempt, because health checks use them. A source over its limit is served only on operator routes and only with an
-/// administrator's token; uncached tokens from it are validated at a low rate.
-async fn admit(app: &Shared, parts: &Parts, token: Option<&str>, matched: &Result<Matched, Error>) -> Result<(Arc<Caller>, bool), Error> {
+/// Public routes are exempt, because health checks use them. A source over its limit is served only on
+/// operator routes and only with an administrator's token; uncached tokens from it are validated at a low
+/// rate.
+async fn admit(
+    app: &Shared,
+    parts: &Parts,
+    token: Option<&str>,
+    matched: &Result<Matched, Error>,
+) -> Result<(Arc<Caller>, bool), Error> {
     let route = matched.as_ref().ok().map(|matched| matched.route);
     if route.is_some_and(|route| route.path == crate::console::LOGIN_PATH) {
         app.guard.login(parts).inspect_err(|_| app.metrics.limited("source"))?;
@@ -257,7 +289,8 @@ async fn admit(app: &Shared, parts: &Parts, token: Option<&str>, matched: &Resul
     if counted.is_err() && !app.identity.knows(token) {
         app.guard.unknown_token(parts).map_err(rate_limited)?;
     }
-    // The cause is only logged: an unauthenticated client must not learn about the systems behind this service.
+    // The cause is only logged: an unauthenticated client must not learn about the systems behind this
+    // service.
     let span = Span::child(Kind::Internal, || "authenticate".to_owned());
     let asked = app.identity.caller(token).await;
     span.end_with(&asked.as_ref().map_err(|_| "the identity service is unavailable"));
@@ -288,7 +321,10 @@ fn accepts(headers: &HeaderMap, form: Form) -> Result<(), Error> {
         for range in text.split(',') {
             let kind = range.split(';').next().unwrap_or_default().trim();
             let is_stream = form == Form::JsonOrEvents && kind.eq_ignore_ascii_case("text/event-stream");
-            if is_stream || matches!(kind, "*/*" | "application/*") || kind.eq_ignore_ascii_case("application/json") {
+            if is_stream
+                || matches!(kind, "*/*" | "application/*")
+                || kind.eq_ignore_ascii_case("application/json")
+            {
                 return Ok(());
             }
             any |= !kind.is_empty();
@@ -308,8 +344,17 @@ mod tests {
             headers.insert(REQUEST_ID, HeaderValue::from_str(text).unwrap());
             global_id(&headers)
         };
-        assert_eq!(of("req-0F1D2C3B-4a59-4687-9695-a4b3c2d1e0f9"), "req-0f1d2c3b-4a59-4687-9695-a4b3c2d1e0f9");
-        for bad in ["", "req-", "0f1d2c3b-4a59-4687-9695-a4b3c2d1e0f9", "req-0f1d2c3b4a5946879695a4b3c2d1e0f9", "req-x; DROP"] {
+        assert_eq!(
+            of("req-0F1D2C3B-4a59-4687-9695-a4b3c2d1e0f9"),
+            "req-0f1d2c3b-4a59-4687-9695-a4b3c2d1e0f9"
+        );
+        for bad in [
+            "",
+            "req-",
+            "0f1d2c3b-4a59-4687-9695-a4b3c2d1e0f9",
+            "req-0f1d2c3b4a5946879695a4b3c2d1e0f9",
+            "req-x; DROP",
+        ] {
             assert_eq!(of(bad), "", "{bad}");
         }
         assert_eq!(global_id(&HeaderMap::new()), "");

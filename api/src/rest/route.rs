@@ -86,18 +86,29 @@ impl Route {
     pub(crate) fn supports_dry_run(&self) -> bool {
         self.supports_sequence()
             || (self.verb, self.path) == (Verb::Delete, "/v1/clusters")
-            || ["/v1/jeroboam/import/", "/v1/clusters/{cluster}/actions/"].iter().any(|start| self.path.starts_with(start))
+            || ["/v1/jeroboam/import/", "/v1/clusters/{cluster}/actions/"]
+                .iter()
+                .any(|start| self.path.starts_with(start))
     }
 
     /// Whether later dry runs can build on this route's ([`crate::rest::sequence`]).
     pub(crate) fn supports_sequence(&self) -> bool {
         let of_cluster = self.path.strip_prefix("/v1/clusters/{cluster}/");
-        let changes_nodes = matches!(of_cluster, Some("actions/resize" | "actions/upgrade" | "nodegroups" | "nodegroups/{nodegroup}"));
+        let changes_nodes = matches!(
+            of_cluster,
+            Some("actions/resize" | "actions/upgrade" | "nodegroups" | "nodegroups/{nodegroup}")
+        );
         match self.verb {
             Verb::Patch | Verb::Delete if self.path == "/v1/containers/{container}" => true,
-            Verb::Post => matches!(self.path, "/v1/bays" | "/v1/clusters" | "/v1/clustertemplates" | "/v1/containers") || changes_nodes,
+            Verb::Post => {
+                matches!(self.path, "/v1/bays" | "/v1/clusters" | "/v1/clustertemplates" | "/v1/containers")
+                    || changes_nodes
+            }
             Verb::Patch => {
-                matches!(self.path, "/v1/bays/{bay}" | "/v1/clusters/{cluster}" | "/v1/clustertemplates/{template}") || changes_nodes
+                matches!(
+                    self.path,
+                    "/v1/bays/{bay}" | "/v1/clusters/{cluster}" | "/v1/clustertemplates/{template}"
+                ) || changes_nodes
             }
             Verb::Delete => changes_nodes,
             Verb::Get | Verb::Put => false,

@@ -1,8 +1,9 @@
 //! Runs long reads so that they delay neither the other requests and the conductor, nor each other.
 //!
-//! A scan is a series of short steps. The first few run in place, which completes most lists. The rest run in slices, off the runtime's
-//! workers. Projects take turns slice by slice, so a project with many scans waits only for itself. A scan ends at its request's deadline,
-//! and between two slices if the client has disconnected.
+//! A scan is a series of short steps. The first few run in place, which completes most lists. The rest run in
+//! slices, off the runtime's workers. Projects take turns slice by slice, so a project with many scans waits
+//! only for itself. A scan ends at its request's deadline, and between two slices if the client has
+//! disconnected.
 
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
@@ -23,7 +24,8 @@ const FIRST_STEPS: usize = 9;
 /// The steps of a slice, a few milliseconds of work.
 const SLICE_STEPS: usize = 32;
 
-/// Projects are hashed to this many queues, which bounds the memory. Two projects in one queue share their turns.
+/// Projects are hashed to this many queues, which bounds the memory. Two projects in one queue share their
+/// turns.
 const QUEUES: usize = 256;
 
 /// Concurrent reads of the whole state, which only operators request.
@@ -80,10 +82,12 @@ impl Scanner {
         Ok(self.run_weighted(|| false, step).await?.0)
     }
 
-    /// Like [`Self::run`], but while `is_heavy`, each step is a slice of its own: a hundred rows may be megabytes.
+    /// Like [`Self::run`], but while `is_heavy`, each step is a slice of its own: a hundred rows may be
+    /// megabytes.
     ///
-    /// A project's heavy scans also wait for each other, until the returned lock is dropped or a scan turns out to be long. If they all
-    /// took turns, each would hold a part of its page, and most would be refused for lack of memory.
+    /// A project's heavy scans also wait for each other, until the returned lock is dropped or a scan turns
+    /// out to be long. If they all took turns, each would hold a part of its page, and most would be refused
+    /// for lack of memory.
     pub(crate) async fn run_weighted<T>(
         &self,
         is_heavy: impl Fn() -> bool,
@@ -93,7 +97,11 @@ impl Scanner {
             return Ok((result?, None));
         }
         let pages = Arc::clone(&self.scans.pages[self.queue]);
-        let mut lock = if is_heavy() { timeout_at(self.deadline, pages.lock_owned()).await.ok().map(Arc::new) } else { None };
+        let mut lock = if is_heavy() {
+            timeout_at(self.deadline, pages.lock_owned()).await.ok().map(Arc::new)
+        } else {
+            None
+        };
         let mut slices = 0;
         loop {
             let steps = if is_heavy() { 1 } else { SLICE_STEPS };
@@ -115,12 +123,14 @@ impl Scanner {
         let turn = async { (self.scans.queues[self.queue].lock().await, self.scans.slices.acquire().await) };
         match timeout_at(self.deadline, turn).await {
             Ok(_turn) if Instant::now() < self.deadline => Ok(blocking(work)),
-            _ => Err(Error::busy("reading this list took too long; sort it by id or name without a filter, or retry later")),
+            _ => Err(Error::busy(
+                "reading this list took too long; sort it by id or name without a filter, or retry later",
+            )),
         }
     }
 
-    /// Lets the other requests run before a step that parses megabytes. A small request then waits for one such step, not for
-    /// all that arrived before it.
+    /// Lets the other requests run before a step that parses megabytes. A small request then waits for one
+    /// such step, not for all that arrived before it.
     pub(crate) async fn give_way(&self) {
         let _turn = timeout_at(self.deadline, self.scans.large_step.lock()).await;
         tokio::task::yield_now().await;
@@ -132,7 +142,8 @@ impl Scanner {
     /// 503 if other such reads last until the deadline.
     pub(crate) async fn whole<T>(&self, read: impl FnOnce() -> T) -> Result<T, Error> {
         let turn = timeout_at(self.deadline, self.scans.whole_reads.acquire()).await;
-        let _turn = turn.map_err(|_| Error::busy("other requests are reading the whole state; retry later"))?;
+        let _turn =
+            turn.map_err(|_| Error::busy("other requests are reading the whole state; retry later"))?;
         Ok(blocking(read))
     }
 }

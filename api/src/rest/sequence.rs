@@ -1,6 +1,8 @@
-//! `POST /v1/dry-runs`: [dry runs](super::dry_run) of several requests, each of which sees the accepted ones before it as complete.
+//! `POST /v1/dry-runs`: [dry runs](super::dry_run) of several requests, each of which sees the accepted ones
+//! before it as complete.
 //!
-//! Each goes to its own handler, with the caller's rights. The assumed state lasts only as long as this request.
+//! Each goes to its own handler, with the caller's rights. The assumed state lasts only as long as this
+//! request.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -51,7 +53,8 @@ pub(crate) struct DryRuns {
 struct DryRunResult {
     /// The reason why the request would be refused.
     error: Option<String>,
-    /// The number of servers to `create`, `replace` and `delete`, as far as the driver can tell. Those of earlier results are left out.
+    /// The number of servers to `create`, `replace` and `delete`, as far as the driver can tell. Those of
+    /// earlier results are left out.
     servers: BTreeMap<String, usize>,
     /// Whether the cluster's API is known to stop for some minutes.
     api_pause: bool,
@@ -74,7 +77,10 @@ impl Plans {
         }
         for server in response["plan"]["servers"].as_array().into_iter().flatten() {
             if self.counted.insert(format!("{cluster}{}{}", server["old_name"], server["new_name"])) {
-                *result.servers.entry(server["action"].as_str().unwrap_or_default().to_owned()).or_default() += 1;
+                *result
+                    .servers
+                    .entry(server["action"].as_str().unwrap_or_default().to_owned())
+                    .or_default() += 1;
             }
         }
         if response["operation"]["kind"] == model::operation::Kind::ClusterUpgrade.word() {
@@ -133,7 +139,11 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Reply<DryRuns>, Error> {
                 continue;
             }
         };
-        let proposal = assumed.proposal.get().cloned().ok_or_else(|| Error::internal("a dry run previewed no command"))?;
+        let proposal = assumed
+            .proposal
+            .get()
+            .cloned()
+            .ok_or_else(|| Error::internal("a dry run previewed no command"))?;
         // Otherwise the state would be copied.
         drop(assumed);
         call.memory.grow_to(call.memory.bytes() + estimate::request(proposal.len() + response.len()))?;
@@ -145,7 +155,8 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Reply<DryRuns>, Error> {
     dry_run::reply(&DryRuns { results })
 }
 
-/// Counts a step against the project's rate. It waits, because a sequence that is longer than the burst would fail at each retry.
+/// Counts a step against the project's rate. It waits, because a sequence that is longer than the burst would
+/// fail at each retry.
 async fn await_turn(call: &Call<'_>, limit: Instant) -> Result<(), Error> {
     call.scanner().give_way().await;
     while Instant::now() < limit {
@@ -159,7 +170,8 @@ async fn await_turn(call: &Call<'_>, limit: Instant) -> Result<(), Error> {
 
 /// Returns the body of a step's response.
 async fn handle(outer: &Call<'_>, step: Step, assumed: Arc<Assumed>) -> Result<Bytes, Error> {
-    let (path, query) = step.path.split_once('?').map_or((step.path.as_str(), None), |(path, query)| (path, Some(query)));
+    let (path, query) =
+        step.path.split_once('?').map_or((step.path.as_str(), None), |(path, query)| (path, Some(query)));
     let method = step.method.parse().map_err(|_| Error::invalid("method must be POST, PATCH or DELETE"))?;
     let Matched { route, params } = TABLE.find(&method, path)?;
     if !route.supports_sequence() {

@@ -39,11 +39,15 @@ impl Serialize for NotificationTimestamp {
 
 /// Converts to a UTC date and time.
 fn utc(ms: u64) -> jiff::civil::DateTime {
-    let timestamp = i64::try_from(ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok()).unwrap_or(jiff::Timestamp::UNIX_EPOCH);
+    let timestamp = i64::try_from(ms)
+        .ok()
+        .and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok())
+        .unwrap_or(jiff::Timestamp::UNIX_EPOCH);
     jiff::tz::Offset::UTC.to_datetime(timestamp)
 }
 
-/// Parses an RFC 3339 timestamp with any offset into milliseconds since 1970. Returns `None` if it is invalid or earlier.
+/// Parses an RFC 3339 timestamp with any offset into milliseconds since 1970. Returns `None` if it is invalid
+/// or earlier.
 pub(crate) fn parse(text: &str) -> Option<u64> {
     u64::try_from(text.parse::<jiff::Timestamp>().ok()?.as_millisecond()).ok()
 }
@@ -73,7 +77,13 @@ mod tests {
     fn timestamps_always_include_the_offset() {
         assert_eq!(Timestamp(0).to_string(), "1970-01-01T00:00:00+00:00");
         assert_eq!(Timestamp(1_795_164_725_718).to_string(), "2026-11-20T08:52:05.718000+00:00");
-        assert_eq!(serde_json::to_string(&CadfTimestamp(1_795_164_725_718)).unwrap(), "\"2026-11-20T08:52:05.718000+0000\"");
-        assert_eq!(serde_json::to_string(&NotificationTimestamp(1_795_164_725_007)).unwrap(), "\"2026-11-20 08:52:05.007000\"");
+        assert_eq!(
+            serde_json::to_string(&CadfTimestamp(1_795_164_725_718)).unwrap(),
+            "\"2026-11-20T08:52:05.718000+0000\""
+        );
+        assert_eq!(
+            serde_json::to_string(&NotificationTimestamp(1_795_164_725_007)).unwrap(),
+            "\"2026-11-20 08:52:05.007000\""
+        );
     }
 }

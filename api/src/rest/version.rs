@@ -1,7 +1,7 @@
 //! Microversion negotiation.
 //!
-//! A request without the header gets the oldest version, not the latest. Bays and baymodels are served at every version, although Magnum
-//! removed them in 1.11; from 1.2 on, bay requests are asynchronous.
+//! A request without the header gets the oldest version, not the latest. Bays and baymodels are served at
+//! every version, although Magnum removed them in 1.11; from 1.2 on, bay requests are asynchronous.
 
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 
@@ -43,20 +43,28 @@ const HEADER_MIN: HeaderName = HeaderName::from_static("openstack-api-minimum-ve
 const HEADER_MAX: HeaderName = HeaderName::from_static("openstack-api-maximum-version");
 
 /// The accepted service type names.
-const NAMES: [&str; 3] = ["container-infra", "container-infrastructure", "container-infrastructure-management"];
+const NAMES: [&str; 3] =
+    ["container-infra", "container-infrastructure", "container-infrastructure-management"];
 
 impl Version {
     /// Returns the requested version.
     ///
     /// # Errors
-    /// 406: with the usual error body for a malformed header, with Magnum's version body for an unsupported version.
+    /// 406: with the usual error body for a malformed header, with Magnum's version body for an unsupported
+    /// version.
     pub(crate) fn of(headers: &HeaderMap) -> Result<Self, Error> {
         let Some(value) = headers.get(HEADER) else { return Ok(MIN) };
-        let unreadable =
-            || Error::not_acceptable("OpenStack-API-Version must be one service name and one version, such as 'container-infra 1.9'");
+        let unreadable = || {
+            Error::not_acceptable(
+                "OpenStack-API-Version must be one service name and one version, such as 'container-infra \
+                 1.9'",
+            )
+        };
         let text = value.to_str().map_err(|_| unreadable())?;
         let mut words = text.split_ascii_whitespace();
-        let (Some(name), Some(asked), None) = (words.next(), words.next(), words.next()) else { return Err(unreadable()) };
+        let (Some(name), Some(asked), None) = (words.next(), words.next(), words.next()) else {
+            return Err(unreadable());
+        };
         if asked.eq_ignore_ascii_case("latest") {
             return Ok(MAX);
         }
@@ -79,11 +87,13 @@ fn number(text: &str) -> Option<u32> {
     valid.then(|| text.parse().ok())?
 }
 
-/// Sets the version headers: the supported range and the version served. With `None`, the requested version is echoed.
+/// Sets the version headers: the supported range and the version served. With `None`, the requested version
+/// is echoed.
 pub(crate) fn stamp(headers: &mut HeaderMap, version: Option<Version>, request: &HeaderMap) {
     const WORD: &str = "container-infrastructure-management";
     headers.insert(HEADER_MIN, const { HeaderValue::from_static("container-infrastructure-management 1.1") });
-    headers.insert(HEADER_MAX, const { HeaderValue::from_static("container-infrastructure-management 1.14") });
+    headers
+        .insert(HEADER_MAX, const { HeaderValue::from_static("container-infrastructure-management 1.14") });
     headers.insert(header::VARY, const { HeaderValue::from_static("OpenStack-API-Version") });
     // Shared caches must not serve one caller's response to another.
     headers.append(header::VARY, const { HeaderValue::from_static("X-Auth-Token") });
@@ -125,18 +135,31 @@ mod tests {
     fn response_varies_by_version_and_token() {
         let mut headers = HeaderMap::new();
         stamp(&mut headers, Some(MIN), &HeaderMap::new());
-        assert_eq!(headers.get_all(header::VARY).iter().collect::<Vec<_>>(), ["OpenStack-API-Version", "X-Auth-Token"]);
+        assert_eq!(
+            headers.get_all(header::VARY).iter().collect::<Vec<_>>(),
+            ["OpenStack-API-Version", "X-Auth-Token"]
+        );
     }
 
     #[test]
     fn other_versions_are_not_acceptable() {
-        for bad in ["", "1.3", "container-infra", "container-infra 1", "container-infra 1.x", "container-infra 1.1.1", "compute 1.1"] {
+        for bad in [
+            "",
+            "1.3",
+            "container-infra",
+            "container-infra 1",
+            "container-infra 1.x",
+            "container-infra 1.1.1",
+            "compute 1.1",
+        ] {
             let error = of(bad).unwrap_err();
             assert_eq!(error.status(), 406, "{bad}");
             assert!(!error.to_string().contains("is not supported"), "{bad}");
         }
         assert_eq!(of("container-infra 1.1, compute 2.1").unwrap_err().status(), 406);
-        for outside in ["container-infra 1.0", "container-infra 1.15", "container-infra 2.1", "container-infra 1.999"] {
+        for outside in
+            ["container-infra 1.0", "container-infra 1.15", "container-infra 2.1", "container-infra 1.999"]
+        {
             assert!(of(outside).unwrap_err().to_string().contains("is not supported"), "{outside}");
         }
     }

@@ -63,7 +63,10 @@ async fn a_node_group_is_resized() {
     post(&server, path, r#"{"node_count":3,"nodegroup":"gpu"}"#, SEVEN).await.is(404);
     server.get(path).header("openstack-api-version", SEVEN).send().await.is(405);
     for unknown in [r#""4c30961a-0000-4000-8000-000000000000""#, "2"] {
-        let refused = post(&server, path, &format!(r#"{{"node_count":4,"nodes_to_remove":[{unknown}]}}"#), SEVEN).await.is(400);
+        let refused =
+            post(&server, path, &format!(r#"{{"node_count":4,"nodes_to_remove":[{unknown}]}}"#), SEVEN)
+                .await
+                .is(400);
         assert!(refused.text.contains("is not a node"), "{}", refused.text);
     }
     let body = r#"{"node_count":4,"nodes_to_remove":[],"nodegroup":"default-worker","max_batch_size":1}"#;
@@ -71,12 +74,16 @@ async fn a_node_group_is_resized() {
     let shown = settled(&server, "/v1/clusters/c", "UPDATE_COMPLETE").await;
     assert_eq!((&accepted, &shown["node_count"]), (&json!({"uuid": shown["uuid"]}), &json!(4)));
     let operation = &operations(&server, "c").await[0];
-    assert_eq!((&operation["kind"], &operation["node_count"], &operation["roll"]), (&json!("cluster.resize"), &json!(4), &Value::Null));
+    assert_eq!(
+        (&operation["kind"], &operation["node_count"], &operation["roll"]),
+        (&json!("cluster.resize"), &json!(4), &Value::Null)
+    );
     post(&server, path, r#"{"node_count":0,"nodes_to_remove":null}"#, LATEST).await.is(202);
     settled(&server, "/v1/clusters/c", "UPDATE_COMPLETE").await;
     let other = server.post(path, r#"{"node_count":1}"#).as_("other").header("openstack-api-version", SEVEN);
     other.send().await.is(404);
-    let reader = server.post(path, r#"{"node_count":1}"#).as_("reader").header("openstack-api-version", SEVEN);
+    let reader =
+        server.post(path, r#"{"node_count":1}"#).as_("reader").header("openstack-api-version", SEVEN);
     reader.send().await.is(403);
 }
 
@@ -96,7 +103,9 @@ async fn a_cluster_is_upgraded_to_another_template() {
     ] {
         post(&server, path, bad, LATEST).await.is(status);
     }
-    let local = post(&server, "/v1/clusters/c/actions/upgrade", r#"{"cluster_template":"next"}"#, LATEST).await.is(400);
+    let local = post(&server, "/v1/clusters/c/actions/upgrade", r#"{"cluster_template":"next"}"#, LATEST)
+        .await
+        .is(400);
     assert!(local.text.contains("driver local cannot upgrade"), "{}", local.text);
     post(&server, path, r#"{"cluster_template":"next","max_batch_size":null}"#, LATEST).await.is(202);
     let shown = settled(&server, "/v1/clusters/r", "UPDATE_COMPLETE").await;
@@ -111,7 +120,12 @@ async fn ca_is_rotated() {
     }
     server.ask("PATCH", "/v1/certificates/c").send().await.is(202);
     server.ask("PATCH", "/v1/certificates/nothing").send().await.is(404);
-    let accepted = server.ask("PATCH", "/v1/certificates/r").header("content-type", "application/octet-stream").send().await.is(202);
+    let accepted = server
+        .ask("PATCH", "/v1/certificates/r")
+        .header("content-type", "application/octet-stream")
+        .send()
+        .await
+        .is(202);
     let shown = settled(&server, "/v1/clusters/r", "UPDATE_COMPLETE").await;
     assert_eq!(accepted.json(), json!({"uuid": shown["uuid"]}));
     assert_eq!(operations(&server, "r").await[0]["kind"], "cluster.rotate");
@@ -126,11 +140,26 @@ async fn upgrade_pauses_and_resumes() {
     let create = operations(&server, "r").await[0]["operation"].as_str().unwrap().to_owned();
     server.ask("POST", &format!("/v1/operations/{create}/pause")).send().await.is(400);
     complete(&server).await;
-    post(&server, "/v1/clusters/r/actions/upgrade", r#"{"cluster_template":"racks","max_batch_size":3}"#, LATEST).await.is(202);
+    post(
+        &server,
+        "/v1/clusters/r/actions/upgrade",
+        r#"{"cluster_template":"racks","max_batch_size":3}"#,
+        LATEST,
+    )
+    .await
+    .is(202);
     let upgrade = operations(&server, "r").await[0]["operation"].as_str().unwrap().to_owned();
     for (verb, paused) in [("pause", true), ("pause", true), ("resume", false)] {
-        let shown = server.ask("POST", &format!("/v1/operations/{upgrade}/{verb}")).send().await.is(200).json();
-        let expected = json!({"max_batch_size": 3, "paused": paused, "done": 0, "batches": 0, "batch": [], "waiting": []});
+        let shown =
+            server.ask("POST", &format!("/v1/operations/{upgrade}/{verb}")).send().await.is(200).json();
+        let expected = json!({
+            "max_batch_size": 3,
+            "paused": paused,
+            "done": 0,
+            "batches": 0,
+            "batch": [],
+            "waiting": [],
+        });
         assert_eq!((&shown["kind"], &shown["roll"]), (&json!("cluster.upgrade"), &expected));
     }
     server.ask("POST", &format!("/v1/operations/{upgrade}/pause")).as_("other").send().await.is(404);
@@ -160,9 +189,11 @@ async fn waiting_upgrade_shows_its_reason() {
     racks(&server).await;
     server.post("/v1/clusters", r#"{"name":"r","cluster_template_id":"racks"}"#).send().await.is(202);
     complete(&server).await;
-    let uuid = server.get("/v1/clusters/r").send().await.is(200).json()["uuid"].as_str().unwrap().parse().unwrap();
+    let uuid =
+        server.get("/v1/clusters/r").send().await.is(200).json()["uuid"].as_str().unwrap().parse().unwrap();
     let cluster = ClusterId::new(uuid);
-    let assignment = Assignment { cluster, member: 1, incarnation: server.handle.incarnation(), ..Assignment::default() };
+    let assignment =
+        Assignment { cluster, member: 1, incarnation: server.handle.incarnation(), ..Assignment::default() };
     let epoch = write(&server, Command::Assign(Assign { assignments: vec![assignment], term: 0 })).await;
     let see = async |nodes: Vec<Node>| {
         let observation = Observation { cluster, epoch, nodes, nodes_seen: true, ..Observation::default() };
@@ -171,7 +202,14 @@ async fn waiting_upgrade_shows_its_reason() {
     let shown = async |path: &str, field: &str| server.get(path).send().await.is(200).json()[field].clone();
 
     see(vec![worker(1, false), worker(2, false)]).await;
-    post(&server, "/v1/clusters/r/actions/upgrade", r#"{"cluster_template":"racks","max_batch_size":1}"#, LATEST).await.is(202);
+    post(
+        &server,
+        "/v1/clusters/r/actions/upgrade",
+        r#"{"cluster_template":"racks","max_batch_size":1}"#,
+        LATEST,
+    )
+    .await
+    .is(202);
     let upgrade = operations(&server, "r").await[0]["operation"].as_str().unwrap().to_owned();
     let path = format!("/v1/operations/{upgrade}");
     assert_eq!(shown(&path, "reason").await, Value::Null, "it goes on");
@@ -179,12 +217,18 @@ async fn waiting_upgrade_shows_its_reason() {
     // A node that is not part of the upgrade.
     see(vec![worker(1, false), worker(2, false), worker(3, true)]).await;
     let full = shown(&path, "reason").await.as_str().unwrap().to_owned();
-    assert!(full.contains("1 node of node group default-worker out of service (node-3), at most 1 allowed"), "{full}");
+    assert!(
+        full.contains("1 node of node group default-worker out of service (node-3), at most 1 allowed"),
+        "{full}"
+    );
     assert_eq!(shown("/v1/clusters/r", "status_reason").await, json!(full));
 
     server.ask("POST", &format!("{path}/pause")).send().await.is(200);
     let paused = shown(&path, "reason").await.as_str().unwrap().to_owned();
-    assert!(paused.starts_with("paused by alice at 20") && paused.contains(&format!("{path}/resume")), "{paused}");
+    assert!(
+        paused.starts_with("paused by alice at 20") && paused.contains(&format!("{path}/resume")),
+        "{paused}"
+    );
     for view in ["/v1/clusters/r", "/v1/bays/r"] {
         assert_eq!(shown(view, "status_reason").await, json!(paused));
     }

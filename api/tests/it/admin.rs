@@ -16,11 +16,20 @@ async fn admins_see_raft_group_status() {
     let get = |path: &str| server.get(&format!("/v1/jeroboam/{path}")).as_("admin").send();
 
     let status = get("status").await.is(200).json();
-    assert_eq!((&status["member"], &status["role"], &status["owned"]), (&1.into(), &"leader".into(), &1.into()));
+    assert_eq!(
+        (&status["member"], &status["role"], &status["owned"]),
+        (&1.into(), &"leader".into(), &1.into())
+    );
     let members = get("members").await.is(200).json();
-    assert_eq!((&members["members"][0]["role"], &members["members"][0]["leader"]), (&"voter".into(), &true.into()));
+    assert_eq!(
+        (&members["members"][0]["role"], &members["members"][0]["leader"]),
+        (&"voter".into(), &true.into())
+    );
     let ownership = get("ownership").await.is(200).json();
-    assert_eq!((&ownership["ownership"][0]["member"], &ownership["ownership"][0]["reason"]), (&1.into(), &"new".into()));
+    assert_eq!(
+        (&ownership["ownership"][0]["member"], &ownership["ownership"][0]["reason"]),
+        (&1.into(), &"new".into())
+    );
     let operations = get("operations?cluster=c").await.is(200).json();
     assert_eq!(
         (&operations["operations"][0]["kind"], &operations["operations"][0]["state"]),
@@ -36,8 +45,13 @@ async fn admins_see_raft_group_status() {
     assert!(events["events"].as_array().unwrap().len() >= 3);
     let some = get("events?cluster=c&limit=1").await.is(200).json();
     let all = get("events?cluster=c").await.is(200).json();
-    let first_entry = all["events"].as_array().unwrap().iter().filter(|event| event["index"] == all["events"][0]["index"]);
-    assert_eq!(some["events"], Value::Array(first_entry.cloned().collect()), "the next page starts after this entry");
+    let first_entry =
+        all["events"].as_array().unwrap().iter().filter(|event| event["index"] == all["events"][0]["index"]);
+    assert_eq!(
+        some["events"],
+        Value::Array(first_entry.cloned().collect()),
+        "the next page starts after this entry"
+    );
     assert_eq!(some["events"].as_array().unwrap().len(), 3);
     let digest = get("digest").await.is(200).json();
     assert!(digest["applied"].as_u64().unwrap() > 0 && !digest["digest"].as_str().unwrap().is_empty());
@@ -75,25 +89,38 @@ async fn ownership_is_planned_and_pinned_by_administrators() {
     server.post("/v1/clusters", r#"{"name":"c","cluster_template_id":"t"}"#).send().await.is(202);
     crate::clusters::settled(&server, "/v1/clusters/c", "CREATE_COMPLETE").await;
     let get = |path: &str| server.get(&format!("/v1/jeroboam/{path}")).as_("admin").send();
-    let post = |path: &str, body: &'static str| server.post(&format!("/v1/jeroboam/{path}"), body).as_("admin").send();
+    let post = |path: &str, body: &'static str| {
+        server.post(&format!("/v1/jeroboam/{path}"), body).as_("admin").send()
+    };
 
-    for (query, text) in
-        [("", "Now 0 1000"), ("?goal=even&limit=5", "Even 0 5"), ("?without=1", "Without 1 1000"), ("?drain=1&limit=7", "Drained 1 7")]
-    {
+    for (query, text) in [
+        ("", "Now 0 1000"),
+        ("?goal=even&limit=5", "Even 0 5"),
+        ("?without=1", "Without 1 1000"),
+        ("?drain=1&limit=7", "Drained 1 7"),
+    ] {
         let plan = get(&format!("plan{query}")).await.is(200).json();
         assert_eq!(plan["text"], format!("ownership.plan {text}"), "{query}");
     }
     get("plan?without=9").await.is(404);
     get("plan?without=1&drain=1").await.is(400);
     get("plan?goal=best").await.is(400);
-    assert!(post("rebalance", "").await.is(200).json()["text"].as_str().unwrap().starts_with("ownership.rebalance"));
+    assert!(
+        post("rebalance", "").await.is(200).json()["text"]
+            .as_str()
+            .unwrap()
+            .starts_with("ownership.rebalance")
+    );
 
     let pinned = post("ownership/c/pin", r#"{"member":1}"#).await.is(200).json();
     assert_eq!((&pinned["pin"], &pinned["remark"]), (&1.into(), &"pinned to member 1, which drains".into()));
     let map = get("ownership").await.is(200).json();
     assert_eq!((&map["ownership"][0]["pin"], &map["ownership"][0]["name"]), (&1.into(), &"c".into()));
     let member = &map["members"][0];
-    assert_eq!((&member["clusters"], &member["pinned"], &member["weight"]), (&1.into(), &1.into(), &100.into()));
+    assert_eq!(
+        (&member["clusters"], &member["pinned"], &member["weight"]),
+        (&1.into(), &1.into(), &100.into())
+    );
     assert!(get("ownership?member=0").await.is(200).json()["ownership"].as_array().unwrap().is_empty());
     post("ownership/c/pin", r#"{"member":9}"#).await.is(404);
     post("ownership/c/pin", "{}").await.is(400);
@@ -112,10 +139,17 @@ pub(crate) struct Echo;
 #[async_trait::async_trait]
 impl api::Control for Echo {
     async fn execute(&self, command: Value, operator: &api::Operator) -> Result<Value, serde_json::Error> {
-        Ok(json!([serde_json::from_value::<String>(command)?, operator.actor.user_id, operator.key.is_some()]))
+        Ok(json!([
+            serde_json::from_value::<String>(command)?,
+            operator.actor.user_id,
+            operator.key.is_some()
+        ]))
     }
 
-    async fn backup(&self, operator: &api::Operator) -> Result<BoxStream<'static, std::io::Result<bytes::Bytes>>, String> {
+    async fn backup(
+        &self,
+        operator: &api::Operator,
+    ) -> Result<BoxStream<'static, std::io::Result<bytes::Bytes>>, String> {
         Ok(Box::pin(futures::stream::iter([Ok(operator.actor.user_id.clone().into())])))
     }
 }
@@ -124,8 +158,12 @@ impl api::Control for Echo {
 async fn admin_commands_run_as_the_caller() {
     let server = Server::start_with(|settings| settings.control = Some(std::sync::Arc::new(Echo))).await;
     let post = |body: &str| server.post("/v1/jeroboam/control", body);
-    let answer = post(r#"{"command": "status"}"#).as_("admin").header("idempotency-key", "once").send().await.is(200);
-    assert_eq!((answer.json(), answer.header("cache-control")), (json!(["status", "root", true]), Some("no-store")));
+    let answer =
+        post(r#"{"command": "status"}"#).as_("admin").header("idempotency-key", "once").send().await.is(200);
+    assert_eq!(
+        (answer.json(), answer.header("cache-control")),
+        (json!(["status", "root", true]), Some("no-store"))
+    );
     assert_eq!(server.get("/v1/jeroboam/backup").as_("admin").send().await.is(200).text, "root");
     server.get("/v1/jeroboam/backup").send().await.is(403);
     post(r#"{"command": "status"}"#).send().await.is(403);

@@ -43,8 +43,16 @@ impl Site {
         member.drivers.push("openstack".to_owned());
         write(&server, Command::MemberStarted(MemberStarted { member })).await;
         owner::start(&server);
-        let template = json!({"name": "t", "coe": "kubernetes", "image_id": "atomic", "driver": "openstack"}).to_string();
-        let template = server.post("/v1/clustertemplates", &template).as_("other").at("latest").send().await.is(201).json();
+        let template = json!({"name": "t", "coe": "kubernetes", "image_id": "atomic", "driver": "openstack"})
+            .to_string();
+        let template = server
+            .post("/v1/clustertemplates", &template)
+            .as_("other")
+            .at("latest")
+            .send()
+            .await
+            .is(201)
+            .json();
         let mut cloud = Cloud::with_all_services();
         let now = Duration::from_millis(server.handle.platform().wall.now_ms());
         cloud.add_test_resources();
@@ -60,7 +68,12 @@ impl Site {
     }
 
     fn stack_request(&self) -> Value {
-        let stack = json!({"ids": ["s"], "api_address": "https://192.0.2.1:6443", "master_addresses": [], "node_addresses": []});
+        let stack = json!({
+            "ids": ["s"],
+            "api_address": "https://192.0.2.1:6443",
+            "master_addresses": [],
+            "node_addresses": [],
+        });
         with(with(self.request(), "/source", "heat"), "/description", json!({"stack": stack}).to_string())
     }
 
@@ -68,7 +81,9 @@ impl Site {
     async fn send(&self, request: RequestBuilder<'_>) -> Answer {
         let answer = request.at("latest").send().await;
         let MagnumCluster { ca, etcd, front_proxy, accounts, .. } = &self.magnum;
-        let mut lines = [ca, etcd, front_proxy, accounts].into_iter().flat_map(|authority| authority.key.lines().skip(1).take(1));
+        let mut lines = [ca, etcd, front_proxy, accounts]
+            .into_iter()
+            .flat_map(|authority| authority.key.lines().skip(1).take(1));
         assert!(lines.all(|line| !answer.text.contains(line)), "{}", answer.text);
         answer
     }
@@ -97,7 +112,11 @@ impl Site {
     /// Sends a request such as `POST /actions/resize` as the tenant.
     async fn change(&self, line: &str, body: &Value) -> Answer {
         let (method, rest) = line.split_once(' ').unwrap();
-        let path = if rest.starts_with("/v1") { format!("{rest}/{}", MagnumCluster::UUID) } else { format!("{CLUSTER}{rest}") };
+        let path = if rest.starts_with("/v1") {
+            format!("{rest}/{}", MagnumCluster::UUID)
+        } else {
+            format!("{CLUSTER}{rest}")
+        };
         let request = self.server.ask(method, &path).as_("other");
         self.send(if body.is_null() { request } else { request.body(body.to_string()) }).await
     }
@@ -105,7 +124,11 @@ impl Site {
     async fn refuses(&self, requests: &[(&str, Value)], stage: &str) {
         for (line, body) in requests {
             let answer = self.change(line, body).await;
-            assert!(answer.status == 409 && answer.text.contains(&format!("is {stage}: ")), "{line} {body}: {}", answer.text);
+            assert!(
+                answer.status == 409 && answer.text.contains(&format!("is {stage}: ")),
+                "{line} {body}: {}",
+                answer.text
+            );
         }
     }
 
@@ -150,7 +173,9 @@ async fn only_administrators_adopt() {
 #[tokio::test]
 async fn a_dry_run_stores_nothing() {
     let site = Site::new().await;
-    let dry = |path, body: Value| site.server.post(path, &body.to_string()).as_("admin").header("jeroboam-dry-run", "true");
+    let dry = |path, body: Value| {
+        site.server.post(path, &body.to_string()).as_("admin").header("jeroboam-dry-run", "true")
+    };
     let index = site.get(CLUSTER, "other").await.is(404).index();
     let planned = site.send(dry(IMPORT, site.request())).await.is(200).json();
     assert_eq!(site.get(CLUSTER, "other").await.is(404).index(), index);
@@ -162,21 +187,31 @@ async fn a_dry_run_stores_nothing() {
 #[tokio::test]
 async fn a_held_cluster_keeps_its_identity_and_its_ca() {
     let mut site = Site::new().await;
-    site.magnum.ca = Authority::generate("shop", Duration::from_millis(site.server.handle.platform().wall.now_ms()), true).unwrap();
+    site.magnum.ca =
+        Authority::generate("shop", Duration::from_millis(site.server.handle.platform().wall.now_ms()), true)
+            .unwrap();
     let request = site.request();
     let magnum = &site.magnum;
     let held = site.import(&request).await.is(200).json();
     assert_eq!(held["node_counts"], json!({"default-master": 3, "default-worker": 2}));
-    assert_eq!(held["servers"], Value::from_iter(magnum.machines.iter().map(|machine| machine.server.clone())));
+    assert_eq!(
+        held["servers"],
+        Value::from_iter(magnum.machines.iter().map(|machine| machine.server.clone()))
+    );
 
     site.get(CLUSTER, "member").await.is(404);
     let shown = site.server.get(CLUSTER).as_("other").at("1.12").send().await.is(200).json();
-    for field in ["uuid", "name", "project_id", "user_id", "cluster_template_id", "stack_id", "status", "created_at"] {
+    for field in
+        ["uuid", "name", "project_id", "user_id", "cluster_template_id", "stack_id", "status", "created_at"]
+    {
         assert_eq!(shown[field], request[field], "{field}");
     }
     assert_eq!(shown["api_address"], format!("https://{}:6443", magnum.host));
     let refusal = format!("cluster {} is held: {}", shown["uuid"].as_str().unwrap(), Stage::Held.limits());
-    assert_eq!(shown["adoption"], json!({"stage": "held", "source": "magnum-capi-helm", "deletion_refusal": refusal}));
+    assert_eq!(
+        shown["adoption"],
+        json!({"stage": "held", "source": "magnum-capi-helm", "deletion_refusal": refusal})
+    );
     assert_eq!(shown["labels"], json!({}));
     let workers = site.get(&format!("{CLUSTER}/nodegroups/default-worker"), "other").await.is(200).json();
     assert_eq!(workers["uuid"], request["nodegroups"][1]["uuid"]);
@@ -185,10 +220,14 @@ async fn a_held_cluster_keeps_its_identity_and_its_ca() {
     }
     site.get("/v1/jeroboam/events", "admin").await.is(200);
 
-    assert_eq!(site.change("GET /v1/certificates", &Value::Null).await.is(200).json()["pem"], magnum.ca.certificate);
+    assert_eq!(
+        site.change("GET /v1/certificates", &Value::Null).await.is(200).json()["pem"],
+        magnum.ca.certificate
+    );
     let csr = json!({"cluster_uuid": MagnumCluster::UUID, "csr": include_str!("request.pem")}).to_string();
     let signed = site.send(site.server.post("/v1/certificates", &csr).as_("other")).await.is(201).json();
-    let [signed, ca] = [signed["pem"].as_str().unwrap(), &magnum.ca.certificate].map(|pem| parse_x509_pem(pem.as_bytes()).unwrap().1);
+    let [signed, ca] = [signed["pem"].as_str().unwrap(), &magnum.ca.certificate]
+        .map(|pem| parse_x509_pem(pem.as_bytes()).unwrap().1);
     let signed = signed.parse_x509().unwrap();
     let ca = ca.parse_x509().unwrap();
     assert_eq!(signed.issuer().as_raw(), ca.subject().as_raw());
@@ -201,7 +240,10 @@ async fn only_the_records_of_a_held_cluster_are_replaced() {
     site.import(&site.request()).await.is(200);
     site.magnum.machines.pop();
     let renewed = site.import(&site.request()).await.is(200).json();
-    assert_eq!((&renewed["node_counts"]["default-worker"], renewed["servers"].as_array().unwrap().len()), (&json!(1), 4));
+    assert_eq!(
+        (&renewed["node_counts"]["default-worker"], renewed["servers"].as_array().unwrap().len()),
+        (&json!(1), 4)
+    );
     site.import(&with(site.request(), "/project_id", "a")).await.is(409);
     site.advance("managed").await.is(200);
     assert!(site.import(&site.request()).await.is(409).text.contains("is not held"));
@@ -212,7 +254,9 @@ async fn invalid_clusters_are_refused_with_the_reason_and_without_their_keys() {
     let site = Site::new().await;
     let magnum = &site.magnum;
     let other = "27e3153e-d5bf-4b7e-b517-fb518e17f34c";
-    let described = |pointer: &str, value: Value| json!(with(magnum.description(), &format!("/servers{pointer}"), value).to_string());
+    let described = |pointer: &str, value: Value| {
+        json!(with(magnum.description(), &format!("/servers{pointer}"), value).to_string())
+    };
     for (pointer, value, reason) in [
         ("/uuid", json!("shop"), "uuid must be a UUID"),
         ("/project_id", Value::Null, "project_id is mandatory"),
@@ -229,12 +273,28 @@ async fn invalid_clusters_are_refused_with_the_reason_and_without_their_keys() {
         ("/description", described("/port", json!(magnum.etcd.key)), "cannot be read at column"),
         ("/description", described("/subnet", json!(magnum.id("network"))), "occurs twice"),
         ("/description", described("/pods", json!("all")), "no CIDR"),
-        ("/description", described("/groups/default-worker/nodes/0/name", json!("a' b")), "is no name of a Node"),
-        ("/description", described("/secrets/etcd/key", json!(magnum.ca.key)), "the description of the cluster is invalid"),
-        ("/description", described("/secrets/worker_files/0/path", json!("/etc/shadow")), "cannot be given to new nodes"),
+        (
+            "/description",
+            described("/groups/default-worker/nodes/0/name", json!("a' b")),
+            "is no name of a Node",
+        ),
+        (
+            "/description",
+            described("/secrets/etcd/key", json!(magnum.ca.key)),
+            "the description of the cluster is invalid",
+        ),
+        (
+            "/description",
+            described("/secrets/worker_files/0/path", json!("/etc/shadow")),
+            "cannot be given to new nodes",
+        ),
     ] {
         let refused = site.import(&with(site.request(), pointer, value)).await;
-        assert!(refused.status == 400 && refused.text.contains(reason), "{pointer}, {reason}: {}", refused.text);
+        assert!(
+            refused.status == 400 && refused.text.contains(reason),
+            "{pointer}, {reason}: {}",
+            refused.text
+        );
     }
     site.get(CLUSTER, "admin").await.is(404);
 }
@@ -242,7 +302,8 @@ async fn invalid_clusters_are_refused_with_the_reason_and_without_their_keys() {
 #[tokio::test]
 async fn each_stage_permits_its_own_requests() {
     let site = Site::new().await;
-    let of_workers = [("POST /actions/resize", json!({"node_count": 3})), ("PATCH ", replace("/node_count", 3))];
+    let of_workers =
+        [("POST /actions/resize", json!({"node_count": 3})), ("PATCH ", replace("/node_count", 3))];
     let of_whole = [
         ("POST /actions/upgrade", json!({"cluster_template": "t"})),
         ("POST /actions/resize", json!({"nodegroup": "default-master", "node_count": 5})),
@@ -256,8 +317,14 @@ async fn each_stage_permits_its_own_requests() {
     site.refuses(&of_workers, "held").await;
     site.refuses(&of_whole, "held").await;
     let offered = async || {
-        let features =
-            site.server.get(&CLUSTER.replace("/v1", "/console")).as_("other").send_to(&site.server.beside(|_| ())).await.is(200).json();
+        let features = site
+            .server
+            .get(&CLUSTER.replace("/v1", "/console"))
+            .as_("other")
+            .send_to(&site.server.beside(|_| ()))
+            .await
+            .is(200)
+            .json();
         ["can_resize", "can_change", "can_upgrade"].map(|flag| features[flag] == true)
     };
     assert_eq!(offered().await, [false; 3]);
@@ -283,12 +350,18 @@ async fn stages_follow_in_their_order_and_only_if_the_cloud_matches() {
     assert!(site.advance("sold").await.is(400).text.contains("stage must be one of"));
     site.import(&site.request()).await.is(200);
     for stage in ["committing", "committed", "deletable", "returned"] {
-        assert!(site.advance(stage).await.is(409).text.contains(&format!("is held, and cannot become {stage}")));
+        assert!(
+            site.advance(stage).await.is(409).text.contains(&format!("is held, and cannot become {stage}"))
+        );
     }
     for stage in ["managed", "managed", "returning", "returning"] {
         assert_eq!(site.advance(stage).await.is(200).json()["stage"], stage);
     }
-    site.refuses(&[("POST /actions/resize", json!({"node_count": 3})), ("DELETE ", Value::Null)], "returning").await;
+    site.refuses(
+        &[("POST /actions/resize", json!({"node_count": 3})), ("DELETE ", Value::Null)],
+        "returning",
+    )
+    .await;
     assert_eq!(site.advance("returned").await.is(200).json()["stage"], "returned");
     site.await_removal().await;
     site.import(&site.request()).await.is(200);
@@ -298,8 +371,18 @@ async fn stages_follow_in_their_order_and_only_if_the_cloud_matches() {
 async fn a_cluster_that_was_created_here_has_no_stage() {
     let site = Site::new().await;
     let server = &site.server;
-    server.post("/v1/clustertemplates", r#"{"name":"own","coe":"swarm","image_id":"i"}"#).send().await.is(201);
-    let uuid = server.post("/v1/clusters", r#"{"name":"c","cluster_template_id":"own"}"#).send().await.is(202).json()["uuid"].take();
+    server
+        .post("/v1/clustertemplates", r#"{"name":"own","coe":"swarm","image_id":"i"}"#)
+        .send()
+        .await
+        .is(201);
+    let uuid = server
+        .post("/v1/clusters", r#"{"name":"c","cluster_template_id":"own"}"#)
+        .send()
+        .await
+        .is(202)
+        .json()["uuid"]
+        .take();
     settled(server, "/v1/clusters/c", "CREATE_COMPLETE").await;
     assert_eq!(site.get("/v1/clusters/c", "member").await.is(200).json().get("adoption"), None);
     assert!(site.get("/v1/jeroboam/adoptions/c", "admin").await.is(409).text.contains("was not adopted"));

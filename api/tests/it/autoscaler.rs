@@ -1,4 +1,5 @@
-//! The calls of cluster-autoscaler's Magnum provider. It requests microversion 1.9 or, in later releases, `latest`.
+//! The calls of cluster-autoscaler's Magnum provider. It requests microversion 1.9 or, in later releases,
+//! `latest`.
 
 use model::{
     cluster::Observed,
@@ -10,7 +11,10 @@ use serde_json::{Value, json};
 use crate::observed::{OwnedCluster, node, request};
 
 fn labels(enabled: bool, max: u32) -> Value {
-    json!({"node_count": 2, "labels": {"auto_scaling_enabled": enabled, "min_node_count": 1, "max_node_count": max}})
+    json!({
+        "node_count": 2,
+        "labels": {"auto_scaling_enabled": enabled, "min_node_count": 1, "max_node_count": max},
+    })
 }
 
 /// A cluster of two workers, and the UUID of their group.
@@ -24,20 +28,26 @@ async fn cluster() -> (OwnedCluster, String) {
 
 async fn see_stack(cluster: &OwnedCluster, group: &str, stack: &str) {
     let api_address = Some("https://192.0.2.1:6443".to_owned());
-    let observed = Some(Observed { backend_id: Some("cluster".to_owned()), api_address, ..Observed::default() });
+    let observed =
+        Some(Observed { backend_id: Some("cluster".to_owned()), api_address, ..Observed::default() });
     let group_backend_ids = [(group.to_owned(), stack.to_owned())].into();
     cluster.observe(Observation { observed, group_backend_ids, ..Observation::default() }).await;
 }
 
-/// Checks what Go's JSON decoder requires of gophercloud's `Cluster` and `NodeGroup`: each field is absent, null or of its type.
+/// Checks what Go's JSON decoder requires of gophercloud's `Cluster` and `NodeGroup`: each field is absent,
+/// null or of its type.
 fn assert_decodes(object: &Value) {
-    let all = |value: &Value, check: fn(&Value) -> bool| value.as_array().is_some_and(|list| list.iter().all(check));
+    let all = |value: &Value, check: fn(&Value) -> bool| {
+        value.as_array().is_some_and(|list| list.iter().all(check))
+    };
     for (name, value) in object.as_object().unwrap().iter().filter(|(_, value)| !value.is_null()) {
         let decodes = match name.as_str() {
             "id" | "create_timeout" | "docker_volume_size" => value.is_u64(),
             name if name.ends_with("_count") => value.is_u64(),
             "is_default" | "floating_ip_enabled" => value.is_boolean(),
-            "created_at" | "updated_at" => value.as_str().is_some_and(|time| time.parse::<jiff::Timestamp>().is_ok()),
+            "created_at" | "updated_at" => {
+                value.as_str().is_some_and(|time| time.parse::<jiff::Timestamp>().is_ok())
+            }
             "node_addresses" | "master_addresses" => all(value, Value::is_string),
             "links" => all(value, |link| link["href"].is_string() && link["rel"].is_string()),
             "health_status_reason" => value.is_object(),
@@ -61,15 +71,19 @@ async fn groups_are_discovered_with_their_bounds_and_their_own_stacks() {
     see_stack(&cluster, "gpu", "gpus").await;
     cluster.end(State::Failed).await;
     for version in ["1.9", "latest"] {
-        let get = async |rest: &str| cluster.server.get(&format!("{}{rest}", cluster.path)).at(version).send().await.is(200).json();
+        let get = async |rest: &str| {
+            cluster.server.get(&format!("{}{rest}", cluster.path)).at(version).send().await.is(200).json()
+        };
         assert_decodes(&get("").await);
         let listed = get("/nodegroups").await["nodegroups"].as_array().unwrap().clone();
         listed.iter().for_each(assert_decodes);
-        let stacks: Value = listed.iter().map(|group| (group["name"].as_str().unwrap(), group["stack_id"].clone())).collect();
+        let stacks: Value =
+            listed.iter().map(|group| (group["name"].as_str().unwrap(), group["stack_id"].clone())).collect();
         assert_eq!(stacks, json!({"default-master": "cluster", "default-worker": "workers", "gpu": "gpus"}));
         let shown = get(&format!("/nodegroups/{group}")).await;
         assert_decodes(&shown);
-        let fields = ["role", "stack_id", "flavor_id", "min_node_count", "node_count", "max_node_count"].map(|field| shown[field].clone());
+        let fields = ["role", "stack_id", "flavor_id", "min_node_count", "node_count", "max_node_count"]
+            .map(|field| shown[field].clone());
         assert_eq!(json!(fields), json!(["worker", "workers", "small", 1, 2, 4]));
     }
 }
@@ -78,7 +92,11 @@ async fn groups_are_discovered_with_their_bounds_and_their_own_stacks() {
 async fn the_label_max_node_count_bounds_the_workers_only_with_autoscaling() {
     for (driver, coe, enabled) in [("heat", "kubernetes", false), ("local", "swarm", true)] {
         let cluster = OwnedCluster::create(driver, coe, labels(enabled, 1)).await;
-        assert_eq!(cluster.get("/nodegroups/default-worker").await["max_node_count"], Value::Null, "{driver}");
+        assert_eq!(
+            cluster.get("/nodegroups/default-worker").await["max_node_count"],
+            Value::Null,
+            "{driver}"
+        );
     }
     let text = request("heat", "kubernetes", labels(true, 1)).await.1.is(400).text;
     assert!(text.contains("max_node_count allows at most 1"), "{text}");
@@ -86,8 +104,13 @@ async fn the_label_max_node_count_bounds_the_workers_only_with_autoscaling() {
 
 #[tokio::test]
 async fn autoscaling_without_an_upper_bound_gets_a_warning() {
-    let warns = async |cluster: &OwnedCluster| cluster.get("/events").await.to_string().contains("scales nothing");
-    for (fields, expected) in [(json!({"labels": {"auto_scaling_enabled": true}}), true), (labels(true, 4), false), (json!({}), false)] {
+    let warns =
+        async |cluster: &OwnedCluster| cluster.get("/events").await.to_string().contains("scales nothing");
+    for (fields, expected) in [
+        (json!({"labels": {"auto_scaling_enabled": true}}), true),
+        (labels(true, 4), false),
+        (json!({}), false),
+    ] {
         assert_eq!(warns(&OwnedCluster::create("heat", "kubernetes", fields).await).await, expected);
     }
     let cluster = OwnedCluster::create("openstack", "kubernetes", json!({"docker_volume_size": 5})).await;
@@ -101,7 +124,11 @@ async fn a_registered_node_is_removed_by_its_system_uuid_in_either_case() {
     let server = node(false, 0).external_id.unwrap();
     for system_uuid in [server.clone(), server.to_uppercase()] {
         let (cluster, group) = cluster().await;
-        let accepted = cluster.resize(json!({"node_count": 1, "nodes_to_remove": [system_uuid], "nodegroup": group})).await.is(202).json();
+        let accepted = cluster
+            .resize(json!({"node_count": 1, "nodes_to_remove": [system_uuid], "nodegroup": group}))
+            .await
+            .is(202)
+            .json();
         assert_decodes(&accepted);
         let waiting = cluster.end(State::Succeeded).await.roll.unwrap().waiting;
         assert_eq!(waiting.iter().map(|machine| &machine.external_id).collect::<Vec<_>>(), [&server]);
@@ -110,7 +137,8 @@ async fn a_registered_node_is_removed_by_its_system_uuid_in_either_case() {
 
 #[tokio::test]
 async fn a_node_that_never_got_a_server_is_removed_by_its_index() {
-    // The autoscaler gives up on a node when Heat reports its failure, or after a timeout while the resize is still running.
+    // The autoscaler gives up on a node when Heat reports its failure, or after a timeout while the resize is
+    // still running.
     for failed in [true, false] {
         let (cluster, group) = cluster().await;
         cluster.resize(json!({"node_count": 3, "nodegroup": group})).await.is(202);
@@ -119,7 +147,8 @@ async fn a_node_that_never_got_a_server_is_removed_by_its_index() {
         }
         cluster.resize(json!({"node_count": 2, "nodes_to_remove": ["2"], "nodegroup": group})).await.is(202);
         let waiting = cluster.end(State::Succeeded).await.roll.unwrap().waiting;
-        let indexes: Vec<_> = waiting.iter().map(|machine| Machine::unobserved_index(&machine.external_id)).collect();
+        let indexes: Vec<_> =
+            waiting.iter().map(|machine| Machine::unobserved_index(&machine.external_id)).collect();
         assert_eq!(indexes, [Some(("default-worker", 2))]);
     }
 }
@@ -134,5 +163,8 @@ async fn the_health_report_of_magnums_auto_healer_is_accepted() {
     ]);
     cluster.server.patch(&cluster.path, &patch.to_string()).at("latest").send().await.is(202);
     let shown = cluster.get("").await;
-    assert_eq!((&shown["health_status"], &shown["health_status_reason"]), (&json!("UNHEALTHY"), &json!({"minion-000000.Ready": "False"})));
+    assert_eq!(
+        (&shown["health_status"], &shown["health_status_reason"]),
+        (&json!("UNHEALTHY"), &json!({"minion-000000.Ready": "False"}))
+    );
 }

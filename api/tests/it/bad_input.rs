@@ -1,7 +1,8 @@
-//! Bad input on every route must get a 4xx with a reason: never a panic, a 500, or data of another project. Routes come from the route
-//! table, so new ones are covered automatically.
+//! Bad input on every route must get a 4xx with a reason: never a panic, a 500, or data of another project.
+//! Routes come from the route table, so new ones are covered automatically.
 //!
-//! Bad bodies are sent to existing objects by an authorized caller, because a 403 or 404 would not test the body.
+//! Bad bodies are sent to existing objects by an authorized caller, because a 403 or 404 would not test the
+//! body.
 
 use serde_json::Value;
 
@@ -68,7 +69,10 @@ fn bodies() -> Vec<Vec<u8>> {
     bodies.push(vec![0; 64]);
     bodies.push("[".repeat(100_000).into_bytes());
     bodies.push("{\"a\":".repeat(100_000).into_bytes());
-    bodies.push(format!("{{{}\"z\":1}}", (0..50_000).map(|n| format!("\"k{n}\":1,")).collect::<String>()).into_bytes());
+    bodies.push(
+        format!("{{{}\"z\":1}}", (0..50_000).map(|n| format!("\"k{n}\":1,")).collect::<String>())
+            .into_bytes(),
+    );
     bodies.push(format!("{{\"name\":\"{}\"}}", "n".repeat(300)).into_bytes());
     bodies.push(format!("{{\"name\":\"{}\"}}", "n".repeat(2 << 20)).into_bytes());
     bodies
@@ -143,7 +147,8 @@ fn harmless(what: &str, answer: &Answer) {
     if status < 400 {
         return;
     }
-    let body: Value = serde_json::from_str(&answer.text).unwrap_or_else(|error| panic!("{what}: {error}: {}", answer.text));
+    let body: Value =
+        serde_json::from_str(&answer.text).unwrap_or_else(|error| panic!("{what}: {error}: {}", answer.text));
     if status == 401 {
         assert!(body["error"]["message"].as_str().is_some_and(|text| !text.is_empty()), "{what}: {body}");
     } else {
@@ -164,11 +169,18 @@ async fn with_foreign_objects() -> (Server, Vec<String>) {
 /// Creates those objects on a server that has an owner.
 async fn foreign_objects(server: &Server) -> Vec<String> {
     let mut uuids = Vec::new();
-    let template = format!(r#"{{"name":"{SECRET}","coe":"swarm","image_id":"{SECRET}","labels":{{"{SECRET}":"{SECRET}"}}}}"#);
+    let template = format!(
+        r#"{{"name":"{SECRET}","coe":"swarm","image_id":"{SECRET}","labels":{{"{SECRET}":"{SECRET}"}}}}"#
+    );
     let cluster = format!(r#"{{"name":"{SECRET}","cluster_template_id":"{SECRET}"}}"#);
     let node = format!(r#"{{"type":"{SECRET}"}}"#);
     let container = format!(r#"{{"name":"{SECRET}","image":"{SECRET}","bay_uuid":"{SECRET}"}}"#);
-    for (path, body) in [("/v1/baymodels", template), ("/v1/clusters", cluster), ("/v1/nodes", node), ("/v1/containers", container)] {
+    for (path, body) in [
+        ("/v1/baymodels", template),
+        ("/v1/clusters", cluster),
+        ("/v1/nodes", node),
+        ("/v1/containers", container),
+    ] {
         let made = server.post(path, &body).as_("other").send().await;
         assert!(made.status.is_success(), "{}", made.text);
         uuids.push(made.json()["uuid"].as_str().unwrap().to_owned());
@@ -179,12 +191,20 @@ async fn foreign_objects(server: &Server) -> Vec<String> {
 
 /// Substitutes `name` for every parameter of a path pattern.
 fn filled(pattern: &str, name: &str) -> String {
-    pattern.split('/').map(|part| if part.starts_with('{') { name } else { part }).collect::<Vec<_>>().join("/")
+    pattern
+        .split('/')
+        .map(|part| if part.starts_with('{') { name } else { part })
+        .collect::<Vec<_>>()
+        .join("/")
 }
 
 /// Returns the token of an authorized caller.
 fn token(pattern: &str) -> &'static str {
-    if pattern.starts_with("/v1/jeroboam") && !pattern.ends_with("watch") || pattern.ends_with("mservices") { "admin" } else { "member" }
+    if pattern.starts_with("/v1/jeroboam") && !pattern.ends_with("watch") || pattern.ends_with("mservices") {
+        "admin"
+    } else {
+        "member"
+    }
 }
 
 /// Sends the request. Streams are not read, because they never end.
@@ -200,12 +220,16 @@ fn streams(path: &str) -> bool {
 /// A method, its pattern, and a path that fits it.
 type Target = (&'static str, &'static str, String);
 
-/// Returns every route with existing objects in its path, except deletions, which ignore the body and would succeed.
+/// Returns every route with existing objects in its path, except deletions, which ignore the body and would
+/// succeed.
 async fn targets(stage: &Fixture) -> Vec<Target> {
     let mut cast = Placeholders::from([("member".to_owned(), "1".to_owned())]);
     let operations = stage.path("/v1/clusters/{cluster}/operations", &mut cast).await;
     let operations = stage.server.get(&operations).send().await.is(200).json();
-    cast.insert("operation".to_owned(), operations["operations"][0]["operation"].as_str().unwrap().to_owned());
+    cast.insert(
+        "operation".to_owned(),
+        operations["operations"][0]["operation"].as_str().unwrap().to_owned(),
+    );
     let mut targets = Vec::new();
     for (method, pattern) in api::routes() {
         if method != "DELETE" && !streams(pattern) {
@@ -225,7 +249,8 @@ fn allowed<'s>(server: &'s Server, (method, pattern, path): &Target) -> RequestB
 async fn belongings(server: &Server, targets: &[Target]) -> Vec<Value> {
     let mut shown = Vec::new();
     for target @ (method, pattern, _) in targets {
-        let lists = ["/detail", "/nodegroups", "{cluster}/operations"].iter().any(|end| pattern.ends_with(end));
+        let lists =
+            ["/detail", "/nodegroups", "{cluster}/operations"].iter().any(|end| pattern.ends_with(end));
         let changes = targets.iter().any(|(method, other, _)| *method == "PATCH" && other == pattern);
         // A CA rotation would appear among the cluster's operations.
         if *method == "GET" && (lists || changes) && !pattern.starts_with("/v1/certificates") {
@@ -254,7 +279,12 @@ async fn bad_bodies_on_every_route() {
             let what = described(method, path, body);
             let answer = send(&what, allowed(server, target).body(body.clone())).await;
             harmless(&what, &answer);
-            assert!(matches!(answer.status.as_u16(), 400 | 413), "{what} is not refused for its body: {} {}", answer.status, answer.text);
+            assert!(
+                matches!(answer.status.as_u16(), 400 | 413),
+                "{what} is not refused for its body: {} {}",
+                answer.status,
+                answer.text
+            );
         }
     }
     assert_eq!(belongings(server, &targets).await, before, "what was refused has changed something");
@@ -270,7 +300,10 @@ async fn deletions_with_bad_bodies_and_changes_without_any() {
         if method == "DELETE" {
             for body in &bodies {
                 let what = described(method, &path, body);
-                harmless(&what, &send(&what, server.ask(method, &path).as_(token(pattern)).body(body.clone())).await);
+                harmless(
+                    &what,
+                    &send(&what, server.ask(method, &path).as_(token(pattern)).body(body.clone())).await,
+                );
             }
         } else if method != "GET" && !pattern.starts_with("/v1/jeroboam") {
             let answer = send(&path, server.ask(method, &path)).await;
@@ -306,7 +339,11 @@ async fn bad_names_queries_and_headers_on_every_route() {
         }
         for (name, value) in HEADERS {
             if streams(pattern)
-                && (name == "accept" || name == "expect" || name.starts_with("content") || name == "if-match" || name == "idempotency-key")
+                && (name == "accept"
+                    || name == "expect"
+                    || name.starts_with("content")
+                    || name == "if-match"
+                    || name == "idempotency-key")
             {
                 continue;
             }
@@ -321,7 +358,8 @@ async fn bad_names_queries_and_headers_on_every_route() {
 #[tokio::test]
 async fn every_route_needs_a_token_and_a_sufficient_role() {
     let (server, _) = with_foreign_objects().await;
-    const PUBLIC: [&str; 8] = ["/", "/v1", "/healthcheck", "/livez", "/readyz", "/metrics", "/openapi.json", "/docs"];
+    const PUBLIC: [&str; 8] =
+        ["/", "/v1", "/healthcheck", "/livez", "/readyz", "/metrics", "/openapi.json", "/docs"];
     for (method, pattern) in api::routes() {
         if PUBLIC.contains(&pattern) {
             continue;
@@ -337,11 +375,15 @@ async fn every_route_needs_a_token_and_a_sufficient_role() {
         }
         let body = match method {
             "PATCH" => "[]",
-            "POST" if pattern.ends_with("templates") || pattern.ends_with("baymodels") => r#"{"coe":"swarm","image_id":"i"}"#,
+            "POST" if pattern.ends_with("templates") || pattern.ends_with("baymodels") => {
+                r#"{"coe":"swarm","image_id":"i"}"#
+            }
             "POST" if pattern.ends_with("clusters") => r#"{"cluster_template_id":"t"}"#,
             "POST" if pattern.ends_with("bays") => r#"{"baymodel_id":"t"}"#,
             "POST" if pattern.ends_with("containers") => r#"{"image":"i","bay_uuid":"c"}"#,
-            "POST" if ["pods", "services", "rcs"].iter().any(|name| pattern.ends_with(name)) => r#"{"bay_uuid":"c","manifest":"m"}"#,
+            "POST" if ["pods", "services", "rcs"].iter().any(|name| pattern.ends_with(name)) => {
+                r#"{"bay_uuid":"c","manifest":"m"}"#
+            }
             "POST" => "{}",
             _ => "",
         };

@@ -52,16 +52,26 @@ fn look<T>(pem: &str, look: impl FnOnce(&X509Certificate<'_>) -> T) -> T {
 async fn cluster_has_a_ca_per_purpose_from_creation() {
     let server = with_template().await;
     kube(&server).await;
-    let made = server.post("/v1/clusters", r#"{"name":"r","cluster_template_id":"kube"}"#).send().await.is(202).json();
+    let made = server
+        .post("/v1/clusters", r#"{"name":"r","cluster_template_id":"kube"}"#)
+        .send()
+        .await
+        .is(202)
+        .json();
     let shown = server.get("/v1/certificates/r").send().await.is(200);
     assert!(shown.header("etag").is_some());
     let shown = shown.json();
     let uuid = &made["uuid"];
     let href = format!("http://test:9511/v1/certificates/{}", uuid.as_str().unwrap());
-    assert_eq!((&shown["cluster_uuid"], &shown["bay_uuid"], &shown["links"][0]["href"]), (uuid, uuid, &json!(href)));
+    assert_eq!(
+        (&shown["cluster_uuid"], &shown["bay_uuid"], &shown["links"][0]["href"]),
+        (uuid, uuid, &json!(href))
+    );
     assert_eq!(shown.as_object().unwrap().len(), 4, "nothing else: {shown}");
     let main = authority(&server, "").await;
-    look(&main, |parsed| assert!(parsed.is_ca() && parsed.subject().to_string().starts_with("CN=kubernetes authority ")));
+    look(&main, |parsed| {
+        assert!(parsed.is_ca() && parsed.subject().to_string().starts_with("CN=kubernetes authority "))
+    });
     let etcd = authority(&server, "?ca_cert_type=etcd").await;
     let front = authority(&server, "?ca_cert_type=front-proxy").await;
     assert!(main != etcd && main != front && etcd != front);
@@ -74,7 +84,9 @@ async fn cluster_has_a_ca_per_purpose_from_creation() {
     server.get("/v1/certificates/nothing").send().await.is(404);
     // A swarm has no etcd and no front proxy, so one CA serves all purposes.
     server.post("/v1/clusters", r#"{"name":"s","cluster_template_id":"t"}"#).send().await.is(202);
-    let of = async |query: &str| server.get(&format!("/v1/certificates/s{query}")).send().await.is(200).json()["pem"].clone();
+    let of = async |query: &str| {
+        server.get(&format!("/v1/certificates/s{query}")).send().await.is(200).json()["pem"].clone()
+    };
     let main = of("").await;
     assert_eq!(of("?ca_cert_type=etcd").await, main);
     let etcd = json!({"cluster_uuid": "s", "csr": REQUEST, "ca_cert_type": "etcd"}).to_string();
@@ -95,7 +107,10 @@ async fn requests_are_signed() {
         let signed = server.post("/v1/certificates", &named).send().await.is(201);
         assert!(signed.header("location").is_none());
         let signed = signed.json();
-        assert_eq!((&signed["csr"], &signed["cluster_uuid"], &signed["bay_uuid"]), (&json!(REQUEST), &json!(uuid), &json!(uuid)));
+        assert_eq!(
+            (&signed["csr"], &signed["cluster_uuid"], &signed["bay_uuid"]),
+            (&json!(REQUEST), &json!(uuid), &json!(uuid))
+        );
         let pem = signed["pem"].as_str().unwrap();
         assert!(signed_by(pem, &main));
         look(pem, |parsed| assert_eq!(parsed.subject().to_string(), "CN=admin, O=system:masters"));
@@ -114,17 +129,26 @@ async fn requests_are_signed() {
 
 #[tokio::test]
 async fn the_operator_limits_the_lifetime_of_signed_and_issued_certificates() {
-    let server = Server::start_with(|settings| settings.certificate_lifetime = std::time::Duration::from_secs(30 * 86_400)).await;
+    let server = Server::start_with(|settings| {
+        settings.certificate_lifetime = std::time::Duration::from_secs(30 * 86_400)
+    })
+    .await;
     kube(&server).await;
     owner::start(&server);
     server.post("/v1/clusters", r#"{"name":"r","cluster_template_id":"kube"}"#).send().await.is(202);
     settled(&server, "/v1/clusters/r", "CREATE_COMPLETE").await;
-    let days =
-        |pem: &str| look(pem, |parsed| (parsed.validity().not_after.timestamp() - parsed.validity().not_before.timestamp()) / 86_400);
+    let days = |pem: &str| {
+        look(pem, |parsed| {
+            (parsed.validity().not_after.timestamp() - parsed.validity().not_before.timestamp()) / 86_400
+        })
+    };
     let signed = server.post("/v1/certificates", &body("r", REQUEST)).send().await.is(201).json();
     let config = server.get("/v1/clusters/r/kubeconfig").send().await.is(200).json();
     let issued = decoded(&config, "users", "user", "client-certificate-data");
-    assert_eq!([signed["pem"].as_str().unwrap(), &issued, &authority(&server, "").await].map(days), [30, 30, 1825]);
+    assert_eq!(
+        [signed["pem"].as_str().unwrap(), &issued, &authority(&server, "").await].map(days),
+        [30, 30, 1825]
+    );
 }
 
 #[tokio::test]
@@ -153,9 +177,13 @@ async fn invalid_signing_requests_are_refused() {
 #[tokio::test]
 async fn only_creator_and_admins_get_certificates() {
     let (server, _) = made().await;
-    for (who, read, sign) in
-        [("member", 200, 201), ("admin", 200, 201), ("colleague", 403, 403), ("reader", 403, 403), ("nobody", 403, 403)]
-    {
+    for (who, read, sign) in [
+        ("member", 200, 201),
+        ("admin", 200, 201),
+        ("colleague", 403, 403),
+        ("reader", 403, 403),
+        ("nobody", 403, 403),
+    ] {
         server.get("/v1/certificates/r").as_(who).send().await.is(read);
         server.post("/v1/certificates", &body("r", REQUEST)).as_(who).send().await.is(sign);
     }
@@ -202,14 +230,22 @@ async fn a_member_without_the_key_serves_all_but_secrets() {
     let bare = server.beside(|_| ());
     let busy = |answer: Answer| {
         let answer = answer.is(503);
-        assert!(answer.header("retry-after").is_some() && answer.text.contains("secrets.key_file"), "{}", answer.text);
+        assert!(
+            answer.header("retry-after").is_some() && answer.text.contains("secrets.key_file"),
+            "{}",
+            answer.text
+        );
     };
     // The certificate is no secret.
     server.get("/v1/certificates/r").send_to(&bare).await.is(200);
     busy(server.post("/v1/certificates", &body("r", REQUEST)).send_to(&bare).await);
     busy(server.ask("PATCH", "/v1/certificates/r").send_to(&bare).await);
     // Its clusters have no CA until another member rotates it.
-    server.post("/v1/clusters", r#"{"name":"bare","cluster_template_id":"kube"}"#).send_to(&bare).await.is(202);
+    server
+        .post("/v1/clusters", r#"{"name":"bare","cluster_template_id":"kube"}"#)
+        .send_to(&bare)
+        .await
+        .is(202);
     settled(&server, "/v1/clusters/bare", "CREATE_COMPLETE").await;
     let none = server.get("/v1/certificates/bare").send().await.is(404);
     assert!(none.text.contains("rotate its certificates"), "{}", none.text);
@@ -258,12 +294,19 @@ async fn a_kubeconfig_is_ready_to_use() {
     assert_eq!(config["contexts"][0], json!({"name": "k", "context": {"cluster": "k", "user": "admin"}}));
     assert_eq!(config["clusters"][0]["cluster"]["server"], "tcp://192.0.2.1:2376");
     let shown = server.get("/v1/certificates/k").send().await.is(200).json();
-    assert_eq!(decoded(&config, "clusters", "cluster", "certificate-authority-data"), shown["pem"].as_str().unwrap());
+    assert_eq!(
+        decoded(&config, "clusters", "cluster", "certificate-authority-data"),
+        shown["pem"].as_str().unwrap()
+    );
     let certificate = decoded(&config, "users", "user", "client-certificate-data");
     assert!(signed_by(&certificate, shown["pem"].as_str().unwrap()));
     look(&certificate, |parsed| assert_eq!(parsed.subject().to_string(), "O=system:masters, CN=admin"));
     assert!(decoded(&config, "users", "user", "client-key-data").starts_with("-----BEGIN PRIVATE KEY-----"));
-    assert_ne!(server.get(path).send().await.is(200).json()["users"], config["users"], "nothing is kept of the key");
+    assert_ne!(
+        server.get(path).send().await.is(200).json()["users"],
+        config["users"],
+        "nothing is kept of the key"
+    );
     for (who, status) in [("admin", 200), ("colleague", 403), ("reader", 403), ("other", 404)] {
         server.get(path).as_(who).send().await.is(status);
     }
@@ -282,7 +325,10 @@ async fn a_kubeconfig_is_ready_to_use() {
     server.post("/v1/clusters", r#"{"name":"o","cluster_template_id":"open"}"#).send().await.is(202);
     settled(&server, "/v1/clusters/o", "CREATE_COMPLETE").await;
     let config = server.get("/v1/clusters/o/kubeconfig").send().await.is(200).json();
-    assert_eq!((&config["users"][0]["user"], &config["clusters"][0]["cluster"]), (&json!({}), &json!({"server": "tcp://192.0.2.1:2376"})));
+    assert_eq!(
+        (&config["users"][0]["user"], &config["clusters"][0]["cluster"]),
+        (&json!({}), &json!({"server": "tcp://192.0.2.1:2376"}))
+    );
     server.ask("PATCH", "/v1/certificates/o").send().await.is(400);
     server.get("/v1/certificates/o").send().await.is(200);
 }

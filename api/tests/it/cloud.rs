@@ -15,7 +15,11 @@ pub(crate) const ADMIN: &[&str] = &["admin", "member", "reader"];
 pub(crate) async fn start(tokens: &[(&str, &str, &str, &[&str])]) -> Backend {
     let backend = Backend::start_cloud().await.unwrap();
     for (token, user, project, roles) in tokens {
-        backend.cloud(|cloud| cloud.identity.add_token(token, cloud::describe_token(user, cloud::Scope::Project(project), roles)));
+        backend.cloud(|cloud| {
+            cloud
+                .identity
+                .add_token(token, cloud::describe_token(user, cloud::Scope::Project(project), roles))
+        });
     }
     backend
 }

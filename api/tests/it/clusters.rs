@@ -39,12 +39,17 @@ fn uuid(answer: &Answer) -> String {
 #[tokio::test]
 async fn a_cluster_is_accepted_and_shown_at_once() {
     let server = with_template().await;
-    let body =
-        r#"{"name":"c1","cluster_template_id":"t","node_count":"2","labels":{"y":"3","z":true},"merge_labels":true,"create_timeout":null}"#;
+    let body = r#"{"name":"c1","cluster_template_id":"t","node_count":"2","labels":{"y":"3","z":true},"merge_labels":true,"create_timeout":null}"#;
     let made = server.post("/v1/clusters", body).send().await.is(202);
     assert_eq!(made.json().as_object().unwrap().len(), 1);
     assert!(made.header("location").is_none());
-    let shown = server.get("/v1/clusters/c1").header("openstack-api-version", "container-infra latest").send().await.is(200).json();
+    let shown = server
+        .get("/v1/clusters/c1")
+        .header("openstack-api-version", "container-infra latest")
+        .send()
+        .await
+        .is(200)
+        .json();
     assert_eq!(shown["uuid"], made.json()["uuid"]);
     assert_eq!(shown["status"], "CREATE_IN_PROGRESS");
     assert_eq!((&shown["node_count"], &shown["master_count"]), (&json!(2), &json!(1)));
@@ -92,7 +97,11 @@ async fn a_cluster_is_accepted_and_shown_at_once() {
 #[tokio::test]
 async fn microversion_decides_bay_status_codes_and_zero_values() {
     let server = with_template().await;
-    let bay = server.post("/v1/bays", r#"{"name":"b1","baymodel_id":"t","bay_create_timeout":"10"}"#).send().await.is(201);
+    let bay = server
+        .post("/v1/bays", r#"{"name":"b1","baymodel_id":"t","bay_create_timeout":"10"}"#)
+        .send()
+        .await
+        .is(201);
     assert_eq!(bay.json()["status"], "CREATE_IN_PROGRESS");
     assert_eq!(bay.json()["bay_create_timeout"], 10);
     assert_eq!(bay.header("location").unwrap(), format!("http://test:9511/v1/bays/{}", uuid(&bay)));
@@ -198,8 +207,16 @@ pub(crate) async fn settled(server: &Server, path: &str, status: &str) -> serde_
 #[tokio::test]
 async fn invalid_creates_are_refused_immediately() {
     let server = with_template().await;
-    server.post("/v1/clustertemplates", r#"{"name":"k","coe":"kubernetes","image_id":"i"}"#).send().await.is(201);
-    server.post("/v1/clustertemplates", r#"{"name":"h","coe":"swarm","image_id":"i","driver":"heat"}"#).send().await.is(201);
+    server
+        .post("/v1/clustertemplates", r#"{"name":"k","coe":"kubernetes","image_id":"i"}"#)
+        .send()
+        .await
+        .is(201);
+    server
+        .post("/v1/clustertemplates", r#"{"name":"h","coe":"swarm","image_id":"i","driver":"heat"}"#)
+        .send()
+        .await
+        .is(201);
     let refused = server.post("/v1/clusters", r#"{"cluster_template_id":"k"}"#).send().await.is(400);
     assert!(refused.text.contains("kubernetes needs driver openstack or heat"), "{}", refused.text);
     server.post("/v1/clusters", r#"{"cluster_template_id":"h"}"#).send().await.is(400);
@@ -230,7 +247,9 @@ async fn invalid_creates_are_refused_immediately() {
 async fn concurrent_creates_fill_the_quota_exactly() {
     let server = Server::start_with(|settings| settings.default_quota = 5).await;
     server.post("/v1/clustertemplates", r#"{"name":"t","coe":"swarm","image_id":"i"}"#).send().await.is(201);
-    let creates = (0..40).map(|_| async { server.post("/v1/clusters", r#"{"cluster_template_id":"t"}"#).send().await.status.as_u16() });
+    let creates = (0..40).map(|_| async {
+        server.post("/v1/clusters", r#"{"cluster_template_id":"t"}"#).send().await.status.as_u16()
+    });
     let mut answers = futures::future::join_all(creates).await;
     answers.sort_unstable();
     assert_eq!(answers, [vec![202; 5], vec![403; 35]].concat());

@@ -1,4 +1,5 @@
-//! The web console's routes, and the API additions that it uses. `tests/console` tests the pages in a browser.
+//! The web console's routes, and the API additions that it uses. `tests/console` tests the pages in a
+//! browser.
 
 use std::{path::Path, time::Duration};
 
@@ -19,11 +20,15 @@ use crate::{
     server::{Answer, Server},
 };
 
-const LOGIN: &str =
-    r#"{"username":"demo","password":"hunter2","project_name":"demo","user_domain_name":"Default","project_domain_name":"Default"}"#;
+const LOGIN: &str = r#"{"username":"demo","password":"hunter2","project_name":"demo","user_domain_name":"Default","project_domain_name":"Default"}"#;
 
 fn names(answer: &Answer, collection: &str) -> Vec<String> {
-    answer.json()[collection].as_array().unwrap().iter().map(|row| row["name"].as_str().unwrap().to_owned()).collect()
+    answer.json()[collection]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|row| row["name"].as_str().unwrap().to_owned())
+        .collect()
 }
 
 fn next_path(answer: &Answer) -> String {
@@ -38,12 +43,18 @@ async fn every_file_is_served_with_a_strict_policy_unless_the_console_is_off() {
     let off = server.beside(|settings| settings.console = false);
     for entry in std::fs::read_dir(Path::new("src/console/assets")).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
-        let path =
-            if matches!(name.as_str(), "index.html" | "reload.js") { "/console/".to_owned() } else { format!("/console/assets/{name}") };
+        let path = if matches!(name.as_str(), "index.html" | "reload.js") {
+            "/console/".to_owned()
+        } else {
+            format!("/console/assets/{name}")
+        };
         let answer = server.get(&path).anonymous().send_to(&on).await.is(200);
         let policy = answer.header("content-security-policy").unwrap();
         assert!(policy.contains("default-src 'none'") && !policy.contains("unsafe"), "{policy}");
-        assert_eq!((answer.header("x-content-type-options"), answer.header("set-cookie")), (Some("nosniff"), None));
+        assert_eq!(
+            (answer.header("x-content-type-options"), answer.header("set-cookie")),
+            (Some("nosniff"), None)
+        );
         server.get(&path).anonymous().send_to(&off).await.is(404);
     }
     for path in ["/console/assets/missing.js", "/console/assets/..%2Fmod.rs", "/console/assets/index.html"] {
@@ -59,8 +70,11 @@ async fn the_page_follows_only_a_plain_prefix_of_a_trusted_proxy() {
     let server = Server::start().await;
     let direct = server.beside(|_| ());
     let proxied = server.beside(|settings| settings.trust_forwarded = true);
-    for (router, prefix, expected) in [(&proxied, "/magnum/", "/magnum"), (&proxied, "/\"><b>", ""), (&direct, "/magnum", "")] {
-        let page = server.get("/console").header("x-forwarded-prefix", prefix).send_to(router).await.is(200).text;
+    for (router, prefix, expected) in
+        [(&proxied, "/magnum/", "/magnum"), (&proxied, "/\"><b>", ""), (&direct, "/magnum", "")]
+    {
+        let page =
+            server.get("/console").header("x-forwarded-prefix", prefix).send_to(router).await.is(200).text;
         assert!(page.contains(&format!("src=\"{expected}/console/assets/main.js\"")), "{page}");
     }
 }
@@ -70,9 +84,15 @@ async fn the_session_reflects_the_policy() {
     let server = Server::start().await;
     let router = server.beside(|_| ());
     server.get("/console/session").anonymous().send_to(&router).await.is(401);
-    for (token, operator, creates) in [("admin", true, true), ("member", false, true), ("reader", false, false)] {
+    for (token, operator, creates) in
+        [("admin", true, true), ("member", false, true), ("reader", false, false)]
+    {
         let session = server.get("/console/session").as_(token).send_to(&router).await.is(200).json();
-        assert_eq!((&session["operator"], &session["allowed"]["cluster:create"]), (&json!(operator), &json!(creates)), "{token}");
+        assert_eq!(
+            (&session["operator"], &session["allowed"]["cluster:create"]),
+            (&json!(operator), &json!(creates)),
+            "{token}"
+        );
     }
 }
 
@@ -82,14 +102,23 @@ async fn logins_hide_keystone_failures_and_are_rate_limited() {
     backend.cloud(|cloud| cloud.resources.find_mut("users", "demo").unwrap()["password"] = json!("hunter2"));
     let identity = cloud::identity(&backend, KeystoneSettings::default());
     let server = Server::start().await;
-    let router: Router = api::router(api::App::new(server.handle.clone(), identity, api::Policy::default(), api::Settings::default()));
+    let router: Router = api::router(api::App::new(
+        server.handle.clone(),
+        identity,
+        api::Policy::default(),
+        api::Settings::default(),
+    ));
     let login = async |body: &str| server.post("/console/login", body).anonymous().send_to(&router).await;
 
     let issued = login(LOGIN).await.is(201);
     assert!(issued.json()["token"].is_string());
     assert_eq!((issued.header("cache-control"), issued.header("set-cookie")), (Some("no-store"), None));
     let elsewhere = login(&LOGIN.replace('{', r#"{"auth_url":"http://keystone.invalid","#)).await.is(400);
-    assert!(elsewhere.text.contains("unknown field") && !elsewhere.text.contains("hunter2"), "{}", elsewhere.text);
+    assert!(
+        elsewhere.text.contains("unknown field") && !elsewhere.text.contains("hunter2"),
+        "{}",
+        elsewhere.text
+    );
     backend.cloud(|cloud| cloud.faults.inject(Service::Keystone, Fault::Error(500, "no database")));
     assert!(!login(LOGIN).await.is(503).text.contains("database"));
 
@@ -106,7 +135,11 @@ async fn logins_hide_keystone_failures_and_are_rate_limited() {
 async fn cluster_lists_are_filtered_by_name_and_status() {
     let server = with_template().await;
     for name in ["web-2", "db", "web-1", "web"] {
-        server.post("/v1/clusters", &json!({"name": name, "cluster_template_id": "t"}).to_string()).send().await.is(202);
+        server
+            .post("/v1/clusters", &json!({"name": name, "cluster_template_id": "t"}).to_string())
+            .send()
+            .await
+            .is(202);
     }
     let reset = r#"{"status":"CREATE_FAILED","reason":"test"}"#;
     server.post("/v1/jeroboam/clusters/web-1/reset-status", reset).as_("admin").send().await.is(200);
@@ -125,7 +158,9 @@ async fn cluster_lists_are_filtered_by_name_and_status() {
     }
     let second = server.get(&next_path(&list("?name=web*&limit=1").await)).send().await.is(200);
     assert_eq!(names(&second, "clusters"), ["web-1"]);
-    assert!(names(&server.get("/v1/clusters?name=web*").as_("other").send().await.is(200), "clusters").is_empty());
+    assert!(
+        names(&server.get("/v1/clusters?name=web*").as_("other").send().await.is(200), "clusters").is_empty()
+    );
     server.get("/v1/clusters?status=BROKEN").send().await.is(400);
     server.get("/v1/clusters?problem=perhaps").send().await.is(400);
 }
@@ -133,9 +168,12 @@ async fn cluster_lists_are_filtered_by_name_and_status() {
 #[tokio::test]
 async fn bad_health_and_a_silent_api_are_problems() {
     let cluster = OwnedCluster::create("heat", "swarm", json!({"name": "c"})).await;
-    for (health, api, expected) in
-        [(Health::Unhealthy, "ok", 1), (Health::Healthy, "ok", 0), (Health::Unknown, "refused", 1), (Health::Unknown, "ok", 0)]
-    {
+    for (health, api, expected) in [
+        (Health::Unhealthy, "ok", 1),
+        (Health::Healthy, "ok", 0),
+        (Health::Unknown, "refused", 1),
+        (Health::Unknown, "ok", 0),
+    ] {
         let health_reason = [("api".to_owned(), api.to_owned())].into();
         let observed = Some(Observed { health: Some(health.into()), health_reason, ..Observed::default() });
         cluster.observe(Observation { observed, ..Observation::default() }).await;
@@ -145,15 +183,24 @@ async fn bad_health_and_a_silent_api_are_problems() {
 }
 
 fn values(answer: Answer) -> Vec<String> {
-    answer.is(200).json()["choices"].as_array().unwrap().iter().map(|choice| choice["value"].as_str().unwrap().to_owned()).collect()
+    answer.is(200).json()["choices"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|choice| choice["value"].as_str().unwrap().to_owned())
+        .collect()
 }
 
 #[tokio::test]
 async fn choices_are_the_callers_usable_resources_up_to_a_limit() {
     let bed = bed(LookupSettings::default(), Duration::ZERO).await;
     let router = api::router(bed.server.app.clone());
-    let list = async |kind: &str, token: &str| bed.server.get(&format!("/console/choices/{kind}")).as_(token).send_to(&router).await;
-    bed.resources("images", |all| all.push(json!({"id": "i5", "name": "uploading", "os_distro": "ubuntu", "status": "queued"})));
+    let list = async |kind: &str, token: &str| {
+        bed.server.get(&format!("/console/choices/{kind}")).as_(token).send_to(&router).await
+    };
+    bed.resources("images", |all| {
+        all.push(json!({"id": "i5", "name": "uploading", "os_distro": "ubuntu", "status": "queued"}))
+    });
     for (kind, expected) in [
         ("images", &["atomic", "i3", "i4"][..]),
         ("flavors", &["diskless", "small"]),
@@ -166,7 +213,10 @@ async fn choices_are_the_callers_usable_resources_up_to_a_limit() {
     }
     assert!(values(list("keypairs", "bob").await).is_empty());
     let images = list("images", "alice").await.json();
-    assert_eq!((&images["choices"][1]["description"], &images["is_truncated"]), (&json!("twice, ubuntu"), &json!(false)));
+    assert_eq!(
+        (&images["choices"][1]["description"], &images["is_truncated"]),
+        (&json!("twice, ubuntu"), &json!(false))
+    );
     list("servers", "alice").await.is(404);
     list("images", "unknown").await.is(401);
 
@@ -186,7 +236,11 @@ async fn choices_are_the_callers_usable_resources_up_to_a_limit() {
 
 #[tokio::test]
 async fn choices_are_empty_without_their_service_and_do_not_wait_for_a_silent_one() {
-    let settings = LookupSettings { services: vec![LookupService::Nova], wait: Duration::from_millis(200), ..LookupSettings::default() };
+    let settings = LookupSettings {
+        services: vec![LookupService::Nova],
+        wait: Duration::from_millis(200),
+        ..LookupSettings::default()
+    };
     let bed = bed(settings, Duration::from_secs(3600)).await;
     let server = &bed.server;
     let router = api::router(bed.server.app.clone());
@@ -203,8 +257,13 @@ async fn nodes_are_paged_and_hidden_from_other_projects() {
     let path = format!("{}/nodes", cluster.path);
     let first = server.get(&format!("{path}?limit=1")).as_("reader").send().await.is(200);
     let second = server.get(&next_path(&first)).send().await.is(200);
-    let shown = |answer: &Answer| Value::from_iter(["name", "role", "ready"].map(|key| answer.json()["nodes"][0][key].clone()));
-    assert_eq!((shown(&first), shown(&second)), (json!(["master-000000", "master", true]), json!(["minion-000001", "worker", false])));
+    let shown = |answer: &Answer| {
+        Value::from_iter(["name", "role", "ready"].map(|key| answer.json()["nodes"][0][key].clone()))
+    };
+    assert_eq!(
+        (shown(&first), shown(&second)),
+        (json!(["master-000000", "master", true]), json!(["minion-000001", "worker", false]))
+    );
     server.get(&path).as_("other").send().await.is(404);
     server.get(&path).as_("chief").send().await.is(200);
 }
@@ -214,8 +273,10 @@ async fn features_follow_the_driver_and_are_hidden_from_other_projects() {
     for (driver, has_own_nodes) in [("heat", true), ("local", false)] {
         let cluster = OwnedCluster::create(driver, "swarm", json!({"name": "c"})).await;
         let router = cluster.server.beside(|_| ());
-        let features = cluster.server.get("/console/clusters/c").as_("reader").send_to(&router).await.is(200).json();
-        let flags = ["has_own_nodes", "can_change", "has_kubeconfig", "has_snapshots"].map(|name| features[name].clone());
+        let features =
+            cluster.server.get("/console/clusters/c").as_("reader").send_to(&router).await.is(200).json();
+        let flags = ["has_own_nodes", "can_change", "has_kubeconfig", "has_snapshots"]
+            .map(|name| features[name].clone());
         assert_eq!(flags, [has_own_nodes, false, false, false], "{driver}");
         cluster.server.get("/console/clusters/c").as_("other").send_to(&router).await.is(404);
     }
@@ -227,7 +288,10 @@ async fn ownership_summary_counts_clusters_by_owner() {
     server.post("/v1/clusters", r#"{"name":"waiting","cluster_template_id":"t"}"#).send().await.is(202);
     let summary = server.get("/v1/jeroboam/ownership/summary").as_("admin").send().await.is(200);
     assert_eq!(names(&summary, "clusters"), ["owned", "waiting"]);
-    let counts = json!([{"member": null, "condition": "in_progress", "clusters": 1}, {"member": 1, "condition": "unknown", "clusters": 1}]);
+    let counts = json!([
+        {"member": null, "condition": "in_progress", "clusters": 1},
+        {"member": 1, "condition": "unknown", "clusters": 1},
+    ]);
     assert_eq!((&summary.json()["total"], &summary.json()["counts"]), (&json!(2), &counts));
     server.get("/v1/jeroboam/ownership/summary").send().await.is(403);
 }

@@ -1,4 +1,5 @@
-//! A manual benchmark of request cost: `cargo xtask cargo test --workspace --test api-it cost -- --ignored --nocapture`.
+//! A manual benchmark of request cost: `cargo xtask cargo test --workspace --test api-it cost -- --ignored
+//! --nocapture`.
 
 use std::time::Instant;
 
@@ -43,7 +44,11 @@ async fn cost_of_many_bays() {
     let directory = tempfile::tempdir().unwrap();
     let disk = RocksDisk::open(directory.path().join("data")).unwrap();
     let server = Server::start_on(disk, |settings| settings.default_quota = u32::MAX).await;
-    server.post("/v1/baymodels", r#"{"name":"t","coe":"swarm","image_id":"i","keypair_id":"k"}"#).send().await.is(201);
+    server
+        .post("/v1/baymodels", r#"{"name":"t","coe":"swarm","image_id":"i","keypair_id":"k"}"#)
+        .send()
+        .await
+        .is(201);
     for part in 0..10 {
         let begun = Instant::now();
         let server = &server;
@@ -54,7 +59,11 @@ async fn cost_of_many_bays() {
             }
         });
         futures::future::join_all(clients).await;
-        println!("POST of a bay with {} there: {:.1} us", part * BAYS.0 / 10, begun.elapsed().as_secs_f64() * 1e7 / f64::from(BAYS.0));
+        println!(
+            "POST of a bay with {} there: {:.1} us",
+            part * BAYS.0 / 10,
+            begun.elapsed().as_secs_f64() * 1e7 / f64::from(BAYS.0)
+        );
     }
     server.handle.compact().await.unwrap();
     for path in ["/v1/bays?limit=1000", "/v1/bays/detail?limit=1000", "/v1/clusters/detail?limit=1000"] {
@@ -62,6 +71,10 @@ async fn cost_of_many_bays() {
         for _ in 0..BAYS.1 {
             server.get(path).send().await.is(200);
         }
-        println!("GET {path} of {}: {:.2} ms", BAYS.0, begun.elapsed().as_secs_f64() * 1e3 / f64::from(BAYS.1));
+        println!(
+            "GET {path} of {}: {:.2} ms",
+            BAYS.0,
+            begun.elapsed().as_secs_f64() * 1e3 / f64::from(BAYS.1)
+        );
     }
 }

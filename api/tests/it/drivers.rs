@@ -7,7 +7,12 @@ use crate::server::Server;
 async fn made(server: &Server, name: &str, rest: &str) -> u16 {
     let body = format!(r#"{{"name":"{name}","coe":"swarm","image_id":"i"{rest}}}"#);
     server.post("/v1/clustertemplates", &body).send().await.is(201);
-    server.post("/v1/clusters", &format!(r#"{{"cluster_template_id":"{name}"}}"#)).send().await.status.as_u16()
+    server
+        .post("/v1/clusters", &format!(r#"{{"cluster_template_id":"{name}"}}"#))
+        .send()
+        .await
+        .status
+        .as_u16()
 }
 
 #[tokio::test]
@@ -16,12 +21,22 @@ async fn template_must_name_a_known_driver() {
     let named = |driver: &str| format!(r#"{{"name":"n","coe":"swarm","image_id":"i","driver":"{driver}"}}"#);
     server.post("/v1/clustertemplates", &named("nonsense")).send().await.is(400);
     server.post("/v1/clustertemplates", &named("local@engine")).send().await.is(400);
-    for driver in ["local", "heat", "attach", "marathon", "racks", "swarm_fedora_atomic_v1", "mesos_ubuntu_v1"] {
+    for driver in
+        ["local", "heat", "attach", "marathon", "racks", "swarm_fedora_atomic_v1", "mesos_ubuntu_v1"]
+    {
         server.post("/v1/clustertemplates", &named(driver)).send().await.is(201);
     }
     server.post("/v1/clustertemplates", r#"{"name":"t","coe":"swarm","image_id":"i"}"#).send().await.is(201);
-    server.patch("/v1/clustertemplates/t", r#"[{"op":"add","path":"/driver","value":"nonsense"}]"#).send().await.is(400);
-    server.patch("/v1/clustertemplates/t", r#"[{"op":"add","path":"/driver","value":"racks"}]"#).send().await.is(200);
+    server
+        .patch("/v1/clustertemplates/t", r#"[{"op":"add","path":"/driver","value":"nonsense"}]"#)
+        .send()
+        .await
+        .is(400);
+    server
+        .patch("/v1/clustertemplates/t", r#"[{"op":"add","path":"/driver","value":"racks"}]"#)
+        .send()
+        .await
+        .is(200);
 }
 
 #[tokio::test]
@@ -37,15 +52,30 @@ async fn triplets_and_names_resolve_to_a_driver() {
 
 #[tokio::test]
 async fn config_restricts_the_network_drivers_of_a_coe() {
-    let server = Server::start_with(|settings| settings.network_drivers = [("kubernetes".into(), vec!["calico".into()])].into()).await;
+    let server = Server::start_with(|settings| {
+        settings.network_drivers = [("kubernetes".into(), vec!["calico".into()])].into()
+    })
+    .await;
     let template = |rest: &str| format!(r#"{{"name":"t","image_id":"i",{rest}}}"#);
     for refused in [r#""coe":"kubernetes""#, r#""coe":"kubernetes","network_driver":"cilium""#] {
         let response = server.post("/v1/clustertemplates", &template(refused)).send().await.is(400).json();
         assert!(response.to_string().contains("use one of calico"), "{response}");
     }
-    server.post("/v1/clustertemplates", &template(r#""coe":"kubernetes","network_driver":"calico""#)).send().await.is(201);
-    server.patch("/v1/clustertemplates/t", r#"[{"op":"replace","path":"/network_driver","value":"flannel"}]"#).send().await.is(400);
-    server.post("/v1/clustertemplates", &template(r#""coe":"swarm","network_driver":"flannel""#)).send().await.is(201);
+    server
+        .post("/v1/clustertemplates", &template(r#""coe":"kubernetes","network_driver":"calico""#))
+        .send()
+        .await
+        .is(201);
+    server
+        .patch("/v1/clustertemplates/t", r#"[{"op":"replace","path":"/network_driver","value":"flannel"}]"#)
+        .send()
+        .await
+        .is(400);
+    server
+        .post("/v1/clustertemplates", &template(r#""coe":"swarm","network_driver":"flannel""#))
+        .send()
+        .await
+        .is(201);
 }
 
 #[tokio::test]

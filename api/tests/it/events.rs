@@ -19,11 +19,23 @@ async fn server() -> Server {
 }
 
 async fn write(server: &Server, command: Command) {
-    server.handle.write(Write::system(command), crate::server::soon()).await.unwrap().outcome.into_result().unwrap();
+    server
+        .handle
+        .write(Write::system(command), crate::server::soon())
+        .await
+        .unwrap()
+        .outcome
+        .into_result()
+        .unwrap();
 }
 
 fn types(list: &Value) -> Vec<String> {
-    list["events"].as_array().unwrap().iter().map(|event| event["type"].as_str().unwrap().to_owned()).collect()
+    list["events"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|event| event["type"].as_str().unwrap().to_owned())
+        .collect()
 }
 
 #[tokio::test]
@@ -32,12 +44,21 @@ async fn cluster_events_are_paged_and_access_checked() {
     let told = server.get("/v1/clusters/c/events").send().await.is(200).json();
     let list = types(&told);
     assert_eq!(list.first().unwrap(), "cluster.created");
-    assert!(list.contains(&"operation.ended".to_owned()) && !list.contains(&"ownership.assigned".to_owned()), "{list:?}");
+    assert!(
+        list.contains(&"operation.ended".to_owned()) && !list.contains(&"ownership.assigned".to_owned()),
+        "{list:?}"
+    );
     let first = &told["events"][0];
-    assert_eq!((&first["user_id"], &first["outcome"], &first["name"]), (&"alice".into(), &"pending".into(), &"c".into()));
+    assert_eq!(
+        (&first["user_id"], &first["outcome"], &first["name"]),
+        (&"alice".into(), &"pending".into(), &"c".into())
+    );
     assert!(first["request_id"].as_str().unwrap().starts_with("req-"));
     let last = told["events"].as_array().unwrap().last().unwrap();
-    assert_eq!((&last["type"], &last["outcome"], &last["member"]), (&"cluster.status".into(), &"success".into(), &1.into()));
+    assert_eq!(
+        (&last["type"], &last["outcome"], &last["member"]),
+        (&"cluster.status".into(), &"success".into(), &1.into())
+    );
     let all = server.get("/v1/clusters/c/events").as_("admin").send().await.is(200).json();
     assert!(types(&all).contains(&"ownership.assigned".to_owned()), "operators see the moves");
 
@@ -91,12 +112,24 @@ async fn audit_records_stream_to_admins_with_stable_ids() {
     for _ in 0..2 {
         let mut stream = crate::watching::Stream::audit(&server, "admin", "?after=0").await.ok().unwrap();
         stream.until("magnum.cluster.create\",\"priority\":\"INFO").await;
-        stream.until("\"outcome\":\"success\",\"initiator\":{\"typeURI\":\"service/security/account/user\",\"id\":\"alice\"").await;
-        let record = stream.data().into_iter().find(|record| record["event_type"] == "magnum.cluster.create").unwrap();
+        stream
+            .until(
+                "\"outcome\":\"success\",\"initiator\":{\"typeURI\":\"service/security/account/user\",\"id\"\
+                 :\"alice\"",
+            )
+            .await;
+        let record =
+            stream.data().into_iter().find(|record| record["event_type"] == "magnum.cluster.create").unwrap();
         let payload = &record["payload"];
         assert_eq!((&payload["action"], &payload["outcome"]), (&"create".into(), &"pending".into()));
-        assert_eq!((&payload["eventType"], &payload["target"]["typeURI"]), (&"activity".into(), &"service/magnum/cluster".into()));
-        assert_eq!((&payload["target"]["name"], &payload["initiator"]["project_id"]), (&"c".into(), &"a".into()));
+        assert_eq!(
+            (&payload["eventType"], &payload["target"]["typeURI"]),
+            (&"activity".into(), &"service/magnum/cluster".into())
+        );
+        assert_eq!(
+            (&payload["target"]["name"], &payload["initiator"]["project_id"]),
+            (&"c".into(), &"a".into())
+        );
         assert_eq!(record["message_id"], payload["id"]);
         ids.push(record["message_id"].clone());
     }
@@ -114,6 +147,11 @@ async fn sinks_are_shown_and_closed_by_administrators() {
     server.ask("DELETE", "/v1/jeroboam/sinks/file").send().await.is(403);
     server.ask("DELETE", "/v1/jeroboam/sinks/file").as_("admin").send().await.is(204);
     server.ask("DELETE", "/v1/jeroboam/sinks/file").as_("admin").send().await.is(404);
-    assert!(server.get("/v1/jeroboam/sinks").as_("admin").send().await.json()["sinks"].as_array().unwrap().is_empty());
+    assert!(
+        server.get("/v1/jeroboam/sinks").as_("admin").send().await.json()["sinks"]
+            .as_array()
+            .unwrap()
+            .is_empty()
+    );
     server.get("/v1/jeroboam/sinks").send().await.is(403);
 }

@@ -19,7 +19,10 @@ async fn discovery_documents_need_no_token() {
         assert_eq!(version.json()["id"], "v1");
         assert!(version.json().get("versions").is_none());
         assert_eq!(version.json()["bays"][1]["href"], "http://test:9511/bays/");
-        assert_eq!(version.header("openstack-api-maximum-version"), Some("container-infrastructure-management 1.14"));
+        assert_eq!(
+            version.header("openstack-api-maximum-version"),
+            Some("container-infrastructure-management 1.14")
+        );
     }
     server.get("/v1").anonymous().header("openstack-api-version", "container-infra 2.0").send().await.is(406);
     for path in ["/healthcheck", "/livez", "/readyz"] {
@@ -55,7 +58,10 @@ async fn a_token_is_needed_and_only_the_token_counts() {
 async fn paths_verbs_types_and_versions() {
     let server = Server::start().await;
     let missing = server.get("/v1/nonsense").send().await.is(404);
-    assert_eq!((&missing.json()["errors"][0]["code"], &missing.json()["errors"][0]["title"]), (&json!(""), &json!("Not Found")));
+    assert_eq!(
+        (&missing.json()["errors"][0]["code"], &missing.json()["errors"][0]["title"]),
+        (&json!(""), &json!("Not Found"))
+    );
     assert!(missing.header("x-openstack-request-id").unwrap().starts_with("req-"));
     let method = server.ask("PUT", "/v1/clusters").send().await.is(405);
     assert_eq!(method.header("allow"), Some("GET, POST, DELETE"));
@@ -76,11 +82,22 @@ async fn paths_verbs_types_and_versions() {
     server.ask("POST", "/v1/nodes").typed("application/json; charset=utf-8", json).send().await.is(201);
     server.ask("POST", "/v1/nodes").typed("text/plain", json).send().await.is(415);
     server.ask("PATCH", "/v1/nodes/x").typed("application/json-patch+json", "[]").send().await.is(415);
-    server.ask("POST", "/v1/nodes").typed("application/x-www-form-urlencoded", "type=virt").send().await.is(400);
+    server
+        .ask("POST", "/v1/nodes")
+        .typed("application/x-www-form-urlencoded", "type=virt")
+        .send()
+        .await
+        .is(400);
     server.ask("POST", "/v1/nodes").body(json).header("content-encoding", "gzip").send().await.is(415);
     server.ask("GET", "/v1/nodes").body("{}").send().await.is(400);
-    server.ask("DELETE", "/v1/nodes/x").header("content-type", "application/octet-stream").send().await.is(404);
-    let special = server.get("/v1/nodes").header("openstack-api-version", "container-infra 1.99").send().await.is(406);
+    server
+        .ask("DELETE", "/v1/nodes/x")
+        .header("content-type", "application/octet-stream")
+        .send()
+        .await
+        .is(404);
+    let special =
+        server.get("/v1/nodes").header("openstack-api-version", "container-infra 1.99").send().await.is(406);
     assert_eq!(special.json()["errors"][0]["max_version"], "1.14");
     assert_eq!(special.header("openstack-api-version"), Some("container-infrastructure-management 1.99"));
     let ordinary = server.get("/v1/nodes").header("openstack-api-version", "1.3").send().await.is(406);
@@ -91,11 +108,23 @@ async fn paths_verbs_types_and_versions() {
 #[tokio::test]
 async fn nodes_are_a_plain_store() {
     let server = Server::start().await;
-    let made = server.post("/v1/nodes", r#"{"name":"n","type":"bare","image_id":"i","ironic_node_id":null}"#).send().await.is(201).json();
+    let made = server
+        .post("/v1/nodes", r#"{"name":"n","type":"bare","image_id":"i","ironic_node_id":null}"#)
+        .send()
+        .await
+        .is(201)
+        .json();
     let path = format!("/v1/nodes/{}", made["uuid"].as_str().unwrap());
-    let changed = server.patch(&path, r#"[{"op":"add","path":"/ironic_node_id","value":"x"}]"#).send().await.is(200).json();
+    let changed = server
+        .patch(&path, r#"[{"op":"add","path":"/ironic_node_id","value":"x"}]"#)
+        .send()
+        .await
+        .is(200)
+        .json();
     assert_eq!(changed["ironic_node_id"], "x");
-    assert!(server.get("/v1/nodes/detail").send().await.is(200).json()["nodes"][0].get("created_at").is_some());
+    assert!(
+        server.get("/v1/nodes/detail").send().await.is(200).json()["nodes"][0].get("created_at").is_some()
+    );
     server.get("/v1/nodes/n").send().await.is(404);
     server.ask("DELETE", &path).send().await.is(204);
     server.get(&path).send().await.is(404);
@@ -128,8 +157,10 @@ async fn links_use_the_request_host() {
 #[test]
 fn the_api_page_lists_every_route() {
     let readme = std::fs::read_to_string("../docs/reference/api.md").unwrap();
-    let named: Vec<_> = readme.lines().filter(|line| line.ends_with("` |") && line.contains("| `/")).collect();
-    let routes: Vec<_> = api::routes().iter().map(|(method, path)| format!("| {method} | `{path}` |")).collect();
+    let named: Vec<_> =
+        readme.lines().filter(|line| line.ends_with("` |") && line.contains("| `/")).collect();
+    let routes: Vec<_> =
+        api::routes().iter().map(|(method, path)| format!("| {method} | `{path}` |")).collect();
     assert_eq!(named, routes);
 }
 
@@ -149,7 +180,10 @@ fn legacy_terms_appear_only_in_allowed_files() {
             let classic = words.any(|word| matches!(word, "bay" | "bays" | "baymodel" | "baymodels"));
             // Policy rules have both old and new names.
             let rules = path.parent().is_some_and(|directory| directory.ends_with("auth/policy"));
-            if classic && !rules && !["classic.rs", "classic.js", "route.rs", "router.rs", "version.rs"].contains(&name) {
+            if classic
+                && !rules
+                && !["classic.rs", "classic.js", "route.rs", "router.rs", "version.rs"].contains(&name)
+            {
                 wrong.push(path.display().to_string());
             }
         }

@@ -1,4 +1,5 @@
-//! The route of booting nodes, and the list of a cluster's resources. The driver's tests cover the use of a valid token.
+//! The route of booting nodes, and the list of a cluster's resources. The driver's tests cover the use of a
+//! valid token.
 
 use model::{
     Command,
@@ -14,9 +15,16 @@ async fn an_invalid_token_writes_nothing_and_is_rate_limited() {
     let cluster = OwnedCluster::create("heat", "kubernetes", json!({})).await;
     let server = &cluster.server;
     let id = cluster.path.rsplit('/').next().unwrap();
-    let join = async |body: serde_json::Value| server.post("/v1/join", &body.to_string()).anonymous().send().await;
+    let join =
+        async |body: serde_json::Value| server.post("/v1/join", &body.to_string()).anonymous().send().await;
     let index = server.get(&cluster.path).send().await.index();
-    for token in ["x".to_owned(), ".".to_owned(), format!("{id}."), format!("{id}.guess"), format!("{}.guess", uuid::Uuid::nil())] {
+    for token in [
+        "x".to_owned(),
+        ".".to_owned(),
+        format!("{id}."),
+        format!("{id}.guess"),
+        format!("{}.guess", uuid::Uuid::nil()),
+    ] {
         let answer = join(json!({"token": token, "claim": "c"})).await.is(401);
         assert!(answer.text.contains("join token"), "{}", answer.text);
     }
@@ -40,13 +48,15 @@ async fn an_invalid_token_writes_nothing_and_is_rate_limited() {
 
 #[tokio::test]
 async fn unread_parts_of_a_snapshot_use_up_only_their_projects_memory() {
-    let OwnedCluster { server, id, epoch, .. } = OwnedCluster::create("openstack", "kubernetes", json!({})).await;
+    let OwnedCluster { server, id, epoch, .. } =
+        OwnedCluster::create("openstack", "kubernetes", json!({})).await;
     let name = format!("{}{}", ledger::TOKEN_PREFIX, ledger::digest("secret"));
     let changes = vec![RowChange { name, expected_revision: None, value: Some(b"{}".to_vec()) }];
     write(&server, Command::LedgerWrite(LedgerWrite { cluster: id, epoch, changes, secret: None })).await;
     crate::owner::start(&server);
     let body = json!({"token": format!("{id}.secret"), "claim": "c", "part": 0}).to_string();
-    let request = || http::Request::post("/v1/join").header("host", "test").header("content-type", "application/json");
+    let request =
+        || http::Request::post("/v1/join").header("host", "test").header("content-type", "application/json");
     let fetch = async || server.raw(request().body(body.clone().into()).unwrap()).await;
     let mut unread = Vec::new();
     for _ in 0..60 {
@@ -62,7 +72,10 @@ async fn unread_parts_of_a_snapshot_use_up_only_their_projects_memory() {
 async fn only_a_driver_with_a_ledger_lists_resources() {
     let cluster = OwnedCluster::create("openstack", "kubernetes", json!({})).await;
     let path = format!("{}/resources", cluster.path);
-    assert_eq!(cluster.server.get(&path).send().await.is(200).json(), json!({"resources": [], "nodes": [], "problems": []}));
+    assert_eq!(
+        cluster.server.get(&path).send().await.is(200).json(),
+        json!({"resources": [], "nodes": [], "problems": []})
+    );
     cluster.server.get(&path).anonymous().send().await.is(401);
     cluster.server.get(&path).as_("other").send().await.is(404);
     let cluster = OwnedCluster::create("heat", "kubernetes", json!({})).await;

@@ -76,12 +76,23 @@ impl Accounts {
             found.unwrap()["id"].as_str().unwrap().to_owned()
         };
         let mut alpha = String::new();
-        let alphas = [("member", "member"), ("colleague", "member"), ("reader", "reader"), ("admin", "admin")];
-        for (name, users) in [("alpha", alphas.as_slice()), ("beta", &[("member", "member")]), ("service", &[("admin", "admin")])] {
+        let alphas =
+            [("member", "member"), ("colleague", "member"), ("reader", "reader"), ("admin", "admin")];
+        for (name, users) in [
+            ("alpha", alphas.as_slice()),
+            ("beta", &[("member", "member")]),
+            ("service", &[("admin", "admin")]),
+        ] {
             let body = json!({ "project": { "name": format!("{name}-{word}"), "domain_id": "default" } });
             let made = id(&post(admin, "/projects", body).await, "project");
             for (who, held) in users {
-                let body = json!({ "user": { "name": format!("{name}-{who}-{word}"), "password": "pw", "domain_id": "default" } });
+                let body = json!({
+                    "user": {
+                        "name": format!("{name}-{who}-{word}"),
+                        "password": "pw",
+                        "domain_id": "default",
+                    },
+                });
                 let user = id(&post(admin, "/users", body).await, "user");
                 let path = format!("/projects/{made}/users/{user}/roles/{}", role(held));
                 admin.call(Target::KEYSTONE, Method::PUT, &path, None).await.unwrap();
@@ -114,8 +125,13 @@ impl Accounts {
     pub(crate) async fn trusted(&self, cloud: &Cloud, holder: &Session) -> (String, Session) {
         let user = holder.granted().await.unwrap().token.user.id.clone();
         let trustee = self.session(cloud, "service", "admin").granted().await.unwrap().token.user.id.clone();
-        let body = json!({ "trust": { "trustor_user_id": user, "trustee_user_id": trustee, "project_id": self.alpha,
-            "impersonation": true, "roles": [{ "name": "member" }] } });
+        let body = json!({ "trust": {
+            "trustor_user_id": user,
+            "trustee_user_id": trustee,
+            "project_id": self.alpha,
+            "impersonation": true,
+            "roles": [{ "name": "member" }],
+        } });
         let trust = id(&post(holder, "/OS-TRUST/trusts", body).await, "trust");
         let name = format!("service-admin-{}", self.word);
         let session = cloud.by_password(&name, "pw", Scope::Trust(trust.clone()));
@@ -124,8 +140,13 @@ impl Accounts {
 
     /// Returns the service's token validator.
     pub(crate) fn identity(&self, cloud: &Cloud, cache_ttl: Duration) -> Identity {
-        let settings = KeystoneSettings { cache_ttl, wait: Duration::from_secs(60), ..KeystoneSettings::default() };
-        Identity::Keystone(Arc::new(Keystone::new(self.session(cloud, "service", "admin"), settings, Arc::new(OsWallClock))))
+        let settings =
+            KeystoneSettings { cache_ttl, wait: Duration::from_secs(60), ..KeystoneSettings::default() };
+        Identity::Keystone(Arc::new(Keystone::new(
+            self.session(cloud, "service", "admin"),
+            settings,
+            Arc::new(OsWallClock),
+        )))
     }
 }
 
@@ -159,7 +180,8 @@ async fn tokens_of_every_scope_match_keystone() {
     let server = server(&cloud, &people).await;
     let member = people.session(&cloud, "alpha", "member");
 
-    let made = server.post("/v1/clustertemplates", TEMPLATE).as_(&token(&member).await).send().await.is(201).json();
+    let made =
+        server.post("/v1/clustertemplates", TEMPLATE).as_(&token(&member).await).send().await.is(201).json();
     assert_eq!(made["project_id"], people.alpha.as_str());
     let path = format!("/v1/baymodels/{}", made["uuid"].as_str().unwrap());
 

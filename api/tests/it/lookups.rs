@@ -32,7 +32,11 @@ pub(crate) async fn bed(settings: LookupSettings, takes: Duration) -> Fixture {
     bed_with(settings, takes, |_| {}).await
 }
 
-async fn bed_with(settings: LookupSettings, takes: Duration, change: impl FnOnce(&mut api::Settings)) -> Fixture {
+async fn bed_with(
+    settings: LookupSettings,
+    takes: Duration,
+    change: impl FnOnce(&mut api::Settings),
+) -> Fixture {
     let backend = cloud::start(&[]).await;
     backend.cloud(|cloud| {
         populate(cloud);
@@ -51,22 +55,33 @@ async fn bed_with(settings: LookupSettings, takes: Duration, change: impl FnOnce
 fn populate(cloud: &mut FakeCloud) {
     for user in ["alice", "bob", "member", "impersonated", "app-restricted", "app-unrestricted"] {
         let mut token = fake::describe_token(user, fake::Scope::Project(&format!("p-{user}")), cloud::MEMBER);
-        token["application_credential"] =
-            json!(user.strip_prefix("app-").map(|kind| json!({"id": "1", "restricted": kind == "restricted"})));
+        token["application_credential"] = json!(
+            user.strip_prefix("app-").map(|kind| json!({"id": "1", "restricted": kind == "restricted"}))
+        );
         if user == "impersonated" {
             token["OS-TRUST:trust"] = json!({"id": "1"});
         }
         cloud.identity.add_token(user, token);
     }
     let atomic = ("11111111-2222-3333-4444-555555555555", "atomic", Some("fedora-atomic"));
-    let images = [atomic, ("i2", "plain", None), ("i3", "twice", Some("ubuntu")), ("i4", "twice", Some("ubuntu"))];
+    let images =
+        [atomic, ("i2", "plain", None), ("i3", "twice", Some("ubuntu")), ("i4", "twice", Some("ubuntu"))];
     let flavors = [("1", "small", 20), ("2", "diskless", 0)];
-    let networks = [("n1", "public", true), ("n2", "inner", false), ("n3", "private", false), ("n4", "private", true)];
+    let networks =
+        [("n1", "public", true), ("n2", "inner", false), ("n3", "private", false), ("n4", "private", true)];
     let resources = &mut cloud.resources;
-    resources.all("images").extend(images.map(|(id, name, distro)| json!({"id": id, "name": name, "os_distro": distro})));
-    resources.all("flavors").extend(flavors.map(|(id, name, disk)| json!({"id": id, "name": name, "disk": disk})));
-    resources.all("networks").extend(networks.map(|(id, name, external)| json!({"id": id, "name": name, "router:external": external})));
-    resources.all("subnets").extend([("s1", "range"), ("s2", "two"), ("s3", "two")].map(|(id, name)| json!({"id": id, "name": name})));
+    resources
+        .all("images")
+        .extend(images.map(|(id, name, distro)| json!({"id": id, "name": name, "os_distro": distro})));
+    resources
+        .all("flavors")
+        .extend(flavors.map(|(id, name, disk)| json!({"id": id, "name": name, "disk": disk})));
+    resources.all("networks").extend(
+        networks.map(|(id, name, external)| json!({"id": id, "name": name, "router:external": external})),
+    );
+    resources.all("subnets").extend(
+        [("s1", "range"), ("s2", "two"), ("s3", "two")].map(|(id, name)| json!({"id": id, "name": name})),
+    );
     resources.add("keypairs", json!({"name": "ops", "user_id": "alice"}));
 }
 
@@ -77,8 +92,17 @@ pub(crate) async fn forgetful() -> Fixture {
 
 /// A template whose references all exist, with some fields overridden.
 pub(crate) fn template(changes: Value) -> String {
-    let mut template = json!({ "name": "web", "coe": "swarm", "image_id": "atomic", "external_network_id": "public", "flavor_id": "small",
-        "master_flavor_id": "1", "fixed_network": "inner", "fixed_subnet": "range", "keypair_id": "ops" });
+    let mut template = json!({
+        "name": "web",
+        "coe": "swarm",
+        "image_id": "atomic",
+        "external_network_id": "public",
+        "flavor_id": "small",
+        "master_flavor_id": "1",
+        "fixed_network": "inner",
+        "fixed_subnet": "range",
+        "keypair_id": "ops",
+    });
     template.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
     template.to_string()
 }
@@ -96,7 +120,11 @@ impl Fixture {
 
     /// Returns the lookups since the last call.
     fn lookups(&self) -> Vec<fake::CloudRequest> {
-        self.cloud.cloud(|cloud| cloud.faults.take_requests()).into_iter().filter(|request| request.service != Service::Keystone).collect()
+        self.cloud
+            .cloud(|cloud| cloud.faults.take_requests())
+            .into_iter()
+            .filter(|request| request.service != Service::Keystone)
+            .collect()
     }
 
     pub(crate) fn asked(&self) -> Vec<String> {
@@ -123,7 +151,11 @@ pub(crate) fn refused(answer: Answer, status: u16, word: &str) {
 #[tokio::test]
 async fn existing_resources_are_accepted_and_image_sets_the_distro() {
     let bed = forgetful().await;
-    let made = bed.post("/v1/clustertemplates", &template(json!({ "cluster_distro": "made-up" }))).await.is(201).json();
+    let made = bed
+        .post("/v1/clustertemplates", &template(json!({ "cluster_distro": "made-up" })))
+        .await
+        .is(201)
+        .json();
     assert_eq!(made["cluster_distro"], "fedora-atomic");
     bed.post("/v1/clusters", &cluster(json!({}))).await.is(202);
     let by_id = template(json!({ "name": "id", "image_id": "11111111-2222-3333-4444-555555555555" }));
@@ -133,7 +165,9 @@ async fn existing_resources_are_accepted_and_image_sets_the_distro() {
 /// Puts the template's subnet into its network.
 pub(crate) fn place_subnet(bed: &Fixture) {
     bed.cloud.cloud(|cloud| {
-        let network = cloud.resources.list("networks").iter().find(|network| network["name"] == "inner").unwrap()["id"].clone();
+        let network =
+            cloud.resources.list("networks").iter().find(|network| network["name"] == "inner").unwrap()["id"]
+                .clone();
         let subnet = &mut cloud.resources.all("subnets")[0];
         subnet["network_id"] = network;
         subnet["cidr"] = "192.0.2.0/24".into();
@@ -147,43 +181,89 @@ async fn a_label_that_names_a_missing_resource_is_refused_in_creations_changes_a
     bed.server = with_driver(bed.server, "openstack").await;
     let post = async |path: &str, body: &str| bed.server.post(path, body).at("1.14").send().await;
     place_subnet(&bed);
-    bed.resources("floatingips", |all| all.push(json!({"id": "f", "floating_ip_address": "203.0.113.9", "port_id": "taken"})));
+    bed.resources("floatingips", |all| {
+        all.push(json!({"id": "f", "floating_ip_address": "203.0.113.9", "port_id": "taken"}))
+    });
     post(
         "/v1/clustertemplates",
-        &template(json!({"coe": "kubernetes", "driver": "openstack", "master_lb_enabled": true, "keypair_id": null})),
+        &template(json!({
+            "coe": "kubernetes",
+            "driver": "openstack",
+            "master_lb_enabled": true,
+            "keypair_id": null,
+        })),
     )
     .await
     .is(201);
-    let of_groups = [("availability_zones", "nova moon"), ("extra_network_names", "inner moon"), ("extra_security_groups", "moon")];
-    for (name, value) in of_groups.into_iter().chain([("control_plane_availability_zones", "moon"), ("master_lb_flavor", "moon")]) {
+    let of_groups = [
+        ("availability_zones", "nova moon"),
+        ("extra_network_names", "inner moon"),
+        ("extra_security_groups", "moon"),
+    ];
+    for (name, value) in of_groups
+        .into_iter()
+        .chain([("control_plane_availability_zones", "moon"), ("master_lb_flavor", "moon")])
+    {
         refused(post("/v1/clusters", &cluster(json!({"labels": {name: value}}))).await, 400, "moon");
     }
-    for (name, cause) in [("api_server_floating_ip", "free floating IP"), ("api_server_fixed_ip", "192.0.2.0/24")] {
+    for (name, cause) in
+        [("api_server_floating_ip", "free floating IP"), ("api_server_fixed_ip", "192.0.2.0/24")]
+    {
         refused(post("/v1/clusters", &cluster(json!({"labels": {name: "203.0.113.9"}}))).await, 400, cause);
     }
-    post("/v1/clusters", &cluster(json!({"labels": {"availability_zones": "nova", "api_server_fixed_ip": "192.0.2.9"}}))).await.is(202);
+    post(
+        "/v1/clusters",
+        &cluster(json!({"labels": {"availability_zones": "nova", "api_server_fixed_ip": "192.0.2.9"}})),
+    )
+    .await
+    .is(202);
     settled(&bed.server, "/v1/clusters/c", "CREATE_COMPLETE").await;
     for (name, value) in of_groups {
         let patch = json!([{"op": "add", "path": format!("/labels/{name}"), "value": value}]);
         refused(bed.server.patch("/v1/clusters/c", &patch.to_string()).send().await, 400, "moon");
-        refused(post("/v1/clusters/c/nodegroups", &json!({"name": "g", "labels": {name: value}}).to_string()).await, 400, "moon");
+        refused(
+            post("/v1/clusters/c/nodegroups", &json!({"name": "g", "labels": {name: value}}).to_string())
+                .await,
+            400,
+            "moon",
+        );
     }
 }
 
 #[tokio::test]
 async fn application_credential_that_cannot_create_a_trust_is_refused() {
-    let bed = bed_with(LookupSettings::default(), Duration::ZERO, |settings| (settings.trusts, settings.catalog) = (true, CATALOG)).await;
+    let bed = bed_with(LookupSettings::default(), Duration::ZERO, |settings| {
+        (settings.trusts, settings.catalog) = (true, CATALOG)
+    })
+    .await;
     let create = async |user: &'static str, driver: &str| {
-        let template = json!({ "name": "t", "coe": "swarm", "image_id": "atomic", "driver": driver }).to_string();
-        let template = bed.server.post("/v1/clustertemplates", &template).as_(user).at("1.14").send().await.is(201).json();
-        bed.server.post("/v1/clusters", &cluster(json!({ "cluster_template_id": template["uuid"] }))).as_(user).send().await
+        let template =
+            json!({ "name": "t", "coe": "swarm", "image_id": "atomic", "driver": driver }).to_string();
+        let template = bed
+            .server
+            .post("/v1/clustertemplates", &template)
+            .as_(user)
+            .at("1.14")
+            .send()
+            .await
+            .is(201)
+            .json();
+        bed.server
+            .post("/v1/clusters", &cluster(json!({ "cluster_template_id": template["uuid"] })))
+            .as_(user)
+            .send()
+            .await
     };
     refused(create("app-restricted", "racks").await, 403, "application credential");
     create("app-restricted", "local").await.is(202);
     create("app-unrestricted", "racks").await.is(202);
     bed.cloud.cloud(|cloud| cloud.identity.forbids_trusts = true);
     refused(create("app-unrestricted", "racks").await, 403, "application credential");
-    refused(bed.server.ask("PATCH", "/v1/credentials/c").as_("app-unrestricted").at("1.12").send().await, 403, "application credential");
+    refused(
+        bed.server.ask("PATCH", "/v1/credentials/c").as_("app-unrestricted").at("1.12").send().await,
+        403,
+        "application credential",
+    );
     create("alice", "racks").await.is(202);
 }
 
@@ -270,9 +350,17 @@ async fn patch_looks_up_only_changed_fields() {
     let path = "/v1/clustertemplates/web";
     bed.patch(path, &json!([{ "op": "add", "path": "/dns_nameserver", "value": "9.9.9.9" }])).await.is(200);
     assert_eq!(bed.asked(), Vec::<String>::new());
-    refused(bed.patch(path, &json!([{ "op": "replace", "path": "/flavor_id", "value": "huge" }])).await, 400, "flavor huge");
+    refused(
+        bed.patch(path, &json!([{ "op": "replace", "path": "/flavor_id", "value": "huge" }])).await,
+        400,
+        "flavor huge",
+    );
     assert_eq!(bed.asked(), ["GET /compute/v2.1/flavors/detail?"]);
-    refused(bed.patch(path, &json!([{ "op": "replace", "path": "/image_id", "value": "plain" }])).await, 400, "image plain");
+    refused(
+        bed.patch(path, &json!([{ "op": "replace", "path": "/image_id", "value": "plain" }])).await,
+        400,
+        "image plain",
+    );
     // A flavor without a disk requires the root volume label, so the label cannot be removed either.
     let both = json!([
         { "op": "add", "path": "/labels/boot_volume_size", "value": "10" },
@@ -299,13 +387,17 @@ async fn failures_of(service: Service) {
     // Without a fault, the service is unreachable.
     let disturb = |fault: Option<Fault>| {
         bed.cloud.cloud(|cloud| {
-            let reach = |endpoint: &Endpoint| Endpoint { reachable: endpoint.service != service || fault.is_some(), ..*endpoint };
+            let reach = |endpoint: &Endpoint| Endpoint {
+                reachable: endpoint.service != service || fault.is_some(),
+                ..*endpoint
+            };
             cloud.catalog = catalog.iter().map(reach).collect();
             cloud.faults.clear();
             fault.inspect(|fault| cloud.faults.inject(service, *fault));
         });
     };
-    let errors = [(500, "database is locked"), (503, "later"), (401, "who is that?")].map(|(status, text)| Fault::Error(status, text));
+    let errors = [(500, "database is locked"), (503, "later"), (401, "who is that?")]
+        .map(|(status, text)| Fault::Error(status, text));
     for fault in errors.into_iter().chain([Fault::HANG, Fault::Body("<html>")]).map(Some).chain([None]) {
         disturb(fault);
         let unavailable = async |path, body: String| {
@@ -314,10 +406,18 @@ async fn failures_of(service: Service) {
             assert!(answer.header("retry-after").is_some(), "{service:?} {fault:?}");
         };
         // A definite error is still reported.
-        let wrong = if service == Service::Glance { json!({ "flavor_id": "huge" }) } else { json!({ "image_id": "nowhere" }) };
+        let wrong = if service == Service::Glance {
+            json!({ "flavor_id": "huge" })
+        } else {
+            json!({ "image_id": "nowhere" })
+        };
         let refused = async { bed.post("/v1/clustertemplates", &template(wrong)).await.is(400) };
         // Together, so that they wait only once for a service that hangs.
-        tokio::join!(unavailable("/v1/clustertemplates", template(json!({}))), unavailable("/v1/clusters", cluster(json!({}))), refused);
+        tokio::join!(
+            unavailable("/v1/clustertemplates", template(json!({}))),
+            unavailable("/v1/clusters", cluster(json!({}))),
+            refused
+        );
     }
     disturb(Some(Fault::Error(403, "not for you")));
     refused(bed.post("/v1/clustertemplates", &template(json!({}))).await, 403, "not for you");
@@ -332,7 +432,10 @@ async fn lookups_run_concurrently_with_the_callers_token() {
     let id = made.header("x-openstack-request-id").unwrap().to_owned();
     let lookups = bed.lookups();
     let most = bed.cloud.cloud(|cloud| cloud.faults.most_delayed);
-    assert!(lookups.iter().all(|lookup| lookup.header("x-openstack-request-id") == id), "services get the client's request ID");
+    assert!(
+        lookups.iter().all(|lookup| lookup.header("x-openstack-request-id") == id),
+        "services get the client's request ID"
+    );
     assert_eq!(lookups.len(), 7, "image, flavor by id and by name, three of networks, key pair");
     assert!(most >= 5, "{most} at once");
     bed.post("/v1/baymodels", &template(json!({ "name": "again" }))).await.is(201);
@@ -352,7 +455,11 @@ async fn lookups_run_concurrently_with_the_callers_token() {
 
 #[tokio::test]
 async fn concurrent_requests_share_one_lookup() {
-    let bed = bed(LookupSettings { wait: Duration::from_secs(60), ..LookupSettings::default() }, Duration::from_millis(200)).await;
+    let bed = bed(
+        LookupSettings { wait: Duration::from_secs(60), ..LookupSettings::default() },
+        Duration::from_millis(200),
+    )
+    .await;
     let body = template(json!({}));
     for answer in futures::future::join_all((0..20).map(|_| bed.post("/v1/baymodels", &body))).await {
         answer.is(201);
@@ -364,14 +471,23 @@ async fn concurrent_requests_share_one_lookup() {
 async fn cached_catalog_survives_a_keystone_outage() {
     let broken = Fault::Error(500, "database is locked");
     for (trouble, grace) in [(broken, 300), (Fault::HANG, 300), (broken, 0)] {
-        let settings = LookupSettings { cache_ttl: Duration::ZERO, grace: Duration::from_secs(grace), ..LookupSettings::default() };
+        let settings = LookupSettings {
+            cache_ttl: Duration::ZERO,
+            grace: Duration::from_secs(grace),
+            ..LookupSettings::default()
+        };
         let bed = bed(settings, Duration::ZERO).await;
         bed.post("/v1/clustertemplates", &template(json!({}))).await.is(201);
         bed.cloud.cloud(|cloud| cloud.faults.inject(Service::Keystone, trouble));
         let again = bed.post("/v1/clustertemplates", &template(json!({}))).await;
         let wrong = bed.post("/v1/clustertemplates", &template(json!({ "image_id": "nowhere" }))).await;
         let expected = if grace == 0 { (503, 503) } else { (201, 400) };
-        assert_eq!((again.status.as_u16(), wrong.status.as_u16()), expected, "{trouble:?} {grace}: {}", again.text);
+        assert_eq!(
+            (again.status.as_u16(), wrong.status.as_u16()),
+            expected,
+            "{trouble:?} {grace}: {}",
+            again.text
+        );
     }
 }
 
@@ -386,7 +502,9 @@ async fn expired_token_is_reported_as_expired() {
 #[tokio::test]
 async fn lookups_work_for_a_token_that_cannot_validate_itself() {
     let bed = forgetful().await;
-    let post = async |changes| bed.server.post("/v1/clustertemplates", &template(changes)).as_("impersonated").send().await;
+    let post = async |changes| {
+        bed.server.post("/v1/clustertemplates", &template(changes)).as_("impersonated").send().await
+    };
     post(json!({})).await.is(201);
     refused(post(json!({ "flavor_id": "huge" })).await, 400, "flavor huge");
 }
@@ -397,14 +515,24 @@ async fn only_enabled_services_are_queried() {
     let bed = bed(settings, Duration::ZERO).await;
     bed.post("/v1/clustertemplates", &template(json!({ "image_id": "nowhere" }))).await.is(201);
     assert!(bed.asked().iter().all(|path| path.starts_with("GET /compute/")));
-    refused(bed.post("/v1/clustertemplates", &template(json!({ "flavor_id": "huge" }))).await, 400, "flavor huge");
+    refused(
+        bed.post("/v1/clustertemplates", &template(json!({ "flavor_id": "huge" }))).await,
+        400,
+        "flavor huge",
+    );
 }
 
 #[tokio::test]
 async fn repeated_request_gets_its_original_response() {
     let bed = forgetful().await;
-    let send =
-        async || bed.server.post("/v1/clustertemplates", &template(json!({}))).as_("alice").header("idempotency-key", "k").send().await;
+    let send = async || {
+        bed.server
+            .post("/v1/clustertemplates", &template(json!({})))
+            .as_("alice")
+            .header("idempotency-key", "k")
+            .send()
+            .await
+    };
     let first = send().await.is(201).json();
     bed.resources("images", Vec::clear);
     assert_eq!(send().await.is(201).json()["uuid"], first["uuid"]);
@@ -413,7 +541,10 @@ async fn repeated_request_gets_its_original_response() {
 #[tokio::test]
 async fn repeated_request_whose_lookup_fails_gets_the_response_of_another_member() {
     // As with the defaults, the request outlasts its lookups.
-    let bed = bed_with(LookupSettings::default(), Duration::ZERO, |settings| settings.request_timeout = Duration::from_secs(30)).await;
+    let bed = bed_with(LookupSettings::default(), Duration::ZERO, |settings| {
+        settings.request_timeout = Duration::from_secs(30)
+    })
+    .await;
     bed.cloud.cloud(|cloud| {
         cloud.faults.clear();
         cloud.faults.inject(Service::Glance, Fault::HANG);
@@ -422,7 +553,12 @@ async fn repeated_request_whose_lookup_fails_gets_the_response_of_another_member
     let policy = api::Policy::default();
     let without_lookups = api::Settings { catalog: drivers::CATALOG, ..api::Settings::default() };
     let other = api::router(api::App::new(bed.server.handle.clone(), identity, policy, without_lookups));
-    let request = || bed.server.post("/v1/clustertemplates", &template(json!({}))).as_("alice").header("idempotency-key", "k");
+    let request = || {
+        bed.server
+            .post("/v1/clustertemplates", &template(json!({})))
+            .as_("alice")
+            .header("idempotency-key", "k")
+    };
     let first = async {
         let has_begun = async || Ok(!bed.lookups().is_empty());
         testkit::Wait::every_ms(5, Duration::from_secs(10)).until("a lookup", has_begun).await.unwrap();
@@ -456,10 +592,17 @@ async fn look_up_test_resources(url: &str, password: &str) {
         let default = || DomainRef::Id("default".to_owned());
         let user = User::Name { name: name.to_owned(), domain: default() };
         let scope = Scope::ProjectNamed { name: name.to_owned(), domain: default() };
-        Session::new(url, Credentials::Password { user, password: Secret::new(password), scope }, wire.clone())
+        Session::new(
+            url,
+            Credentials::Password { user, password: Secret::new(password), scope },
+            wire.clone(),
+        )
     };
-    let keystone =
-        Keystone::new(session("admin"), KeystoneSettings { wait: patient, ..KeystoneSettings::default() }, Arc::new(OsWallClock));
+    let keystone = Keystone::new(
+        session("admin"),
+        KeystoneSettings { wait: patient, ..KeystoneSettings::default() },
+        Arc::new(OsWallClock),
+    );
     let settings = LookupSettings { wait: patient, ..LookupSettings::default() };
     let lookups = Arc::new(Lookups::new(session("admin"), settings));
     let server = Server::start_as(Identity::Keystone(Arc::new(keystone)), |settings| {
@@ -471,8 +614,14 @@ async fn look_up_test_resources(url: &str, password: &str) {
     let demo = token("demo").await;
     let other = token("admin").await;
     let post = async |path: &str, changes: Value, token: &str| {
-        let mut body = json!({ "name": "web", "coe": "swarm", "image_id": "atomic", "external_network_id": "public", "flavor_id": "m1.small",
-            "keypair_id": "testkey" });
+        let mut body = json!({
+            "name": "web",
+            "coe": "swarm",
+            "image_id": "atomic",
+            "external_network_id": "public",
+            "flavor_id": "m1.small",
+            "keypair_id": "testkey",
+        });
         body.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
         server.post(path, &body.to_string()).as_(token).send().await
     };
@@ -497,7 +646,12 @@ async fn kubernetes() -> Fixture {
     let bed = Fixture { cloud, server: with_heat(server).await };
     for minor in 30..=35 {
         let name = format!("k{minor}");
-        let image = json!({ "id": name, "name": name, "os_distro": "ubuntu", "kube_version": format!("v1.{minor}.3") });
+        let image = json!({
+            "id": name,
+            "name": name,
+            "os_distro": "ubuntu",
+            "kube_version": format!("v1.{minor}.3"),
+        });
         bed.resources("images", |images| images.push(image));
         let fields = json!({ "name": name, "coe": "kubernetes", "image_id": name, "docker_volume_size": 5 });
         bed.post("/v1/clustertemplates", &template(fields)).await.is(201);
@@ -520,7 +674,11 @@ impl Fixture {
     }
 
     async fn upgrade(&self, template: &str, group: Option<&str>) -> Answer {
-        self.change("/v1/clusters/c/actions/upgrade", &json!({ "cluster_template": template, "nodegroup": group })).await
+        self.change(
+            "/v1/clusters/c/actions/upgrade",
+            &json!({ "cluster_template": template, "nodegroup": group }),
+        )
+        .await
     }
 }
 
@@ -528,15 +686,26 @@ impl Fixture {
 async fn images_and_labels_that_break_the_skew_policy_are_refused() {
     let bed = kubernetes().await;
     let old_tag = json!({ "kube_tag": "v1.30.3" });
-    refused(bed.post("/v1/clusters", &cluster(json!({ "cluster_template_id": "k31", "labels": old_tag }))).await, 400, "kube_version");
+    refused(
+        bed.post("/v1/clusters", &cluster(json!({ "cluster_template_id": "k31", "labels": old_tag }))).await,
+        400,
+        "kube_version",
+    );
     bed.change("/v1/clusters", &json!({ "name": "c", "cluster_template_id": "k31" })).await.is(202);
-    let mixed = json!({ "name": "mixed", "coe": "kubernetes", "image_id": "k32", "labels": { "kube_tag": "v1.31.3" } });
+    let mixed = json!({
+        "name": "mixed",
+        "coe": "kubernetes",
+        "image_id": "k32",
+        "labels": { "kube_tag": "v1.31.3" },
+    });
     bed.post("/v1/clustertemplates", &template(mixed)).await.is(201);
     refused(bed.upgrade("mixed", None).await, 400, "the image has Kubernetes v1.32.3");
     refused(bed.upgrade("k34", None).await, 400, "upgrade to v1.32 first");
     refused(bed.upgrade("k30", None).await, 400, "earlier minor version");
 
-    let group = async |image: &str| bed.change("/v1/clusters/c/nodegroups", &json!({ "name": "old", "image_id": image })).await;
+    let group = async |image: &str| {
+        bed.change("/v1/clusters/c/nodegroups", &json!({ "name": "old", "image_id": image })).await
+    };
     refused(group("k32").await, 400, "must not have a newer minor version");
     group("k30").await.is(202);
     bed.upgrade("k32", None).await.is(202);
@@ -552,7 +721,12 @@ async fn images_and_labels_that_break_the_skew_policy_are_refused() {
 #[tokio::test]
 async fn a_group_cannot_drop_the_boot_volume_of_an_inherited_diskless_flavor() {
     let bed = kubernetes().await;
-    let cluster = json!({ "name": "c", "cluster_template_id": "k34", "flavor_id": "diskless", "labels": { "boot_volume_size": "10" } });
+    let cluster = json!({
+        "name": "c",
+        "cluster_template_id": "k34",
+        "flavor_id": "diskless",
+        "labels": { "boot_volume_size": "10" },
+    });
     bed.change("/v1/clusters", &cluster).await.is(202);
     let group = |merge: bool| json!({ "name": "g", "labels": { "team": "a" }, "merge_labels": merge });
     refused(bed.change("/v1/clusters/c/nodegroups", &group(false)).await, 400, "no root disk");
@@ -576,7 +750,11 @@ async fn a_subnet_that_nodes_cannot_use_is_refused() {
 async fn names_are_resolved_once_and_stay_visible() {
     const IDS: [&str; 2] = ["11111111-1111-4111-8111-111111111111", "22222222-2222-4222-8222-222222222222"];
     let bed = kubernetes().await;
-    let upload = |id: &str| bed.resources("images", |images| images.push(json!({ "id": id, "name": "os", "os_distro": "ubuntu" })));
+    let upload = |id: &str| {
+        bed.resources("images", |images| {
+            images.push(json!({ "id": id, "name": "os", "os_distro": "ubuntu" }))
+        })
+    };
     upload(IDS[0]);
     let fields = json!({ "name": "os", "coe": "kubernetes", "image_id": "os", "docker_volume_size": 5 });
     bed.post("/v1/clustertemplates", &template(fields)).await.is(201);
@@ -586,19 +764,38 @@ async fn names_are_resolved_once_and_stay_visible() {
     bed.upgrade("os", Some("later")).await.is(202);
     refused(bed.upgrade("os", None).await, 409, "os");
 
-    let view = bed.server.handle.read(raft::Consistency::Linearizable, crate::server::soon()).await.unwrap().view;
-    let model::Found::One(stored) = model::cluster::query::find(&*view, model::Ident::Name("c"), model::Scope::All).unwrap() else {
+    let view =
+        bed.server.handle.read(raft::Consistency::Linearizable, crate::server::soon()).await.unwrap().view;
+    let model::Found::One(stored) =
+        model::cluster::query::find(&*view, model::Ident::Name("c"), model::Scope::All).unwrap()
+    else {
         panic!()
     };
     let groups = model::nodegroup::query::of_cluster(&*view, stored.id).unwrap();
-    assert_eq!(groups.iter().map(|group| group.resolved_image.as_deref()).collect::<Vec<_>>(), [Some(IDS[0]); 3]);
+    assert_eq!(
+        groups.iter().map(|group| group.resolved_image.as_deref()).collect::<Vec<_>>(),
+        [Some(IDS[0]); 3]
+    );
     let ids = stored.resolved.unwrap();
-    assert!([&ids.external_network, &ids.fixed_network, &ids.fixed_subnet, &ids.master_flavor].iter().all(|id| id.is_some()), "{ids:?}");
-    for (agent, flavor) in
-        [("terraform", "small"), ("cluster/c cluster-autoscaler/1.34.2 gophercloud/2.0.0", ids.flavor.as_deref().unwrap())]
-    {
-        let group =
-            bed.server.get("/v1/clusters/c/nodegroups/later").as_("alice").at("1.10").header("user-agent", agent).send().await.json();
+    assert!(
+        [&ids.external_network, &ids.fixed_network, &ids.fixed_subnet, &ids.master_flavor]
+            .iter()
+            .all(|id| id.is_some()),
+        "{ids:?}"
+    );
+    for (agent, flavor) in [
+        ("terraform", "small"),
+        ("cluster/c cluster-autoscaler/1.34.2 gophercloud/2.0.0", ids.flavor.as_deref().unwrap()),
+    ] {
+        let group = bed
+            .server
+            .get("/v1/clusters/c/nodegroups/later")
+            .as_("alice")
+            .at("1.10")
+            .header("user-agent", agent)
+            .send()
+            .await
+            .json();
         assert_eq!((&group["flavor_id"], &group["image_id"]), (&json!(flavor), &json!("os")));
     }
     assert_ne!(ids.flavor.as_deref(), Some("small"));
@@ -617,6 +814,12 @@ async fn an_obstacle_is_a_conflict_for_every_change_but_the_one_that_clears_it()
     ] {
         refused(response, 409, "its flavor is gone");
     }
-    bed.server.ask("DELETE", "/v1/clusters/c/nodegroups/retired").as_("alice").at("1.10").send().await.is(204);
+    bed.server
+        .ask("DELETE", "/v1/clusters/c/nodegroups/retired")
+        .as_("alice")
+        .at("1.10")
+        .send()
+        .await
+        .is(204);
     bed.change("/v1/clusters/c/actions/resize", &json!({ "node_count": 3 })).await.is(202);
 }

@@ -1,4 +1,5 @@
-//! Changes with their plans, snapshots, short-lived credentials and the version catalog. No owner acts on these clusters.
+//! Changes with their plans, snapshots, short-lived credentials and the version catalog. No owner acts on
+//! these clusters.
 
 use model::{
     Command,
@@ -24,12 +25,20 @@ impl OwnedCluster {
         if is_dry {
             request = request.header("jeroboam-dry-run", "true");
         }
-        if body.is_null() { request } else { request.typed("application/json", body.to_string()) }.send().await
+        if body.is_null() { request } else { request.typed("application/json", body.to_string()) }
+            .send()
+            .await
     }
 }
 
 fn set(path: &str, value: impl Into<Value>) -> Value {
-    json!([{"op": if path.starts_with("/labels/") { "add" } else { "replace" }, "path": path, "value": value.into()}])
+    json!([
+        {
+            "op": if path.starts_with("/labels/") { "add" } else { "replace" },
+            "path": path,
+            "value": value.into(),
+        },
+    ])
 }
 
 #[tokio::test]
@@ -45,7 +54,10 @@ async fn a_patch_starts_a_change_that_shows_once_it_has_succeeded() {
         cluster.send("PATCH", rest, &patch, false).await.is(202);
         assert_ne!(cluster.get("").await[field], value);
         cluster.send("PATCH", "", &set("/flavor_id", "other"), false).await.is(400);
-        assert_eq!((cluster.end(State::Succeeded).await.kind(), &cluster.get("").await[field]), (Kind::ClusterChange, &value));
+        assert_eq!(
+            (cluster.end(State::Succeeded).await.kind(), &cluster.get("").await[field]),
+            (Kind::ClusterChange, &value)
+        );
     }
     cluster.resize(json!({"nodegroup": "default-master", "node_count": 5})).await.is(202);
     cluster.end(State::Failed).await;
@@ -72,9 +84,18 @@ async fn an_older_cluster_adopts_the_newer_labels_only_by_a_change_of_one_that_s
     // This spec has no version of its labels.
     let target = Box::new(Target { master_count: 1, ..Target::default() });
     let operation = uuid::Uuid::from_u128(7).into();
-    let reading = cluster.server.handle.read(raft::Consistency::Linearizable, crate::server::soon()).await.unwrap();
-    let expected_revision = model::cluster::query::by_id(&*reading.view, cluster.id).unwrap().unwrap().revision;
-    let change = ClusterChange { id: cluster.id, expected_revision, operation, target, max_batch_size: 1, ..ClusterChange::default() };
+    let reading =
+        cluster.server.handle.read(raft::Consistency::Linearizable, crate::server::soon()).await.unwrap();
+    let expected_revision =
+        model::cluster::query::by_id(&*reading.view, cluster.id).unwrap().unwrap().revision;
+    let change = ClusterChange {
+        id: cluster.id,
+        expected_revision,
+        operation,
+        target,
+        max_batch_size: 1,
+        ..ClusterChange::default()
+    };
     let actor = Some(model::Actor { all_projects: true, ..model::Actor::default() });
     let write = raft::Write { actor, ..raft::Write::system(Command::ClusterChange(change)) };
     cluster.server.handle.write(write, crate::server::soon()).await.unwrap().outcome.into_result().unwrap();
@@ -93,30 +114,46 @@ async fn an_older_cluster_adopts_the_newer_labels_only_by_a_change_of_one_that_s
 #[tokio::test]
 async fn a_shrinking_group_loses_its_broken_nodes_and_then_those_of_its_fullest_zones() {
     let cluster = OwnedCluster::create("openstack", "kubernetes", json!({"node_count": 6})).await;
-    let worker = |(index, zone): (u8, char)| Node { zone: Some(zone.to_string()), not_ready: index == 0, ..node(false, index) };
+    let worker = |(index, zone): (u8, char)| Node {
+        zone: Some(zone.to_string()),
+        not_ready: index == 0,
+        ..node(false, index)
+    };
     cluster.see((0..).zip("aabbcc".chars()).map(worker).collect()).await;
     cluster.resize(json!({"node_count": 3})).await.is(202);
     let leaving = cluster.end(State::Succeeded).await.roll.unwrap().resume();
-    assert_eq!(Vec::from_iter(leaving.into_iter().map(|node| node.name)), ["minion-000000", "minion-000005", "minion-000003"]);
+    assert_eq!(
+        Vec::from_iter(leaving.into_iter().map(|node| node.name)),
+        ["minion-000000", "minion-000005", "minion-000003"]
+    );
 }
 
 #[tokio::test]
 async fn a_dry_run_lists_the_servers_and_the_quota() {
     let cluster = native().await;
-    let observed = Some(Observed { api_address: Some("https://192.0.2.1:6443".to_owned()), ..Observed::default() });
+    let observed =
+        Some(Observed { api_address: Some("https://192.0.2.1:6443".to_owned()), ..Observed::default() });
     cluster.observe(Observation { observed, ..Observation::default() }).await;
-    let group = json!({"name": "pool", "node_count": 2, "flavor_id": "gpu", "labels": {"boot_volume_size": "30"}});
+    let group =
+        json!({"name": "pool", "node_count": 2, "flavor_id": "gpu", "labels": {"boot_volume_size": "30"}});
     let plan = cluster.send("POST", "/nodegroups", &group, true).await.is(200).json()["plan"].take();
-    let pool = Vec::from_iter(plan["servers"].as_array().unwrap().iter().filter(|server| server["nodegroup"] == "pool"));
+    let pool = Vec::from_iter(
+        plan["servers"].as_array().unwrap().iter().filter(|server| server["nodegroup"] == "pool"),
+    );
     assert_eq!((pool.len(), &pool[1]["action"], &pool[1]["flavor"]), (2, &json!("create"), &json!("gpu")));
-    assert_eq!([&plan["quota"]["volumes"], &plan["quota"]["gigabytes"], &plan["quota"]["cores"]], [&json!(2), &json!(60), &Value::Null]);
+    assert_eq!(
+        [&plan["quota"]["volumes"], &plan["quota"]["gigabytes"], &plan["quota"]["cores"]],
+        [&json!(2), &json!(60), &Value::Null]
+    );
     assert_eq!(cluster.get("/nodegroups").await["nodegroups"].as_array().unwrap().len(), 2);
     cluster.send("DELETE", "/nodegroups/default-worker", &Value::Null, true).await.is(400);
 }
 
 #[tokio::test]
 async fn other_drivers_refuse_and_name_themselves() {
-    let cluster = OwnedCluster::create("heat", "kubernetes", json!({"labels": {"maintenance_window": "free text"}})).await;
+    let cluster =
+        OwnedCluster::create("heat", "kubernetes", json!({"labels": {"maintenance_window": "free text"}}))
+            .await;
     for (method, rest, body) in [
         ("PATCH", "", set("/flavor_id", "large")),
         ("PATCH", "/nodegroups/default-worker", set("/flavor_id", "large")),
@@ -127,8 +164,17 @@ async fn other_drivers_refuse_and_name_themselves() {
         let answer = cluster.send(method, rest, &body, false).await.is(400);
         assert!(answer.text.contains("driver heat"), "{}", answer.text);
     }
-    assert!(cluster.get("/events").await.to_string().contains("no effect with driver heat: label maintenance_window"));
-    assert_eq!(cluster.send("PATCH", "", &set("/node_count", 2), true).await.is(200).json()["plan"], Value::Null);
+    assert!(
+        cluster
+            .get("/events")
+            .await
+            .to_string()
+            .contains("no effect with driver heat: label maintenance_window")
+    );
+    assert_eq!(
+        cluster.send("PATCH", "", &set("/node_count", 2), true).await.is(200).json()["plan"],
+        Value::Null
+    );
 }
 
 #[tokio::test]
@@ -138,11 +184,18 @@ async fn snapshots_are_requested_listed_and_deleted() {
     let server = &cluster.server;
     let without_store = server.beside(|settings| settings.snapshots = false);
     server.ask("POST", &path).send_to(&without_store).await.is(409);
-    server.patch(&cluster.path, &set("/labels/etcd_snapshot_interval", "60").to_string()).send_to(&without_store).await.is(409);
+    server
+        .patch(&cluster.path, &set("/labels/etcd_snapshot_interval", "60").to_string())
+        .send_to(&without_store)
+        .await
+        .is(409);
     let uuid = server.ask("POST", &path).send().await.is(202).json()["uuid"].take();
     let own = format!("/snapshots/{}", uuid.as_str().unwrap());
     let listed = cluster.get("/snapshots").await;
-    assert_eq!((&listed["snapshots"][0], &listed["snapshots"][0]["status"]), (&cluster.get(&own).await, &json!("CREATING")));
+    assert_eq!(
+        (&listed["snapshots"][0], &listed["snapshots"][0]["status"]),
+        (&cluster.get(&own).await, &json!("CREATING"))
+    );
     server.get(&path).as_("other").send().await.is(404);
     for (snapshot, status) in [(uuid, 409), (json!("nonsense"), 404)] {
         cluster.send("POST", "/actions/restore", &json!({ "snapshot": snapshot }), false).await.is(status);
@@ -155,9 +208,13 @@ async fn snapshots_are_requested_listed_and_deleted() {
 async fn a_credential_is_short_lived_and_audited() {
     let cluster = native().await;
     let path = format!("{}/credentials", cluster.path);
-    let issue = async |token, body: Value| cluster.server.post(&path, &body.to_string()).as_(token).send().await;
+    let issue =
+        async |token, body: Value| cluster.server.post(&path, &body.to_string()).as_(token).send().await;
     let expiry = |answer: Answer| {
-        certificates::CertificateAuthority::not_after(answer.json()["status"]["clientCertificateData"].as_str().unwrap()).unwrap()
+        certificates::CertificateAuthority::not_after(
+            answer.json()["status"]["clientCertificateData"].as_str().unwrap(),
+        )
+        .unwrap()
     };
     let hour = issue("reader", json!({})).await.is(200);
     let minute = issue("member", json!({"role": "admin", "lifetime": 60})).await.is(200);
@@ -176,7 +233,8 @@ async fn a_credential_is_short_lived_and_audited() {
 async fn a_repeated_idempotency_key_gets_another_audited_credential() {
     let cluster = native().await;
     let path = format!("{}/credentials", cluster.path);
-    let issue = async || cluster.server.post(&path, "{}").header("idempotency-key", "k").send().await.is(200).json();
+    let issue =
+        async || cluster.server.post(&path, "{}").header("idempotency-key", "k").send().await.is(200).json();
     assert_ne!(issue().await["status"]["clientKeyData"], issue().await["status"]["clientKeyData"]);
     assert_eq!(cluster.get("/events").await.to_string().matches("viewer for").count(), 2);
 }
@@ -187,7 +245,9 @@ async fn operators_edit_the_catalog_and_run_fleet_upgrades() {
     let server = &cluster.server;
     let send = async |method, rest, body: &str| {
         let request = server.ask(method, &format!("/v1/jeroboam/catalog/t{rest}")).as_("admin");
-        if body.is_empty() { request } else { request.typed("application/json", body.to_owned()) }.send().await
+        if body.is_empty() { request } else { request.typed("application/json", body.to_owned()) }
+            .send()
+            .await
     };
     for (name, labels) in [("next", json!({"kube_tag": "v1.35.1"})), ("vague", json!({}))] {
         let template = json!({"name": name, "coe": "kubernetes", "image_id": name, "labels": labels});

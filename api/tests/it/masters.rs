@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use crate::observed::{OwnedCluster, node};
 
 async fn cluster(coe: &str, count: u8) -> OwnedCluster {
-    let cluster = OwnedCluster::create("heat", coe, json!({"master_count": count, "master_lb_enabled": true})).await;
+    let cluster =
+        OwnedCluster::create("heat", coe, json!({"master_count": count, "master_lb_enabled": true})).await;
     cluster.see((0..count).map(|index| node(true, index)).collect()).await;
     cluster
 }
@@ -26,7 +27,10 @@ async fn one_of_three_masters_is_replaced() {
     let shown = cluster.get("").await;
     assert_eq!((&shown["status"], &shown["master_count"]), (&json!("UPDATE_IN_PROGRESS"), &json!(3)));
     let operation = cluster.end(State::Failed).await;
-    assert_eq!((operation.kind(), operation.roll.unwrap().waiting[0].name.as_str()), (Kind::ClusterHeal, "master-000001"));
+    assert_eq!(
+        (operation.kind(), operation.roll.unwrap().waiting[0].name.as_str()),
+        (Kind::ClusterHeal, "master-000001")
+    );
     cluster.server.ask("POST", &format!("/v1/operations/{}/retry", operation.id)).send().await.is(202);
 }
 

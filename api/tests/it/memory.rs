@@ -14,14 +14,24 @@ const MIB: usize = 1 << 20;
 
 /// A member on which one project's share is 7 MiB.
 async fn server() -> Server {
-    Server::start_with(|settings| (settings.request_memory_bytes, settings.body_timeout) = (16 * MIB, Duration::from_secs(600))).await
+    Server::start_with(|settings| {
+        (settings.request_memory_bytes, settings.body_timeout) = (16 * MIB, Duration::from_secs(600))
+    })
+    .await
 }
 
 fn request(method: &str, path: &str, token: &str, body: Body) -> Request<Body> {
-    Request::builder().method(method).uri(path).header("host", "test:9511").header("x-auth-token", token).body(body).unwrap()
+    Request::builder()
+        .method(method)
+        .uri(path)
+        .header("host", "test:9511")
+        .header("x-auth-token", token)
+        .body(body)
+        .unwrap()
 }
 
-/// A request whose body never ends. It either announces `length` bytes and sends none, or sends them unannounced.
+/// A request whose body never ends. It either announces `length` bytes and sends none, or sends them
+/// unannounced.
 fn unfinished(path: &str, token: &str, length: usize, announced: bool) -> Request<Body> {
     let sent = stream::iter((!announced).then(|| Ok::<_, Infallible>(Bytes::from(vec![b' '; length]))));
     let mut request = request("POST", path, token, Body::from_stream(sent.chain(stream::pending())));
@@ -32,7 +42,10 @@ fn unfinished(path: &str, token: &str, length: usize, announced: bool) -> Reques
 }
 
 /// Starts requests until one is answered at once. Returns those that wait, and that response.
-fn flood(server: &Server, next: impl Fn() -> Request<Body>) -> (Vec<BoxFuture<'_, Response<Body>>>, Response<Body>) {
+fn flood(
+    server: &Server,
+    next: impl Fn() -> Request<Body>,
+) -> (Vec<BoxFuture<'_, Response<Body>>>, Response<Body>) {
     let mut waiting = Vec::new();
     loop {
         let mut response = tokio::task::unconstrained(server.raw(next())).boxed();
@@ -46,12 +59,21 @@ fn flood(server: &Server, next: impl Fn() -> Request<Body>) -> (Vec<BoxFuture<'_
 
 fn metric(server: &Server, series: &str) -> usize {
     let text = server.app.metrics();
-    text.lines().find_map(|line| line.strip_prefix("jeroboam_http_request_memory_")?.strip_prefix(series)?.trim().parse().ok()).unwrap()
+    text.lines()
+        .find_map(|line| {
+            line.strip_prefix("jeroboam_http_request_memory_")?.strip_prefix(series)?.trim().parse().ok()
+        })
+        .unwrap()
 }
 
 async fn create_large_templates(server: &Server, count: usize) {
     for number in 0..count {
-        let template = json!({ "name": format!("m{number}"), "coe": "swarm", "image_id": "i", "labels": { "long": "x".repeat(60_000) } });
+        let template = json!({
+            "name": format!("m{number}"),
+            "coe": "swarm",
+            "image_id": "i",
+            "labels": { "long": "x".repeat(60_000) },
+        });
         server.post("/v1/baymodels", &template.to_string()).send().await.is(201);
     }
 }
@@ -76,7 +98,8 @@ async fn unfinished_bodies_use_only_their_projects_share() {
 #[tokio::test]
 async fn a_full_member_refuses_with_503_and_answers_probes() {
     let server = server().await;
-    let floods = ["member", "other", "chief"].map(|token| flood(&server, || unfinished("/v1/nodes", token, MIB / 4, true)));
+    let floods = ["member", "other", "chief"]
+        .map(|token| flood(&server, || unfinished("/v1/nodes", token, MIB / 4, true)));
     let refused = server.post("/v1/nodes", &" ".repeat(MIB)).as_("admin").send().await.is(503);
     assert_eq!(refused.header("retry-after"), Some("1"));
     server.post("/v1/nodes", "{}").as_("admin").send().await.is(201);
@@ -85,7 +108,10 @@ async fn a_full_member_refuses_with_503_and_answers_probes() {
         unread.push(server.raw(request("GET", path, "", Body::empty())).await);
     }
     assert!(unread.iter().all(|response| response.status() == 200));
-    assert!(metric(&server, "bytes") <= metric(&server, "limit_bytes") && metric(&server, "refusals_total{by=\"member\"}") > 1);
+    assert!(
+        metric(&server, "bytes") <= metric(&server, "limit_bytes")
+            && metric(&server, "refusals_total{by=\"member\"}") > 1
+    );
     drop(floods);
 }
 
@@ -135,7 +161,8 @@ async fn unread_pages_are_charged_until_they_are_dropped() {
 async fn a_write_is_refused_only_before_it_is_applied() {
     let server = server().await;
     // Control characters take six bytes each in the response, more than the write is charged for.
-    let template = json!({ "name": "t", "coe": "swarm", "image_id": "i", "labels": { "long": "\u{1}".repeat(60_000) } });
+    let template =
+        json!({ "name": "t", "coe": "swarm", "image_id": "i", "labels": { "long": "\u{1}".repeat(60_000) } });
     server.post("/v1/baymodels", &template.to_string()).send().await.is(201);
     let (mut waiting, _) = flood(&server, || unfinished("/v1/nodes", "member", 1, true));
     let mut statuses = Vec::new();
@@ -155,7 +182,11 @@ async fn a_write_is_refused_only_before_it_is_applied() {
 async fn a_watch_is_charged_for_itself_and_its_unsent_events() {
     let server = server().await;
     create_large_templates(&server, 1).await;
-    let mut pieces = server.raw(request("GET", "/v1/jeroboam/watch?after=1", "member", Body::empty())).await.into_body().into_data_stream();
+    let mut pieces = server
+        .raw(request("GET", "/v1/jeroboam/watch?after=1", "member", Body::empty()))
+        .await
+        .into_body()
+        .into_data_stream();
     pieces.next().await.unwrap().unwrap();
     let open = metric(&server, "bytes");
     let events = pieces.next().await.unwrap().unwrap();

@@ -33,7 +33,12 @@ async fn patch(server: &Server, group: &str, body: &str) -> Answer {
 }
 
 fn names(answer: &Value) -> Vec<String> {
-    answer["nodegroups"].as_array().unwrap().iter().map(|group| group["name"].as_str().unwrap().to_owned()).collect()
+    answer["nodegroups"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|group| group["name"].as_str().unwrap().to_owned())
+        .collect()
 }
 
 #[tokio::test]
@@ -45,28 +50,51 @@ async fn new_group_inherits_cluster_defaults() {
     let made = post(&server, GROUPS, body).await.is(202);
     assert!(made.header("location").is_none());
     let made = made.json();
-    assert_eq!((&made["image_id"], &made["flavor_id"], &made["is_default"]), (&json!("i"), &json!("big"), &json!(false)));
+    assert_eq!(
+        (&made["image_id"], &made["flavor_id"], &made["is_default"]),
+        (&json!("i"), &json!("big"), &json!(false))
+    );
     assert_eq!(made["labels"], json!({"min_node_count": "1", "x": "1", "y": "3", "z": "True"}));
     assert_eq!(
         (&made["labels_added"], &made["labels_overridden"], &made["labels_skipped"]),
         (&json!({"z": "True"}), &json!({}), &json!({}))
     );
-    assert_eq!(made["node_taints"], json!([{"key": "accel", "value": "a", "effect": "NoSchedule"}, {"key": "b", "effect": "NoExecute"}]));
+    assert_eq!(
+        made["node_taints"],
+        json!([{"key": "accel", "value": "a", "effect": "NoSchedule"}, {"key": "b", "effect": "NoExecute"}])
+    );
     // The owner may finish before the response is read.
-    assert!(["CREATE_IN_PROGRESS", "CREATE_COMPLETE"].map(|status| json!(status)).contains(&made["status"]), "{made}");
+    assert!(
+        ["CREATE_IN_PROGRESS", "CREATE_COMPLETE"].map(|status| json!(status)).contains(&made["status"]),
+        "{made}"
+    );
     assert_eq!((&made["merge_labels"], &made["project_id"]), (&json!(false), &json!("a")));
     let cluster = settled(&server, "/v1/clusters/c", "UPDATE_COMPLETE").await;
     assert_eq!((&cluster["node_count"], &cluster["uuid"]), (&json!(4), &made["cluster_id"]));
     let shown = get(&server, &format!("{GROUPS}/gpu")).await.is(200).json();
-    assert_eq!((&shown["status"], &shown["id"], &shown["uuid"]), (&json!("CREATE_COMPLETE"), &json!(3), &made["uuid"]));
-    let href = format!("http://test:9511/v1/clusters/{}/nodegroups/{}", cluster["uuid"].as_str().unwrap(), made["uuid"].as_str().unwrap());
+    assert_eq!(
+        (&shown["status"], &shown["id"], &shown["uuid"]),
+        (&json!("CREATE_COMPLETE"), &json!(3), &made["uuid"])
+    );
+    let href = format!(
+        "http://test:9511/v1/clusters/{}/nodegroups/{}",
+        cluster["uuid"].as_str().unwrap(),
+        made["uuid"].as_str().unwrap()
+    );
     assert_eq!(shown["links"][0]["href"], href);
-    assert_eq!(server.get("/v1/stats").send().await.is(200).json(), json!({"clusters": 1, "nodes": 5}), "masters are machines, too");
+    assert_eq!(
+        server.get("/v1/stats").send().await.is(200).json(),
+        json!({"clusters": 1, "nodes": 5}),
+        "masters are machines, too"
+    );
 
     // Unset fields come from the cluster; the group's own labels replace all of the cluster's.
     post(&server, GROUPS, r#"{"name":"plain"}"#).await.is(202);
     let plain = get(&server, &format!("{GROUPS}/plain")).await.json();
-    assert_eq!((&plain["flavor_id"], &plain["role"], &plain["node_count"]), (&json!("small"), &json!("worker"), &json!(1)));
+    assert_eq!(
+        (&plain["flavor_id"], &plain["role"], &plain["node_count"]),
+        (&json!("small"), &json!("worker"), &json!(1))
+    );
     assert_eq!(plain["labels"], cluster["labels"]);
     let own = post(&server, GROUPS, r#"{"name":"own","labels":{"y":"4"}}"#).await.is(202).json();
     assert_eq!((&own["labels"], &own["labels_overridden"]), (&json!({"y": "4"}), &json!({"y": "3"})));
@@ -77,17 +105,28 @@ async fn new_group_inherits_cluster_defaults() {
 async fn groups_are_filtered_by_role_and_paged() {
     let server = made().await;
     for name in ["b", "a"] {
-        post(&server, GROUPS, &format!(r#"{{"name":"{name}","role":"gpu","min_node_count":1,"max_node_count":5}}"#)).await.is(202);
+        post(
+            &server,
+            GROUPS,
+            &format!(r#"{{"name":"{name}","role":"gpu","min_node_count":1,"max_node_count":5}}"#),
+        )
+        .await
+        .is(202);
     }
     let all = get(&server, &format!("{GROUPS}/")).await.is(200).json();
     assert_eq!(names(&all), ["default-master", "default-worker", "b", "a"]);
     assert!(all["nodegroups"][0].get("links").is_none());
-    assert_eq!((&all["nodegroups"][2]["min_node_count"], &all["nodegroups"][2]["max_node_count"]), (&json!(1), &json!(5)));
+    assert_eq!(
+        (&all["nodegroups"][2]["min_node_count"], &all["nodegroups"][2]["max_node_count"]),
+        (&json!(1), &json!(5))
+    );
     assert_eq!(names(&get(&server, &format!("{GROUPS}?role=gpu&sort_key=name")).await.json()), ["a", "b"]);
     let first = get(&server, &format!("{GROUPS}?role=gpu&limit=1")).await.json();
     let next = first["next"].as_str().unwrap();
     assert!(
-        next.contains("role=gpu") && next.contains("/nodegroups?position=") && next.contains("&sort_key=id&sort_dir=asc&limit=1&marker="),
+        next.contains("role=gpu")
+            && next.contains("/nodegroups?position=")
+            && next.contains("&sort_key=id&sort_dir=asc&limit=1&marker="),
         "{next}"
     );
     let rest = get(&server, next.split_once("9511").unwrap().1).await.is(200).json();
@@ -110,12 +149,17 @@ async fn bounds_labels_and_taints_are_patched() {
     patch(&server, "default-worker", "[]").await.is(202);
     let shown = settled(&server, "/v1/clusters/c", "UPDATE_COMPLETE").await;
     assert_eq!(shown["status"], "UPDATE_COMPLETE", "nothing to do is nothing done");
-    let cleared =
-        patch(&server, "default-worker", r#"[{"op":"remove","path":"/max_node_count"},{"op":"remove","path":"/node_labels/tier"}]"#);
+    let cleared = patch(
+        &server,
+        "default-worker",
+        r#"[{"op":"remove","path":"/max_node_count"},{"op":"remove","path":"/node_labels/tier"}]"#,
+    );
     let cleared = cleared.await.is(202).json();
     assert_eq!((&cleared["max_node_count"], &cleared["node_labels"]), (&json!(null), &json!({})));
     for field in ["name", "role", "labels", "node_count", "is_default", "status", "cluster_id", "id"] {
-        patch(&server, "default-worker", &format!(r#"[{{"op":"replace","path":"/{field}","value":"5"}}]"#)).await.is(400);
+        patch(&server, "default-worker", &format!(r#"[{{"op":"replace","path":"/{field}","value":"5"}}]"#))
+            .await
+            .is(400);
     }
     let stale = server.patch(&format!("{GROUPS}/default-worker"), "[]").at("1.9").header("if-match", "\"1\"");
     stale.send().await.is(412);
@@ -124,7 +168,9 @@ async fn bounds_labels_and_taints_are_patched() {
 #[tokio::test]
 async fn a_size_lies_within_the_bounds() {
     let server = made().await;
-    post(&server, GROUPS, r#"{"name":"g","node_count":2,"min_node_count":1,"max_node_count":3}"#).await.is(202);
+    post(&server, GROUPS, r#"{"name":"g","node_count":2,"min_node_count":1,"max_node_count":3}"#)
+        .await
+        .is(202);
     settled(&server, "/v1/clusters/c", "UPDATE_COMPLETE").await;
     let resize = async |count: u32, group: &str| {
         let body = format!(r#"{{"node_count":{count},"nodegroup":"{group}"}}"#);
@@ -137,9 +183,17 @@ async fn a_size_lies_within_the_bounds() {
     settled(&server, "/v1/clusters/c", "UPDATE_COMPLETE").await;
     let shown = get(&server, "/v1/clusters/c").await.json();
     assert_eq!(shown["node_count"], 5, "the sum of all that work");
-    server.patch("/v1/clusters/c", r#"[{"op":"replace","path":"/node_count","value":1}]"#).send().await.is(202);
+    server
+        .patch("/v1/clusters/c", r#"[{"op":"replace","path":"/node_count","value":1}]"#)
+        .send()
+        .await
+        .is(202);
     settled(&server, "/v1/clusters/c", "UPDATE_COMPLETE").await;
-    assert_eq!(get(&server, "/v1/clusters/c").await.json()["node_count"], 4, "a patch is about the default workers");
+    assert_eq!(
+        get(&server, "/v1/clusters/c").await.json()["node_count"],
+        4,
+        "a patch is about the default workers"
+    );
 }
 
 #[tokio::test]

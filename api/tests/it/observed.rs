@@ -60,7 +60,12 @@ impl OwnedCluster {
     pub(crate) async fn create(driver: &str, coe: &str, fields: Value) -> Self {
         let (server, answer) = request(driver, coe, fields).await;
         let id = ClusterId::new(answer.is(202).json()["uuid"].as_str().unwrap().parse().unwrap());
-        let assignment = Assignment { cluster: id, member: 1, incarnation: server.handle.incarnation(), ..Assignment::default() };
+        let assignment = Assignment {
+            cluster: id,
+            member: 1,
+            incarnation: server.handle.incarnation(),
+            ..Assignment::default()
+        };
         let epoch = write(&server, Command::Assign(Assign { assignments: vec![assignment], term: 0 })).await;
         let cluster = Self { server, path: format!("/v1/clusters/{id}"), id, epoch };
         cluster.end(State::Succeeded).await;
@@ -80,7 +85,12 @@ impl OwnedCluster {
     pub(crate) async fn end(&self, state: State) -> Operation {
         let reading = self.server.handle.read(Consistency::Linearizable, soon()).await.unwrap();
         let operation = operation::query::open(&*reading.view, self.id).unwrap().remove(0);
-        let end = OperationEnd { operation: operation.id, epoch: self.epoch, state: state.into(), ..OperationEnd::default() };
+        let end = OperationEnd {
+            operation: operation.id,
+            epoch: self.epoch,
+            state: state.into(),
+            ..OperationEnd::default()
+        };
         write(&self.server, Command::OperationEnd(end)).await;
         operation
     }
@@ -90,6 +100,10 @@ impl OwnedCluster {
     }
 
     pub(crate) async fn resize(&self, body: Value) -> Answer {
-        self.server.post(&format!("{}/actions/resize", self.path), &body.to_string()).at("latest").send().await
+        self.server
+            .post(&format!("{}/actions/resize", self.path), &body.to_string())
+            .at("latest")
+            .send()
+            .await
     }
 }

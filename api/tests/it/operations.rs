@@ -30,30 +30,57 @@ async fn post(server: &Server, path: &str) -> Answer {
 async fn an_operation_is_shown_cancelled_and_retried() {
     let (server, id) = making().await;
     let shown = server.get(&format!("/v1/operations/{id}")).send().await.is(200).json();
-    assert_eq!((&shown["kind"], &shown["state"], &shown["attempts"]), (&json!("cluster.create"), &json!("OPEN"), &json!(0)));
+    assert_eq!(
+        (&shown["kind"], &shown["state"], &shown["attempts"]),
+        (&json!("cluster.create"), &json!("OPEN"), &json!(0))
+    );
     assert_eq!((&shown["steps"], &shown["stuck"], &shown["left"]), (&json!([]), &Value::Null, &json!([])));
     assert_eq!(shown["deadline_ms"].as_u64().unwrap() - shown["accepted_ms"].as_u64().unwrap(), 3_600_000);
 
     let cancelled = post(&server, &format!("/v1/operations/{id}/cancel")).await.is(200).json();
-    assert_eq!((&cancelled["state"], &cancelled["reason"]), (&json!("CANCELLED"), &json!("cancelled on request")));
+    assert_eq!(
+        (&cancelled["state"], &cancelled["reason"]),
+        (&json!("CANCELLED"), &json!("cancelled on request"))
+    );
     let cluster = server.get("/v1/clusters/c").send().await.is(200).json();
-    assert_eq!((&cluster["status"], &cluster["status_reason"]), (&json!("CREATE_FAILED"), &json!("cancelled on request")));
+    assert_eq!(
+        (&cluster["status"], &cluster["status_reason"]),
+        (&json!("CREATE_FAILED"), &json!("cancelled on request"))
+    );
 
     owner::start(&server);
-    let retry = server.ask("POST", &format!("/v1/operations/{id}/retry")).header("idempotency-key", "k").send().await.is(202);
+    let retry = server
+        .ask("POST", &format!("/v1/operations/{id}/retry"))
+        .header("idempotency-key", "k")
+        .send()
+        .await
+        .is(202);
     let again = retry.json();
     assert_eq!(again["retry_of"], json!(id));
     assert!(retry.header("location").unwrap().ends_with(again["operation"].as_str().unwrap()));
     settled(&server, "/v1/clusters/c", "CREATE_COMPLETE").await;
-    let replay = server.ask("POST", &format!("/v1/operations/{id}/retry")).header("idempotency-key", "k").send().await.is(202);
-    assert_eq!((replay.header("jeroboam-replayed"), &replay.json()["operation"]), (Some("true"), &again["operation"]));
+    let replay = server
+        .ask("POST", &format!("/v1/operations/{id}/retry"))
+        .header("idempotency-key", "k")
+        .send()
+        .await
+        .is(202);
+    assert_eq!(
+        (replay.header("jeroboam-replayed"), &replay.json()["operation"]),
+        (Some("true"), &again["operation"])
+    );
     post(&server, &format!("/v1/operations/{id}/retry")).await.is(409);
     post(&server, &format!("/v1/operations/{id}/cancel")).await.is(200);
 
     assert_eq!(operations(&server, "").await.len(), 2);
-    assert_eq!(operations(&server, "?limit=1").await[0]["operation"], again["operation"], "the newest comes first");
+    assert_eq!(
+        operations(&server, "?limit=1").await[0]["operation"],
+        again["operation"],
+        "the newest comes first"
+    );
     assert_eq!(operations(&server, "?state=cancelled").await[0]["operation"], json!(id));
-    let newest = server.get("/v1/jeroboam/operations?cluster=c&limit=1").as_("admin").send().await.is(200).json();
+    let newest =
+        server.get("/v1/jeroboam/operations?cluster=c&limit=1").as_("admin").send().await.is(200).json();
     assert_eq!(newest["operations"][0]["operation"], again["operation"], "to operators, too");
     server.get("/v1/clusters/c/operations?state=nonsense").send().await.is(400);
 }
@@ -88,14 +115,23 @@ async fn other_projects_see_no_operation() {
 #[tokio::test]
 async fn second_resize_supersedes_the_first() {
     let (server, id) = making().await;
-    let patch = |nodes: u32| server.patch("/v1/clusters/c", &format!(r#"[{{"op":"replace","path":"/node_count","value":{nodes}}}]"#));
+    let patch = |nodes: u32| {
+        server
+            .patch("/v1/clusters/c", &format!(r#"[{{"op":"replace","path":"/node_count","value":{nodes}}}]"#))
+    };
     patch(3).send().await.is(400);
     let reset = r#"{"status":"CREATE_COMPLETE","reason":"made by hand"}"#;
     server.post("/v1/jeroboam/clusters/c/reset-status", reset).send().await.is(403);
-    server.post("/v1/jeroboam/clusters/c/reset-status", r#"{"status":"CREATE_COMPLETE"}"#).as_("admin").send().await.is(400);
+    server
+        .post("/v1/jeroboam/clusters/c/reset-status", r#"{"status":"CREATE_COMPLETE"}"#)
+        .as_("admin")
+        .send()
+        .await
+        .is(400);
     let bad = r#"{"status":"CREATE_IN_PROGRESS","reason":"x"}"#;
     server.post("/v1/jeroboam/clusters/c/reset-status", bad).as_("admin").send().await.is(400);
-    let done = server.post("/v1/jeroboam/clusters/c/reset-status", reset).as_("admin").send().await.is(200).json();
+    let done =
+        server.post("/v1/jeroboam/clusters/c/reset-status", reset).as_("admin").send().await.is(200).json();
     assert_eq!(done["status"], "CREATE_COMPLETE");
     assert_eq!(server.get(&format!("/v1/operations/{id}")).send().await.json()["state"], "CANCELLED");
 
@@ -132,5 +168,8 @@ async fn an_update_that_fails_is_rolled_back_on_request() {
         let shown = settled(&server, "/v1/clusters/c", status).await;
         assert_eq!((&shown["node_count"], &shown["status_reason"]), (&json!(1), &json!("no room")));
     }
-    assert_eq!(operations(&server, "").await.iter().filter(|operation| !operation["rollback_of"].is_null()).count(), 1);
+    assert_eq!(
+        operations(&server, "").await.iter().filter(|operation| !operation["rollback_of"].is_null()).count(),
+        1
+    );
 }

@@ -1,7 +1,8 @@
 //! Validates every response against the OpenAPI schema of its route and status, field by field.
 //!
-//! The validator implements only the JSON Schema features that the document uses. [`unsupported`] names any other, so that none is ignored.
-//! It treats objects as closed, although the document leaves them open for clients, so an undocumented field is an error.
+//! The validator implements only the JSON Schema features that the document uses. [`unsupported`] names any
+//! other, so that none is ignored. It treats objects as closed, although the document leaves them open for
+//! clients, so an undocumented field is an error.
 
 use std::sync::OnceLock;
 
@@ -20,7 +21,9 @@ pub(crate) fn complaint(method: &str, path: &str, status: u16, body: &str) -> Op
     let answers = operation(document, method, path).map(|operation| &operation["responses"]);
     let described = answers.and_then(|answers| answers.get(status.to_string()));
     let schema = match described {
-        Some(answer) => answer.pointer("/content/application~1json")?.get("schema").unwrap_or(&Value::Bool(true)),
+        Some(answer) => {
+            answer.pointer("/content/application~1json")?.get("schema").unwrap_or(&Value::Bool(true))
+        }
         None if status < 400 => return Some(format!("the document has no {status}")),
         None => document.pointer("/components/schemas/Error").expect("the document has no Error"),
     };
@@ -30,21 +33,30 @@ pub(crate) fn complaint(method: &str, path: &str, status: u16, body: &str) -> Op
     }
 }
 
-/// Returns the first keyword or format in a schema, or in one that it refers to, that the validator does not implement.
+/// Returns the first keyword or format in a schema, or in one that it refers to, that the validator does not
+/// implement.
 pub(crate) fn unsupported(document: &Value, schema: &Value) -> Option<String> {
-    let Some(keywords) = schema.as_object() else { return (*schema != true).then(|| format!("the schema {schema}")) };
+    let Some(keywords) = schema.as_object() else {
+        return (*schema != true).then(|| format!("the schema {schema}"));
+    };
     let any_of = |schemas: Vec<&Value>| schemas.into_iter().find_map(|schema| unsupported(document, schema));
     let combines = ["$ref", "anyOf", "oneOf"].iter().any(|keyword| keywords.contains_key(*keyword));
     if combines && keywords.keys().filter(|keyword| *keyword != "description").count() > 1 {
         return Some(format!("further keywords next to a reference or alternatives in {schema}"));
     }
     keywords.iter().find_map(|(keyword, value)| match keyword.as_str() {
-        "$ref" => unsupported(document, value.as_str().and_then(|name| resolve(document, name)).unwrap_or(&Value::Null)),
+        "$ref" => unsupported(
+            document,
+            value.as_str().and_then(|name| resolve(document, name)).unwrap_or(&Value::Null),
+        ),
         "anyOf" | "oneOf" => any_of(value.as_array().unwrap().iter().collect()),
         "properties" => any_of(value.as_object().unwrap().values().collect()),
         "items" | "additionalProperties" => unsupported(document, value),
-        "format" => has_format(value.as_str().unwrap(), &Value::Null).is_none().then(|| format!("the format {value}")),
-        "type" | "enum" | "const" | "required" | "minimum" | "maximum" | "minItems" | "maxItems" | "description" => None,
+        "format" => {
+            has_format(value.as_str().unwrap(), &Value::Null).is_none().then(|| format!("the format {value}"))
+        }
+        "type" | "enum" | "const" | "required" | "minimum" | "maximum" | "minItems" | "maxItems"
+        | "description" => None,
         _ => Some(format!("the keyword {keyword}")),
     })
 }
@@ -61,23 +73,36 @@ fn operation<'d>(document: &'d Value, method: &str, path: &str) -> Option<&'d Va
     let paths = document["paths"].as_object()?;
     let fits = |pattern: &str, path: &str| {
         let mut parts = path.split('/');
-        pattern.split('/').all(|wanted| parts.next().is_some_and(|part| wanted == part || wanted.starts_with('{')))
+        pattern
+            .split('/')
+            .all(|wanted| parts.next().is_some_and(|part| wanted == part || wanted.starts_with('{')))
             && parts.next().is_none()
     };
     let found = paths.get(path).or_else(|| paths.get(&versioned));
-    let found = found.or_else(|| paths.iter().find(|(pattern, _)| fits(pattern, path) || fits(pattern, &versioned)).map(|(_, item)| item));
+    let found = found.or_else(|| {
+        paths
+            .iter()
+            .find(|(pattern, _)| fits(pattern, path) || fits(pattern, &versioned))
+            .map(|(_, item)| item)
+    });
     found?.get(method.to_lowercase())
 }
 
 fn wrong(document: &Value, schema: &Value, value: &Value, place: &mut String) -> Option<String> {
     if let Some(name) = schema.get("$ref").and_then(Value::as_str) {
-        return resolve(document, name).map_or_else(|| Some(format!("there is no {name}")), |named| wrong(document, named, value, place));
+        return resolve(document, name).map_or_else(
+            || Some(format!("there is no {name}")),
+            |named| wrong(document, named, value, place),
+        );
     }
     if let Some(all) = schema.get("anyOf").or(schema.get("oneOf")).and_then(Value::as_array) {
-        let complaints: Vec<String> = all.iter().filter_map(|one| wrong(document, one, value, place)).collect();
+        let complaints: Vec<String> =
+            all.iter().filter_map(|one| wrong(document, one, value, place)).collect();
         return match all.len() - complaints.len() {
             0 => Some(complaints.join(", and ")),
-            2.. if schema.get("oneOf").is_some() => Some(format!("{place}: {value} matches several alternatives")),
+            2.. if schema.get("oneOf").is_some() => {
+                Some(format!("{place}: {value} matches several alternatives"))
+            }
             _ => None,
         };
     }
@@ -87,7 +112,9 @@ fn wrong(document: &Value, schema: &Value, value: &Value, place: &mut String) ->
     match value {
         Value::Array(items) => {
             let schema = schema.get("items")?;
-            items.iter().enumerate().find_map(|(at, item)| deeper(place, &at.to_string(), |place| wrong(document, schema, item, place)))
+            items.iter().enumerate().find_map(|(at, item)| {
+                deeper(place, &at.to_string(), |place| wrong(document, schema, item, place))
+            })
         }
         Value::Object(object) => {
             let mut required = schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str);
@@ -95,10 +122,12 @@ fn wrong(document: &Value, schema: &Value, value: &Value, place: &mut String) ->
                 return Some(format!("{place}: {name} is missing"));
             }
             object.iter().find_map(|(name, value)| {
-                deeper(place, name, |place| match schema["properties"].get(name).or(schema.get("additionalProperties")) {
-                    Some(schema) => wrong(document, schema, value, place),
-                    // A schema without a type stands for any JSON.
-                    None => schema.get("type").map(|_| format!("{place}: the document does not name it")),
+                deeper(place, name, |place| {
+                    match schema["properties"].get(name).or(schema.get("additionalProperties")) {
+                        Some(schema) => wrong(document, schema, value, place),
+                        // A schema without a type stands for any JSON.
+                        None => schema.get("type").map(|_| format!("{place}: the document does not name it")),
+                    }
                 })
             })
         }
@@ -117,7 +146,13 @@ fn wrong_value(schema: &Value, value: &Value) -> Option<String> {
         Value::Array(_) => "array",
         Value::Object(_) => "object",
     };
-    let types: Vec<&str> = schema["type"].as_array().into_iter().flatten().chain([&schema["type"]]).filter_map(Value::as_str).collect();
+    let types: Vec<&str> = schema["type"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .chain([&schema["type"]])
+        .filter_map(Value::as_str)
+        .collect();
     if !types.is_empty() && !types.contains(&kind) {
         return Some(format!("is no {}", types.join(" or ")));
     }
@@ -140,7 +175,11 @@ fn wrong_value(schema: &Value, value: &Value) -> Option<String> {
     })
 }
 
-fn deeper(place: &mut String, name: &str, look: impl FnOnce(&mut String) -> Option<String>) -> Option<String> {
+fn deeper(
+    place: &mut String,
+    name: &str,
+    look: impl FnOnce(&mut String) -> Option<String>,
+) -> Option<String> {
     let length = place.len();
     place.push('/');
     place.push_str(name);
@@ -172,8 +211,13 @@ fn validator_finds_schema_violations() {
     )
     .unwrap();
     let schema = json!({ "$ref": "#/components/schemas/A" });
-    let look = |text: &str| wrong(&document, &schema, &serde_json::from_str(text).unwrap(), &mut String::new());
-    for good in [r#"{"n": 1}"#, r#"{"n": null, "l": [{"n": 2}]}"#, r#"{"n": 1, "u": "00000000-0000-0000-0000-000000000001"}"#] {
+    let look =
+        |text: &str| wrong(&document, &schema, &serde_json::from_str(text).unwrap(), &mut String::new());
+    for good in [
+        r#"{"n": 1}"#,
+        r#"{"n": null, "l": [{"n": 2}]}"#,
+        r#"{"n": 1, "u": "00000000-0000-0000-0000-000000000001"}"#,
+    ] {
         assert_eq!(look(good), None, "{good}");
     }
     for (bad, place) in [

@@ -153,7 +153,11 @@ impl Server {
             settings: raft::Settings::default(),
             tls: None,
             listen: "127.0.0.1:0".to_owned(),
-            addresses: Addresses { peer: "127.0.0.1:1".to_owned(), api: "http://127.0.0.1:9511".to_owned(), name: "one".to_owned() },
+            addresses: Addresses {
+                peer: "127.0.0.1:1".to_owned(),
+                api: "http://127.0.0.1:9511".to_owned(),
+                name: "one".to_owned(),
+            },
         };
         let member = raft::bootstrap(boot, soon()).await.unwrap();
         let handle = member.handle();
@@ -188,7 +192,11 @@ impl Server {
 
     /// Builds a second API on the same Raft handle, as another member would have it.
     pub(crate) fn beside(&self, set: impl FnOnce(&mut Settings)) -> Router {
-        let mut settings = Settings { request_timeout: Duration::from_secs(5), catalog: drivers::CATALOG, ..Settings::default() };
+        let mut settings = Settings {
+            request_timeout: Duration::from_secs(5),
+            catalog: drivers::CATALOG,
+            ..Settings::default()
+        };
         set(&mut settings);
         api::router(App::new(self.handle.clone(), tokens(), Policy::default(), settings))
     }
@@ -252,7 +260,11 @@ impl RequestBuilder<'_> {
         let path = self.request.uri().path().to_owned();
         let answer = read(self.server.raw(self.request).await).await;
         let complaint = schema::complaint(&method, &path, answer.status.as_u16(), &answer.text);
-        assert_eq!(complaint, None, "{method} {path}: {} is not what the document says: {}", answer.status, answer.text);
+        assert_eq!(
+            complaint, None,
+            "{method} {path}: {} is not what the document says: {}",
+            answer.status, answer.text
+        );
         answer
     }
 }

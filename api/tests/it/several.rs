@@ -26,7 +26,9 @@ async fn bulk_delete_removes_only_matches_up_to_the_limit() {
         make(&server, "member", name).await;
     }
     let ask = |query: &str| server.ask("DELETE", &format!("/v1/clusters{query}"));
-    for bad in ["", "?name=*", "?limit=5", "?name=ci-*&limit=0", "?name=ci-*&limit=101", "?name=ci-*&nonsense=1"] {
+    for bad in
+        ["", "?name=*", "?limit=5", "?name=ci-*&limit=0", "?name=ci-*&limit=101", "?name=ci-*&nonsense=1"]
+    {
         ask(bad).send().await.is(400);
     }
     ask("?cluster_template_id=nothing").send().await.is(404);
@@ -37,14 +39,24 @@ async fn bulk_delete_removes_only_matches_up_to_the_limit() {
     assert_eq!((names(&dry), &dry["dry_run"]), (vec!["ci-1", "ci-2", "ci-3"], &Value::Bool(true)));
     assert!(statuses(&server).await.iter().all(|(_, status)| status == "CREATE_IN_PROGRESS"));
 
-    let first =
-        ask("?name=ci-*&status=create_in_progress&cluster_template_id=t&limit=3").header("idempotency-key", "k").send().await.is(202);
+    let first = ask("?name=ci-*&status=create_in_progress&cluster_template_id=t&limit=3")
+        .header("idempotency-key", "k")
+        .send()
+        .await
+        .is(202);
     assert_eq!(names(&first.json()), ["ci-1", "ci-2", "ci-3"]);
     for row in first.json()["clusters"].as_array().unwrap() {
-        let operation = server.get(&format!("/v1/operations/{}", row["operation"].as_str().unwrap())).send().await.is(200).json();
+        let operation = server
+            .get(&format!("/v1/operations/{}", row["operation"].as_str().unwrap()))
+            .send()
+            .await
+            .is(200)
+            .json();
         assert_eq!((&operation["kind"], &operation["cluster"]), (&"cluster.delete".into(), &row["uuid"]));
     }
-    let deleting = |statuses: &[(String, String)]| statuses.iter().filter(|(_, status)| status == "DELETE_IN_PROGRESS").count();
+    let deleting = |statuses: &[(String, String)]| {
+        statuses.iter().filter(|(_, status)| status == "DELETE_IN_PROGRESS").count()
+    };
     assert_eq!(deleting(&statuses(&server).await), 3);
 
     // A retry with the same key deletes nothing more, whatever matches now.
@@ -72,7 +84,12 @@ async fn repeated_empty_bulk_delete_still_deletes_nothing() {
 #[tokio::test]
 async fn bulk_delete_ignores_other_projects_even_for_admins() {
     let server = with_template().await;
-    server.post("/v1/clustertemplates", r#"{"name":"t","coe":"swarm","image_id":"i"}"#).as_("other").send().await.is(201);
+    server
+        .post("/v1/clustertemplates", r#"{"name":"t","coe":"swarm","image_id":"i"}"#)
+        .as_("other")
+        .send()
+        .await
+        .is(201);
     make(&server, "other", "ci-1").await;
     for token in ["member", "admin"] {
         let none = server.ask("DELETE", "/v1/clusters?name=ci-*").as_(token).send().await.is(202).json();

@@ -37,7 +37,11 @@ async fn template_and_baymodel_are_one_object() {
     let list = server.get("/v1/baymodels").send().await.is(200).json();
     let keys: Vec<_> = list["baymodels"][0].as_object().unwrap().keys().cloned().collect();
     assert_eq!(keys, ["uuid", "name", "image_id", "apiserver_port", "coe", "links"]);
-    assert!(server.get("/v1/baymodels/detail").send().await.is(200).json()["baymodels"][0].get("labels").is_some());
+    assert!(
+        server.get("/v1/baymodels/detail").send().await.is(200).json()["baymodels"][0]
+            .get("labels")
+            .is_some()
+    );
 
     assert_eq!(server.ask("DELETE", "/v1/clustertemplates/small").send().await.is(204).text, "");
     server.get("/v1/baymodels/small").send().await.is(404);
@@ -53,7 +57,12 @@ async fn the_client_may_choose_the_uuid_and_names_are_not_unique() {
     server.post("/v1/clustertemplates", &with("0b6f2c1e-7d1f-4f0e-9a53-2f6c7f0d9b12")).send().await.is(201);
     server.get("/v1/clustertemplates/twin").send().await.is(409);
     server.get(&format!("/v1/clustertemplates/{one}")).send().await.is(200);
-    let unnamed = server.post("/v1/clustertemplates", r#"{"coe":"swarm","image_id":"i","name":null}"#).send().await.is(201).json();
+    let unnamed = server
+        .post("/v1/clustertemplates", r#"{"coe":"swarm","image_id":"i","name":null}"#)
+        .send()
+        .await
+        .is(201)
+        .json();
     assert!(unnamed["name"].as_str().unwrap().ends_with("-template"));
 }
 
@@ -76,11 +85,23 @@ async fn patches_and_revisions() {
     assert_eq!(server.get(&path).send().await.json()["name"], "y");
 
     let labels = r#"[{"op":"add","path":"/labels/b","value":"2"},{"op":"remove","path":"/labels/a"}]"#;
-    assert_eq!(server.patch(&path, labels).send().await.is(200).json()["labels"], json!({"b": "2", "n": "1.5"}));
+    assert_eq!(
+        server.patch(&path, labels).send().await.is(200).json()["labels"],
+        json!({"b": "2", "n": "1.5"})
+    );
     server.patch(&path, r#"[{"op":"remove","path":"/image_id"}]"#).send().await.is(400);
-    server.patch(&path, r#"[{"op":"replace","path":"/docker_volume_size","value":"0"}]"#).send().await.is(400);
+    server
+        .patch(&path, r#"[{"op":"replace","path":"/docker_volume_size","value":"0"}]"#)
+        .send()
+        .await
+        .is(400);
     server.patch(&path, r#"[{"op":"replace","path":"/public","value":"true"}]"#).send().await.is(403);
-    server.patch(&path, r#"[{"op":"replace","path":"/public","value":"true"}]"#).as_("admin").send().await.is(200);
+    server
+        .patch(&path, r#"[{"op":"replace","path":"/public","value":"true"}]"#)
+        .as_("admin")
+        .send()
+        .await
+        .is(200);
 
     server.ask("DELETE", &path).header("if-match", &second).send().await.is(412);
     server.ask("DELETE", &path).send().await.is(204);
@@ -126,14 +147,21 @@ async fn concurrent_patches_of_different_fields_all_apply() {
         async move { ask.send().await.is(200) }
     });
     futures::future::join_all(asks).await;
-    assert_eq!(server.get(&path).send().await.json()["labels"], json!({"l0": "0", "l1": "1", "l2": "2", "l3": "3"}));
+    assert_eq!(
+        server.get(&path).send().await.json()["labels"],
+        json!({"l0": "0", "l1": "1", "l2": "2", "l3": "3"})
+    );
 }
 
 #[tokio::test]
 async fn pages_are_walked_by_their_links() {
     let server = Server::start().await;
     for name in ["c", "a", "b", "a", "d"] {
-        server.post("/v1/baymodels", &format!(r#"{{"name":"{name}","coe":"swarm","image_id":"i"}}"#)).send().await.is(201);
+        server
+            .post("/v1/baymodels", &format!(r#"{{"name":"{name}","coe":"swarm","image_id":"i"}}"#))
+            .send()
+            .await
+            .is(201);
     }
     for (query, expected) in [
         ("limit=2", "cabad"),
@@ -149,15 +177,25 @@ async fn pages_are_walked_by_their_links() {
                 seen.push_str(row["name"].as_str().unwrap());
             }
             match page.get("next") {
-                Some(next) => path = next.as_str().unwrap().strip_prefix("http://test:9511").unwrap().to_owned(),
+                Some(next) => {
+                    path = next.as_str().unwrap().strip_prefix("http://test:9511").unwrap().to_owned()
+                }
                 None => break,
             }
         }
         assert_eq!(seen, expected, "{query}");
     }
-    for bad in
-        ["limit=0", "limit=-1", "limit=x", "limit=", "marker=x", "sort_key=node_count", "sort_dir=up", "nonsense=1", "limit=1&limit=2"]
-    {
+    for bad in [
+        "limit=0",
+        "limit=-1",
+        "limit=x",
+        "limit=",
+        "marker=x",
+        "sort_key=node_count",
+        "sort_dir=up",
+        "nonsense=1",
+        "limit=1&limit=2",
+    ] {
         server.get(&format!("/v1/baymodels?{bad}")).send().await.is(400);
     }
     server.get("/v1/baymodels?marker=0b6f2c1e-7d1f-4f0e-9a53-2f6c7f0d9b11").send().await.is(404);
@@ -190,14 +228,21 @@ async fn read_consistency_can_be_requested() {
     let stale = server.get(&path).header("jeroboam-consistency", "stale").send().await.is(200);
     assert!(stale.header("jeroboam-age-ms").is_some());
     let index = made.index().to_string();
-    server.get(&path).header("jeroboam-consistency", "stale").header("jeroboam-min-index", &index).send().await.is(200);
+    server
+        .get(&path)
+        .header("jeroboam-consistency", "stale")
+        .header("jeroboam-min-index", &index)
+        .send()
+        .await
+        .is(200);
     assert!(server.get(&path).send().await.is(200).header("jeroboam-age-ms").is_none());
     server.get(&path).header("jeroboam-consistency", "maybe").send().await.is(400);
 }
 
 #[tokio::test]
 async fn wait_for_a_future_index_ends_at_the_request_timeout() {
-    let server = Server::start_with(|settings| settings.request_timeout = std::time::Duration::from_millis(200)).await;
+    let server =
+        Server::start_with(|settings| settings.request_timeout = std::time::Duration::from_millis(200)).await;
     let answer = server.get("/v1/baymodels").header("jeroboam-min-index", "1000000000").send().await.is(503);
     assert!(answer.header("retry-after").is_some());
 }
@@ -207,16 +252,20 @@ async fn the_next_page_is_the_same_after_its_marker_has_changed_or_gone() {
     for order in ["id", "name", "image_id"] {
         let server = Server::start().await;
         for name in ["a", "b", "c", "d"] {
-            let template = serde_json::json!({"name": name, "coe": "swarm", "image_id": format!("{name}. &é")});
+            let template =
+                serde_json::json!({"name": name, "coe": "swarm", "image_id": format!("{name}. &é")});
             server.post("/v1/clustertemplates", &template.to_string()).send().await.is(201);
         }
         let first = server.get(&format!("/v1/clustertemplates?limit=2&sort_key={order}")).send().await.json();
         let next = format!("/v1/{}", first["next"].as_str().unwrap().split_once("/v1/").unwrap().1);
         let names = async |path: &str| {
             let page = server.get(path).send().await.is(200).json();
-            String::from_iter(page["clustertemplates"].as_array().unwrap().iter().filter_map(|row| row["name"].as_str()))
+            String::from_iter(
+                page["clustertemplates"].as_array().unwrap().iter().filter_map(|row| row["name"].as_str()),
+            )
         };
-        let [a, b] = [0, 1].map(|row| format!("marker={}", first["clustertemplates"][row]["uuid"].as_str().unwrap()));
+        let [a, b] =
+            [0, 1].map(|row| format!("marker={}", first["clustertemplates"][row]["uuid"].as_str().unwrap()));
         assert_eq!(names(&next.replace(&b, &a)).await, "bc", "a client's own marker decides");
         let patch = r#"[{"op": "replace", "path": "/name", "value": "z"}, {"op": "replace", "path": "/image_id", "value": "z"}]"#;
         server.patch("/v1/clustertemplates/b", patch).send().await.is(200);

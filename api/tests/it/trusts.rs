@@ -20,11 +20,18 @@ use crate::{
     server::{Server, keyring, soon},
 };
 
-/// A member with trusts enabled and a cluster `r` created by `colleague`. The cluster has no owner, so its operations wait.
+/// A member with trusts enabled and a cluster `r` created by `colleague`. The cluster has no owner, so its
+/// operations wait.
 async fn begun(disk: Arc<dyn Disk>) -> Server {
-    let server = Server::start_on(disk, |settings| (settings.trusts, settings.catalog) = (true, CATALOG)).await;
+    let server =
+        Server::start_on(disk, |settings| (settings.trusts, settings.catalog) = (true, CATALOG)).await;
     racks(&server).await;
-    server.post("/v1/clusters", r#"{"name":"r","cluster_template_id":"racks"}"#).as_("colleague").send().await.is(202);
+    server
+        .post("/v1/clusters", r#"{"name":"r","cluster_template_id":"racks"}"#)
+        .as_("colleague")
+        .send()
+        .await
+        .is(202);
     server
 }
 
@@ -35,7 +42,10 @@ async fn last(server: &Server, name: &str) -> (Operation, Option<String>) {
     let reading = server.handle.read(Consistency::Linearizable, soon()).await.unwrap();
     let last = operation::query::of_cluster(&*reading.view, id, usize::MAX).unwrap().pop().unwrap();
     let cluster_secrets = cluster_secrets::query::of(&*reading.view, id).unwrap().unwrap();
-    let wrapped = Wrapped { by: cluster_secrets.data_key.wrapped_by.clone(), bytes: cluster_secrets.data_key.key.bytes.clone() };
+    let wrapped = Wrapped {
+        by: cluster_secrets.data_key.wrapped_by.clone(),
+        bytes: cluster_secrets.data_key.key.bytes.clone(),
+    };
     let key = keyring().data_key(*id.bytes(), &wrapped).unwrap();
     let token = last.trustor.as_ref().map(|trustor| {
         assert!(key.decrypt(PASSWORD, &trustor.password.bytes).unwrap().bytes().len() > 30);
@@ -110,4 +120,5 @@ impl model::driver::Capabilities for GroupDriver {
     }
 }
 
-pub(crate) const CATALOG: &[&dyn model::driver::Capabilities] = &[&drivers_local::LocalCapabilities, &GroupDriver];
+pub(crate) const CATALOG: &[&dyn model::driver::Capabilities] =
+    &[&drivers_local::LocalCapabilities, &GroupDriver];

@@ -25,7 +25,8 @@ impl Stream {
     }
 
     async fn of(server: &Server, token: &str, path: &str, last: Option<&str>) -> Result<Self, u16> {
-        let mut request = Request::get(path).header("x-auth-token", token).header("accept", "text/event-stream");
+        let mut request =
+            Request::get(path).header("x-auth-token", token).header("accept", "text/event-stream");
         if let Some(last) = last {
             request = request.header("last-event-id", last);
         }
@@ -69,10 +70,17 @@ async fn watch_streams_project_changes_in_order_and_resumes() {
     stream.until(": watching").await;
     server.post("/v1/baymodels", &template("secret")).as_("other").send().await.is(201);
     let made = server.post("/v1/baymodels", &template("one")).send().await.is(201);
-    server.patch("/v1/baymodels/one", r#"[{"op":"replace","path":"/name","value":"two"}]"#).send().await.is(200);
+    server
+        .patch("/v1/baymodels/one", r#"[{"op":"replace","path":"/name","value":"two"}]"#)
+        .send()
+        .await
+        .is(200);
     stream.until("event: template.updated").await;
     assert!(stream.text.contains("event: template.created"));
-    let other = server.get("/v1/baymodels/secret").as_("other").send().await.json()["uuid"].as_str().unwrap().to_owned();
+    let other = server.get("/v1/baymodels/secret").as_("other").send().await.json()["uuid"]
+        .as_str()
+        .unwrap()
+        .to_owned();
     assert!(!stream.text.contains(&other));
     let ids = stream.ids();
     assert!(ids[0].starts_with(&format!("{}:", made.index())), "{ids:?}");
@@ -81,7 +89,8 @@ async fn watch_streams_project_changes_in_order_and_resumes() {
     let mut again = Stream::open(&server, "member", "", Some(&ids[0])).await.ok().unwrap();
     again.until("event: template.updated").await;
     assert_eq!(again.ids(), ids[1..]);
-    let mut from = Stream::open(&server, "member", &format!("?after={}", made.index() - 1), None).await.ok().unwrap();
+    let mut from =
+        Stream::open(&server, "member", &format!("?after={}", made.index() - 1), None).await.ok().unwrap();
     from.until("event: template.updated").await;
     assert_eq!(from.ids(), ids);
 }
@@ -113,6 +122,8 @@ async fn a_watch_ends_with_the_token_that_opened_it() {
     let mut stream = Stream::open(&server, "alice", "", None).await.ok().unwrap();
     stream.until(": alive\n\n: alive").await;
     backend.cloud(|cloud| cloud.identity.revoke_token("alice"));
-    let ended = tokio::time::timeout(Duration::from_secs(5), async { while stream.pieces.next().await.is_some() {} }).await;
+    let ended =
+        tokio::time::timeout(Duration::from_secs(5), async { while stream.pieces.next().await.is_some() {} })
+            .await;
     assert!(ended.is_ok(), "it goes on: {}", stream.text);
 }

@@ -1,6 +1,7 @@
 //! A blocking client of the REST API that outlasts a failover.
 //!
-//! Each write has an idempotency key, so any request can be repeated, also at another member, without a second effect.
+//! Each write has an idempotency key, so any request can be repeated, also at another member, without a
+//! second effect.
 
 mod request;
 mod stream;
@@ -21,10 +22,15 @@ pub use request::Request;
 pub(crate) use stream::{Event, Events};
 
 /// The service, under all the types that catalogs have used for Magnum.
-pub const MEMBERS: Target =
-    Target { name: "Jeroboam", kinds: &["container-infra", "container-infrastructure-management", "container"], version: "/v1" };
-/// The service types under which `clouds.yaml` has options for Magnum. `container` is left out: there it means Zun.
-pub const OPTION_TYPES: [&str; 3] = ["container-infrastructure-management", "container-infrastructure", "container-infra"];
+pub const MEMBERS: Target = Target {
+    name: "Jeroboam",
+    kinds: &["container-infra", "container-infrastructure-management", "container"],
+    version: "/v1",
+};
+/// The service types under which `clouds.yaml` has options for Magnum. `container` is left out: there it
+/// means Zun.
+pub const OPTION_TYPES: [&str; 3] =
+    ["container-infrastructure-management", "container-infrastructure", "container-infra"];
 
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
@@ -65,16 +71,31 @@ impl Api {
         let session = || profile.service_session(limits, &OPTION_TYPES).map_err(convert);
         let sessions = match endpoints {
             [] => vec![session()?],
-            _ => endpoints.iter().map(|url| Ok(session()?.with_endpoint(Some(url)))).collect::<Result<_, Error>>()?,
+            _ => endpoints
+                .iter()
+                .map(|url| Ok(session()?.with_endpoint(Some(url))))
+                .collect::<Result<_, Error>>()?,
         };
-        Ok(Self { sessions, current: Cell::new(0), patience, warned: RefCell::default(), runtime: cloud_runtime(profile)? })
+        Ok(Self {
+            sessions,
+            current: Cell::new(0),
+            patience,
+            warned: RefCell::default(),
+            runtime: cloud_runtime(profile)?,
+        })
     }
 
     /// Creates a client that sends a static token.
     pub fn with_token(token: &str, endpoints: &[String], patience: Duration) -> Result<Self, Error> {
         let options = [("OS_TOKEN", token), ("OS_ENDPOINT", endpoints.first().map_or("", String::as_str))];
-        let profile = Profile::find(None, &options.map(|(name, value)| (name.to_owned(), value.to_owned())).into()).map_err(convert)?;
-        Self::new(&profile.ok_or_else(|| Error::Usage("the token or the URL is empty".to_owned()))?, endpoints, patience)
+        let profile =
+            Profile::find(None, &options.map(|(name, value)| (name.to_owned(), value.to_owned())).into())
+                .map_err(convert)?;
+        Self::new(
+            &profile.ok_or_else(|| Error::Usage("the token or the URL is empty".to_owned()))?,
+            endpoints,
+            patience,
+        )
     }
 
     /// Sends a request, and fails unless it succeeds.
@@ -87,14 +108,21 @@ impl Api {
         parse(&self.repeat(request).await?.0)
     }
 
-    /// Sends a request whose response lasts, and returns its body. Only the request is repeated, not a body that breaks off.
+    /// Sends a request whose response lasts, and returns its body. Only the request is repeated, not a body
+    /// that breaks off.
     pub async fn open(&self, request: &Request) -> Result<BodyStream, Error> {
         self.try_open(request, false).await?.map_err(Error::Refused)
     }
 
-    /// Like [`Self::open`]. With `has_fallback`, the inner error says why the member offers no such stream now.
-    pub(crate) async fn try_open(&self, request: &Request, has_fallback: bool) -> Result<Result<BodyStream, String>, Error> {
-        let (response, body) = self.repeat(&Request { is_streamed: true, has_fallback, ..request.clone() }).await?;
+    /// Like [`Self::open`]. With `has_fallback`, the inner error says why the member offers no such stream
+    /// now.
+    pub(crate) async fn try_open(
+        &self,
+        request: &Request,
+        has_fallback: bool,
+    ) -> Result<Result<BodyStream, String>, Error> {
+        let (response, body) =
+            self.repeat(&Request { is_streamed: true, has_fallback, ..request.clone() }).await?;
         if let Some(reason) = lacks_stream(&response).filter(|_| has_fallback) {
             return Ok(Err(reason.to_owned()));
         }
@@ -108,7 +136,11 @@ impl Api {
     }
 
     /// Like [`Self::send`], but returns `None` for these statuses.
-    pub(crate) fn send_unless(&self, request: &Request, statuses: &[StatusCode]) -> Result<Option<Response>, Error> {
+    pub(crate) fn send_unless(
+        &self,
+        request: &Request,
+        statuses: &[StatusCode],
+    ) -> Result<Option<Response>, Error> {
         let (response, _) = self.runtime.block_on(self.repeat(request))?;
         (!statuses.contains(&response.status)).then(|| parse(&response)).transpose()
     }
@@ -119,9 +151,16 @@ impl Api {
         let mut all = Vec::new();
         for _ in 0..MAX_PAGES {
             let mut page = self.send(&request)?.body;
-            all.append(page.get_mut(key).and_then(Value::as_array_mut).ok_or_else(|| invalid_response(&format!("{key} is missing")))?);
-            // Only the link's query is used: its host may be unreachable from here, and must not get the token.
-            let Some((_, query)) = page["next"].as_str().and_then(|link| link.split_once('?')) else { return Ok(all) };
+            all.append(
+                page.get_mut(key)
+                    .and_then(Value::as_array_mut)
+                    .ok_or_else(|| invalid_response(&format!("{key} is missing")))?,
+            );
+            // Only the link's query is used: its host may be unreachable from here, and must not get the
+            // token.
+            let Some((_, query)) = page["next"].as_str().and_then(|link| link.split_once('?')) else {
+                return Ok(all);
+            };
             request.path = format!("{}?{query}", request.path.split('?').next().unwrap_or_default());
         }
         Err(invalid_response(&format!("the list has over {MAX_PAGES} pages")))
@@ -137,14 +176,18 @@ impl Api {
         let mut is_in_doubt = false;
         loop {
             let (problem, wait) = match self.attempt(request).await {
-                Ok(exchange) if !is_transient(&exchange.0) || (request.has_fallback && lacks_stream(&exchange.0).is_some()) => {
+                Ok(exchange)
+                    if !is_transient(&exchange.0)
+                        || (request.has_fallback && lacks_stream(&exchange.0).is_some()) =>
+                {
                     if request.prints_warnings {
                         self.print_warnings(&exchange.0);
                     }
                     return Ok(exchange);
                 }
                 Ok((response, _)) => {
-                    is_in_doubt |= response.status != StatusCode::TOO_MANY_REQUESTS && !response.headers.contains_key(NO_EFFECT);
+                    is_in_doubt |= response.status != StatusCode::TOO_MANY_REQUESTS
+                        && !response.headers.contains_key(NO_EFFECT);
                     (describe(&response), retry_after(&response).unwrap_or(backoff))
                 }
                 Err(error @ openstack_client::Error::Credentials(_)) => return Err(convert(error)),
@@ -170,26 +213,40 @@ impl Api {
     }
 
     fn print_warnings(&self, response: &HttpResponse) {
-        for warning in response.headers.get_all("jeroboam-warning").iter().filter_map(|value| value.to_str().ok()) {
+        for warning in
+            response.headers.get_all("jeroboam-warning").iter().filter_map(|value| value.to_str().ok())
+        {
             if self.warned.borrow_mut().insert(warning.to_owned()) {
                 note!("jeroboam: warning: {}", printable(warning));
             }
         }
     }
 
-    async fn attempt(&self, request: &Request) -> Result<(HttpResponse, Option<BodyStream>), openstack_client::Error> {
+    async fn attempt(
+        &self,
+        request: &Request,
+    ) -> Result<(HttpResponse, Option<BodyStream>), openstack_client::Error> {
         let headers = [
             ("openstack-api-version", Some("container-infra 1.14".to_owned())),
             ("x-openstack-request-id", Some(request.global_id())),
             ("idempotency-key", (request.method != Method::GET).then(|| request.id.to_string())),
             ("jeroboam-dry-run", request.is_dry_run.then(|| "true".to_owned())),
         ];
-        let header = |(name, value): (_, Option<String>)| Some((HeaderName::from_static(name), HeaderValue::try_from(value?).ok()?));
+        let header = |(name, value): (_, Option<String>)| {
+            Some((HeaderName::from_static(name), HeaderValue::try_from(value?).ok()?))
+        };
         let headers = Vec::from_iter(headers.into_iter().filter_map(header));
         let session = &self.sessions[self.current.get()];
-        let response =
-            session.exchange((MEMBERS, request.method.clone(), &request.path), request.body.as_ref(), &headers, request.is_streamed);
-        let timed_out = |_| openstack_client::Error::TimedOut { service: MEMBERS.name.to_owned(), limit: request.timeout };
+        let response = session.exchange(
+            (MEMBERS, request.method.clone(), &request.path),
+            request.body.as_ref(),
+            &headers,
+            request.is_streamed,
+        );
+        let timed_out = |_| openstack_client::Error::TimedOut {
+            service: MEMBERS.name.to_owned(),
+            limit: request.timeout,
+        };
         tokio::time::timeout(request.timeout, response).await.map_err(timed_out)?
     }
 }
@@ -197,9 +254,15 @@ impl Api {
 /// Starts a runtime for calls to the cloud, and warns if they will not verify certificates.
 pub fn cloud_runtime(profile: &Profile) -> Result<Runtime, Error> {
     if profile.is_insecure() {
-        note!("jeroboam: warning: server certificates are not verified, because the cloud's settings turn that off");
+        note!(
+            "jeroboam: warning: server certificates are not verified, because the cloud's settings turn \
+             that off"
+        );
     }
-    tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Error::system("failed to start the async runtime"))
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(Error::system("failed to start the async runtime"))
 }
 
 /// Whether another attempt could get another response.
@@ -217,7 +280,8 @@ fn is_transient(response: &HttpResponse) -> bool {
 /// Returns why the member has refused a stream, if it could serve a plain request.
 fn lacks_stream(response: &HttpResponse) -> Option<&'static str> {
     // Only the errors of routing have an empty code.
-    let is_unrouted = || serde_json::from_slice::<Value>(&response.body).is_ok_and(|body| body["errors"][0]["code"] == "");
+    let is_unrouted =
+        || serde_json::from_slice::<Value>(&response.body).is_ok_and(|body| body["errors"][0]["code"] == "");
     match response.headers.get(NO_EFFECT).map(HeaderValue::as_bytes) {
         Some(b"upgrade-not-finalized") => Some("the operator has not finalized an upgrade"),
         Some(b"too-many-streams") => Some("the member has too many open streams"),
@@ -241,7 +305,8 @@ fn parse(response: &HttpResponse) -> Result<Response, Error> {
     if !response.status.is_success() {
         return Err(Error::Refused(printable(&describe(response))));
     }
-    let body = if response.body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(&response.body) };
+    let body =
+        if response.body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(&response.body) };
     let body = body.map_err(|error| invalid_response(&error.to_string()))?;
     Ok(Response { status: response.status, index: number(response, "jeroboam-index").unwrap_or(0), body })
 }
@@ -257,10 +322,14 @@ pub(crate) fn invalid_response(reason: &str) -> Error {
     Error::Refused(format!("the API sent an invalid response: {reason}"))
 }
 
-/// Escapes the characters with which another user's text could control the terminal, or forge or reorder lines.
+/// Escapes the characters with which another user's text could control the terminal, or forge or reorder
+/// lines.
 pub(crate) fn printable(text: &str) -> String {
-    let is_unsafe = |char: char| char.is_control() || matches!(char, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    text.chars().map(|char| if is_unsafe(char) { char.escape_default().to_string() } else { char.to_string() }).collect()
+    let is_unsafe =
+        |char: char| char.is_control() || matches!(char, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    text.chars()
+        .map(|char| if is_unsafe(char) { char.escape_default().to_string() } else { char.to_string() })
+        .collect()
 }
 
 #[cfg(test)]
@@ -269,12 +338,20 @@ mod tests {
 
     #[test]
     fn codes_tell_a_missing_stream_from_other_refusals() {
-        for (tag, code, expected) in
-            [("upgrade-not-finalized", "client", true), ("owner-unavailable", "server", false), ("", "", true), ("", "client", false)]
-        {
-            let headers = [(HeaderName::from_static(NO_EFFECT), HeaderValue::from_static(tag))].into_iter().collect();
+        for (tag, code, expected) in [
+            ("upgrade-not-finalized", "client", true),
+            ("owner-unavailable", "server", false),
+            ("", "", true),
+            ("", "client", false),
+        ] {
+            let headers =
+                [(HeaderName::from_static(NO_EFFECT), HeaderValue::from_static(tag))].into_iter().collect();
             let body = serde_json::json!({"errors": [{"code": code}]}).to_string().into();
-            assert_eq!(lacks_stream(&HttpResponse { status: StatusCode::NOT_FOUND, headers, body }).is_some(), expected, "{tag} {code}");
+            assert_eq!(
+                lacks_stream(&HttpResponse { status: StatusCode::NOT_FOUND, headers, body }).is_some(),
+                expected,
+                "{tag} {code}"
+            );
         }
     }
 
@@ -292,8 +369,13 @@ mod tests {
             (500, member, false),
             (409, member, false),
         ] {
-            let headers = [(HeaderName::from_static(header), HeaderValue::from_static("1"))].into_iter().collect();
-            let response = HttpResponse { status: StatusCode::from_u16(status).unwrap(), headers, body: bytes::Bytes::new() };
+            let headers =
+                [(HeaderName::from_static(header), HeaderValue::from_static("1"))].into_iter().collect();
+            let response = HttpResponse {
+                status: StatusCode::from_u16(status).unwrap(),
+                headers,
+                body: bytes::Bytes::new(),
+            };
             assert_eq!(is_transient(&response), expected, "{status} {header}");
         }
     }

@@ -50,7 +50,8 @@ impl Request {
         }
     }
 
-    /// Creates a request for a path of these segments. It fails for one that would select another route, even when encoded.
+    /// Creates a request for a path of these segments. It fails for one that would select another route, even
+    /// when encoded.
     pub fn new(method: Method, segments: &[&str]) -> Result<Self, Error> {
         if let Some(name) = segments.iter().find(|segment| matches!(**segment, "" | "." | ".." | "detail")) {
             return Err(Error::Usage(format!("{name:?} cannot be used as a name; give the UUID")));
@@ -124,10 +125,15 @@ mod tests {
     #[test]
     fn a_name_stays_one_segment_and_a_value_one_parameter() {
         let request = Request::get(&["clusters", "a/../b?c#d %\n"]).unwrap();
-        let request = request.query("name", Some("x&y=+")).query("status", None::<&str>).query("limit", Some(2));
+        let request =
+            request.query("name", Some("x&y=+")).query("status", None::<&str>).query("limit", Some(2));
         assert_eq!(request.path, "/clusters/a%2F..%2Fb%3Fc%23d%20%25%0A?name=x%26y%3D%2B&limit=2");
         for name in ["", ".", "..", "detail"] {
-            assert_eq!(Request::new(Method::DELETE, &["clusters", name]).unwrap_err().exit_code(), 2, "{name}");
+            assert_eq!(
+                Request::new(Method::DELETE, &["clusters", name]).unwrap_err().exit_code(),
+                2,
+                "{name}"
+            );
         }
     }
 }

@@ -37,11 +37,16 @@ impl Events {
             if let Some(position) = self.buffer[searched..].windows(2).position(|pair| pair == b"\n\n") {
                 break searched + position + 2;
             }
-            searched = Some(self.buffer.len().saturating_sub(1)).filter(|length| *length < MAX_EVENT_BYTES)?;
+            searched =
+                Some(self.buffer.len().saturating_sub(1)).filter(|length| *length < MAX_EVENT_BYTES)?;
             self.buffer.extend_from_slice(&timeout(IDLE_TIMEOUT, self.body.next()).await.ok()??.ok()?);
         };
         let mut event = Event::default();
-        for (field, value) in std::str::from_utf8(&self.buffer.split_to(end)).ok()?.lines().filter_map(|line| line.split_once(": ")) {
+        for (field, value) in std::str::from_utf8(&self.buffer.split_to(end))
+            .ok()?
+            .lines()
+            .filter_map(|line| line.split_once(": "))
+        {
             match field {
                 "event" => value.clone_into(&mut event.name),
                 "id" => event.id = Some(value.to_owned()),
@@ -59,11 +64,18 @@ mod tests {
 
     #[tokio::test]
     async fn events_may_be_split_anywhere_and_an_incomplete_one_is_dropped() {
-        let text = ": alive\n\nid: 1:2\nevent: output\ndata: {\"output\":\"é: b\\n\\n\"}\n\nid: 1:3\nevent: output\n".as_bytes();
+        let text = ": alive\n\nid: 1:2\nevent: output\ndata: {\"output\":\"é: b\\n\\n\"}\n\nid: 1:3\nevent: \
+                    output\n"
+            .as_bytes();
         for size in 1..text.len() {
-            let mut events = Events::new(futures::stream::iter(text.chunks(size).map(|chunk| Ok(chunk.into()))).boxed());
+            let mut events =
+                Events::new(futures::stream::iter(text.chunks(size).map(|chunk| Ok(chunk.into()))).boxed());
             assert_eq!(events.next().await, Some(Event::default()));
-            let output = Event { name: "output".to_owned(), id: Some("1:2".to_owned()), data: serde_json::json!({"output": "é: b\n\n"}) };
+            let output = Event {
+                name: "output".to_owned(),
+                id: Some("1:2".to_owned()),
+                data: serde_json::json!({"output": "é: b\n\n"}),
+            };
             assert_eq!([events.next().await, events.next().await], [Some(output), None]);
         }
     }

@@ -40,12 +40,18 @@ impl Wait {
         let Resolved { uuid, name, .. } = cluster;
         if !self.wait {
             warnings::of_request(&client.api, uuid, cluster.index, request);
-            let text = format!("cluster {name}: the request is accepted; `jeroboam cluster wait {uuid}` shows its progress\n");
+            let text = format!(
+                "cluster {name}: the request is accepted; `jeroboam cluster wait {uuid}` shows its progress\n"
+            );
             return client.output.print(&json!({"cluster": uuid}), &text);
         }
         let operation = Progress::new(&client.api, cluster, self.timeout()).of_request(request)?;
-        let outcome = operation["kind"].as_str().map_or("the request is done".to_owned(), |kind| printable(kind) + " succeeded");
-        client.output.print(&json!({"cluster": uuid, "operation": operation}), &format!("cluster {name}: {outcome}\n"))
+        let outcome = operation["kind"]
+            .as_str()
+            .map_or("the request is done".to_owned(), |kind| printable(kind) + " succeeded");
+        client
+            .output
+            .print(&json!({"cluster": uuid, "operation": operation}), &format!("cluster {name}: {outcome}\n"))
     }
 }
 

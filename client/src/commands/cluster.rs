@@ -22,7 +22,8 @@ use super::{
 use crate::{Error, api::Request, parse_duration};
 
 const CLUSTERS: &str = "clusters";
-const COLUMNS: [&str; 7] = ["name", "status", "health_status", "master_count", "node_count", "project_id", "uuid"];
+const COLUMNS: [&str; 7] =
+    ["name", "status", "health_status", "master_count", "node_count", "project_id", "uuid"];
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Cluster {
@@ -90,7 +91,8 @@ pub(crate) enum Cluster {
     Nodes(Named),
     /// List a cluster's cloud resources, and the stage of each node
     Resources(Named),
-    /// Bring a cluster's records in line with the cloud after a restore of the members, without touching a node
+    /// Bring a cluster's records in line with the cloud after a restore of the members, without touching a
+    /// node
     Resync {
         #[command(flatten)]
         target: Named,
@@ -146,11 +148,21 @@ impl Rollout {
     fn act(&self, client: &Client, cluster: &str, action: &str, mut body: Value) -> Result<(), Error> {
         let cluster = client.cluster(cluster)?;
         body["max_batch_size"] = self.max_batch_size.into();
-        self.change.submit(client, &cluster, Request::new(Method::POST, &[CLUSTERS, &cluster.uuid, "actions", action])?.json(body))
+        self.change.submit(
+            client,
+            &cluster,
+            Request::new(Method::POST, &[CLUSTERS, &cluster.uuid, "actions", action])?.json(body),
+        )
     }
 
     /// Patches the cluster, or the object at the path `below` it.
-    pub(super) fn patch(&self, client: &Client, cluster: &str, below: &[&str], patch: &Patch) -> Result<(), Error> {
+    pub(super) fn patch(
+        &self,
+        client: &Client,
+        cluster: &str,
+        below: &[&str],
+        patch: &Patch,
+    ) -> Result<(), Error> {
         let body = patch.body()?;
         let cluster = client.cluster(cluster)?;
         let request = Request::new(Method::PATCH, &[&[CLUSTERS, &cluster.uuid], below].concat())?;
@@ -195,8 +207,13 @@ pub(crate) struct Create {
 impl Create {
     fn run(&self, client: &Client) -> Result<(), Error> {
         let body = json!({
-            "name": self.name, "cluster_template_id": self.template, "node_count": self.nodes, "master_count": self.masters,
-            "flavor_id": self.flavor, "master_flavor_id": self.master_flavor, "keypair": self.keypair,
+            "name": self.name,
+            "cluster_template_id": self.template,
+            "node_count": self.nodes,
+            "master_count": self.masters,
+            "flavor_id": self.flavor,
+            "master_flavor_id": self.master_flavor,
+            "keypair": self.keypair,
         });
         let body = fields::with_merged_labels(fields::extend(body, &self.field)?, &self.label)?;
         if confirm::warn_if_used(&client.api, CLUSTERS, &self.name) && !self.change.plan {
@@ -212,7 +229,8 @@ pub(crate) struct Delete {
     target: Named,
     #[command(flatten)]
     wait: Wait,
-    /// Change nothing; show the cluster that would be deleted, and its project. Your right to delete it is not checked
+    /// Change nothing; show the cluster that would be deleted, and its project. Your right to delete it is
+    /// not checked
     #[arg(long, conflicts_with = "wait")]
     plan: bool,
     #[command(flatten)]
@@ -229,19 +247,28 @@ impl Delete {
                 return Err(Error::Refused(render::inline(refusal)));
             }
             let table = render::list(std::slice::from_ref(&found.body), &COLUMNS);
-            let text = format!("{table}\nThis cluster would be deleted, with its containers and snapshots.\nNothing was changed.\n");
+            let text = format!(
+                "{table}\nThis cluster would be deleted, with its containers and snapshots.\nNothing was \
+                 changed.\n"
+            );
             return client.output.print(&json!({"dry_run": true, "cluster": found.body}), &text);
         }
         let cluster = Resolved::new(&found.body, found.index)?;
         let project = render::inline(&found.body["project_id"]);
-        self.consent.ask(&format!("Delete cluster {} of project {project}, with its containers and snapshots?", cluster.name))?;
+        self.consent.ask(&format!(
+            "Delete cluster {} of project {project}, with its containers and snapshots?",
+            cluster.name
+        ))?;
         self.wait.submit(client, &cluster, &Request::new(Method::DELETE, &[CLUSTERS, &cluster.uuid])?)
     }
 }
 
 fn list(client: &Client, name: Option<&str>, status: Option<&str>, width: &Width) -> Result<(), Error> {
     let read = |path: &str| {
-        client.api.list(&Request::raw(Method::GET, path.to_owned()).query("name", name).query("status", status).shown(), CLUSTERS)
+        client.api.list(
+            &Request::raw(Method::GET, path.to_owned()).query("name", name).query("status", status).shown(),
+            CLUSTERS,
+        )
     };
     // Only the details have the project, and a policy may forbid them.
     let rows = match (!client.output.json).then(|| read("/clusters/detail")) {
@@ -269,15 +296,23 @@ impl Cluster {
             }
             Self::Create(create) => create.run(client),
             Self::Update { target, patch, rollout } => rollout.patch(client, &target.cluster, &[], patch),
-            Self::Resize { target, resize, nodegroup } => resize.run(client, &target.cluster, nodegroup.as_deref()),
-            Self::Upgrade { target, template, nodegroup, rollout } => {
-                rollout.act(client, &target.cluster, "upgrade", json!({"cluster_template": template, "nodegroup": nodegroup}))
+            Self::Resize { target, resize, nodegroup } => {
+                resize.run(client, &target.cluster, nodegroup.as_deref())
             }
+            Self::Upgrade { target, template, nodegroup, rollout } => rollout.act(
+                client,
+                &target.cluster,
+                "upgrade",
+                json!({"cluster_template": template, "nodegroup": nodegroup}),
+            ),
             Self::Delete(delete) => delete.run(client),
             Self::Wait { target, timeout } => {
                 let cluster = client.cluster_or_deleted(&target.cluster)?;
                 Progress::new(&client.api, &cluster, timeout.unwrap_or(DEFAULT_TIMEOUT)).of_cluster()?;
-                client.output.print(&json!({"cluster": cluster.uuid}), &format!("cluster {}: no change is in progress\n", cluster.name))
+                client.output.print(
+                    &json!({"cluster": cluster.uuid}),
+                    &format!("cluster {}: no change is in progress\n", cluster.name),
+                )
             }
             Self::Events(events) => events.run(client),
             Self::Nodes(Named { cluster }) => {

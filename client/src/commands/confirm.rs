@@ -37,18 +37,23 @@ impl Consent {
     }
 }
 
-/// Warns and returns true if the collection has an object of this name. After a failed lookup, the name counts as free.
+/// Warns and returns true if the collection has an object of this name. After a failed lookup, the name
+/// counts as free.
 pub(super) fn warn_if_used(api: &Api, collection: &str, name: &str) -> bool {
     let Ok(request) = Request::get(&[collection, name]) else { return false };
-    let is_used = match api.block_on(async { tokio::time::timeout(LOOKUP_TIMEOUT, api.send_async(&request)).await }) {
-        Ok(Ok(response)) => response.body["name"] == name,
-        // Several objects have the name.
-        Ok(Err(Error::Refused(message))) => message.ends_with("(HTTP 409)"),
-        _ => false,
-    };
+    let is_used =
+        match api.block_on(async { tokio::time::timeout(LOOKUP_TIMEOUT, api.send_async(&request)).await }) {
+            Ok(Ok(response)) => response.body["name"] == name,
+            // Several objects have the name.
+            Ok(Err(Error::Refused(message))) => message.ends_with("(HTTP 409)"),
+            _ => false,
+        };
     if is_used {
         let noun = if collection == TEMPLATES { "template" } else { collection.trim_end_matches('s') };
-        note!("jeroboam: warning: a {noun} named {} already exists; commands need the UUID to tell them apart", printable(name));
+        note!(
+            "jeroboam: warning: a {noun} named {} already exists; commands need the UUID to tell them apart",
+            printable(name)
+        );
     }
     is_used
 }

@@ -27,7 +27,10 @@ pub(super) struct Cursor<'a> {
 impl Cursor<'_> {
     /// Returns the events since the last call.
     pub(super) fn advance(&mut self, api: &Api) -> Result<Vec<Value>, Error> {
-        let events = api.list(&Request::get(&["clusters", self.cluster, "events"])?.query("after", Some(&self.after)), "events")?;
+        let events = api.list(
+            &Request::get(&["clusters", self.cluster, "events"])?.query("after", Some(&self.after)),
+            "events",
+        )?;
         if let Some(last) = events.last().and_then(|event| event["id"].as_str()) {
             last.clone_into(&mut self.after);
         }
@@ -37,8 +40,10 @@ impl Cursor<'_> {
 
 /// Formats an event as a line.
 pub(super) fn describe(event: &Value) -> String {
-    let [kind, name, detail, reason] = ["type", "name", "detail", "reason"].map(|field| inline(&event[field]));
-    let time = event["time"].as_str().and_then(|time| time.parse::<jiff::Timestamp>().ok()).unwrap_or_default();
+    let [kind, name, detail, reason] =
+        ["type", "name", "detail", "reason"].map(|field| inline(&event[field]));
+    let time =
+        event["time"].as_str().and_then(|time| time.parse::<jiff::Timestamp>().ok()).unwrap_or_default();
     // This detail is the status before the deletion.
     let detail = if kind == "cluster.deleted" || detail == name { String::new() } else { detail };
     let reason = if detail.contains(&reason) { String::new() } else { format!(": {reason}") };
@@ -60,11 +65,17 @@ impl Events {
         let mut cursor = Cursor { cluster: &uuid, after: "0".to_owned() };
         if !self.follow {
             let events = cursor.advance(&client.api)?;
-            return client.output.print(&events, &events.iter().map(|event| describe(event) + "\n").collect::<String>());
+            return client
+                .output
+                .print(&events, &events.iter().map(|event| describe(event) + "\n").collect::<String>());
         }
         loop {
             for event in cursor.advance(&client.api)? {
-                match writeln!(std::io::stdout(), "{}", if client.output.json { event.to_string() } else { describe(&event) }) {
+                match writeln!(
+                    std::io::stdout(),
+                    "{}",
+                    if client.output.json { event.to_string() } else { describe(&event) }
+                ) {
                     Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(()),
                     result => result.map_err(Error::system("standard output"))?,
                 }

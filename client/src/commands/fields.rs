@@ -1,4 +1,5 @@
-//! Flags that become fields of a request. The API reads numbers and booleans from strings, so values are sent as they were typed.
+//! Flags that become fields of a request. The API reads numbers and booleans from strings, so values are sent
+//! as they were typed.
 
 use clap::Args;
 use serde_json::{Map, Value, json};
@@ -44,13 +45,15 @@ pub(super) fn with_merged_labels(mut object: Value, labels: &[Pair]) -> Result<V
 
 /// Joins words to a command line that the API splits into the same words.
 pub(super) fn command_line(words: &[String]) -> Result<Option<String>, Error> {
-    let line = shlex::try_join(words.iter().map(String::as_str)).map_err(|error| Error::Usage(format!("the command: {error}")))?;
+    let line = shlex::try_join(words.iter().map(String::as_str))
+        .map_err(|error| Error::Usage(format!("the command: {error}")))?;
     Ok((!words.is_empty()).then_some(line))
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Patch {
-    /// A new value, as in flavor_id=m1.large. labels/KEY=VALUE sets one entry, and a JSON value sets a whole dictionary or list
+    /// A new value, as in flavor_id=m1.large. labels/KEY=VALUE sets one entry, and a JSON value sets a whole
+    /// dictionary or list
     #[arg(value_name = "FIELD=VALUE", value_parser = parse_pair, required_unless_present = "remove")]
     values: Vec<Pair>,
     /// Reset a field to its default, or remove an entry such as labels/KEY
@@ -61,12 +64,19 @@ pub(crate) struct Patch {
 impl Patch {
     pub(super) fn body(&self) -> Result<Value, Error> {
         let paths = Vec::from_iter(self.values.iter().map(|(path, _)| path).chain(&self.remove));
-        if let Some((_, path)) = paths.iter().enumerate().find(|(index, path)| paths[..*index].contains(path)) {
+        if let Some((_, path)) = paths.iter().enumerate().find(|(index, path)| paths[..*index].contains(path))
+        {
             return Err(given_twice(path));
         }
-        // In Magnum's dialect, only `add` accepts both new and existing entries, and only `replace` both empty and set fields.
+        // In Magnum's dialect, only `add` accepts both new and existing entries, and only `replace` both
+        // empty and set fields.
         let verb = |path: &str| if path.contains('/') { "add" } else { "replace" };
-        let set = self.values.iter().map(|(path, value)| json!({"op": verb(path), "path": format!("/{path}"), "value": value}));
-        Ok(set.chain(self.remove.iter().map(|path| json!({"op": "remove", "path": format!("/{path}")}))).collect())
+        let set = self
+            .values
+            .iter()
+            .map(|(path, value)| json!({"op": verb(path), "path": format!("/{path}"), "value": value}));
+        Ok(set
+            .chain(self.remove.iter().map(|path| json!({"op": "remove", "path": format!("/{path}")})))
+            .collect())
     }
 }

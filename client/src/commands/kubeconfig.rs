@@ -31,7 +31,8 @@ pub(super) fn write_new(path: &Path, text: &str) -> std::io::Result<()> {
 
 /// Returns the file that kubectl reads first.
 pub(super) fn default_path() -> Result<PathBuf, Error> {
-    let listed = std::env::var_os("KUBECONFIG").and_then(|list| std::env::split_paths(&list).find(|path| !path.as_os_str().is_empty()));
+    let listed = std::env::var_os("KUBECONFIG")
+        .and_then(|list| std::env::split_paths(&list).find(|path| !path.as_os_str().is_empty()));
     let path = listed.or_else(|| Some(std::env::home_dir()?.join(".kube/config")));
     path.ok_or_else(|| Error::Usage("neither KUBECONFIG nor HOME is set; give --file".to_owned()))
 }
@@ -48,21 +49,34 @@ impl Origin<'_> {
     /// Whether the entry `old` is for this cluster, or for a deleted one of its project.
     fn replaces(&self, old: &Value, new: &Value) -> bool {
         let Some(mark) = named(&old["extensions"], EXTENSION).map(|entry| &entry["extension"]) else {
-            // Earlier releases wrote no extension. The address alone proves nothing, because private networks overlap.
-            let key = if new["certificate-authority-data"].is_null() { "server" } else { "certificate-authority-data" };
+            // Earlier releases wrote no extension. The address alone proves nothing, because private networks
+            // overlap.
+            let key = if new["certificate-authority-data"].is_null() {
+                "server"
+            } else {
+                "certificate-authority-data"
+            };
             return old[key] == new[key];
         };
         mark["uuid"] == self.cluster["uuid"]
-            || (mark["project_id"] == self.cluster["project_id"] && mark["uuid"].as_str().is_some_and(self.is_deleted))
+            || (mark["project_id"] == self.cluster["project_id"]
+                && mark["uuid"].as_str().is_some_and(self.is_deleted))
     }
 
     /// Returns `name`, with the UUID if `file` uses the name for another cluster.
     fn context(&self, file: &Value, new: &Value, name: &str) -> String {
-        let is_used = file["contexts"].as_array().into_iter().flatten().any(|entry| entry["context"]["cluster"] == name);
+        let is_used = file["contexts"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .any(|entry| entry["context"]["cluster"] == name);
         if !is_used || named(&file["clusters"], name).is_none_or(|old| self.replaces(&old["cluster"], new)) {
             return name.to_owned();
         }
-        note!("jeroboam: warning: {name} is kept for another cluster; `kubectl config delete-context {name}` frees the name");
+        note!(
+            "jeroboam: warning: {name} is kept for another cluster; `kubectl config delete-context {name}` \
+             frees the name"
+        );
         format!("{name}-{}", inline(&self.cluster["uuid"]))
     }
 }
@@ -71,15 +85,19 @@ fn named<'a>(list: &'a Value, name: &str) -> Option<&'a Value> {
     list.as_array()?.iter().find(|entry| entry["name"] == name)
 }
 
-/// Adds a cluster's kubeconfig to a file as the current context, and returns the name that it has got. All other entries stay.
+/// Adds a cluster's kubeconfig to a file as the current context, and returns the name that it has got. All
+/// other entries stay.
 pub(super) fn merge(path: &Path, new: &Value, name: &str, origin: &Origin<'_>) -> Result<String, Error> {
-    let invalid = |reason: &dyn std::fmt::Display| Error::Usage(format!("{} was not changed: {reason}", path.display()));
+    let invalid = |reason: &dyn std::fmt::Display| {
+        Error::Usage(format!("{} was not changed: {reason}", path.display()))
+    };
     let failed = || Error::system(path.display().to_string());
     // A link stays one.
     let target = path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let directory = target.parent().unwrap_or(&target);
     std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed())?;
-    let _lock = Lock::take(path).map_err(|error| invalid(&format_args!("cannot create its .lock file: {error}")))?;
+    let _lock =
+        Lock::take(path).map_err(|error| invalid(&format_args!("cannot create its .lock file: {error}")))?;
     let text = target.exists().then(|| input::read(&target)).transpose().map_err(|error| invalid(&error))?;
     let existing = parse(&text.unwrap_or_default()).map_err(|error| invalid(&error))?;
     let mut merged = existing.unwrap_or_else(|| json!({"apiVersion": "v1", "kind": "Config"}));
@@ -91,7 +109,9 @@ pub(super) fn merge(path: &Path, new: &Value, name: &str, origin: &Origin<'_>) -
     let mark = json!({"uuid": origin.cluster["uuid"], "project_id": origin.cluster["project_id"]});
     cluster.insert("extensions".to_owned(), json!([{"name": EXTENSION, "extension": mark}]));
     // The namespace is the user's choice.
-    let mut settings = named(&merged["contexts"], &context).and_then(|old| old["context"].as_object().cloned()).unwrap_or_default();
+    let mut settings = named(&merged["contexts"], &context)
+        .and_then(|old| old["context"].as_object().cloned())
+        .unwrap_or_default();
     settings.extend(["cluster", "user"].map(|key| (key.to_owned(), json!(context))));
     let entries = [
         ("clusters", json!({"name": context, "cluster": cluster})),
@@ -161,7 +181,10 @@ mod tests {
         let path = directory.path().join("config");
         write_new(&path, "first").unwrap();
         assert_eq!(write_new(&path, "second").unwrap_err().kind(), std::io::ErrorKind::AlreadyExists);
-        assert_eq!((fs::read_to_string(&path).unwrap().as_str(), fs::metadata(&path).unwrap().mode() & 0o777), ("first", 0o600));
+        assert_eq!(
+            (fs::read_to_string(&path).unwrap().as_str(), fs::metadata(&path).unwrap().mode() & 0o777),
+            ("first", 0o600)
+        );
         assert_eq!(directory.path().read_dir().unwrap().count(), 1);
     }
 
@@ -169,7 +192,8 @@ mod tests {
     fn a_context_keeps_its_namespace_and_passes_only_to_a_successor() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("config");
-        let unmarked = "clusters: [{name: web, cluster: {server: a}}]\ncontexts: [{name: web, context: {cluster: web, namespace: shop}}]";
+        let unmarked = "clusters: [{name: web, cluster: {server: a}}]\ncontexts: [{name: web, context: \
+                        {cluster: web, namespace: shop}}]";
         fs::write(&path, unmarked).unwrap();
         for (uuid, project, server, is_deleted, expected) in [
             ("0", "ours", "b", true, "web-0"),
@@ -179,11 +203,21 @@ mod tests {
             ("1", "ours", "b", false, "web"),
             ("4", "ours", "c", true, "web"),
         ] {
-            let origin = Origin { cluster: &json!({"uuid": uuid, "project_id": project}), is_deleted: &|_| is_deleted };
-            assert_eq!(merge(&path, &json!({"clusters": [{"cluster": {"server": server}}]}), "web", &origin).unwrap(), expected);
+            let origin = Origin {
+                cluster: &json!({"uuid": uuid, "project_id": project}),
+                is_deleted: &|_| is_deleted,
+            };
+            assert_eq!(
+                merge(&path, &json!({"clusters": [{"cluster": {"server": server}}]}), "web", &origin)
+                    .unwrap(),
+                expected
+            );
         }
         let merged: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
-        assert_eq!(merged["contexts"][3]["context"], json!({"cluster": "web", "user": "web", "namespace": "shop"}));
+        assert_eq!(
+            merged["contexts"][3]["context"],
+            json!({"cluster": "web", "user": "web", "namespace": "shop"})
+        );
     }
 
     #[test]
@@ -192,15 +226,21 @@ mod tests {
         let path = directory.path().join("new/config");
         let origin = Origin { cluster: &json!({"uuid": "1"}), is_deleted: &|_| false };
         let merge = |path: &Path, new: &Value, name| merge(path, new, name, &origin).map(drop);
-        let new =
-            |server: &str| json!({"clusters": [{"name": "web", "cluster": {"server": server}}], "users": [{"name": "admin", "user": {}}]});
+        let new = |server: &str| {
+            json!({
+                "clusters": [{"name": "web", "cluster": {"server": server}}],
+                "users": [{"name": "admin", "user": {}}],
+            })
+        };
         merge(&path, &new("first"), "ours").unwrap();
-        let existing =
-            "\u{feff}kind: Config\r\nclusters:\r\n- {name: web, cluster: {server: theirs}}\r\nusers: null\r\nextensions: [x]\r\n";
+        let existing = "\u{feff}kind: Config\r\nclusters:\r\n- {name: web, cluster: {server: \
+                        theirs}}\r\nusers: null\r\nextensions: [x]\r\n";
         fs::write(&path, existing).unwrap();
         ["first", "second"].into_iter().for_each(|server| merge(&path, &new(server), "ours").unwrap());
         let merged: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
-        let servers = Vec::from_iter(merged["clusters"].as_array().unwrap().iter().map(|entry| &entry["cluster"]["server"]));
+        let servers = Vec::from_iter(
+            merged["clusters"].as_array().unwrap().iter().map(|entry| &entry["cluster"]["server"]),
+        );
         assert_eq!(servers, ["theirs", "second"]);
         assert_eq!(
             [&merged["extensions"][0], &merged["current-context"], &merged["contexts"][0]["context"]["user"]],
@@ -214,7 +254,10 @@ mod tests {
             ("kind: Config\nclusters: 1", "clusters is not a list"),
             ("kind: [", "line 1: "),
             ("kind: Config\n---\nkind: Config", "line 3: a second YAML document"),
-            ("clusters: [a]\nkind: Config\nclusters: [b]\nkind: Config", "line 3: the key \"clusters\" is repeated"),
+            (
+                "clusters: [a]\nkind: Config\nclusters: [b]\nkind: Config",
+                "line 3: the key \"clusters\" is repeated",
+            ),
         ];
         for (foreign, reason) in refused {
             fs::write(&path, foreign).unwrap();

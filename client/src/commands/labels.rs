@@ -15,8 +15,14 @@ pub(super) fn split(flags: &[Pair]) -> Vec<Pair> {
     let labels = if is_list { labels } else { flags.to_vec() };
     for (key, value) in &labels {
         // Magnum's labels have an underscore, and the keys within Kubernetes' options have none.
-        if let Some(inner) = value.split(SEPARATORS).skip(1).filter_map(leading_key).find(|inner| inner.contains('_')) {
-            note!("jeroboam: warning: {inner} is part of the value of {}; if it is a label, give it its own flag", printable(key));
+        if let Some(inner) =
+            value.split(SEPARATORS).skip(1).filter_map(leading_key).find(|inner| inner.contains('_'))
+        {
+            note!(
+                "jeroboam: warning: {inner} is part of the value of {}; if it is a label, give it its own \
+                 flag",
+                printable(key)
+            );
         }
     }
     labels
@@ -54,10 +60,25 @@ mod tests {
 
     #[test]
     fn a_comma_separates_labels_unless_it_belongs_to_a_value() {
-        let read = |text| Vec::from_iter(split(&[parse_pair(text).unwrap()]).iter().map(|(key, value)| format!("{key}={value}")));
+        let read = |text| {
+            Vec::from_iter(
+                split(&[parse_pair(text).unwrap()]).iter().map(|(key, value)| format!("{key}={value}")),
+            )
+        };
         assert_eq!(read("a=é,b=; example.org/c=3"), ["a=é", "b=", "example.org/c=3"]);
-        assert_eq!(read("zones=a,b,options=--gates=A=true,B=false"), ["zones=a,b", "options=--gates=A=true,B=false"]);
-        for whole in ["a=", "a=1,", "a=1,=2", "a=10.0.0.0/8,10.1.0.0/16", "a=cpu=1,memory=2", r#"a={"b":"c,d=e"}"#, "a=b,dc=c,dc=d"] {
+        assert_eq!(
+            read("zones=a,b,options=--gates=A=true,B=false"),
+            ["zones=a,b", "options=--gates=A=true,B=false"]
+        );
+        for whole in [
+            "a=",
+            "a=1,",
+            "a=1,=2",
+            "a=10.0.0.0/8,10.1.0.0/16",
+            "a=cpu=1,memory=2",
+            r#"a={"b":"c,d=e"}"#,
+            "a=b,dc=c,dc=d",
+        ] {
             assert_eq!(read(whole), [whole]);
         }
     }

@@ -23,13 +23,15 @@ pub(crate) struct Logs {
     /// Only this many lines from the end
     #[arg(long, short = 'n', value_name = "LINES")]
     tail: Option<u32>,
-    /// Go on printing new output until the container exits, also through a failover. With --json, each line is an object
+    /// Go on printing new output until the container exits, also through a failover. With --json, each line
+    /// is an object
     #[arg(long, short)]
     follow: bool,
     /// The number of the replica [default: 1]
     #[arg(long, value_name = "NUMBER")]
     replica: Option<u32>,
-    /// Only lines since then: a duration such as 10m, a date or time such as 2027-01-31T12:00, or Unix seconds
+    /// Only lines since then: a duration such as 10m, a date or time such as 2027-01-31T12:00, or Unix
+    /// seconds
     #[arg(long, value_name = "TIME", value_parser = |text: &str| parse_since(text, &ZonedDateTime::now()))]
     since: Option<Timestamp>,
     /// Begin each line with its time
@@ -42,7 +44,8 @@ fn parse_since(text: &str, now: &ZonedDateTime) -> Result<Timestamp, &'static st
     let time = text.parse().ok().or_else(|| Timestamp::from_second(text.parse().ok()?).ok());
     let time = time.or_else(|| now.time_zone().to_timestamp(text.parse().ok()?).ok());
     let age = || input::duration(text).or_else(|| text.parse::<SignedDuration>().ok()?.try_into().ok());
-    time.or_else(|| now.timestamp().checked_sub(age()?).ok()).ok_or("must be a duration such as 10m, or a time such as 2027-01-31T12:00")
+    time.or_else(|| now.timestamp().checked_sub(age()?).ok())
+        .ok_or("must be a duration such as 10m, or a time such as 2027-01-31T12:00")
 }
 
 /// The reason why following has ended.
@@ -61,7 +64,11 @@ impl Logs {
     pub(super) fn run(&self, client: &Client, request: Request) -> Result<(), Error> {
         let request = request.query("tail", self.tail).query("replica", self.replica);
         let request = request.query("since", self.since).query("timestamps", self.timestamps.then_some(true));
-        if self.follow { client.api.block_on(follow(client, request)).map(drop) } else { client.print_field(&request, "output") }
+        if self.follow {
+            client.api.block_on(follow(client, request)).map(drop)
+        } else {
+            client.print_field(&request, "output")
+        }
     }
 }
 
@@ -84,7 +91,10 @@ pub(super) async fn follow(client: &Client, request: Request) -> Result<End, Err
             };
             empty_streams = 0;
             if text.contains(char::REPLACEMENT_CHARACTER) && !std::mem::replace(&mut has_warned, true) {
-                note!("jeroboam: warning: logs are text, so bytes that are not UTF-8 were replaced; `container exec` keeps them");
+                note!(
+                    "jeroboam: warning: logs are text, so bytes that are not UTF-8 were replaced; \
+                     `container exec` keeps them"
+                );
             }
             match std::io::stdout().write_all(text.as_bytes()).and_then(|()| std::io::stdout().flush()) {
                 Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(End::ClosedPipe),
@@ -103,7 +113,15 @@ mod tests {
     #[test]
     fn since_takes_the_forms_of_docker() {
         let now = "1970-01-02T01:30:00+01:00[+01:00]".parse().unwrap();
-        for text in ["90m", "1h30m", "82800", "1970-01-02", "1970-01-02T00:00", "1970-01-01T23:00:00Z", "1970-01-02T01:00:00+02:00"] {
+        for text in [
+            "90m",
+            "1h30m",
+            "82800",
+            "1970-01-02",
+            "1970-01-02T00:00",
+            "1970-01-01T23:00:00Z",
+            "1970-01-02T01:00:00+02:00",
+        ] {
             assert_eq!(parse_since(text, &now).map(Timestamp::as_second), Ok(82_800), "{text}");
         }
         assert!(["", "yesterday", "-5m", "01/02/1970"].iter().all(|text| parse_since(text, &now).is_err()));

@@ -83,10 +83,16 @@ impl Command {
             Self::Template(Group { command, connection }) => command.run(&connection.open(selection)?),
             Self::Cluster(Group { command, connection }) => command.run(&connection.open(selection)?),
             Self::Nodegroup(Group { command, connection }) => command.run(&connection.open(selection)?),
-            Self::Container(Group { command, connection }) => return command.run(&connection.open(selection)?),
+            Self::Container(Group { command, connection }) => {
+                return command.run(&connection.open(selection)?);
+            }
             Self::Pod(Group { command, connection }) => return command.run(&connection.open(selection)?),
-            Self::Service(Group { command, connection }) => command.run(&connection.open(selection)?, &workload::SERVICES),
-            Self::Rc(Group { command, connection }) => command.run(&connection.open(selection)?, &workload::CONTROLLERS),
+            Self::Service(Group { command, connection }) => {
+                command.run(&connection.open(selection)?, &workload::SERVICES)
+            }
+            Self::Rc(Group { command, connection }) => {
+                command.run(&connection.open(selection)?, &workload::CONTROLLERS)
+            }
             Self::Apply(apply) => apply.run(selection),
             Self::Export(export) => export.run(selection),
             Self::Api(raw) => raw.run(selection),
@@ -102,7 +108,8 @@ struct Client {
     output: Output,
 }
 
-/// An object whose name has been looked up. Later requests use its UUID, because the name may pass to another object meanwhile.
+/// An object whose name has been looked up. Later requests use its UUID, because the name may pass to another
+/// object meanwhile.
 #[derive(Debug)]
 struct Resolved {
     uuid: String,
@@ -115,7 +122,8 @@ struct Resolved {
 impl Resolved {
     fn new(object: &Value, index: u64) -> Result<Self, Error> {
         let uuid = printable(object["uuid"].as_str().ok_or_else(|| invalid_response("uuid is missing"))?);
-        let name = object["name"].as_str().filter(|name| !name.is_empty()).map_or_else(|| uuid.clone(), printable);
+        let name =
+            object["name"].as_str().filter(|name| !name.is_empty()).map_or_else(|| uuid.clone(), printable);
         Ok(Self { uuid, name, index })
     }
 }
@@ -130,15 +138,18 @@ impl Client {
         self.resolve(&Request::get(&["clusters", name])?)
     }
 
-    /// A container's user needs no right to show its cluster, and for an administrator other projects can make the name ambiguous.
-    /// The result then has only the given text.
+    /// A container's user needs no right to show its cluster, and for an administrator other projects can
+    /// make the name ambiguous. The result then has only the given text.
     fn cluster_of_container(&self, name: &str) -> Result<Resolved, Error> {
         self.cluster_unless(name, &[StatusCode::FORBIDDEN, StatusCode::CONFLICT])
     }
 
     /// A deleted cluster is known only by its UUID, and only from its events.
     fn cluster_or_deleted(&self, name: &str) -> Result<Resolved, Error> {
-        self.cluster_unless(name, if uuid::Uuid::try_parse(name).is_ok() { &[StatusCode::NOT_FOUND] } else { &[] })
+        self.cluster_unless(
+            name,
+            if uuid::Uuid::try_parse(name).is_ok() { &[StatusCode::NOT_FOUND] } else { &[] },
+        )
     }
 
     fn cluster_unless(&self, name: &str, allowed: &[StatusCode]) -> Result<Resolved, Error> {
@@ -163,7 +174,10 @@ impl Client {
     /// Prints one field of the response unchanged, such as a program's output.
     fn print_field(&self, request: &Request, field: &str) -> Result<(), Error> {
         let object = self.api.send(request)?.body;
-        self.output.print(&object, object[field].as_str().ok_or_else(|| invalid_response(&format!("{field} is missing")))?)
+        self.output.print(
+            &object,
+            object[field].as_str().ok_or_else(|| invalid_response(&format!("{field} is missing")))?,
+        )
     }
 
     /// Sends a request whose response is the object, and says that it is now `state`.
@@ -177,18 +191,23 @@ impl Client {
         let object = self.resolve(lookup)?;
         self.api.send(&Request::new(Method::DELETE, &[collection, &object.uuid])?.waits_for_engine())?;
         // The response is the same if the member has stopped waiting for the engine.
-        let is_gone = self.api.send_unless(&Request::get(&[collection, &object.uuid])?, &[StatusCode::NOT_FOUND])?.is_none();
+        let is_gone = self
+            .api
+            .send_unless(&Request::get(&[collection, &object.uuid])?, &[StatusCode::NOT_FOUND])?
+            .is_none();
         self.confirm(noun, &object, if is_gone { "deleted" } else { "being deleted" })
     }
 
     fn confirm(&self, noun: &str, object: &Resolved, state: &str) -> Result<(), Error> {
-        self.output.print(&serde_json::json!({"uuid": object.uuid}), &format!("{noun} {} is {state}\n", object.name))
+        self.output
+            .print(&serde_json::json!({"uuid": object.uuid}), &format!("{noun} {} is {state}\n", object.name))
     }
 }
 
 /// Returns the exit status in the result of a command.
 fn exit_status(result: &Value) -> Result<u8, Error> {
-    let code =
-        result["exit_code"].as_i64().ok_or_else(|| Error::Refused("the command has run, but its exit status is unknown".to_owned()))?;
+    let code = result["exit_code"]
+        .as_i64()
+        .ok_or_else(|| Error::Refused("the command has run, but its exit status is unknown".to_owned()))?;
     Ok(u8::try_from(code).unwrap_or(u8::MAX))
 }

@@ -15,8 +15,12 @@ const CURSOR: &str = "\0";
 /// The shell waits meanwhile.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Returns the names that complete the last word of `line`, a command line of `root`. There are none after any failure.
-pub(crate) fn complete<S: Selection + FromArgMatches>(root: clap::Command, line: &str) -> Option<Vec<String>> {
+/// Returns the names that complete the last word of `line`, a command line of `root`. There are none after
+/// any failure.
+pub(crate) fn complete<S: Selection + FromArgMatches>(
+    root: clap::Command,
+    line: &str,
+) -> Option<Vec<String>> {
     let mut words = shlex::split(&format!("{line}{CURSOR}"))?;
     let prefix = std::mem::replace(words.last_mut()?, CURSOR.to_owned()).trim_end_matches(CURSOR).to_owned();
     let matches = root.ignore_errors(true).try_get_matches_from(words).ok()?;
@@ -27,7 +31,12 @@ pub(crate) fn complete<S: Selection + FromArgMatches>(root: clap::Command, line:
     let api = connection.open(&S::from_arg_matches(leaf).ok()?).ok()?.api;
     let rows = api.list(&Request::get(&path).ok()?.timeout(TIMEOUT), path.last()?).ok()?;
     let names = rows.iter().filter_map(|row| row[field].as_str());
-    Some(names.filter(|name| name.starts_with(&prefix) && !name.is_empty() && printable(name) == *name).map(str::to_owned).collect())
+    Some(
+        names
+            .filter(|name| name.starts_with(&prefix) && !name.is_empty() && printable(name) == *name)
+            .map(str::to_owned)
+            .collect(),
+    )
 }
 
 /// Returns the path of the list for the argument at the cursor, and the field that names its objects.

@@ -106,13 +106,22 @@ fn parse_taint(text: &str) -> Result<Value, String> {
 impl Create {
     fn run(&self, client: &Client) -> Result<(), Error> {
         let body = json!({
-            "name": self.name, "node_count": self.nodes, "min_node_count": self.min_nodes, "max_node_count": self.max_nodes,
-            "flavor_id": self.flavor, "image_id": self.image, "node_labels": fields::dictionary(&super::labels::split(&self.node_label))?,
+            "name": self.name,
+            "node_count": self.nodes,
+            "min_node_count": self.min_nodes,
+            "max_node_count": self.max_nodes,
+            "flavor_id": self.flavor,
+            "image_id": self.image,
+            "node_labels": fields::dictionary(&super::labels::split(&self.node_label))?,
             "node_taints": Some(&self.taint).filter(|taints| !taints.is_empty()),
         });
         let body = fields::with_merged_labels(fields::extend(body, &self.field)?, &self.label)?;
         let cluster = client.cluster(&self.cluster)?;
-        self.change.submit(client, &cluster, Request::new(Method::POST, &["clusters", &cluster.uuid, GROUPS])?.json(body))
+        self.change.submit(
+            client,
+            &cluster,
+            Request::new(Method::POST, &["clusters", &cluster.uuid, GROUPS])?.json(body),
+        )
     }
 }
 
@@ -120,19 +129,39 @@ impl NodeGroup {
     pub(super) fn run(&self, client: &Client) -> Result<(), Error> {
         match self {
             Self::List(Named { cluster }) => {
-                let columns = ["name", "role", "status", "node_count", "min_node_count", "max_node_count", "flavor_id", "image_id"];
+                let columns = [
+                    "name",
+                    "role",
+                    "status",
+                    "node_count",
+                    "min_node_count",
+                    "max_node_count",
+                    "flavor_id",
+                    "image_id",
+                ];
                 client.list(&Request::get(&["clusters", cluster, GROUPS])?, GROUPS, &columns)
             }
-            Self::Show(Target { cluster, nodegroup }) => client.show(&Request::get(&["clusters", cluster, GROUPS, nodegroup])?),
+            Self::Show(Target { cluster, nodegroup }) => {
+                client.show(&Request::get(&["clusters", cluster, GROUPS, nodegroup])?)
+            }
             Self::Create(create) => create.run(client),
             Self::Resize { target, resize } => resize.run(client, &target.cluster, Some(&target.nodegroup)),
-            Self::Update { target, patch, rollout } => rollout.patch(client, &target.cluster, &[GROUPS, &target.nodegroup], patch),
+            Self::Update { target, patch, rollout } => {
+                rollout.patch(client, &target.cluster, &[GROUPS, &target.nodegroup], patch)
+            }
             Self::Delete { target, change, consent } => {
                 let cluster = client.cluster(&target.cluster)?;
                 if !change.plan {
-                    consent.ask(&format!("Delete node group {:?} of cluster {}, with its nodes?", target.nodegroup, cluster.name))?;
+                    consent.ask(&format!(
+                        "Delete node group {:?} of cluster {}, with its nodes?",
+                        target.nodegroup, cluster.name
+                    ))?;
                 }
-                change.submit(client, &cluster, Request::new(Method::DELETE, &["clusters", &cluster.uuid, GROUPS, &target.nodegroup])?)
+                change.submit(
+                    client,
+                    &cluster,
+                    Request::new(Method::DELETE, &["clusters", &cluster.uuid, GROUPS, &target.nodegroup])?,
+                )
             }
         }
     }

@@ -56,8 +56,13 @@ impl Operation {
     pub(super) fn run(&self, client: &Client) -> Result<(), Error> {
         let (operation, state) = match self {
             Self::List { cluster, state } => {
-                let request = Request::get(&["clusters", cluster, "operations"])?.query("state", state.as_ref());
-                return client.list(&request, "operations", &["operation", "kind", "state", "accepted_at", "reason"]);
+                let request =
+                    Request::get(&["clusters", cluster, "operations"])?.query("state", state.as_ref());
+                return client.list(
+                    &request,
+                    "operations",
+                    &["operation", "kind", "state", "accepted_at", "reason"],
+                );
             }
             Self::Show(Id { operation }) => {
                 let operation = client.api.send(&Request::get(&["operations", operation])?)?.body;
@@ -67,12 +72,17 @@ impl Operation {
             Self::Pause(id) => (id.act(client, "pause")?, "is paused"),
             Self::Resume(id) => (id.act(client, "resume")?, "is resumed"),
             Self::Retry { id, wait } if wait.wait => {
-                let cluster = client.cluster(&inline(&client.api.send(&Request::get(&["operations", &id.operation])?)?.body["cluster"]))?;
+                let cluster = client.cluster(&inline(
+                    &client.api.send(&Request::get(&["operations", &id.operation])?)?.body["cluster"],
+                ))?;
                 let retry = inline(&id.act(client, "retry")?["operation"]);
                 (Progress::new(&client.api, &cluster, wait.timeout()).of_operation(&retry)?, "succeeded")
             }
             Self::Retry { id, .. } => (id.act(client, "retry")?, "is accepted"),
         };
-        client.output.print(&operation, &format!("{} {} {state}\n", inline(&operation["kind"]), inline(&operation["operation"])))
+        client.output.print(
+            &operation,
+            &format!("{} {} {state}\n", inline(&operation["kind"]), inline(&operation["operation"])),
+        )
     }
 }

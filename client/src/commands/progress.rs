@@ -42,7 +42,16 @@ impl<'a> Progress<'a> {
     /// Begins after the lookup of the cluster.
     pub(super) fn new(api: &'a Api, cluster: &'a Resolved, timeout: Duration) -> Self {
         let events = Cursor { cluster: &cluster.uuid, after: cluster.index.to_string() };
-        Self { api, cluster, events, only: None, began: Instant::now(), timeout, has_stages: true, printed: BTreeMap::new() }
+        Self {
+            api,
+            cluster,
+            events,
+            only: None,
+            began: Instant::now(),
+            timeout,
+            has_stages: true,
+            printed: BTreeMap::new(),
+        }
     }
 
     /// Waits for an operation on a container, and leaves out the events of other containers.
@@ -50,7 +59,8 @@ impl<'a> Progress<'a> {
         Self { only: Some(operation), has_stages: false, ..self }.of_operation(operation).map(drop)
     }
 
-    /// Waits for the operation that an accepted request has started, and returns it. It is null if there was none.
+    /// Waits for the operation that an accepted request has started, and returns it. It is null if there was
+    /// none.
     pub(super) fn of_request(&mut self, request: &Request) -> Result<Value, Error> {
         let mut events = self.print_events()?;
         events.retain(|event| event["global_request_id"] == request.global_id());
@@ -65,13 +75,17 @@ impl<'a> Progress<'a> {
     /// Waits until the cluster is idle or deleted, and fails if its status is a failure.
     pub(super) fn of_cluster(&mut self) -> Result<(), Error> {
         loop {
-            let response = self.api.send_unless(&Request::get(&["clusters", &self.cluster.uuid])?, &[StatusCode::NOT_FOUND])?;
+            let response = self
+                .api
+                .send_unless(&Request::get(&["clusters", &self.cluster.uuid])?, &[StatusCode::NOT_FOUND])?;
             self.print_events()?;
             let Some(cluster) = response.map(|response| response.body) else { return Ok(()) };
             match inline(&cluster["status"]) {
                 status if status.ends_with("_IN_PROGRESS") => self.pause()?,
                 status if status.ends_with("_COMPLETE") && !status.starts_with("ROLLBACK") => return Ok(()),
-                status => return Err(self.failure(&format!("its status is {status}"), &cluster["status_reason"])),
+                status => {
+                    return Err(self.failure(&format!("its status is {status}"), &cluster["status_reason"]));
+                }
             }
         }
     }
@@ -116,10 +130,15 @@ impl<'a> Progress<'a> {
         let events = self.events.advance(self.api)?;
         let is_routine = |event: &&Value| {
             let is_step = event["type"] == "operation.step.begun" || event["type"] == "operation.step.ended";
-            event["object"] == "ownership" || event["type"] == "cluster.observed" || (is_step && event["reason"].is_null())
+            event["object"] == "ownership"
+                || event["type"] == "cluster.observed"
+                || (is_step && event["reason"].is_null())
         };
         let is_wanted = |event: &Value| self.only.is_none_or(|operation| event["operation"] == operation);
-        events.iter().filter(|event| is_wanted(event) && !is_routine(event)).for_each(|event| note!("{}", describe(event)));
+        events
+            .iter()
+            .filter(|event| is_wanted(event) && !is_routine(event))
+            .for_each(|event| note!("{}", describe(event)));
         Ok(events)
     }
 
@@ -142,7 +161,9 @@ impl<'a> Progress<'a> {
     }
 
     fn print_change(&mut self, subject: &str, line: &str) {
-        if self.printed.insert(subject.to_owned(), line.to_owned()).is_none_or(|last| last != line) && !line.is_empty() {
+        if self.printed.insert(subject.to_owned(), line.to_owned()).is_none_or(|last| last != line)
+            && !line.is_empty()
+        {
             note!("{subject}: {line}");
         }
     }

@@ -37,9 +37,13 @@ fn parse_path(text: &str) -> Result<String, String> {
 
 fn read_body(argument: &str) -> Result<Value, Error> {
     let file = if matches!(argument, "-" | "@-") { Some("/dev/stdin") } else { argument.strip_prefix('@') };
-    let content = file.map(|file| input::read(file.as_ref())).transpose().map_err(|error| Error::Usage(error.to_string()))?;
+    let content = file
+        .map(|file| input::read(file.as_ref()))
+        .transpose()
+        .map_err(|error| Error::Usage(error.to_string()))?;
     let text = content.as_ref().map_or(argument, |content| content.as_str());
-    serde_json::from_str(text).map_err(|error| Error::Usage(format!("the body is not JSON: {error}{}", input::json_hint(text))))
+    serde_json::from_str(text)
+        .map_err(|error| Error::Usage(format!("the body is not JSON: {error}{}", input::json_hint(text))))
 }
 
 impl Raw {

@@ -1,4 +1,5 @@
-//! Formats the API's JSON for a terminal. All of its text is escaped, because public templates and shared projects hold others' names.
+//! Formats the API's JSON for a terminal. All of its text is escaped, because public templates and shared
+//! projects hold others' names.
 
 use std::io::IsTerminal as _;
 
@@ -58,7 +59,11 @@ fn lines(value: &Value) -> Vec<String> {
 fn cell(field: &str, value: &Value) -> Cell {
     let text = inline(value);
     let is_bad = ["FAILED", "UNHEALTHY", "ERROR"].iter().any(|word| text.to_uppercase().ends_with(word));
-    if is_bad && ["status", "health_status", "state", "stage"].contains(&field) { coloured(&text, false) } else { Cell::new(text) }
+    if is_bad && ["status", "health_status", "state", "stage"].contains(&field) {
+        coloured(&text, false)
+    } else {
+        Cell::new(text)
+    }
 }
 
 /// Formats a table with a column for each of these fields.
@@ -73,7 +78,9 @@ pub(super) fn list(rows: &[Value], fields: &[&str]) -> String {
 pub(super) fn object(object: &Value) -> String {
     let mut table = table(&["FIELD", "VALUE"]);
     let fields = object.as_object().into_iter().flatten().filter(|(name, _)| *name != "links");
-    for (name, lines) in fields.map(|(name, value)| (name, lines(value))).filter(|(_, lines)| !lines.is_empty()) {
+    for (name, lines) in
+        fields.map(|(name, value)| (name, lines(value))).filter(|(_, lines)| !lines.is_empty())
+    {
         table.add_row([printable(name), lines.join("\n")]);
     }
     text(&table)
@@ -85,12 +92,20 @@ fn rows(list: &Value) -> &[Value] {
 
 pub(super) fn ledger(ledger: &Value) -> String {
     let resources = list(rows(&ledger["resources"]), &["type", "role", "state", "borrowed", "id"]);
-    let problems: String = rows(&ledger["problems"]).iter().map(|problem| format!("problem: {}\n", inline(problem))).collect();
-    format!("{resources}\n{}{problems}", list(rows(&ledger["nodes"]), &["name", "nodegroup", "stage", "reason"]))
+    let problems: String =
+        rows(&ledger["problems"]).iter().map(|problem| format!("problem: {}\n", inline(problem))).collect();
+    format!(
+        "{resources}\n{}{problems}",
+        list(rows(&ledger["nodes"]), &["name", "nodegroup", "stage", "reason"])
+    )
 }
 
 pub(super) fn operation(operation: &Value) -> String {
-    let fields = operation.as_object().into_iter().flatten().filter(|(name, _)| *name != "steps" && !name.ends_with("_ms"));
+    let fields = operation
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(name, _)| *name != "steps" && !name.ends_with("_ms"));
     let summary = object(&fields.map(|(name, value)| (name.clone(), value.clone())).collect());
     format!("{summary}\n{}", list(rows(&operation["steps"]), &["name", "outcome", "attempts", "reason"]))
 }
@@ -101,24 +116,33 @@ pub(super) fn plan(response: &Value) -> String {
     let plan = &response["plan"];
     let effect = match plan["servers"].as_array() {
         None if operation.is_null() => "The request would be accepted, and start no operation.\n".to_owned(),
-        None => format!("The request would be accepted as {}. Its effect on servers is not known.\n", inline(&operation["kind"])),
-        Some(servers) if servers.is_empty() => format!("{} would change no server.\n", inline(&operation["kind"])),
+        None => format!(
+            "The request would be accepted as {}. Its effect on servers is not known.\n",
+            inline(&operation["kind"])
+        ),
+        Some(servers) if servers.is_empty() => {
+            format!("{} would change no server.\n", inline(&operation["kind"]))
+        }
         Some(servers) => {
             let table = list(servers, &["action", "nodegroup", "old_name", "new_name", "flavor"]);
             let amount = |(name, value): (&String, &Value)| {
                 format!("{} {}", value.as_u64().map_or("unknown".into(), |n| n.to_string()), printable(name))
             };
-            let quota = Vec::from_iter(plan["quota"].as_object().into_iter().flatten().map(amount)).join(", ");
+            let quota =
+                Vec::from_iter(plan["quota"].as_object().into_iter().flatten().map(amount)).join(", ");
             format!("{table}\nFurther quota needed: {quota}\n")
         }
     };
-    let pause = if plan["api_pause"] == true { "The cluster's API would stop for some minutes.\n" } else { "" };
+    let pause =
+        if plan["api_pause"] == true { "The cluster's API would stop for some minutes.\n" } else { "" };
     effect + pause + "Nothing was changed.\n"
 }
 
 /// Formats the response to a resync.
 pub(super) fn differences(response: &Value) -> String {
-    let lines = String::from_iter(response["differences"].as_array().into_iter().flatten().map(|line| inline(line) + "\n"));
+    let lines = String::from_iter(
+        response["differences"].as_array().into_iter().flatten().map(|line| inline(line) + "\n"),
+    );
     let is_pending = response["dry_run"] == true && !lines.is_empty();
     lines + if is_pending { "Nothing was changed.\n" } else { "The records match the cloud.\n" }
 }
@@ -131,11 +155,20 @@ mod tests {
 
     #[test]
     fn a_plan_lists_servers_and_quota() {
-        let server = json!({"action": "replace", "nodegroup": "pool", "old_name": "pool-0", "new_name": "pool-1", "flavor": "large"});
-        let response =
-            json!({"operation": {"kind": "cluster.change"}, "plan": {"servers": [server], "quota": {"instances": 1, "cores": null}}});
-        let expected = "ACTION   NODEGROUP  OLD_NAME  NEW_NAME  FLAVOR\nreplace  pool       pool-0    pool-1    large\n\n\
-            Further quota needed: 1 instances, unknown cores\nNothing was changed.\n";
+        let server = json!({
+            "action": "replace",
+            "nodegroup": "pool",
+            "old_name": "pool-0",
+            "new_name": "pool-1",
+            "flavor": "large",
+        });
+        let response = json!({
+            "operation": {"kind": "cluster.change"},
+            "plan": {"servers": [server], "quota": {"instances": 1, "cores": null}},
+        });
+        let expected = "ACTION   NODEGROUP  OLD_NAME  NEW_NAME  FLAVOR\nreplace  pool       pool-0    \
+                        pool-1    large\n\nFurther quota needed: 1 instances, unknown cores\nNothing was \
+                        changed.\n";
         assert_eq!(plan(&response), expected);
     }
 
@@ -145,6 +178,10 @@ mod tests {
         let row = json!({"name": format!("{name}\nforged"), "labels": {name: [name]}, name: 1});
         let table = list(std::slice::from_ref(&row), &["name", "labels"]);
         assert_eq!(table.lines().count(), 2);
-        assert!((table + &object(&row)).chars().all(|char| char == '\n' || char == ' ' || char.is_ascii_graphic()));
+        assert!(
+            (table + &object(&row))
+                .chars()
+                .all(|char| char == '\n' || char == ' ' || char.is_ascii_graphic())
+        );
     }
 }

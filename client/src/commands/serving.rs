@@ -21,7 +21,8 @@ pub(super) struct Serving {
     /// The number of copies to run [for a new container: 1]
     #[arg(long, value_name = "COUNT")]
     replicas: Option<u32>,
-    /// A command line that exits with 0 while the container is healthy. A shell runs it if it has shell syntax
+    /// A command line that exits with 0 while the container is healthy. A shell runs it if it has shell
+    /// syntax
     #[arg(long, value_name = "COMMAND")]
     health_cmd: Option<String>,
     /// The time between two health checks [default: 10s]
@@ -46,9 +47,15 @@ pub(super) struct Serving {
 
 fn parse_port(text: &str) -> Result<Value, String> {
     let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
-    let (host, container) = ports.split_once(':').map_or((None, ports), |(host, container)| (Some(host), container));
-    let number = |text: &str| text.parse::<u16>().map_err(|_| "must be a port such as 80, 30080:80 or 53/udp");
-    Ok(json!({"container_port": number(container)?, "host_port": host.map(number).transpose()?, "protocol": protocol}))
+    let (host, container) =
+        ports.split_once(':').map_or((None, ports), |(host, container)| (Some(host), container));
+    let number =
+        |text: &str| text.parse::<u16>().map_err(|_| "must be a port such as 80, 30080:80 or 53/udp");
+    Ok(json!({
+        "container_port": number(container)?,
+        "host_port": host.map(number).transpose()?,
+        "protocol": protocol,
+    }))
 }
 
 fn parse_seconds(text: &str) -> Result<u64, String> {
@@ -68,16 +75,25 @@ impl Serving {
     /// Adds the flags to the body of a create request.
     pub(super) fn add_to(&self, body: &mut Value) -> Result<(), Error> {
         let health_check = json!({
-            "command": self.health_cmd, "interval": self.health_interval, "timeout": self.health_timeout, "retries": self.health_retries,
+            "command": self.health_cmd,
+            "interval": self.health_interval,
+            "timeout": self.health_timeout,
+            "retries": self.health_retries,
             "start_period": self.health_start_period,
         });
         let password = self.registry_password_file.as_deref().map(password).transpose()?;
         body["ports"] = json!(Some(&self.publish).filter(|ports| !ports.is_empty()));
         body["restart_policy"] = json!(self.restart);
         body["replicas"] = json!(self.replicas);
-        body["health_check"] =
-            json!(Some(&health_check).filter(|check| check.as_object().into_iter().flatten().any(|(_, value)| !value.is_null())));
-        body["registry"] = json!(password.map(|password| json!({"username": self.registry_user, "password": password})));
+        body["health_check"] = json!(
+            Some(&health_check).filter(|check| check
+                .as_object()
+                .into_iter()
+                .flatten()
+                .any(|(_, value)| !value.is_null()))
+        );
+        body["registry"] =
+            json!(password.map(|password| json!({"username": self.registry_user, "password": password})));
         Ok(())
     }
 }
@@ -94,9 +110,12 @@ pub(super) fn require_health_command(check: &Value) -> Result<(), Error> {
 pub(super) fn addresses(container: &Value) -> Vec<String> {
     let ports = container["ports"].as_array().into_iter().flatten();
     let of_port = |port: &Value| {
-        let [number, protocol] = ["container_port", "protocol"].map(|field| super::render::inline(&port[field]));
+        let [number, protocol] =
+            ["container_port", "protocol"].map(|field| super::render::inline(&port[field]));
         let addresses = port["addresses"].as_array().into_iter().flatten();
-        Vec::from_iter(addresses.map(|address| format!("{}->{number}/{protocol}", super::render::inline(address))))
+        Vec::from_iter(
+            addresses.map(|address| format!("{}->{number}/{protocol}", super::render::inline(address))),
+        )
     };
     ports.flat_map(of_port).collect()
 }
@@ -107,7 +126,10 @@ mod tests {
 
     #[test]
     fn no_part_of_a_port_or_a_duration_is_dropped() {
-        assert_eq!(parse_port("30080:80/udp").unwrap(), json!({"container_port": 80, "host_port": 30080, "protocol": "udp"}));
+        assert_eq!(
+            parse_port("30080:80/udp").unwrap(),
+            json!({"container_port": 80, "host_port": 30080, "protocol": "udp"})
+        );
         for text in ["", ":80", "80:", "127.0.0.1:8080:80", "80-90", "65536", "80 "] {
             assert!(parse_port(text).is_err(), "{text}");
         }

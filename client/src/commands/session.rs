@@ -1,6 +1,7 @@
 //! `jeroboam container exec` and `jeroboam pod exec`, as a session that streams exact bytes.
 //!
-//! The action `execute` collects the output as text, so it serves only for `--json`, and where the member offers no session.
+//! The action `execute` collects the output as text, so it serves only for `--json`, and where the member
+//! offers no session.
 
 use std::io::{ErrorKind, IsTerminal as _, Read as _, Write as _, stderr, stdin, stdout};
 
@@ -67,9 +68,14 @@ impl Drop for RawMode {
 
 /// Returns the size of this process's terminal. Without one, the API's default applies.
 fn size() -> Value {
-    let size =
-        termios::tcgetwinsize(stdout()).or_else(|_| termios::tcgetwinsize(stdin())).ok().filter(|size| size.ws_row > 0 && size.ws_col > 0);
-    size.map_or_else(|| json!({}), |size| json!({"rows": size.ws_row.min(1000), "columns": size.ws_col.min(1000)}))
+    let size = termios::tcgetwinsize(stdout())
+        .or_else(|_| termios::tcgetwinsize(stdin()))
+        .ok()
+        .filter(|size| size.ws_row > 0 && size.ws_col > 0);
+    size.map_or_else(
+        || json!({}),
+        |size| json!({"rows": size.ws_row.min(1000), "columns": size.ws_col.min(1000)}),
+    )
 }
 
 /// Reads standard input on a thread, which ends with the process.
@@ -98,12 +104,15 @@ struct Session<'a> {
 impl Session<'_> {
     /// Repeats the request for as long as the session lasts, because a command may read its input late.
     async fn send(&self, body: Value) -> Result<(), Error> {
-        let request = Request::new(Method::POST, &[self.collection, self.uuid, "sessions", &self.id])?.json(body);
+        let request =
+            Request::new(Method::POST, &[self.collection, self.uuid, "sessions", &self.id])?.json(body);
         loop {
             match self.api.send_async(&request).await {
                 Err(Error::Unreachable(_)) => {}
                 // The command has ended, or closed its input. Its output tells the rest.
-                Err(Error::Refused(message)) if message.ends_with("(HTTP 409)") => return std::future::pending().await,
+                Err(Error::Refused(message)) if message.ends_with("(HTTP 409)") => {
+                    return std::future::pending().await;
+                }
                 result => return result.map(drop),
             }
         }
@@ -116,7 +125,11 @@ impl Session<'_> {
         while let Some(input) = &mut input
             && input.recv_many(&mut chunks, BATCH).await > 0
         {
-            let data = chunks.drain(..).collect::<Result<Vec<_>, _>>().map_err(Error::system("standard input"))?.concat();
+            let data = chunks
+                .drain(..)
+                .collect::<Result<Vec<_>, _>>()
+                .map_err(Error::system("standard input"))?
+                .concat();
             self.send(json!({"offset": offset, "data": STANDARD.encode(&data)})).await?;
             offset += data.len();
         }
@@ -142,12 +155,15 @@ async fn print_output(mut events: Events) -> Result<u8, Error> {
     let mut unread = 0;
     loop {
         let event = events.next().await.ok_or_else(interrupted)?;
-        let data =
-            STANDARD.decode(event.data["data"].as_str().unwrap_or_default()).map_err(|error| invalid_response(&error.to_string()))?;
+        let data = STANDARD
+            .decode(event.data["data"].as_str().unwrap_or_default())
+            .map_err(|error| invalid_response(&error.to_string()))?;
         match event.name.as_str() {
             "stdout" => match stdout().write_all(&data).and_then(|()| stdout().flush()) {
                 // As in `exec … | grep -q`, whose status is still the command's.
-                Err(error) if error.kind() == ErrorKind::BrokenPipe && unread < MAX_UNREAD => unread += data.len(),
+                Err(error) if error.kind() == ErrorKind::BrokenPipe && unread < MAX_UNREAD => {
+                    unread += data.len()
+                }
                 result => result.map_err(Error::system("standard output"))?,
             },
             "stderr" => stderr().write_all(&data).map_err(Error::system("standard error"))?,
@@ -161,14 +177,20 @@ async fn print_output(mut events: Events) -> Result<u8, Error> {
 /// Sends the action `execute`, prints its output, and returns the command's exit status.
 fn collect(client: &Client, action: Request) -> Result<u8, Error> {
     let result = client.api.send(&action.waits_for_engine())?.body;
-    client.output.print(&result, result["output"].as_str().ok_or_else(|| invalid_response("output is missing"))?)?;
-    for (field, damage) in
-        [("truncated", "the output is incomplete"), ("bytes_replaced", "bytes of the output that are not text were replaced")]
-    {
+    client
+        .output
+        .print(&result, result["output"].as_str().ok_or_else(|| invalid_response("output is missing"))?)?;
+    for (field, damage) in [
+        ("truncated", "the output is incomplete"),
+        ("bytes_replaced", "bytes of the output that are not text were replaced"),
+    ] {
         if result[field] == true {
             // Only JSON has the field by which a script can tell.
             if !client.output.json {
-                return Err(Error::Refused(format!("the command has run, with exit status {}, but {damage}", result["exit_code"])));
+                return Err(Error::Refused(format!(
+                    "the command has run, with exit status {}, but {damage}",
+                    result["exit_code"]
+                )));
             }
             note!("jeroboam: warning: {damage}; omit --json for the exact bytes");
         }
@@ -181,35 +203,66 @@ impl InContainer {
     pub(super) fn run(&self, client: &Client, uuid: &str, command: Option<String>) -> Result<u8, Error> {
         let mut terminal = size();
         terminal["type"] = std::env::var("TERM").ok().filter(|name| !name.is_empty()).into();
-        let body = json!({"command": command, "replica": self.replica, "terminal": self.interaction.tty.then_some(terminal)});
-        let action = Request::new(Method::PUT, &["containers", uuid, "execute"])?.json(json!({"command": command}));
+        let body = json!({
+            "command": command,
+            "replica": self.replica,
+            "terminal": self.interaction.tty.then_some(terminal),
+        });
+        let action =
+            Request::new(Method::PUT, &["containers", uuid, "execute"])?.json(json!({"command": command}));
         self.interaction.run(client, ["containers", uuid], body, self.replica.is_none().then_some(action))
     }
 }
 
 impl Interaction {
     /// Returns the command's exit status.
-    pub(super) fn in_pod(&self, client: &Client, uuid: &str, container: Option<&str>, command: Option<String>) -> Result<u8, Error> {
-        let body = json!({"command": command, "container": container, "input": self.interactive, "terminal": self.tty.then(size)});
-        let action = Request::new(Method::PUT, &["pods", uuid, "execute"])?.query("container", container).query("command", command);
+    pub(super) fn in_pod(
+        &self,
+        client: &Client,
+        uuid: &str,
+        container: Option<&str>,
+        command: Option<String>,
+    ) -> Result<u8, Error> {
+        let body = json!({
+            "command": command,
+            "container": container,
+            "input": self.interactive,
+            "terminal": self.tty.then(size),
+        });
+        let action = Request::new(Method::PUT, &["pods", uuid, "execute"])?
+            .query("container", container)
+            .query("command", command);
         self.run(client, ["pods", uuid], body, Some(action))
     }
 
     /// `action` runs the same command without a session.
-    fn run(&self, client: &Client, [collection, uuid]: [&str; 2], body: Value, action: Option<Request>) -> Result<u8, Error> {
+    fn run(
+        &self,
+        client: &Client,
+        [collection, uuid]: [&str; 2],
+        body: Value,
+        action: Option<Request>,
+    ) -> Result<u8, Error> {
         let is_raw = self.interactive && self.tty;
         let action = action.filter(|_| !self.interactive && !self.tty);
         if client.output.json {
-            let conflict = || Error::Usage("--json cannot be combined with --interactive, --tty or --replica".to_owned());
+            let conflict = || {
+                Error::Usage("--json cannot be combined with --interactive, --tty or --replica".to_owned())
+            };
             return collect(client, action.ok_or_else(conflict)?);
         }
         if is_raw && !stdin().is_terminal() {
             return Err(Error::Usage("standard input is not a terminal; omit --tty".to_owned()));
         }
-        let request = Request::new(Method::POST, &[collection, uuid, "sessions"])?.json(body).waits_for_engine();
-        let mut events = match (client.api.block_on(client.api.try_open(&request, action.is_some()))?, action) {
+        let request =
+            Request::new(Method::POST, &[collection, uuid, "sessions"])?.json(body).waits_for_engine();
+        let mut events = match (client.api.block_on(client.api.try_open(&request, action.is_some()))?, action)
+        {
             (Err(reason), Some(action)) => {
-                note!("jeroboam: warning: {reason}, so the output is text of at most 1 MiB, with standard error mixed in");
+                note!(
+                    "jeroboam: warning: {reason}, so the output is text of at most 1 MiB, with standard \
+                     error mixed in"
+                );
                 return collect(client, action.instead_of(&request));
             }
             (stream, _) => Events::new(stream.map_err(Error::Refused)?),

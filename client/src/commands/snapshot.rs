@@ -58,21 +58,33 @@ fn create(client: &Client, cluster: &Resolved, wait: &Wait) -> Result<(), Error>
     }
     while began.elapsed() < wait.timeout() {
         client.api.sleep(2 * POLL);
-        let shown = client.api.send(&Request::get(&["clusters", &cluster.uuid, SNAPSHOTS, &snapshot.uuid])?)?.body;
+        let shown =
+            client.api.send(&Request::get(&["clusters", &cluster.uuid, SNAPSHOTS, &snapshot.uuid])?)?.body;
         match inline(&shown["status"]).as_str() {
             "CREATING" => {}
             "READY" => return client.confirm("snapshot", &snapshot, "ready"),
-            status => return Err(Error::Refused(format!("snapshot {} is {status}: {}", snapshot.uuid, inline(&shown["status_reason"])))),
+            status => {
+                return Err(Error::Refused(format!(
+                    "snapshot {} is {status}: {}",
+                    snapshot.uuid,
+                    inline(&shown["status_reason"])
+                )));
+            }
         }
     }
-    Err(Error::Refused(format!("the wait timed out after {} s; snapshot {} continues", wait.timeout().as_secs(), snapshot.uuid)))
+    Err(Error::Refused(format!(
+        "the wait timed out after {} s; snapshot {} continues",
+        wait.timeout().as_secs(),
+        snapshot.uuid
+    )))
 }
 
 impl Snapshot {
     pub(super) fn run(&self, client: &Client) -> Result<(), Error> {
         match self {
             Self::List { cluster } => {
-                let columns = ["uuid", "status", "trigger", "created_at", "coe_version", "size", "status_reason"];
+                let columns =
+                    ["uuid", "status", "trigger", "created_at", "coe_version", "size", "status_reason"];
                 client.list(&Request::get(&["clusters", cluster, SNAPSHOTS])?, SNAPSHOTS, &columns)
             }
             Self::Create { cluster, wait } => create(client, &client.cluster(cluster)?, wait),
@@ -82,7 +94,9 @@ impl Snapshot {
                 change.submit(client, &cluster, request.json(json!({"snapshot": snapshot})))
             }
             Self::Delete { cluster, snapshot } => {
-                client.api.send(&Request::new(Method::DELETE, &["clusters", cluster, SNAPSHOTS, snapshot])?)?;
+                client
+                    .api
+                    .send(&Request::new(Method::DELETE, &["clusters", cluster, SNAPSHOTS, snapshot])?)?;
                 client.confirm("snapshot", &Resolved::new(&json!({"uuid": snapshot}), 0)?, "being deleted")
             }
         }

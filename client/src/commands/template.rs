@@ -80,23 +80,41 @@ pub(crate) struct Create {
 impl Template {
     pub(super) fn run(&self, client: &Client) -> Result<(), Error> {
         match self {
-            Self::List => client.list(&Request::get(&[TEMPLATES])?, TEMPLATES, &["name", "coe", "driver", "image_id", "public", "uuid"]),
+            Self::List => client.list(
+                &Request::get(&[TEMPLATES])?,
+                TEMPLATES,
+                &["name", "coe", "driver", "image_id", "public", "uuid"],
+            ),
             Self::Show { template } => client.show(&Request::get(&[TEMPLATES, template])?),
             Self::Create(new) => {
                 let body = json!({
-                    "name": new.name, "coe": new.coe, "image_id": new.image, "driver": new.driver, "flavor_id": new.flavor,
-                    "master_flavor_id": new.master_flavor, "keypair_id": new.keypair, "external_network_id": new.external_network,
+                    "name": new.name,
+                    "coe": new.coe,
+                    "image_id": new.image,
+                    "driver": new.driver,
+                    "flavor_id": new.flavor,
+                    "master_flavor_id": new.master_flavor,
+                    "keypair_id": new.keypair,
+                    "external_network_id": new.external_network,
                     "labels": fields::dictionary(&super::labels::split(&new.label))?,
                 });
                 let body = fields::extend(body, &new.field)?;
                 new.consent.ask_if_used(&client.api, TEMPLATES, &new.name)?;
                 client.write(&Request::new(Method::POST, &[TEMPLATES])?.json(body), "template", "created")
             }
-            Self::Update { template, patch } => {
-                client.write(&Request::new(Method::PATCH, &[TEMPLATES, template])?.json(patch.body()?), "template", "updated")
+            Self::Update { template, patch } => client.write(
+                &Request::new(Method::PATCH, &[TEMPLATES, template])?.json(patch.body()?),
+                "template",
+                "updated",
+            ),
+            Self::Delete { template } => {
+                client.delete("template", TEMPLATES, &Request::get(&[TEMPLATES, template])?)
             }
-            Self::Delete { template } => client.delete("template", TEMPLATES, &Request::get(&[TEMPLATES, template])?),
-            Self::Catalog => client.list(&Request::get(&["catalog"])?, "catalog", &["name", "state", "cluster_template_id", "successor"]),
+            Self::Catalog => client.list(
+                &Request::get(&["catalog"])?,
+                "catalog",
+                &["name", "state", "cluster_template_id", "successor"],
+            ),
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Prints a cluster's warnings, such as that a label has no effect. These are events; `Api` prints those in headers.
+//! Prints a cluster's warnings, such as that a label has no effect. These are events; `Api` prints those in
+//! headers.
 
 use serde_json::Value;
 
@@ -7,7 +8,9 @@ use crate::api::{Api, Request};
 
 /// Prints those that an accepted request has caused after a log index.
 pub(super) fn of_request(api: &Api, cluster: &str, after: u64, request: &Request) {
-    for event in read(api, cluster, after).iter().filter(|event| event["global_request_id"] == request.global_id()) {
+    for event in
+        read(api, cluster, after).iter().filter(|event| event["global_request_id"] == request.global_id())
+    {
         note!("jeroboam: warning: {}", text(event));
     }
 }

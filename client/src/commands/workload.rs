@@ -17,9 +17,12 @@ pub(super) struct Collection {
     columns: &'static [&'static str],
 }
 
-pub(super) const PODS: Collection = Collection { noun: "pod", path: "pods", columns: &["name", "status", "images", "host", "uuid"] };
-pub(super) const SERVICES: Collection = Collection { noun: "service", path: "services", columns: &["name", "ip", "selector", "uuid"] };
-pub(super) const CONTROLLERS: Collection = Collection { noun: "rc", path: "rcs", columns: &["name", "replicas", "images", "uuid"] };
+pub(super) const PODS: Collection =
+    Collection { noun: "pod", path: "pods", columns: &["name", "status", "images", "host", "uuid"] };
+pub(super) const SERVICES: Collection =
+    Collection { noun: "service", path: "services", columns: &["name", "ip", "selector", "uuid"] };
+pub(super) const CONTROLLERS: Collection =
+    Collection { noun: "rc", path: "rcs", columns: &["name", "replicas", "images", "uuid"] };
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Workload {
@@ -103,9 +106,14 @@ pub(crate) struct Manifest {
 impl Manifest {
     /// Returns the API's field and its value.
     fn read(&self) -> Result<(&'static str, String), Error> {
-        let Some(file) = &self.file else { return Ok(("manifest_url", self.manifest_url.clone().unwrap_or_default())) };
+        let Some(file) = &self.file else {
+            return Ok(("manifest_url", self.manifest_url.clone().unwrap_or_default()));
+        };
         let file = if file.as_os_str() == "-" { "/dev/stdin".as_ref() } else { file.as_path() };
-        Ok(("manifest", input::read(file).map_err(|error| Error::Usage(error.to_string()))?.as_str().to_owned()))
+        Ok((
+            "manifest",
+            input::read(file).map_err(|error| Error::Usage(error.to_string()))?.as_str().to_owned(),
+        ))
     }
 }
 
@@ -119,18 +127,25 @@ impl Workload {
     pub(super) fn run(&self, client: &Client, collection: &Collection) -> Result<(), Error> {
         let Collection { noun, path, columns } = collection;
         match self {
-            Self::List { cluster } => client.list(&Request::get(&[path])?.query("bay_ident", cluster.as_ref()), path, columns),
+            Self::List { cluster } => {
+                client.list(&Request::get(&[path])?.query("bay_ident", cluster.as_ref()), path, columns)
+            }
             Self::Show(target) => client.show(&target.request(collection)?),
             Self::Create { cluster, manifest } => {
                 let (field, value) = manifest.read()?;
-                let request = Request::new(Method::POST, &[path])?.json(json!({"bay_uuid": cluster, field: value}));
+                let request =
+                    Request::new(Method::POST, &[path])?.json(json!({"bay_uuid": cluster, field: value}));
                 client.write(&request.waits_for_engine(), noun, "created")
             }
             Self::Update { target, manifest } => {
                 let (field, value) = manifest.read()?;
                 let workload = client.resolve(&target.request(collection)?)?;
                 let patch = json!([{"op": "replace", "path": format!("/{field}"), "value": value}]);
-                client.write(&Request::new(Method::PATCH, &[path, &workload.uuid])?.json(patch).waits_for_engine(), noun, "updated")
+                client.write(
+                    &Request::new(Method::PATCH, &[path, &workload.uuid])?.json(patch).waits_for_engine(),
+                    noun,
+                    "updated",
+                )
             }
             Self::Delete(target) => client.delete(noun, path, &target.request(collection)?),
         }
@@ -149,12 +164,16 @@ impl Pod {
         match self {
             Self::Workload(workload) => workload.run(client, &PODS).map(|()| 0),
             Self::Logs(pod) => {
-                let request = Request::get(&[PODS.path, &pod.uuid(client)?, "logs"])?.query("container", pod.pod_container.as_ref());
+                let request = Request::get(&[PODS.path, &pod.uuid(client)?, "logs"])?
+                    .query("container", pod.pod_container.as_ref());
                 client.print_field(&request.waits_for_engine(), "output").map(|()| 0)
             }
-            Self::Exec { pod, interaction, words } => {
-                interaction.in_pod(client, &pod.uuid(client)?, pod.pod_container.as_deref(), fields::command_line(words)?)
-            }
+            Self::Exec { pod, interaction, words } => interaction.in_pod(
+                client,
+                &pod.uuid(client)?,
+                pod.pod_container.as_deref(),
+                fields::command_line(words)?,
+            ),
         }
     }
 }

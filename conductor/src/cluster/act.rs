@@ -32,7 +32,9 @@ pub(crate) async fn call(
         RETURN => trust::revoke(shared, job, kind == Kind::ClusterDelete).await,
         _ => {
             let trust = match job.cluster_secrets.as_ref().filter(|_| passes_trust(kind)) {
-                Some(secrets) => trust::credentials(&shared.registry, shared.settings.keyring.as_ref(), secrets).await?,
+                Some(secrets) => {
+                    trust::credentials(&shared.registry, shared.settings.keyring.as_ref(), secrets).await?
+                }
                 None => None,
             };
             let with_trust = trust.map(|trust| DesiredCluster { trust: Some(trust), ..desired.clone() });
@@ -41,9 +43,16 @@ pub(crate) async fn call(
     }
 }
 
-async fn provision(shared: &Shared, (kind, job): (Kind, &Job), mark: &Mark, desired: &DesiredCluster) -> Result<Effect, Error> {
+async fn provision(
+    shared: &Shared,
+    (kind, job): (Kind, &Job),
+    mark: &Mark,
+    desired: &DesiredCluster,
+) -> Result<Effect, Error> {
     let provisioner = shared.registry.provisioner(desired)?;
-    if matches!(kind, Kind::ClusterCreate | Kind::ClusterRotate) && !deposit::store_keys(shared, desired.id).await? {
+    if matches!(kind, Kind::ClusterCreate | Kind::ClusterRotate)
+        && !deposit::store_keys(shared, desired.id).await?
+    {
         // Storing the keys counts as this call, so that the provisioner's call gets its full time limit.
         return Ok(Effect::from(SOON));
     }
@@ -55,10 +64,14 @@ async fn provision(shared: &Shared, (kind, job): (Kind, &Job), mark: &Mark, desi
                 Ok(Effect::from(Progress::Working { poll_after: Duration::from_secs(1) }))
             }
             Progress::Done(()) if !deposit::delete_keys(shared, desired.id).await? => Ok(Effect::from(SOON)),
-            Progress::Done(()) => Ok(Effect { reason: provisioner.kept(mark.operation, desired).await, ..Effect::default() }),
+            Progress::Done(()) => {
+                Ok(Effect { reason: provisioner.kept(mark.operation, desired).await, ..Effect::default() })
+            }
             progress => Ok(Effect::from(progress)),
         },
-        Kind::ClusterCredentials if desired.trust.is_some() => Ok(Effect::from(credentials()?.install_trust(mark, desired).await?)),
+        Kind::ClusterCredentials if desired.trust.is_some() => {
+            Ok(Effect::from(credentials()?.install_trust(mark, desired).await?))
+        }
         // CAs left behind by a failed rotation are excluded.
         Kind::ClusterCredentials => {
             let kept = DesiredCluster { authorities: desired.authorities.in_use(), ..desired.clone() };
@@ -73,8 +86,10 @@ pub(super) fn provisioned_effect(progress: Progress<Provisioned>) -> Result<Effe
     match progress {
         Progress::Working { poll_after } => Ok(Effect { again: Some(poll_after), ..Effect::default() }),
         Progress::Done(Provisioned { phase: Phase::Failed(reason), .. }) => Err(Error::Refused(reason)),
-        Progress::Done(provisioned) => {
-            Ok(Effect { external_id: Some(provisioned.backend_id.clone()), provisioned: Some(Box::new(provisioned)), ..Effect::default() })
-        }
+        Progress::Done(provisioned) => Ok(Effect {
+            external_id: Some(provisioned.backend_id.clone()),
+            provisioned: Some(Box::new(provisioned)),
+            ..Effect::default()
+        }),
     }
 }

@@ -1,12 +1,13 @@
 //! Chooses the next step of an operation on a cluster from its recorded steps. Pure.
 //!
-//! Creation is create-or-adopt and starts at once, even if a former owner left it half done. Updates and deletions could be overtaken by an
-//! older call in flight (a late create after a deletion would leave an orphan), so they wait until no call is in doubt.
+//! Creation is create-or-adopt and starts at once, even if a former owner left it half done. Updates and
+//! deletions could be overtaken by an older call in flight (a late create after a deletion would leave an
+//! orphan), so they wait until no call is in doubt.
 //!
 //! A Keystone trust is created first, because the nodes need it, and revoked last.
 //!
-//! Nodes are processed in batches. Each batch is a step with its own target name, and its nodes are recorded in the log. After the last
-//! batch, one more step reconciles the whole cluster with its spec.
+//! Nodes are processed in batches. Each batch is a step with its own target name, and its nodes are recorded
+//! in the log. After the last batch, one more step reconciles the whole cluster with its spec.
 
 use std::time::Duration;
 
@@ -56,7 +57,9 @@ pub fn decide(cluster: &Cluster, operation: &Operation, facts: &Facts) -> Next {
         NodeWork::Next => {
             return match batch_step(operation.kind()) {
                 Some(name) => when_quiet(facts, plan(name).of_batch()),
-                None => Next::End(State::Failed, format!("{} does not operate on nodes", operation.kind().word())),
+                None => {
+                    Next::End(State::Failed, format!("{} does not operate on nodes", operation.kind().word()))
+                }
             };
         }
         NodeWork::Done => {}
@@ -96,11 +99,14 @@ fn batch_step(kind: Kind) -> Option<&'static str> {
     }
 }
 
-/// Returns the target name of an operation's next step. Each batch has its own, so that an in-doubt call of one batch delays the next.
+/// Returns the target name of an operation's next step. Each batch has its own, so that an in-doubt call of
+/// one batch delays the next.
 pub(crate) fn step_target(cluster: ClusterId, operation: &Operation) -> String {
     let target = target(cluster);
     match &operation.roll {
-        Some(roll) if !(roll.batch.is_empty() && roll.waiting.is_empty()) => format!("{target}/nodes/{}", roll.number()),
+        Some(roll) if !(roll.batch.is_empty() && roll.waiting.is_empty()) => {
+            format!("{target}/nodes/{}", roll.number())
+        }
         _ => target,
     }
 }
@@ -131,8 +137,13 @@ mod tests {
     const UNCLEAR: Facts = Facts { in_doubt: Duration::from_secs(7), ..QUIET };
 
     fn operation(kind: Kind, step: Option<(&str, StepOutcome)>) -> Operation {
-        let steps =
-            step.map(|(name, outcome)| Step { name: name.to_owned(), outcome: outcome.into(), epoch: 3, attempts: 1, ..Step::default() });
+        let steps = step.map(|(name, outcome)| Step {
+            name: name.to_owned(),
+            outcome: outcome.into(),
+            epoch: 3,
+            attempts: 1,
+            ..Step::default()
+        });
         Operation { kind: kind.into(), steps: steps.into_iter().collect(), ..Operation::default() }
     }
 
@@ -142,14 +153,32 @@ mod tests {
 
     #[test]
     fn create_resumes_immediately_under_any_owner() {
-        let next = decide(&Cluster::default(), &operation(Kind::ClusterCreate, Some((CREATE, StepOutcome::Begun))), &UNCLEAR);
+        let next = decide(
+            &Cluster::default(),
+            &operation(Kind::ClusterCreate, Some((CREATE, StepOutcome::Begun))),
+            &UNCLEAR,
+        );
         assert_eq!(step_of(&next), Some(CREATE));
     }
 
     #[test]
     fn created_endpoint_is_polled() {
-        assert_eq!(decide(&Cluster::default(), &operation(Kind::ClusterCreate, Some((CREATE, StepOutcome::Done))), &QUIET), Next::Finish);
-        assert_eq!(decide(&Cluster::default(), &operation(Kind::ClusterUpdate, Some((UPDATE, StepOutcome::Done))), &QUIET), Next::Finish);
+        assert_eq!(
+            decide(
+                &Cluster::default(),
+                &operation(Kind::ClusterCreate, Some((CREATE, StepOutcome::Done))),
+                &QUIET
+            ),
+            Next::Finish
+        );
+        assert_eq!(
+            decide(
+                &Cluster::default(),
+                &operation(Kind::ClusterUpdate, Some((UPDATE, StepOutcome::Done))),
+                &QUIET
+            ),
+            Next::Finish
+        );
     }
 
     #[test]
@@ -168,7 +197,9 @@ mod tests {
         let mut resize = operation(Kind::ClusterResize, None);
         resize.roll = Some(Rollout::new(1, vec![machine("a"), machine("b")]));
         let next = Facts { node_work: NodeWork::of(&resize, &[]), ..QUIET };
-        let Next::Step(plan) = decide(&Cluster::default(), &resize, &next) else { panic!("a batch is to be begun") };
+        let Next::Step(plan) = decide(&Cluster::default(), &resize, &next) else {
+            panic!("a batch is to be begun")
+        };
         assert_eq!((plan.name, plan.batch, plan.target.ends_with("/nodes/1")), (REMOVE_NODES, true, true));
         let noisy = Facts { own: Duration::from_secs(1), ..next };
         assert!(matches!(decide(&Cluster::default(), &resize, &noisy), Next::Wait(_)));
@@ -177,16 +208,26 @@ mod tests {
         assert_eq!(decide(&Cluster::default(), &resize, &held), Next::Wait(BLOCKED_RETRY));
         resize.roll = Some(Rollout::default());
         let done = Facts { node_work: NodeWork::of(&resize, &[]), ..QUIET };
-        let Next::Step(plan) = decide(&Cluster::default(), &resize, &done) else { panic!("the size is led to in the end") };
+        let Next::Step(plan) = decide(&Cluster::default(), &resize, &done) else {
+            panic!("the size is led to in the end")
+        };
         assert_eq!((plan.name, plan.batch), (UPDATE, false));
     }
 
     #[test]
     fn recovered_node_is_not_replaced() {
         let machine = Machine { external_id: "a".to_owned(), ..Machine::default() };
-        let heal = Operation { roll: Some(Rollout::new(1, vec![machine])), ..operation(Kind::ClusterHeal, None) };
-        let node = |not_ready| Node { external_id: Some("a".to_owned()), group: Some(String::new()), not_ready, ..Node::default() };
-        let next = |node| decide(&Cluster::default(), &heal, &Facts { node_work: NodeWork::of(&heal, &[node]), ..QUIET });
+        let heal =
+            Operation { roll: Some(Rollout::new(1, vec![machine])), ..operation(Kind::ClusterHeal, None) };
+        let node = |not_ready| Node {
+            external_id: Some("a".to_owned()),
+            group: Some(String::new()),
+            not_ready,
+            ..Node::default()
+        };
+        let next = |node| {
+            decide(&Cluster::default(), &heal, &Facts { node_work: NodeWork::of(&heal, &[node]), ..QUIET })
+        };
         assert_eq!(step_of(&next(node(true))), Some(REPLACE_NODE));
         assert_eq!(next(node(false)), Next::Finish);
     }
@@ -200,17 +241,29 @@ mod tests {
             assert_eq!(step_of(&next(&operation(kind, Some((DELEGATE, StepOutcome::Done))))), Some(then));
         }
         for (kind, before) in [(Kind::ClusterCredentials, ROTATE), (Kind::ClusterDelete, DELETE)] {
-            let mut returns = Operation { returns: true, ..operation(kind, Some((before, StepOutcome::Done))) };
+            let mut returns =
+                Operation { returns: true, ..operation(kind, Some((before, StepOutcome::Done))) };
             assert_eq!(step_of(&next(&returns)), Some(RETURN));
-            assert!(matches!(decide(&Cluster::default(), &returns, &UNCLEAR), Next::Wait(_)), "an older call could still lend");
-            returns.steps.push(Step { name: RETURN.to_owned(), outcome: StepOutcome::Done.into(), ..Step::default() });
+            assert!(
+                matches!(decide(&Cluster::default(), &returns, &UNCLEAR), Next::Wait(_)),
+                "an older call could still lend"
+            );
+            returns.steps.push(Step {
+                name: RETURN.to_owned(),
+                outcome: StepOutcome::Done.into(),
+                ..Step::default()
+            });
             assert_eq!(step_of(&next(&returns)), None);
         }
     }
 
     #[test]
     fn a_removal_ends_when_its_step_is_done() {
-        let next = decide(&Cluster::default(), &operation(Kind::ClusterDelete, Some((DELETE, StepOutcome::Done))), &UNCLEAR);
+        let next = decide(
+            &Cluster::default(),
+            &operation(Kind::ClusterDelete, Some((DELETE, StepOutcome::Done))),
+            &UNCLEAR,
+        );
         assert_eq!(next, Next::End(State::Succeeded, String::new()));
     }
 }

@@ -1,10 +1,11 @@
 //! Moves a cluster's CA keys to Barbican, if that is the key store, and deletes them there.
 //!
-//! The keys arrive encrypted with the request, so accepting it does not need Barbican and rejecting it leaves nothing there. The owner
-//! stores each key, then one log entry replaces the keys with references. A crash in between leaves unreferenced secrets; the next owner
-//! stores the keys again.
+//! The keys arrive encrypted with the request, so accepting it does not need Barbican and rejecting it leaves
+//! nothing there. The owner stores each key, then one log entry replaces the keys with references. A crash in
+//! between leaves unreferenced secrets; the next owner stores the keys again.
 //!
-//! Secrets are deleted only with the cluster, by name, so neither a late entry nor a restored backup can refer to a deleted key.
+//! Secrets are deleted only with the cluster, by name, so neither a late entry nor a restored backup can
+//! refer to a deleted key.
 
 use drivers_core::{Error, KeyStore};
 use model::{Command, cluster_secrets::Purpose, id::ClusterId, operation::Leftover};
@@ -14,23 +15,32 @@ use crate::{cluster::decide::target, reencrypt::DecryptedSecrets, shared::Shared
 
 /// Moves all CA keys from the state to Barbican. Returns true if there were none, so that no call was made.
 pub(super) async fn store_keys(shared: &Shared, cluster: ClusterId) -> Result<bool, Error> {
-    let (Some(store), Some(keyring)) = (&shared.settings.key_store, &shared.settings.keyring) else { return Ok(true) };
-    let decrypted = DecryptedSecrets::of(&*shared.view().await.map_err(move_failed)?, keyring, cluster).map_err(move_failed)?;
-    let Some(mut decrypted) = decrypted.filter(|decrypted| decrypted.secrets.iter().any(is_key)) else { return Ok(true) };
+    let (Some(store), Some(keyring)) = (&shared.settings.key_store, &shared.settings.keyring) else {
+        return Ok(true);
+    };
+    let decrypted = DecryptedSecrets::of(&*shared.view().await.map_err(move_failed)?, keyring, cluster)
+        .map_err(move_failed)?;
+    let Some(mut decrypted) = decrypted.filter(|decrypted| decrypted.secrets.iter().any(is_key)) else {
+        return Ok(true);
+    };
     for secret in &mut decrypted.secrets {
         if is_key(secret) {
             let reference = store.deposit(&target(cluster), secret.1.text().unwrap_or_default()).await;
-            secret.1 = reference.map_err(|error| Error::from_openstack("failed to store a CA key in Barbican", &error))?.into();
+            secret.1 = reference
+                .map_err(|error| Error::from_openstack("failed to store a CA key in Barbican", &error))?
+                .into();
         }
     }
-    let written = shared.write(Command::SecretsReseal(decrypted.encrypt(keyring).map_err(move_failed)?)).await;
+    let written =
+        shared.write(Command::SecretsReseal(decrypted.encrypt(keyring).map_err(move_failed)?)).await;
     written.map_err(move_failed)?.map(|_| false).map_err(|refusal| move_failed(refusal.message))
 }
 
 /// Deletes one page of the cluster's secrets from Barbican. Returns true if there were none.
 pub(super) async fn delete_keys(shared: &Shared, cluster: ClusterId) -> Result<bool, Error> {
     let Some(store) = &shared.settings.key_store else { return Ok(true) };
-    let failed = |error| Error::from_openstack("failed to delete the cluster's CA keys from Barbican", &error);
+    let failed =
+        |error| Error::from_openstack("failed to delete the cluster's CA keys from Barbican", &error);
     let references = store.references(&target(cluster)).await.map_err(failed)?;
     for reference in &references {
         store.remove(reference).await.map_err(failed)?;
@@ -38,13 +48,19 @@ pub(super) async fn delete_keys(shared: &Shared, cluster: ClusterId) -> Result<b
     Ok(references.is_empty())
 }
 
-/// Returns the secrets that a forced deletion leaves behind. By name only, since Barbican may be the cause of the failure.
+/// Returns the secrets that a forced deletion leaves behind. By name only, since Barbican may be the cause of
+/// the failure.
 pub(crate) fn leftover(shared: &Shared, cluster: ClusterId) -> Option<Leftover> {
-    shared.settings.key_store.as_ref().map(|_| Leftover { what: "secrets".to_owned(), name: target(cluster), id: String::new() })
+    shared.settings.key_store.as_ref().map(|_| Leftover {
+        what: "secrets".to_owned(),
+        name: target(cluster),
+        id: String::new(),
+    })
 }
 
 fn is_key((field, secret): &(String, Secret)) -> bool {
-    Purpose::ALL.iter().any(|purpose| purpose.field() == *field) && !secret.text().is_some_and(KeyStore::is_reference)
+    Purpose::ALL.iter().any(|purpose| purpose.field() == *field)
+        && !secret.text().is_some_and(KeyStore::is_reference)
 }
 
 fn move_failed(why: impl std::fmt::Display) -> Error {

@@ -42,25 +42,42 @@ pub(crate) struct Job {
 impl Job {
     /// Reads the inputs of `operation` from `view`.
     pub(crate) fn read(view: &(impl View + ?Sized), operation: &Operation) -> Result<Self, Fault> {
-        let Some(operation) = operation::query::by_id(view, operation.id)? else { return Ok(Self::default()) };
+        let Some(operation) = operation::query::by_id(view, operation.id)? else {
+            return Ok(Self::default());
+        };
         let to = operation.template.map(|id| template::query::by_id(view, id)).transpose()?.flatten();
         let trusts = operation.returns || passes_trust(operation.kind());
-        let cluster_secrets = if trusts { cluster_secrets::query::of(view, operation.cluster)? } else { None };
+        let cluster_secrets =
+            if trusts { cluster_secrets::query::of(view, operation.cluster)? } else { None };
         let changes_nodes = operation.kind().rolls();
         let cluster = if changes_nodes { cluster::query::by_id(view, operation.cluster)? } else { None };
-        let recorded = if changes_nodes { node::query::of_cluster(view, operation.cluster)? } else { Vec::new() };
-        let masters = || Ok::<_, Fault>(nodegroup::query::counts(&nodegroup::query::of_cluster(view, operation.cluster)?).masters);
-        let changes_master_count =
-            operation.target.as_ref().map_or(Ok(false), |target| Ok::<_, Fault>(target.master_count != masters()?))?;
+        let recorded =
+            if changes_nodes { node::query::of_cluster(view, operation.cluster)? } else { Vec::new() };
+        let masters = || {
+            Ok::<_, Fault>(
+                nodegroup::query::counts(&nodegroup::query::of_cluster(view, operation.cluster)?).masters,
+            )
+        };
+        let changes_master_count = operation
+            .target
+            .as_ref()
+            .map_or(Ok(false), |target| Ok::<_, Fault>(target.master_count != masters()?))?;
         let roll = operation.roll.unwrap_or_default();
         Ok(Self {
             batch: roll.batch,
             waiting: roll.waiting,
             recorded,
             provisioned: cluster.as_ref().and_then(cluster_view::provisioned),
-            to: to.map(|Template { spec, .. }| TemplateSpec { image_id: operation.resolved_image.unwrap_or(spec.image_id), ..spec }),
+            to: to.map(|Template { spec, .. }| TemplateSpec {
+                image_id: operation.resolved_image.unwrap_or(spec.image_id),
+                ..spec
+            }),
             changes_master_count,
-            snapshot: operation.snapshot.map(|id| snapshot::by_id(view, operation.cluster, id)).transpose()?.flatten(),
+            snapshot: operation
+                .snapshot
+                .map(|id| snapshot::by_id(view, operation.cluster, id))
+                .transpose()?
+                .flatten(),
             credentials: operation.credentials,
             trustor: operation.trustor,
             cluster_secrets,

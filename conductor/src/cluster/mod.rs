@@ -1,7 +1,7 @@
 //! Operations on a cluster itself: create, update, delete.
 //!
-//! [`decide`] is pure. `act` calls the provisioner, `trust` Keystone and `deposit` Barbican; `nodes` runs the steps that take nodes
-//! out of service; `observe` converts driver observations to records.
+//! [`decide`] is pure. `act` calls the provisioner, `trust` Keystone and `deposit` Barbican; `nodes` runs the
+//! steps that take nodes out of service; `observe` converts driver observations to records.
 
 pub mod decide;
 

@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use drivers_core::{DesiredCluster, Error, ObservedEngine, ObservedNode, Provisioned, engine_id, limit, provision::Condition};
+use drivers_core::{
+    DesiredCluster, Error, ObservedEngine, ObservedNode, Provisioned, engine_id, limit, provision::Condition,
+};
 use model::{
     cluster::{Cluster, Health, Observed},
     command::Observation,
@@ -16,7 +18,8 @@ use uuid::Uuid;
 
 use crate::shared::Shared;
 
-/// Time limit for observing both provisioner and engine. Drivers have their own limits, but a worker does not rely on them.
+/// Time limit for observing both provisioner and engine. Drivers have their own limits, but a worker does not
+/// rely on them.
 const TIME_LIMIT: Duration = limit::LOOK.saturating_mul(2).saturating_add(Duration::from_secs(1));
 
 /// The observed status and nodes of a cluster.
@@ -31,21 +34,47 @@ impl ObservedCluster {
     /// Converts this to an owner's report under `epoch`.
     pub(crate) fn observation(self, cluster: ClusterId, epoch: u64) -> Observation {
         let Self { observed, nodes, group_backend_ids } = self;
-        Observation { cluster, epoch, observed: Some(observed), nodes, nodes_seen: true, group_backend_ids, ..Observation::default() }
+        Observation {
+            cluster,
+            epoch,
+            observed: Some(observed),
+            nodes,
+            nodes_seen: true,
+            group_backend_ids,
+            ..Observation::default()
+        }
     }
 }
 
 /// Lists the backend resources that still carry the cluster's tag.
-pub(crate) async fn leftovers(shared: &Shared, desired: &DesiredCluster, target: &str) -> Result<Vec<Leftover>, Error> {
+pub(crate) async fn leftovers(
+    shared: &Shared,
+    desired: &DesiredCluster,
+    target: &str,
+) -> Result<Vec<Leftover>, Error> {
     let call = async {
-        let Some(provisioned) = shared.registry.provisioner(desired)?.look(desired).await? else { return Ok(Vec::new()) };
-        let mut left = vec![Leftover { what: desired.driver.clone(), name: target.to_owned(), id: provisioned.backend_id.clone() }];
+        let Some(provisioned) = shared.registry.provisioner(desired)?.look(desired).await? else {
+            return Ok(Vec::new());
+        };
+        let mut left = vec![Leftover {
+            what: desired.driver.clone(),
+            name: target.to_owned(),
+            id: provisioned.backend_id.clone(),
+        }];
         let engine = shared.connect(desired, &provisioned).await?;
         for container in none_if_refused(engine.containers(desired.id).await)? {
-            left.push(Leftover { what: "container".to_owned(), name: container.name, id: container.external_id });
+            left.push(Leftover {
+                what: "container".to_owned(),
+                name: container.name,
+                id: container.external_id,
+            });
         }
         for workload in none_if_refused(engine.workloads(desired.id).await)? {
-            left.push(Leftover { what: workload.name.kind.noun().to_owned(), name: workload.name.name, id: workload.external_id });
+            left.push(Leftover {
+                what: workload.name.kind.noun().to_owned(),
+                name: workload.name.name,
+                id: workload.external_id,
+            });
         }
         Ok(left)
     };
@@ -67,7 +96,8 @@ pub(crate) async fn cluster(shared: &Shared, desired: &DesiredCluster) -> Result
     timeout(TIME_LIMIT, observe_cluster(shared, desired)).await.map_err(|_| timed_out(TIME_LIMIT))?
 }
 
-/// Observes a cluster's nodes, if its provisioner manages node groups. A node is ready if both provisioner and engine say so.
+/// Observes a cluster's nodes, if its provisioner manages node groups. A node is ready if both provisioner
+/// and engine say so.
 pub(crate) async fn nodes(shared: &Shared, desired: &DesiredCluster) -> Result<Option<Vec<Node>>, Error> {
     let call = async {
         let provisioner = shared.registry.provisioner(desired)?;
@@ -82,7 +112,8 @@ pub(crate) async fn nodes(shared: &Shared, desired: &DesiredCluster) -> Result<O
 
 async fn observe_cluster(shared: &Shared, desired: &DesiredCluster) -> Result<ObservedCluster, Error> {
     let provisioned = shared.registry.provisioner(desired)?.look(desired).await?;
-    let provisioned = provisioned.ok_or_else(|| Error::Gone("the cluster's resources were not found in its backend".to_owned()))?;
+    let provisioned = provisioned
+        .ok_or_else(|| Error::Gone("the cluster's resources were not found in its backend".to_owned()))?;
     if let drivers_core::Phase::Failed(reason) = &provisioned.phase {
         return Err(Error::Refused(reason.clone()));
     }
@@ -90,18 +121,39 @@ async fn observe_cluster(shared: &Shared, desired: &DesiredCluster) -> Result<Ob
 }
 
 /// Observes the endpoint that was just provisioned.
-pub(crate) async fn endpoint(shared: &Shared, desired: &DesiredCluster, provisioned: &Provisioned) -> Result<ObservedCluster, Error> {
-    timeout(TIME_LIMIT, observe_endpoint(shared, desired, provisioned)).await.map_err(|_| timed_out(TIME_LIMIT))?
+pub(crate) async fn endpoint(
+    shared: &Shared,
+    desired: &DesiredCluster,
+    provisioned: &Provisioned,
+) -> Result<ObservedCluster, Error> {
+    timeout(TIME_LIMIT, observe_endpoint(shared, desired, provisioned))
+        .await
+        .map_err(|_| timed_out(TIME_LIMIT))?
 }
 
-async fn observe_endpoint(shared: &Shared, desired: &DesiredCluster, provisioned: &Provisioned) -> Result<ObservedCluster, Error> {
+async fn observe_endpoint(
+    shared: &Shared,
+    desired: &DesiredCluster,
+    provisioned: &Provisioned,
+) -> Result<ObservedCluster, Error> {
     let kept = shared.registry.provisioner(desired)?.list_nodes(desired).await?;
     let engine = shared.connect(desired, provisioned).await?;
     let seen = engine.look().await.map_err(|error| with_remedy(shared, desired, provisioned, error))?;
     // The provisioner has just found the cluster on this member's engine.
-    let backend_id = engine_id::join(&provisioned.backend_id, shared.registry.engine_id(&desired.driver).await?.as_deref());
-    let mut records = to_records(desired.id, &Provisioned { backend_id, ..provisioned.clone() }, (seen, engine.drains()), kept);
-    add_condition(&mut records.observed, shared.registry.provisioner(desired)?.condition(None, desired).await?.as_ref());
+    let backend_id = engine_id::join(
+        &provisioned.backend_id,
+        shared.registry.engine_id(&desired.driver).await?.as_deref(),
+    );
+    let mut records = to_records(
+        desired.id,
+        &Provisioned { backend_id, ..provisioned.clone() },
+        (seen, engine.drains()),
+        kept,
+    );
+    add_condition(
+        &mut records.observed,
+        shared.registry.provisioner(desired)?.condition(None, desired).await?.as_ref(),
+    );
     Ok(records)
 }
 
@@ -114,17 +166,26 @@ pub(crate) fn add_condition(observed: &mut Observed, condition: Option<&Conditio
     }
 }
 
-/// Adds the usual cause to the error of an API that has never responded: the members have no route to its address.
+/// Adds the usual cause to the error of an API that has never responded: the members have no route to its
+/// address.
 fn with_remedy(shared: &Shared, desired: &DesiredCluster, provisioned: &Provisioned, error: Error) -> Error {
     const LABEL: &str = labels::MASTER_LB_FLOATING_IP_ENABLED.name;
     let subject = desired.subject();
-    let has_label = shared.registry.capabilities(&desired.driver).is_some_and(|driver| driver.honours(subject, Setting::Label(LABEL)));
-    let Some(address) = provisioned.api_address.as_deref().filter(|_| has_label && desired.backend_id.is_none()) else { return error };
+    let has_label = shared
+        .registry
+        .capabilities(&desired.driver)
+        .is_some_and(|driver| driver.honours(subject, Setting::Label(LABEL)));
+    let Some(address) =
+        provisioned.api_address.as_deref().filter(|_| has_label && desired.backend_id.is_none())
+    else {
+        return error;
+    };
     let explain = |reason: String| {
         format!(
-            "{reason}; the nodes are up, but Jeroboam cannot reach the API at {address}. Create the cluster with master_lb_enabled and the \
-             label {LABEL}=true, or with floating_ip_enabled, and keep Jeroboam's addresses in master_lb_allowed_cidrs; or have the \
-             operator route to that address, and retry the operation"
+            "{reason}; the nodes are up, but Jeroboam cannot reach the API at {address}. Create the cluster \
+             with master_lb_enabled and the label {LABEL}=true, or with floating_ip_enabled, and keep \
+             Jeroboam's addresses in master_lb_allowed_cidrs; or have the operator route to that address, \
+             and retry the operation"
         )
     };
     match error {
@@ -134,13 +195,21 @@ fn with_remedy(shared: &Shared, desired: &DesiredCluster, provisioned: &Provisio
     }
 }
 
-/// Merges readiness: a provisioner's node that the engine also knows, by name or address, must be ready in both.
+/// Merges readiness: a provisioner's node that the engine also knows, by name or address, must be ready in
+/// both.
 ///
-/// If the engine `lists_all` nodes in service, one that it lacks is not ready: it has not joined, or its server is gone and the cloud
-/// controller has deleted its Node. If the two have no node in common, they name them differently, and a missing name means nothing.
-pub(crate) fn merge_readiness(kept: Vec<ObservedNode>, engine: &[ObservedNode], lists_all: bool) -> Vec<ObservedNode> {
+/// If the engine `lists_all` nodes in service, one that it lacks is not ready: it has not joined, or its
+/// server is gone and the cloud controller has deleted its Node. If the two have no node in common, they name
+/// them differently, and a missing name means nothing.
+pub(crate) fn merge_readiness(
+    kept: Vec<ObservedNode>,
+    engine: &[ObservedNode],
+    lists_all: bool,
+) -> Vec<ObservedNode> {
     let must_know = lists_all && kept.iter().any(|node| engine.iter().any(|other| same(other, node)));
-    let known = |node: &ObservedNode| engine.iter().find(|other| same(other, node)).map_or(!must_know, |other| other.ready);
+    let known = |node: &ObservedNode| {
+        engine.iter().find(|other| same(other, node)).map_or(!must_know, |other| other.ready)
+    };
     kept.into_iter().map(|node| ObservedNode { ready: node.ready && known(&node), ..node }).collect()
 }
 
@@ -163,8 +232,8 @@ pub(crate) fn from_record(node: &Node) -> Option<ObservedNode> {
     })
 }
 
-/// Builds the records from an observation. `kept` holds the provisioner's nodes, if it manages node groups. For `lists_all`, see
-/// [`merge_readiness`].
+/// Builds the records from an observation. `kept` holds the provisioner's nodes, if it manages node groups.
+/// For `lists_all`, see [`merge_readiness`].
 pub(crate) fn to_records(
     cluster: ClusterId,
     provisioned: &Provisioned,
@@ -196,16 +265,20 @@ pub(crate) fn to_records(
     ObservedCluster { observed, nodes, group_backend_ids: provisioned.group_backend_ids.clone() }
 }
 
-/// Drops the engine's stale entries for deleted nodes. This is certain only if the engine knows all existing nodes.
+/// Drops the engine's stale entries for deleted nodes. This is certain only if the engine knows all existing
+/// nodes.
 fn drop_deleted_nodes(seen: &mut ObservedEngine, machines: &[ObservedNode]) {
     let knows_all = machines.iter().all(|machine| seen.nodes.iter().any(|node| same(machine, node)));
     let gone = |node: &&ObservedNode| !node.ready && !machines.iter().any(|machine| same(machine, node));
-    let gone: Vec<String> = seen.nodes.iter().filter(gone).map(|node| format!("{}.Ready", node.name)).collect();
+    let gone: Vec<String> =
+        seen.nodes.iter().filter(gone).map(|node| format!("{}.Ready", node.name)).collect();
     if !knows_all || gone.is_empty() {
         return;
     }
     seen.health_reason.retain(|part, _| !gone.contains(part));
-    let healthy = |(part, word): (&String, &String)| word == if part == "api" || part.starts_with("addon.") { "ok" } else { "True" };
+    let healthy = |(part, word): (&String, &String)| {
+        word == if part == "api" || part.starts_with("addon.") { "ok" } else { "True" }
+    };
     if seen.health.is_some() && seen.health_reason.iter().all(healthy) {
         seen.health = Some(Health::Healthy);
     }
@@ -222,7 +295,8 @@ fn add_readiness(seen: &mut ObservedEngine, machines: &[ObservedNode]) {
     }
 }
 
-/// Returns the last observed status with the health of a failed poll: unhealthy if the endpoint `responded`, otherwise unknown.
+/// Returns the last observed status with the health of a failed poll: unhealthy if the endpoint `responded`,
+/// otherwise unknown.
 pub(crate) fn after_error(cluster: &Cluster, error: &Error, responded: bool) -> Option<Observed> {
     let mut observed = cluster.observed.clone()?;
     let health = if responded { Health::Unhealthy } else { Health::Unknown };
@@ -231,7 +305,8 @@ pub(crate) fn after_error(cluster: &Cluster, error: &Error, responded: bool) -> 
     Some(observed)
 }
 
-/// Builds a node's record. Its ID is derived from the cluster and the backend's ID, so every owner computes the same.
+/// Builds a node's record. Its ID is derived from the cluster and the backend's ID, so every owner computes
+/// the same.
 pub(crate) fn record(cluster: ClusterId, seen: &ObservedNode) -> Node {
     Node {
         id: NodeId::new(Uuid::new_v5(&cluster.uuid(), seen.external_id.as_bytes())),
@@ -249,7 +324,12 @@ pub(crate) fn record(cluster: ClusterId, seen: &ObservedNode) -> Node {
 }
 
 /// Returns the reason of a successful operation, if its result differs from the request.
-pub(crate) async fn note(shared: &Shared, operation: OperationId, desired: &DesiredCluster, records: &ObservedCluster) -> Option<String> {
+pub(crate) async fn note(
+    shared: &Shared,
+    operation: OperationId,
+    desired: &DesiredCluster,
+    records: &ObservedCluster,
+) -> Option<String> {
     let kept = shared.registry.provisioner(desired).ok()?.kept(operation, desired).await;
     node_count_note(desired, records).into_iter().chain(kept).reduce(|count, kept| format!("{count}; {kept}"))
 }
@@ -259,13 +339,24 @@ fn node_count_note(desired: &DesiredCluster, records: &ObservedCluster) -> Optio
     let grouped = records.nodes.iter().any(|node| node.group.is_some());
     let there = match grouped {
         true => records.nodes.iter().filter(|node| !node.master).count(),
-        false => records.observed.node_addresses.len().max(records.nodes.len().saturating_sub(records.observed.master_addresses.len())),
+        false => records
+            .observed
+            .node_addresses
+            .len()
+            .max(records.nodes.len().saturating_sub(records.observed.master_addresses.len())),
     };
     if grouped && usize::try_from(asked).is_ok_and(|asked| there > asked) {
-        return Some(format!("{asked} nodes were requested, but there are {there}; resize the node group to its size to remove the rest"));
+        return Some(format!(
+            "{asked} nodes were requested, but there are {there}; resize the node group to its size to \
+             remove the rest"
+        ));
     }
-    (usize::try_from(asked) != Ok(there))
-        .then(|| format!("{asked} nodes were requested, but driver {:?} has {there} and cannot change that", desired.driver))
+    (usize::try_from(asked) != Ok(there)).then(|| {
+        format!(
+            "{asked} nodes were requested, but driver {:?} has {there} and cannot change that",
+            desired.driver
+        )
+    })
 }
 
 #[cfg(test)]
@@ -276,13 +367,23 @@ mod tests {
 
     #[test]
     fn removed_nodes_do_not_make_a_cluster_unhealthy() {
-        let node = |name: &str, ready: bool| ObservedNode { name: name.to_owned(), ready, ..ObservedNode::default() };
+        let node = |name: &str, ready: bool| ObservedNode {
+            name: name.to_owned(),
+            ready,
+            ..ObservedNode::default()
+        };
         let health = |engine: &[(&str, bool)], kept: &[&str]| {
             let word = |ready: bool| if ready { "True" } else { "Unknown" }.to_owned();
             let reason = engine.iter().map(|(name, ready)| (format!("{name}.Ready"), word(*ready)));
             let seen = ObservedEngine {
-                health: Some(if engine.iter().all(|(_, ready)| *ready) { Health::Healthy } else { Health::Unhealthy }),
-                health_reason: reason.chain(["api", "addon.flannel"].map(|part| (part.to_owned(), "ok".to_owned()))).collect(),
+                health: Some(if engine.iter().all(|(_, ready)| *ready) {
+                    Health::Healthy
+                } else {
+                    Health::Unhealthy
+                }),
+                health_reason: reason
+                    .chain(["api", "addon.flannel"].map(|part| (part.to_owned(), "ok".to_owned())))
+                    .collect(),
                 nodes: engine.iter().map(|(name, ready)| node(name, *ready)).collect(),
                 ..ObservedEngine::default()
             };
@@ -297,12 +398,18 @@ mod tests {
                 epoch: None,
             };
             let kept = kept.iter().map(|name| node(name, true)).collect();
-            let observed = to_records(ClusterId::new(Uuid::from_u128(1)), &provisioned, (seen, true), Some(kept)).observed;
+            let observed =
+                to_records(ClusterId::new(Uuid::from_u128(1)), &provisioned, (seen, true), Some(kept))
+                    .observed;
             (observed.health == Some(Health::Healthy.into()), observed.health_reason.len())
         };
         assert_eq!(health(&[("a", true), ("b", false)], &["a"]), (true, 3), "b was removed");
         assert_eq!(health(&[("a", true), ("b", false)], &["a", "b"]), (false, 4), "b is down");
-        assert_eq!(health(&[("x", true), ("y", false)], &["a"]), (false, 5), "nobody can tell which of them a is");
+        assert_eq!(
+            health(&[("x", true), ("y", false)], &["a"]),
+            (false, 5),
+            "nobody can tell which of them a is"
+        );
         assert_eq!(health(&[("a", true)], &["a", "b"]), (false, 4), "the Node of b is missing");
         assert_eq!(health(&[("x", true)], &["a"]), (true, 4), "x may be a");
     }

@@ -1,4 +1,5 @@
-//! Fails a step before it touches a node, if the provisioner knows that it could not finish ([`model::cluster::obstacle`]).
+//! Fails a step before it touches a node, if the provisioner knows that it could not finish
+//! ([`model::cluster::obstacle`]).
 
 use drivers_core::{DesiredCluster, Error};
 use model::{
@@ -19,10 +20,15 @@ pub(crate) async fn find(shared: &Shared, desired: &DesiredCluster) -> Result<Ve
 }
 
 /// Fails with the reason of an obstacle that stops this step of `operation`.
-pub(crate) async fn check(shared: &Shared, (step, operation): (&str, &Operation), desired: &DesiredCluster) -> Result<(), Error> {
+pub(crate) async fn check(
+    shared: &Shared,
+    (step, operation): (&str, &Operation),
+    desired: &DesiredCluster,
+) -> Result<(), Error> {
     if step != ROTATE && !changes_nodes(step) {
         return Ok(());
     }
     let obstacles = find(shared, desired).await?;
-    obstacle::stopping(&obstacles, operation, &desired.groups).map_or(Ok(()), |obstacle| Err(Error::Refused(obstacle.reason.clone())))
+    obstacle::stopping(&obstacles, operation, &desired.groups)
+        .map_or(Ok(()), |obstacle| Err(Error::Refused(obstacle.reason.clone())))
 }

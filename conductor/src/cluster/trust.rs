@@ -1,7 +1,7 @@
 //! Steps that create and revoke a cluster's Keystone trust.
 //!
-//! The log records which trustees may exist and they are found by name, so any later owner can continue. Secrets are decrypted for one call
-//! only.
+//! The log records which trustees may exist and they are found by name, so any later owner can continue.
+//! Secrets are decrypted for one call only.
 
 use drivers_core::{DesiredCluster, Error, Mark, Registry, Trust};
 use model::cluster_secrets::{
@@ -12,10 +12,18 @@ use secrets::{DataKey, Keyring, Secret};
 
 use crate::{cluster::job::Job, reconcile::effect::Effect, shared::Shared};
 
-/// Creates a trust for the cluster with the requester's token, or with the one that the provisioner puts in its place.
-pub(super) async fn delegate(shared: &Shared, job: &Job, mark: &Mark, desired: &DesiredCluster) -> Result<Effect, Error> {
+/// Creates a trust for the cluster with the requester's token, or with the one that the provisioner puts in
+/// its place.
+pub(super) async fn delegate(
+    shared: &Shared,
+    job: &Job,
+    mark: &Mark,
+    desired: &DesiredCluster,
+) -> Result<Effect, Error> {
     let (Some(cluster_secrets), Some(trustor)) = (&job.cluster_secrets, &job.trustor) else {
-        return Err(Error::Refused("cannot create a Keystone trust: the requester's token is no longer stored".to_owned()));
+        return Err(Error::Refused(
+            "cannot create a Keystone trust: the requester's token is no longer stored".to_owned(),
+        ));
     };
     let keyring = shared.settings.keyring.as_ref();
     let token = decrypt_field(keyring, cluster_secrets, TOKEN, &trustor.token)?;
@@ -25,7 +33,8 @@ pub(super) async fn delegate(shared: &Shared, job: &Job, mark: &Mark, desired: &
         Some(credentials) => credentials.trustor(mark, desired, text(&token)).await?,
         None => None,
     };
-    let delegated = shared.registry.trusts()?.delegate(&name, text(&password), text(&token), own.as_ref()).await?;
+    let delegated =
+        shared.registry.trusts()?.delegate(&name, text(&password), text(&token), own.as_ref()).await?;
     Ok(Effect { delegated: Some(delegated), ..Effect::default() })
 }
 
@@ -62,12 +71,21 @@ fn text(secret: &Secret) -> &str {
 }
 
 /// Unwraps the cluster's data key. Errors are transient, because another member may have the encryption key.
-pub(crate) fn data_key(keyring: Option<&Keyring>, cluster_secrets: &ClusterSecrets) -> Result<DataKey, Error> {
-    let keyring = keyring.ok_or_else(|| Error::Broken("this member has no encryption key; set secrets.key_file".to_owned()))?;
+pub(crate) fn data_key(
+    keyring: Option<&Keyring>,
+    cluster_secrets: &ClusterSecrets,
+) -> Result<DataKey, Error> {
+    let keyring = keyring
+        .ok_or_else(|| Error::Broken("this member has no encryption key; set secrets.key_file".to_owned()))?;
     keyring.cluster_key(cluster_secrets.cluster, &cluster_secrets.data_key).map_err(decryption_failed)
 }
 
-fn decrypt_field(keyring: Option<&Keyring>, cluster_secrets: &ClusterSecrets, field: &str, encrypted: &Encrypted) -> Result<Secret, Error> {
+fn decrypt_field(
+    keyring: Option<&Keyring>,
+    cluster_secrets: &ClusterSecrets,
+    field: &str,
+    encrypted: &Encrypted,
+) -> Result<Secret, Error> {
     data_key(keyring, cluster_secrets)?.decrypt(field, &encrypted.bytes).map_err(decryption_failed)
 }
 

@@ -1,6 +1,7 @@
 //! The delivery loop of one sink during one term: read after the cursor, deliver, advance the cursor, wait.
 //!
-//! Runs until dropped, which is safe at any await: events delivered since the last cursor update are delivered again.
+//! Runs until dropped, which is safe at any await: events delivered since the last cursor update are
+//! delivered again.
 
 use std::time::Duration;
 
@@ -69,7 +70,9 @@ impl<'a> Delivery<'a> {
         loop {
             match self.serve(&mut changes).await {
                 Ok(()) => {}
-                Err(error) => tracing::debug!(sink = self.sink.name(), %error, "event delivery was interrupted"),
+                Err(error) => {
+                    tracing::debug!(sink = self.sink.name(), %error, "event delivery was interrupted")
+                }
             }
             sleep(self.shared.jittered(Duration::from_millis(500))).await;
         }
@@ -98,13 +101,17 @@ impl<'a> Delivery<'a> {
             model::fault_point!("outbox::delivery::before");
             let taken = timeout(DELIVERY_TIMEOUT, self.sink.take(&events)).await;
             model::fault_point!("outbox::delivery::after", Ok(()));
-            match taken.unwrap_or_else(|_| Err(SinkError(format!("delivery timed out after {} s", DELIVERY_TIMEOUT.as_secs())))) {
+            match taken.unwrap_or_else(|_| {
+                Err(SinkError(format!("delivery timed out after {} s", DELIVERY_TIMEOUT.as_secs())))
+            }) {
                 Ok(records) => {
                     self.failures = 0;
                     self.shared.metrics.sink_delivered(self.sink.name(), records);
                     progress.reached = reached;
                     progress.records = progress.records.saturating_add(records);
-                    if progress.saved_at.elapsed() >= CHECKPOINT_INTERVAL && !self.checkpoint(&mut progress).await? {
+                    if progress.saved_at.elapsed() >= CHECKPOINT_INTERVAL
+                        && !self.checkpoint(&mut progress).await?
+                    {
                         return Ok(());
                     }
                 }
@@ -138,7 +145,8 @@ impl<'a> Delivery<'a> {
         if let Some(row) = sink::query::by_name(&*self.shared.fresh_view().await?, name)? {
             return Ok(Some(row.cursor));
         }
-        if let Err(refusal) = self.shared.write(Command::SinkOpen(SinkOpen { name: name.to_owned() })).await? {
+        if let Err(refusal) = self.shared.write(Command::SinkOpen(SinkOpen { name: name.to_owned() })).await?
+        {
             // Refused until the cluster version supports sinks.
             tracing::debug!(sink = name, reason = refusal.message, "cannot register the sink yet");
             return Ok(None);
@@ -151,18 +159,34 @@ impl<'a> Delivery<'a> {
         if progress.reached > progress.saved {
             let from = progress.saved;
             let to = progress.reached;
-            let advance = SinkAdvance { name: self.sink.name().to_owned(), term: self.term, from, to, records: progress.records };
+            let advance = SinkAdvance {
+                name: self.sink.name().to_owned(),
+                term: self.term,
+                from,
+                to,
+                records: progress.records,
+            };
             if let Err(refusal) = self.shared.write(Command::SinkAdvance(advance)).await? {
-                tracing::info!(sink = self.sink.name(), reason = refusal.message, "the sink's cursor was moved by another leader");
+                tracing::info!(
+                    sink = self.sink.name(),
+                    reason = refusal.message,
+                    "the sink's cursor was moved by another leader"
+                );
                 return Ok(false);
             }
             model::fault_point!("outbox::cursor::after", Err(raft::Error::Timeout.into()));
         }
-        *progress = Cursor { saved: progress.reached, reached: progress.reached, records: 0, saved_at: Instant::now() };
+        *progress = Cursor {
+            saved: progress.reached,
+            reached: progress.reached,
+            records: 0,
+            saved_at: Instant::now(),
+        };
         Ok(true)
     }
 
-    /// Updates the lag metrics. Returns false if the sink was removed, or its cursor was moved past pruned events.
+    /// Updates the lag metrics. Returns false if the sink was removed, or its cursor was moved past pruned
+    /// events.
     fn update_lag(&self, view: &SharedView, progress: &Cursor) -> Result<bool, TaskError> {
         let Some(row) = sink::query::by_name(&**view, self.sink.name())? else { return Ok(false) };
         let meta = Meta::read(&**view)?;

@@ -1,4 +1,5 @@
-//! Leader task that replicates the configured event retention. If members are configured differently, retention changes with the leader.
+//! Leader task that replicates the configured event retention. If members are configured differently,
+//! retention changes with the leader.
 
 use std::{sync::Arc, time::Duration};
 

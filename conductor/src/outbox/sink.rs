@@ -11,9 +11,11 @@ pub trait Sink: Debug + Send + Sync {
     /// Returns the sink's name, which must be unique and the same on all members.
     fn name(&self) -> &str;
 
-    /// Delivers events in log order and returns the number of records written. `Ok` means that they are durable.
+    /// Delivers events in log order and returns the number of records written. `Ok` means that they are
+    /// durable.
     ///
-    /// Called again with the same events after an error, and by the next leader after a failover. Cancel safe.
+    /// Called again with the same events after an error, and by the next leader after a failover. Cancel
+    /// safe.
     ///
     /// # Errors
     /// Fails unless all events were certainly accepted. They are then delivered again after a backoff.

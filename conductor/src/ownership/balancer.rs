@@ -1,12 +1,14 @@
 //! Leader task that plans and proposes cluster assignments, for one term at a time.
 //!
-//! It wakes when clusters, owners or members change, every tenth of a lease to detect silent members, and when such a member's lease
-//! expires. Among many assignments, clusters with open operations come first. Apply rechecks every assignment (expected epoch,
-//! incarnation), so a plan made from a stale view has no effect. One term's loop ends before the next begins.
+//! It wakes when clusters, owners or members change, every tenth of a lease to detect silent members, and
+//! when such a member's lease expires. Among many assignments, clusters with open operations come first.
+//! Apply rechecks every assignment (expected epoch, incarnation), so a plan made from a stale view has no
+//! effect. One term's loop ends before the next begins.
 //!
-//! Drains and pins are planned on every wake-up, imbalance every ten seconds; once started, balancing continues until nothing is left to
-//! move. An operator's rebalance request stays in the log until then, so it survives a leader change. Planned moves wait until every member
-//! has had time to request a lease from this leader; before that, healthy members would appear silent.
+//! Drains and pins are planned on every wake-up, imbalance every ten seconds; once started, balancing
+//! continues until nothing is left to move. An operator's rebalance request stays in the log until then, so
+//! it survives a leader change. Planned moves wait until every member has had time to request a lease from
+//! this leader; before that, healthy members would appear silent.
 
 use std::{
     collections::BTreeSet,
@@ -44,7 +46,8 @@ use crate::{
 /// Delay before planning: too short for users to notice, and it batches a burst of creates into few entries.
 const GATHER: std::time::Duration = std::time::Duration::from_millis(20);
 
-/// Changes that count as one operation of tokio's budget, so that a large backlog does not hold the worker thread.
+/// Changes that count as one operation of tokio's budget, so that a large backlog does not hold the worker
+/// thread.
 const CHUNK: usize = 16;
 
 /// Runs the balancer whenever this member is the leader, until `stop`.
@@ -106,8 +109,12 @@ async fn term(shared: &Shared, leader: &LeaderTerm<'_>) {
 
 async fn run_loop(shared: &Shared, leader: &LeaderTerm<'_>) -> Result<(), TaskError> {
     let mut changes = shared.handle.changes();
-    let mut balancer =
-        Balancer { cache: StateCache::default(), handovers: Handovers::default(), balanced: Instant::now(), balancing: None };
+    let mut balancer = Balancer {
+        cache: StateCache::default(),
+        handovers: Handovers::default(),
+        balanced: Instant::now(),
+        balancing: None,
+    };
     balancer.cache.reload(&*shared.fresh_view().await?)?;
     loop {
         balancer.plan_and_apply(shared, leader).await?;
@@ -128,11 +135,16 @@ struct Balancer {
 }
 
 /// Waits until there may be something to plan. Returns false if the member has stopped.
-async fn wait_for_changes((shared, grants): (&Shared, &Grants), balancer: &mut Balancer, changes: &mut Changes) -> Result<bool, TaskError> {
+async fn wait_for_changes(
+    (shared, grants): (&Shared, &Grants),
+    balancer: &mut Balancer,
+    changes: &mut Changes,
+) -> Result<bool, TaskError> {
     let tick = Instant::now() + shared.settings.lease / 10;
     let idle = sleep_until(grants.next_loss().map_or(tick, |loss| loss.min(tick)));
     tokio::pin!(idle);
-    // The notifications to follow once it is time to plan. A plan without them would repeat the assignments of the last one.
+    // The notifications to follow once it is time to plan. A plan without them would repeat the assignments
+    // of the last one.
     let mut backlog = None;
     while backlog != Some(0) {
         let changed = tokio::select! {
@@ -183,7 +195,12 @@ impl Balancer {
             finalize_upgrade(shared).await?;
         }
         let goal = self.goal(shared, leader).await?;
-        let mut candidates = candidates::of(&self.cache.members, leader.grants, shared.member(), shared.settings.leader_weight);
+        let mut candidates = candidates::of(
+            &self.cache.members,
+            leader.grants,
+            shared.member(),
+            shared.settings.leader_weight,
+        );
         prefer_key_holders(&mut candidates, &self.cache.members, &shared.active_key().await?);
         let patience = shared.settings.lease + shared.settings.margin;
         let clusters = self.cache.entries(patience);
@@ -219,27 +236,31 @@ impl Balancer {
         if requested || self.balanced.elapsed() >= shared.settings.balance {
             self.cache.weigh_changed(&*shared.view().await?)?;
             self.balanced = Instant::now();
-            self.balancing = if requested { Some(Goal::Even) } else { self.balancing.or(Some(Goal::Bounded)) };
+            self.balancing =
+                if requested { Some(Goal::Even) } else { self.balancing.or(Some(Goal::Bounded)) };
         }
         Ok(self.balancing.unwrap_or(Goal::Requested))
     }
 
-    /// Lets lost members request leases again if they own nothing, or if no other member can take their clusters. Otherwise they would be
-    /// refused forever: a leader that was paused finds all members silent, and the only member with a driver has no successor. The cache
-    /// shows this plan's assignments only once their changes arrive.
+    /// Lets lost members request leases again if they own nothing, or if no other member can take their
+    /// clusters. Otherwise they would be refused forever: a leader that was paused finds all members silent,
+    /// and the only member with a driver has no successor. The cache shows this plan's assignments only once
+    /// their changes arrive.
     fn readmit_lost(&self, grants: &Grants, candidates: &[Candidate], plan: &Plan) {
         let lost = candidates.iter().filter(|candidate| candidate.lease_status == LeaseStatus::Lost);
         let lost: BTreeSet<MemberId> = lost.map(|candidate| candidate.member).collect();
         let holders = self.cache.holders(&lost);
         let taken: BTreeSet<MemberId> = plan.assign.iter().filter_map(|one| one.from).collect();
-        lost.iter().filter(|member| !holders.contains(member) || !taken.contains(member)).for_each(|member| grants.readmit(*member));
+        lost.iter()
+            .filter(|member| !holders.contains(member) || !taken.contains(member))
+            .for_each(|member| grants.readmit(*member));
     }
 }
 
 /// Resolves a proposal with an unknown outcome and returns whether that succeeded.
 ///
-/// The proposal may still be committed, and a member that loses clusters by it must not get a lease before then. A later entry of this
-/// leader is applied after it, so writing an empty assignment acts as a barrier.
+/// The proposal may still be committed, and a member that loses clusters by it must not get a lease before
+/// then. A later entry of this leader is applied after it, so writing an empty assignment acts as a barrier.
 async fn resolve_in_doubt(shared: &Shared, leader: &LeaderTerm<'_>) -> Result<bool, TaskError> {
     if leader.in_doubt.load(Ordering::Relaxed) {
         let barrier = Assign { assignments: Vec::new(), term: leader.term };

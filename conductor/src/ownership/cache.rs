@@ -1,7 +1,9 @@
-//! The balancer's cache of clusters and members, updated from change notifications so that planning scans no table.
+//! The balancer's cache of clusters and members, updated from change notifications so that planning scans no
+//! table.
 //!
-//! A cluster's work (nodes and open operations) is computed when it is first seen and then periodically, if it has changed
-//! ([`StateCache::weigh_changed`]). Following every change at once would keep plans from converging.
+//! A cluster's work (nodes and open operations) is computed when it is first seen and then periodically, if
+//! it has changed ([`StateCache::weigh_changed`]). Following every change at once would keep plans from
+//! converging.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -90,7 +92,8 @@ impl StateCache {
         if let Change::Cluster(id) | Change::Operation(_, id) = change {
             self.unweighed.insert(id);
         }
-        // A failover changes the owners of very many clusters. If a record has changed too, that has a notification of its own.
+        // A failover changes the owners of very many clusters. If a record has changed too, that has a
+        // notification of its own.
         if let Change::Ownership(id) = change
             && let Some(row) = ownership::query::of(view, id)?.filter(|row| row.owner().is_some())
             && let Some(known) = self.clusters.remove(id)
@@ -108,7 +111,10 @@ impl StateCache {
                 let cluster = cluster::query::by_id(view, id)?;
                 let row = ownership::query::of(view, id)?;
                 self.counts.update(id, cluster.as_ref());
-                if change == Change::Cluster(id) && row.is_some() && cluster.as_ref().is_some_and(|cluster| self.is_current(cluster)) {
+                if change == Change::Cluster(id)
+                    && row.is_some()
+                    && cluster.as_ref().is_some_and(|cluster| self.is_current(cluster))
+                {
                     return Ok(false);
                 }
                 let work = self.clusters.remove(id).map(|known| known.work);
@@ -126,7 +132,9 @@ impl StateCache {
     /// Whether the cache already has everything that a plan needs from a cluster's record.
     fn is_current(&self, cluster: &Cluster) -> bool {
         self.clusters.get(cluster.id).is_some_and(|known| {
-            required_driver(cluster) == known.driver && cluster.wanted.name == known.name && zone(cluster) == known.zone
+            required_driver(cluster) == known.driver
+                && cluster.wanted.name == known.name
+                && zone(cluster) == known.zone
         })
     }
 
@@ -157,9 +165,11 @@ impl StateCache {
         Ok(())
     }
 
-    /// Delays reassigning a removed member's cluster: unlike an owner that released it, that member may still be acting.
+    /// Delays reassigning a removed member's cluster: unlike an owner that released it, that member may still
+    /// be acting.
     fn note_removal(&mut self, id: ClusterId) {
-        let known = self.clusters.get(id).filter(|entry| entry.owner.is_none() && entry.reason == Reason::Removed);
+        let known =
+            self.clusters.get(id).filter(|entry| entry.owner.is_none() && entry.reason == Reason::Removed);
         let Some(epoch) = known.map(|entry| entry.epoch) else {
             self.removed.remove(&id);
             return;
@@ -171,7 +181,8 @@ impl StateCache {
         self.clusters.set_wait(id, true);
     }
 
-    /// Returns the planner's input. `patience` is how long a removed member may still act for its former clusters.
+    /// Returns the planner's input. `patience` is how long a removed member may still act for its former
+    /// clusters.
     pub(crate) fn entries(&mut self, patience: Duration) -> &ClusterIndex {
         for (id, (_, since)) in &self.removed {
             self.clusters.set_wait(*id, since.elapsed() <= patience);
@@ -250,13 +261,22 @@ mod tests {
             let mut reloaded = StateCache::default();
             reloaded.reload(tables).unwrap();
             assert!(cache.follow(tables, change).unwrap());
-            assert_eq!((cache.clusters.get(id), cache.unowned()), (reloaded.clusters.get(id), reloaded.unowned()));
+            assert_eq!(
+                (cache.clusters.get(id), cache.unowned()),
+                (reloaded.clusters.get(id), reloaded.unowned())
+            );
         };
-        for (epoch, member, reason) in [(1, 1, Reason::New), (2, 0, Reason::Removed), (3, 2, Reason::Released)] {
+        for (epoch, member, reason) in
+            [(1, 1, Reason::New), (2, 0, Reason::Removed), (3, 2, Reason::Released)]
+        {
             cluster.wanted.labels.insert(ZONE.to_owned(), format!("zone-{epoch}"));
             record::put(&mut tables, &cluster).unwrap();
             check(&tables, Change::Cluster(id));
-            record::put(&mut tables, &Ownership { epoch, member, pin: member, reason: reason.into(), ..Ownership::default() }).unwrap();
+            record::put(
+                &mut tables,
+                &Ownership { epoch, member, pin: member, reason: reason.into(), ..Ownership::default() },
+            )
+            .unwrap();
             check(&tables, Change::Ownership(id));
         }
         check(&MemoryTables::default(), Change::Ownership(id));

@@ -11,7 +11,12 @@ use crate::ownership::{
 };
 
 /// Returns a candidate for each member. The leader keeps `percent` of its weight.
-pub(crate) fn of(members: &BTreeMap<u64, Member>, grants: &Grants, leader: MemberId, percent: u32) -> Vec<Candidate> {
+pub(crate) fn of(
+    members: &BTreeMap<u64, Member>,
+    grants: &Grants,
+    leader: MemberId,
+    percent: u32,
+) -> Vec<Candidate> {
     let candidate = |member: &Member| Candidate {
         member: member.id(),
         incarnation: member.incarnation,
@@ -29,20 +34,31 @@ fn leader_weight(configured: u32, percent: u32) -> u32 {
     u32::try_from((weight * u64::from(percent)).div_ceil(100)).unwrap_or(configured)
 }
 
-/// Hides a driver of a member without a master key, as long as a member with one can take its clusters. Without the key a member can
-/// neither authenticate to their engines nor read their specs. `active_key` is empty until the first secret is stored.
-pub(crate) fn prefer_key_holders(candidates: &mut [Candidate], members: &BTreeMap<u64, Member>, active_key: &str) {
-    let has_key =
-        |candidate: &Candidate| active_key.is_empty() || members.get(&candidate.member.0).is_some_and(|member| member.opens_secrets);
+/// Hides a driver of a member without a master key, as long as a member with one can take its clusters.
+/// Without the key a member can neither authenticate to their engines nor read their specs. `active_key` is
+/// empty until the first secret is stored.
+pub(crate) fn prefer_key_holders(
+    candidates: &mut [Candidate],
+    members: &BTreeMap<u64, Member>,
+    active_key: &str,
+) {
+    let has_key = |candidate: &Candidate| {
+        active_key.is_empty() || members.get(&candidate.member.0).is_some_and(|member| member.opens_secrets)
+    };
     if candidates.iter().all(has_key) {
         return;
     }
     // A silent member counts, because all are silent just after an election.
-    let holders = candidates.iter().filter(|one| has_key(one) && one.lease_status != LeaseStatus::Lost && !one.draining);
+    let holders = candidates
+        .iter()
+        .filter(|one| has_key(one) && one.lease_status != LeaseStatus::Lost && !one.draining);
     let offered: BTreeSet<String> = holders.flat_map(|holder| holder.drivers.iter().cloned()).collect();
     for candidate in candidates.iter_mut().filter(|candidate| !has_key(candidate)) {
         // A Docker Engine of its own needs its driver too.
-        let needed = candidate.drivers.difference(&offered).flat_map(|driver| [driver.as_str(), engine_id::split(driver).0]);
+        let needed = candidate
+            .drivers
+            .difference(&offered)
+            .flat_map(|driver| [driver.as_str(), engine_id::split(driver).0]);
         candidate.drivers = needed.map(str::to_owned).collect();
     }
 }
@@ -56,7 +72,8 @@ mod tests {
     #[test]
     fn only_the_leader_weighs_less() {
         let weights = |percent| {
-            let member = |number| (number, Member { number, incarnation: 1, weight: 200, ..Member::default() });
+            let member =
+                |number| (number, Member { number, incarnation: 1, weight: 200, ..Member::default() });
             let grants = Grants::new(Duration::from_secs(5), Duration::from_secs(1));
             let candidates = of(&(1..=9).map(member).collect(), &grants, MemberId(2), percent);
             (candidates[0].weight, candidates[1].weight)
@@ -78,18 +95,29 @@ mod tests {
         };
         let member = |number| (number, Member { number, opens_secrets: number == 2, ..Member::default() });
         let members: BTreeMap<u64, Member> = (1..=3).map(member).collect();
-        let heat = |candidates: &[Candidate]| {
-            let mut candidates = candidates.to_vec();
-            prefer_key_holders(&mut candidates, &members, "");
-            assert!(candidates.iter().all(|candidate| candidate.drivers.contains("heat")), "no secret is stored");
-            prefer_key_holders(&mut candidates, &members, "key");
-            assert!(candidates.iter().all(|candidate| candidate.drivers.contains("local")), "each has its own engine");
-            assert!(candidates.iter().all(|candidate| candidate.drivers.contains("attach") == candidate.drivers.contains("heat")));
-            candidates.iter().map(|candidate| candidate.drivers.contains("heat")).collect::<Vec<_>>()
-        };
+        let heat =
+            |candidates: &[Candidate]| {
+                let mut candidates = candidates.to_vec();
+                prefer_key_holders(&mut candidates, &members, "");
+                assert!(
+                    candidates.iter().all(|candidate| candidate.drivers.contains("heat")),
+                    "no secret is stored"
+                );
+                prefer_key_holders(&mut candidates, &members, "key");
+                assert!(
+                    candidates.iter().all(|candidate| candidate.drivers.contains("local")),
+                    "each has its own engine"
+                );
+                assert!(
+                    candidates.iter().all(|candidate| candidate.drivers.contains("attach")
+                        == candidate.drivers.contains("heat"))
+                );
+                candidates.iter().map(|candidate| candidate.drivers.contains("heat")).collect::<Vec<_>>()
+            };
         let all: Vec<Candidate> = (1..=3).map(candidate).collect();
         assert_eq!(heat(&all), [false, true, false]);
-        // If no member with the key can take them, one without it can at least report why their health is unknown.
+        // If no member with the key can take them, one without it can at least report why their health is
+        // unknown.
         let mut without = all.clone();
         without[1].lease_status = LeaseStatus::Silent;
         assert_eq!(heat(&without), [false, true, false]);

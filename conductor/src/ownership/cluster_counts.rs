@@ -44,7 +44,11 @@ mod tests {
     fn totals_follow_creates_changes_and_deletes() {
         let mut counts = ClusterCounts::default();
         let id = |number| ClusterId::new(Uuid::from_u128(number));
-        let cluster = |status: Status, coe: &str| Cluster { coe: coe.to_owned(), status: status.into(), ..Cluster::default() };
+        let cluster = |status: Status, coe: &str| Cluster {
+            coe: coe.to_owned(),
+            status: status.into(),
+            ..Cluster::default()
+        };
         for number in 1..=30_000 {
             counts.update(id(number), Some(&cluster(Status::CreateComplete, "swarm-mode")));
         }
@@ -52,6 +56,12 @@ mod tests {
         counts.update(id(2), Some(&cluster(Status::UpdateFailed, "unheard-of")));
         counts.update(id(1), None);
         counts.update(id(1), None);
-        assert_eq!(counts.totals(), Bays::from([((Status::CreateComplete, "swarm-mode"), 29_998), ((Status::UpdateFailed, "other"), 1)]));
+        assert_eq!(
+            counts.totals(),
+            Bays::from([
+                ((Status::CreateComplete, "swarm-mode"), 29_998),
+                ((Status::UpdateFailed, "other"), 1)
+            ])
+        );
     }
 }

@@ -1,14 +1,17 @@
 //! The planner's input, indexed by owner and with each owner's total load.
 //!
-//! Most clusters stay where they are, and a plan needs only their total load. So [`ClusterIndex::pick`] selects the unowned clusters, those
-//! pinned to another member and those whose owner is lost, restarted or draining. Planning these gives the same result as planning all.
-//! Only balancing examines every cluster, and the periodic check does so only if the totals show a reason to move one.
+//! Most clusters stay where they are, and a plan needs only their total load. So [`ClusterIndex::pick`]
+//! selects the unowned clusters, those pinned to another member and those whose owner is lost, restarted or
+//! draining. Planning these gives the same result as planning all. Only balancing examines every cluster, and
+//! the periodic check does so only if the totals show a reason to move one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{MemberId, id::ClusterId};
 
-use crate::ownership::plan::{Candidate, ClusterEntry, Goal, LeaseStatus, Load, Plan, is_within_bound, plan_partial};
+use crate::ownership::plan::{
+    Candidate, ClusterEntry, Goal, LeaseStatus, Load, Plan, is_within_bound, plan_partial,
+};
 
 /// Planning more clusters than this takes milliseconds, and leaves the worker thread to other tasks.
 const MANY: usize = 2_000;
@@ -154,7 +157,9 @@ impl ClusterIndex {
     fn owners_have_drivers(&self, candidates: &[Candidate]) -> bool {
         self.owners.iter().all(|((owner, _), owned)| {
             let candidate = candidates.iter().find(|candidate| candidate.member == *owner);
-            candidate.is_some_and(|candidate| owned.drivers.keys().all(|driver| candidate.drivers.contains(driver)))
+            candidate.is_some_and(|candidate| {
+                owned.drivers.keys().all(|driver| candidate.drivers.contains(driver))
+            })
         })
     }
 
@@ -162,9 +167,13 @@ impl ClusterIndex {
         if goal >= Goal::Bounded {
             return Picked { kept: BTreeMap::new(), each: self.all.values().collect() };
         }
-        let goes_on = |candidate: &Candidate| !candidate.draining && candidate.lease_status != LeaseStatus::Lost;
-        let settled: BTreeSet<(MemberId, u64)> =
-            candidates.iter().filter(|candidate| goes_on(candidate)).map(|candidate| (candidate.member, candidate.incarnation)).collect();
+        let goes_on =
+            |candidate: &Candidate| !candidate.draining && candidate.lease_status != LeaseStatus::Lost;
+        let settled: BTreeSet<(MemberId, u64)> = candidates
+            .iter()
+            .filter(|candidate| goes_on(candidate))
+            .map(|candidate| (candidate.member, candidate.incarnation))
+            .collect();
         let mut picked = Picked::default();
         let mut each = self.unsettled.clone();
         for (owner, owned) in &self.owners {
@@ -175,7 +184,10 @@ impl ClusterIndex {
             }
         }
         for entry in self.unsettled.iter().filter_map(|id| self.all.get(id)) {
-            let kept = entry.owner.filter(|owner| settled.contains(owner)).and_then(|(owner, _)| picked.kept.get_mut(&owner));
+            let kept = entry
+                .owner
+                .filter(|owner| settled.contains(owner))
+                .and_then(|(owner, _)| picked.kept.get_mut(&owner));
             kept.into_iter().for_each(|load| load.take(entry.work));
         }
         picked.each = each.iter().filter_map(|id| self.all.get(id)).collect();

@@ -1,11 +1,12 @@
 //! The leader's side of the lease: tracks grants and decides when a member's clusters may be reassigned.
 //!
-//! The table covers one term in one process and starts empty. Nothing is reassigned during the first lease + margin, because the previous
-//! leader's grants may still be valid. (`Bug::HastyLeader` in the model.)
+//! The table covers one term in one process and starts empty. Nothing is reassigned during the first lease +
+//! margin, because the previous leader's grants may still be valid. (`Bug::HastyLeader` in the model.)
 //!
-//! A request counts from its *arrival*, before the read-index round that confirms leadership; the member counts from the even earlier
-//! moment at which it sent it. One lock covers both marking a member as suspect and recording a request, so no lease is granted between the
-//! decision to reassign a member's clusters and its taking effect. (`Bug::GrantToSuspect`.)
+//! A request counts from its *arrival*, before the read-index round that confirms leadership; the member
+//! counts from the even earlier moment at which it sent it. One lock covers both marking a member as suspect
+//! and recording a request, so no lease is granted between the decision to reassign a member's clusters and
+//! its taking effect. (`Bug::GrantToSuspect`.)
 
 use std::{
     collections::BTreeMap,
@@ -95,7 +96,8 @@ impl Grants {
         self.locked(|inner| inner.as_ref().map(|term| term.term))
     }
 
-    /// Records a request. Call this before the read-index round; the returned term must still equal [`Self::term`] after it.
+    /// Records a request. Call this before the read-index round; the returned term must still equal
+    /// [`Self::term`] after it.
     pub fn request(&self, member: MemberId, incarnation: u64, leaving: bool) -> Result<u64, Denied> {
         self.locked(|inner| {
             let term = inner.as_mut().ok_or(Denied::NotLeader)?;
@@ -140,7 +142,8 @@ impl Grants {
         })
     }
 
-    /// Lets a lost member request leases again, once its clusters are reassigned or there is nothing to reassign.
+    /// Lets a lost member request leases again, once its clusters are reassigned or there is nothing to
+    /// reassign.
     pub fn readmit(&self, member: MemberId) {
         self.locked(|inner| {
             if let Some(last) = inner.as_mut().and_then(|term| term.last.get_mut(&member)) {
@@ -155,19 +158,22 @@ impl Grants {
         self.locked(|inner| inner.as_ref().is_some_and(|term| term.since.elapsed() > patience))
     }
 
-    /// Returns when the next member becomes lost if it stays silent; `None` if there is none or this member is not the leader.
+    /// Returns when the next member becomes lost if it stays silent; `None` if there is none or this member
+    /// is not the leader.
     pub fn next_loss(&self) -> Option<Instant> {
         let patience = self.lease + self.margin;
         self.locked(|inner| {
             let term = inner.as_ref()?;
-            let last_request = term.last.values().filter(|last| !last.suspect).map(|last| last.at.max(term.since));
+            let last_request =
+                term.last.values().filter(|last| !last.suspect).map(|last| last.at.max(term.since));
             // Members that never sent a request count from the start of the term.
             let losses = last_request.chain([term.since]).map(|last_request| last_request + patience + AFTER);
             losses.filter(|loss| *loss > Instant::now()).min()
         })
     }
 
-    /// Returns the time since a member's last request, or since the start of the term; `None` if this member is not the leader.
+    /// Returns the time since a member's last request, or since the start of the term; `None` if this member
+    /// is not the leader.
     pub fn silence(&self, member: MemberId) -> Option<Duration> {
         self.locked(|inner| {
             let term = inner.as_ref()?;
@@ -179,7 +185,12 @@ impl Grants {
     pub fn list(&self) -> Vec<GrantedAgo> {
         self.locked(|inner| {
             let all = inner.iter().flat_map(|term| &term.last);
-            all.map(|(member, last)| GrantedAgo { member: *member, ago: last.at.elapsed(), suspect: last.suspect }).collect()
+            all.map(|(member, last)| GrantedAgo {
+                member: *member,
+                ago: last.at.elapsed(),
+                suspect: last.suspect,
+            })
+            .collect()
         })
     }
 }
@@ -233,7 +244,10 @@ mod tests {
         grants.begin(7);
         grants.request(A, 1, false).unwrap();
         tokio::time::sleep_until(grants.next_loss().unwrap()).await;
-        assert_eq!((grants.lease_status(A, 1), grants.lease_status(MemberId(2), 1)), (LeaseStatus::Lost, LeaseStatus::Lost));
+        assert_eq!(
+            (grants.lease_status(A, 1), grants.lease_status(MemberId(2), 1)),
+            (LeaseStatus::Lost, LeaseStatus::Lost)
+        );
         assert_eq!(grants.next_loss(), None, "there is nobody left to wait for");
         grants.readmit(A);
         grants.request(A, 1, false).unwrap();

@@ -1,7 +1,7 @@
 //! Tracks handovers in progress and limits their concurrency.
 //!
-//! An owner responds by releasing the cluster, which shows in the cache. An owner busy with a long step is reminded and does not delay
-//! other handovers.
+//! An owner responds by releasing the cluster, which shows in the cache. An owner busy with a long step is
+//! reminded and does not delay other handovers.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -40,12 +40,22 @@ struct Requested {
 
 impl Handovers {
     /// Requests as many of `moves` as the limits allow, and forgets those that are done or no longer planned.
-    pub(crate) fn request(&mut self, handle: &Handle, moves: &[Move], cache: &StateCache, patience: Duration) {
+    pub(crate) fn request(
+        &mut self,
+        handle: &Handle,
+        moves: &[Move],
+        cache: &StateCache,
+        patience: Duration,
+    ) {
         let planned: BTreeMap<ClusterId, u64> = moves.iter().map(|one| (one.cluster, one.epoch)).collect();
-        let goes_on = |cluster: &ClusterId, requested: &Requested| planned.get(cluster) == Some(&requested.epoch);
-        self.requested.retain(|cluster, requested| cache.is_held(*cluster, requested.epoch) && goes_on(cluster, requested));
+        let goes_on =
+            |cluster: &ClusterId, requested: &Requested| planned.get(cluster) == Some(&requested.epoch);
+        self.requested.retain(|cluster, requested| {
+            cache.is_held(*cluster, requested.epoch) && goes_on(cluster, requested)
+        });
         let now = Instant::now();
-        let mut quick = self.requested.values().filter(|requested| now.duration_since(requested.first) < REMIND).count();
+        let mut quick =
+            self.requested.values().filter(|requested| now.duration_since(requested.first) < REMIND).count();
         for one in moves {
             let full = quick >= AT_A_TIME || self.requested.len() >= ASKED_MAX;
             match self.requested.get_mut(&one.cluster) {

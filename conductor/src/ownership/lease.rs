@@ -1,15 +1,18 @@
 //! The owner's side of the lease: decides whether this member may still call backends.
 //!
-//! A grant is valid for one lease from the moment its request was *sent*, which is before the leader starts counting.
-//! (`Bug::LeaseFromReply` in the model.) It covers the clusters assigned to this incarnation in the state at the granted index or later. So
-//! [`Lease::may_act`] requires an index at or after the epoch, and its caller must read the state *after* the grant was recorded.
+//! A grant is valid for one lease from the moment its request was *sent*, which is before the leader starts
+//! counting. (`Bug::LeaseFromReply` in the model.) It covers the clusters assigned to this incarnation in the
+//! state at the granted index or later. So [`Lease::may_act`] requires an index at or after the epoch, and
+//! its caller must read the state *after* the grant was recorded.
 //!
-//! While the lease is renewed in time, no cluster can be taken from this member. After it expires any may have been, and a later grant
-//! vouches only for the state at its index. So each unbroken run of grants has a *generation*: take a [`Hold`], then check the state, then
-//! make the call under that hold. A call never outlives its generation.
+//! While the lease is renewed in time, no cluster can be taken from this member. After it expires any may
+//! have been, and a later grant vouches only for the state at its index. So each unbroken run of grants has a
+//! *generation*: take a [`Hold`], then check the state, then make the call under that hold. A call never
+//! outlives its generation.
 //!
-//! [`Lease::guard`] checks the lease before *every* poll of the call's future, so a process that was paused notices the expiry before it
-//! sends another byte. With a backend that does not fence, only the gap between that check and the send remains uncovered.
+//! [`Lease::guard`] checks the lease before *every* poll of the call's future, so a process that was paused
+//! notices the expiry before it sends another byte. With a backend that does not fence, only the gap between
+//! that check and the send remains uncovered.
 
 use std::{
     future::Future,
@@ -42,7 +45,8 @@ impl Held {
     }
 }
 
-/// Proof that the lease was valid for an epoch. Check ownership in the state after taking it and before making a call.
+/// Proof that the lease was valid for an epoch. Check ownership in the state after taking it and before
+/// making a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hold {
     epoch: u64,
@@ -67,8 +71,8 @@ impl Default for Lease {
 }
 
 impl Lease {
-    /// Records a grant valid for `lease` from `sent`. This member must have applied `index`. Grants that arrive out of order never shorten
-    /// the lease.
+    /// Records a grant valid for `lease` from `sent`. This member must have applied `index`. Grants that
+    /// arrive out of order never shorten the lease.
     pub fn granted(&self, sent: Instant, lease: Duration, index: u64) {
         let now = Instant::now();
         self.held.send_modify(|held| {
@@ -86,7 +90,8 @@ impl Lease {
         self.held.send_modify(|held| *held = held.map(|held| Held { until: Instant::now(), ..held }));
     }
 
-    /// Returns the remaining time if the lease covers `epoch`. The caller must still check that the epoch is its own.
+    /// Returns the remaining time if the lease covers `epoch`. The caller must still check that the epoch is
+    /// its own.
     pub fn may_act(&self, epoch: u64) -> Option<Duration> {
         (*self.held.borrow())?.covers(epoch)
     }
@@ -98,7 +103,8 @@ impl Lease {
         self.left_of(hold).map(|_| hold)
     }
 
-    /// Returns a hold's remaining time. Reads the grant only once: between two reads the process could pause and get a new one.
+    /// Returns a hold's remaining time. Reads the grant only once: between two reads the process could pause
+    /// and get a new one.
     fn left_of(&self, hold: Hold) -> Option<Duration> {
         let held = *self.held.borrow();
         held.filter(|held| held.generation == hold.generation)?.covers(hold.epoch)
@@ -209,7 +215,8 @@ mod tests {
         assert_eq!(lease.guard(hold, pending::<()>()).await, Err(Lapsed));
         assert_eq!(began.elapsed().as_secs(), 9);
         renewals.await.unwrap();
-        // After an expiry another member may have acted, so an earlier call must not continue under the next grant.
+        // After an expiry another member may have acted, so an earlier call must not continue under the next
+        // grant.
         lease.granted(Instant::now(), LEASE, 3);
         assert_eq!(lease.guard(hold, async { 5 }).await, Err(Lapsed));
         let hold = lease.hold(1).unwrap();

@@ -2,19 +2,24 @@
 //!
 //! Rules, in order:
 //! 1. A member gets only clusters whose driver it has, and none while it is draining or silent.
-//! 2. A cluster stays with an owner that can continue (least movement). One without its driver hands it to a member with it.
-//! 3. Other clusters go to their pinned member; else back to their restarted owner; else to a member in their zone that stays within the
-//!    bound; else to the least loaded member. Heavy clusters go first, so that light ones fill the gaps.
-//! 4. A planned move (drain, pin, balance) only asks the owner to hand over, because its lease is still valid. The cluster is assigned
-//!    after its release.
-//! 5. Balancing starts when a member exceeds [`BOUND`] percent of the mean and moves as few clusters as bring it down to [`SETTLED`], never
-//!    merely swapping roles. The hysteresis keeps plans stable while work fluctuates.
+//! 2. A cluster stays with an owner that can continue (least movement). One without its driver hands it to a
+//!    member with it.
+//! 3. Other clusters go to their pinned member; else back to their restarted owner; else to a member in their
+//!    zone that stays within the bound; else to the least loaded member. Heavy clusters go first, so that
+//!    light ones fill the gaps.
+//! 4. A planned move (drain, pin, balance) only asks the owner to hand over, because its lease is still
+//!    valid. The cluster is assigned after its release.
+//! 5. Balancing starts when a member exceeds [`BOUND`] percent of the mean and moves as few clusters as bring
+//!    it down to [`SETTLED`], never merely swapping roles. The hysteresis keeps plans stable while work
+//!    fluctuates.
 //! 6. A pin to an ineligible member is kept and reported, and honoured once the member is eligible.
-//! 7. A cluster on one Docker Engine (`local@ENGINE`) goes only to members with that engine, and waits while those are down. If no member
-//!    announces the engine, any member with the driver may own the cluster in order to report that; it hands over when the engine is back.
+//! 7. A cluster on one Docker Engine (`local@ENGINE`) goes only to members with that engine, and waits while
+//!    those are down. If no member announces the engine, any member with the driver may own the cluster in
+//!    order to report that; it hands over when the engine is back.
 //!
-//! *Work* is a cluster's cost to its owner ([`ClusterEntry::work`]). A member's *share* is its work divided by its weight; the mean is over
-//! eligible members. A plan can be executed ([`Plan::commands`], [`Plan::handover`]) or printed (`Display` explains every move).
+//! *Work* is a cluster's cost to its owner ([`ClusterEntry::work`]). A member's *share* is its work divided
+//! by its weight; the mean is over eligible members. A plan can be executed ([`Plan::commands`],
+//! [`Plan::handover`]) or printed (`Display` explains every move).
 //!
 //! The planner is greedy on purpose: a stable, explainable plan is worth more than an optimal packing.
 
@@ -99,12 +104,13 @@ pub struct ClusterEntry {
     pub owner: Option<(MemberId, u64)>,
     /// The reason it was assigned or, without an owner, unassigned.
     pub reason: Reason,
-    /// Whether an unowned cluster's last owner may still hold a lease, because it was removed without releasing.
+    /// Whether an unowned cluster's last owner may still hold a lease, because it was removed without
+    /// releasing.
     pub wait: bool,
 }
 
-/// Returns a cluster's cost to its owner: 10 for polling the endpoint, 1 per node and 5 per open operation. At most eight operations count,
-/// since no more run concurrently.
+/// Returns a cluster's cost to its owner: 10 for polling the endpoint, 1 per node and 5 per open operation.
+/// At most eight operations count, since no more run concurrently.
 pub fn work(machines: u32, open: u32) -> u64 {
     10 + u64::from(machines) + 5 * u64::from(open.min(8))
 }
@@ -242,7 +248,9 @@ impl Plan {
     /// Returns the commands that make the assignments in `term`, at most [`BATCH`] in each.
     pub fn commands(&self, term: u64) -> Vec<Assign> {
         let batches = self.assign.chunks(BATCH);
-        batches.map(|batch| Assign { assignments: batch.iter().map(Move::assignment).collect(), term }).collect()
+        batches
+            .map(|batch| Assign { assignments: batch.iter().map(Move::assignment).collect(), term })
+            .collect()
     }
 
     /// Whether the assignments need several log entries, so that their order matters.
@@ -284,7 +292,11 @@ impl Move {
 }
 
 /// Computes a plan. Each cluster must occur once in `entries`.
-pub fn plan<'a>(candidates: &[Candidate], entries: impl IntoIterator<Item = &'a ClusterEntry>, goal: Goal) -> Plan {
+pub fn plan<'a>(
+    candidates: &[Candidate],
+    entries: impl IntoIterator<Item = &'a ClusterEntry>,
+    goal: Goal,
+) -> Plan {
     plan_partial(candidates, &BTreeMap::new(), entries, goal)
 }
 
@@ -324,7 +336,10 @@ pub(crate) fn is_within_bound(candidates: &[Candidate], plan: &Plan) -> bool {
 }
 
 /// Places clusters: first those with only one possible owner, then the heaviest.
-fn place_all(table: &mut LoadTable<'_>, mut clusters: Vec<(&ClusterEntry, Reason)>) -> (Vec<Move>, Vec<Stuck>) {
+fn place_all(
+    table: &mut LoadTable<'_>,
+    mut clusters: Vec<(&ClusterEntry, Reason)>,
+) -> (Vec<Move>, Vec<Stuck>) {
     clusters.sort_by_key(|(entry, _)| (!table.has_fixed_owner(entry), Reverse(entry.work), entry.cluster));
     let mut moves = Vec::new();
     let mut stuck = Vec::new();
@@ -367,7 +382,9 @@ impl<'a> Sorted<'a> {
         let owner = entry.owner.map(|(member, _)| member);
         let needs = needs_owner(table, entry);
         let is_misplaced = goal >= Goal::Bounded && table.misplaced(entry);
-        let stays = needs.is_none() && !is_misplaced && owner.and_then(|owner| table.member(owner)).is_none_or(|member| !member.draining);
+        let stays = needs.is_none()
+            && !is_misplaced
+            && owner.and_then(|owner| table.member(owner)).is_none_or(|member| !member.draining);
         if entry.pin.is_some_and(|pin| Some(pin) != owner || !stays) {
             self.pinned.push(entry);
         }
@@ -377,10 +394,14 @@ impl<'a> Sorted<'a> {
         }
         let Some(owner) = owner else { return };
         table.keep(owner, entry.work);
-        let Some(member) = table.member(owner).filter(|member| member.lease_status == LeaseStatus::Present && goal > Goal::Urgent) else {
+        let Some(member) = table
+            .member(owner)
+            .filter(|member| member.lease_status == LeaseStatus::Present && goal > Goal::Urgent)
+        else {
             return;
         };
-        let pinned_elsewhere = entry.pin.filter(|pin| *pin != owner && table.ineligible(*pin, &entry.driver).is_none());
+        let pinned_elsewhere =
+            entry.pin.filter(|pin| *pin != owner && table.ineligible(*pin, &entry.driver).is_none());
         if pinned_elsewhere.is_some() {
             self.leaving.push((entry, Reason::Pinned));
         } else if member.draining {

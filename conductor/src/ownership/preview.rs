@@ -25,9 +25,14 @@ const REMARKS: usize = 1000;
 ///
 /// # Errors
 /// Returns a message if the request names an unknown member or the state cannot be read.
-pub(crate) async fn plan_for(shared: &Arc<Shared>, grants: &Grants, request: &PlanRequest) -> Result<PlanResponse, String> {
+pub(crate) async fn plan_for(
+    shared: &Arc<Shared>,
+    grants: &Grants,
+    request: &PlanRequest,
+) -> Result<PlanResponse, String> {
     let mut cache = read(shared).await.map_err(|error| error.to_string())?;
-    let mut candidates = candidates::of(&cache.members, grants, shared.member(), shared.settings.leader_weight);
+    let mut candidates =
+        candidates::of(&cache.members, grants, shared.member(), shared.settings.leader_weight);
     let about = MemberId(request.member);
     let asked = candidates.iter_mut().find(|candidate| candidate.member == about);
     let goal = match (request.question(), asked) {
@@ -43,7 +48,11 @@ pub(crate) async fn plan_for(shared: &Arc<Shared>, grants: &Grants, request: &Pl
             Goal::Requested
         }
     };
-    prefer_key_holders(&mut candidates, &cache.members, &shared.active_key().await.map_err(|error| error.to_string())?);
+    prefer_key_holders(
+        &mut candidates,
+        &cache.members,
+        &shared.active_key().await.map_err(|error| error.to_string())?,
+    );
     let patience = shared.settings.lease + shared.settings.margin;
     let plan = raft::platform::blocking(|| plan(&candidates, cache.entries(patience).all(), goal));
     Ok(to_response(&plan, usize::try_from(request.limit).unwrap_or(usize::MAX)))
@@ -56,7 +65,11 @@ async fn read(shared: &Arc<Shared>) -> Result<StateCache, TaskError> {
 }
 
 fn to_response(plan: &Plan, limit: usize) -> PlanResponse {
-    let moves = plan.assign.iter().map(|one| to_planned_move(one, false)).chain(plan.handover.iter().map(|one| to_planned_move(one, true)));
+    let moves = plan
+        .assign
+        .iter()
+        .map(|one| to_planned_move(one, false))
+        .chain(plan.handover.iter().map(|one| to_planned_move(one, true)));
     let stuck = plan.stuck.iter().take(REMARKS);
     let unmet = plan.unmet.iter().take(REMARKS);
     PlanResponse {
@@ -64,8 +77,16 @@ fn to_response(plan: &Plan, limit: usize) -> PlanResponse {
         moves: moves.take(limit).collect(),
         total: u64::try_from(plan.assign.len() + plan.handover.len()).unwrap_or(u64::MAX),
         seats: plan.loads.iter().map(load).collect(),
-        stuck: stuck.map(|one| PlanNote { cluster: one.cluster, name: one.name.clone(), why: one.why() }).collect(),
-        unmet: unmet.map(|one| PlanNote { cluster: one.cluster, name: one.name.clone(), why: one.ineligible.of(one.pin) }).collect(),
+        stuck: stuck
+            .map(|one| PlanNote { cluster: one.cluster, name: one.name.clone(), why: one.why() })
+            .collect(),
+        unmet: unmet
+            .map(|one| PlanNote {
+                cluster: one.cluster,
+                name: one.name.clone(),
+                why: one.ineligible.of(one.pin),
+            })
+            .collect(),
     }
 }
 

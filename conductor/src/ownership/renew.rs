@@ -1,10 +1,13 @@
-//! Renews this member's lease: every quarter of its duration, and at once after a leader change or a new assignment.
+//! Renews this member's lease: every quarter of its duration, and at once after a leader change or a new
+//! assignment.
 //!
-//! Renewals and grants run on Raft's runtime. On the application runtime, a burst of work would let the lease expire, and the reassigned
-//! clusters would be the next member's burst. A member whose application runtime has stopped altogether must still lose its clusters, so
-//! renewals end when that runtime has not run a probe for [`STALLED_LEASES`].
+//! Renewals and grants run on Raft's runtime. On the application runtime, a burst of work would let the lease
+//! expire, and the reassigned clusters would be the next member's burst. A member whose application runtime
+//! has stopped altogether must still lose its clusters, so renewals end when that runtime has not run a probe
+//! for [`STALLED_LEASES`].
 //!
-//! A member whose master keys do not decrypt the stored secrets requests no lease either, so that it owns nothing.
+//! A member whose master keys do not decrypt the stored secrets requests no lease either, so that it owns
+//! nothing.
 
 use std::{sync::Arc, time::Duration};
 
@@ -42,7 +45,8 @@ impl Watchdog {
     }
 }
 
-/// Compares this member's master keys with the active one. A member without any is left to [the planner](super::candidates).
+/// Compares this member's master keys with the active one. A member without any is left to [the
+/// planner](super::candidates).
 #[derive(Default)]
 struct KeyCheck {
     /// The last result.
@@ -59,14 +63,24 @@ impl KeyCheck {
         let Ok(key) = shared.active_key().await else { return false };
         let has_key = key.is_empty() || keyring.names().contains(&key);
         if self.has_key.replace(has_key) != Some(false) && !has_key {
-            tracing::error!(key, "this member lacks the master key of the stored secrets, and owns no cluster until it has that key");
+            tracing::error!(
+                key,
+                "this member lacks the master key of the stored secrets, and owns no cluster until it has \
+                 that key"
+            );
         }
         has_key
     }
 }
 
-/// Renews until `stop`; `renew_now` triggers a renewal. After `leaving` it keeps renewing for running steps but declines new clusters.
-pub(crate) async fn run(shared: Arc<Shared>, renew_now: Arc<Notify>, leaving: CancellationToken, stop: CancellationToken) {
+/// Renews until `stop`; `renew_now` triggers a renewal. After `leaving` it keeps renewing for running steps
+/// but declines new clusters.
+pub(crate) async fn run(
+    shared: Arc<Shared>,
+    renew_now: Arc<Notify>,
+    leaving: CancellationToken,
+    stop: CancellationToken,
+) {
     let mut leadership = shared.handle.leadership();
     let every = shared.settings.lease / 4;
     let mut watchdog = Watchdog::default();
@@ -117,7 +131,10 @@ async fn request_lease(shared: &Shared, leaving: bool) -> Result<(), String> {
     model::fault_point!("lease::renewal::before");
     let request = GrantRequest { incarnation: shared.handle.incarnation(), leaving };
     let call = shared.handle.call(leader, method::GRANT, request.encode_to_vec().into(), deadline);
-    let answer = timeout_at(deadline, call).await.map_err(|_| "the request timed out".to_owned())?.map_err(|error| error.to_string())?;
+    let answer = timeout_at(deadline, call)
+        .await
+        .map_err(|_| "the request timed out".to_owned())?
+        .map_err(|error| error.to_string())?;
     model::fault_point!("lease::renewal::after", Err("the answer was lost".to_owned()));
     let grant = Grant::decode(answer).map_err(|error| error.to_string())?;
     // Only a state at least as new as the grant shows which clusters it covers.

@@ -1,7 +1,8 @@
 //! Leader task that marks the health of unpolled clusters as unknown.
 //!
-//! A cluster with no owner, or with a silent one that cannot be replaced, would keep showing its last health. The next poll by an owner
-//! restores it. Silence is measured from this term's grants, so a new leader starts counting from zero.
+//! A cluster with no owner, or with a silent one that cannot be replaced, would keep showing its last health.
+//! The next poll by an owner restores it. Silence is measured from this term's grants, so a new leader starts
+//! counting from zero.
 
 use std::{sync::Arc, time::Duration};
 
@@ -48,14 +49,21 @@ async fn mark_unknown(shared: &Shared, grants: &Grants, since: Instant) -> Resul
     let view = shared.view().await?;
     let lapsed = raft::platform::blocking(|| find_stale(shared, grants, since, &*view))?;
     for batch in lapsed.chunks(BATCH) {
-        if let Err(refusal) = shared.write(Command::HealthLapse(HealthLapse { clusters: batch.to_vec() })).await? {
+        if let Err(refusal) =
+            shared.write(Command::HealthLapse(HealthLapse { clusters: batch.to_vec() })).await?
+        {
             tracing::debug!(reason = refusal.message, "cannot mark stale health as unknown yet");
         }
     }
     Ok(())
 }
 
-fn find_stale(shared: &Shared, grants: &Grants, since: Instant, view: &dyn View) -> Result<Vec<Lapsed>, Fault> {
+fn find_stale(
+    shared: &Shared,
+    grants: &Grants,
+    since: Instant,
+    view: &dyn View,
+) -> Result<Vec<Lapsed>, Fault> {
     let patience = shared.settings.unseen;
     let mut lapsed = Vec::new();
     if since.elapsed() >= patience {
@@ -83,5 +91,9 @@ fn stale_entry(view: &dyn View, row: &Ownership, why: &str) -> Result<Option<Lap
     let Some(cluster) = cluster::query::by_id(view, row.cluster)? else { return Ok(None) };
     let health = cluster.observed.and_then(|observed| observed.health);
     let claims = health.is_some_and(|health| health != i32::from(Health::Unknown));
-    Ok(claims.then(|| Lapsed { cluster: row.cluster, epoch: row.epoch, reason: format!("the cluster is not being polled: {why}") }))
+    Ok(claims.then(|| Lapsed {
+        cluster: row.cluster,
+        epoch: row.epoch,
+        reason: format!("the cluster is not being polled: {why}"),
+    }))
 }

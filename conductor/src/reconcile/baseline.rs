@@ -1,10 +1,12 @@
 //! Lets a poll skip the comparison with the records, if neither side has changed since the last one.
 //!
-//! The comparison scans the cluster's node groups, operations, nodes, containers and workloads. Its cost grows with the cluster, and with
-//! the state of the whole Raft group. After a comparison without a difference, an idle worker keeps a hash of the engine's responses. A later
-//! poll makes the same calls, and is done if their hash is equal.
+//! The comparison scans the cluster's node groups, operations, nodes, containers and workloads. Its cost
+//! grows with the cluster, and with the state of the whole Raft group. After a comparison without a
+//! difference, an idle worker keeps a hash of the engine's responses. A later poll makes the same calls, and
+//! is done if their hash is equal.
 //!
-//! A change of the records wakes the worker, which drops the baseline. In case that wake-up is lost, a baseline lasts only [`POLLS`] polls.
+//! A change of the records wakes the worker, which drops the baseline. In case that wake-up is lost, a
+//! baseline lasts only [`POLLS`] polls.
 
 use model::cluster::Cluster;
 
@@ -51,6 +53,9 @@ mod tests {
         let baseline = Baseline::new(&cluster(7), 42);
         assert_eq!([7, 8].map(|revision| baseline.applies_to(&cluster(revision))), [true, false]);
         assert_eq!([Some(42), Some(43), None].map(|digest| baseline.matches(digest)), [true, false, false]);
-        assert_eq!(std::iter::successors(Some(baseline), |baseline| baseline.after_poll()).take(100).count(), 9);
+        assert_eq!(
+            std::iter::successors(Some(baseline), |baseline| baseline.after_poll()).take(100).count(),
+            9
+        );
     }
 }

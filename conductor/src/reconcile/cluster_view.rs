@@ -23,8 +23,9 @@ use crate::reconcile::in_doubt;
 pub(crate) enum Scope {
     /// The node groups, and no history.
     Spec,
-    /// The node groups only if the iteration may pass them to the provisioner. The history if a caller awaits an operation (`waited`), or
-    /// if calls of earlier owners may be in doubt (`young`) and an operation other than a create is open.
+    /// The node groups only if the iteration may pass them to the provisioner. The history if a caller awaits
+    /// an operation (`waited`), or if calls of earlier owners may be in doubt (`young`) and an operation
+    /// other than a create is open.
     Iteration { young: bool, waited: bool },
 }
 
@@ -75,11 +76,13 @@ impl ClusterView {
                 workloads.insert(workload, record);
             }
         }
-        let minded = cluster::heal::policy(&cluster).is_some() || open.iter().any(|operation| operation.roll.is_some());
+        let minded = cluster::heal::policy(&cluster).is_some()
+            || open.iter().any(|operation| operation.roll.is_some());
         let nodes = if minded { node::query::of_cluster(view, id)? } else { Vec::new() };
         let waits = open.iter().any(|operation| operation.kind() != Kind::ClusterCreate);
         let needs_history = matches!(scope, Scope::Iteration { young, waited } if waited || (young && waits));
-        let history = if needs_history { operation::query::of_cluster(view, id, usize::MAX)? } else { Vec::new() };
+        let history =
+            if needs_history { operation::query::of_cluster(view, id, usize::MAX)? } else { Vec::new() };
         Ok(Some(Self { cluster, desired, open, history, nodes, containers, workloads, index: None }))
     }
 
@@ -87,30 +90,47 @@ impl ClusterView {
         self.open.is_empty() && !self.needs_node_status() && self.provisioned().is_some()
     }
 
-    /// Whether the recorded nodes do not suffice: a rollout or auto-healing needs to know which nodes are ready, or a failed change may
-    /// have added or removed some.
+    /// Whether the recorded nodes do not suffice: a rollout or auto-healing needs to know which nodes are
+    /// ready, or a failed change may have added or removed some.
     pub(crate) fn needs_node_status(&self) -> bool {
         let failed = matches!(self.cluster.status(), Status::UpdateFailed | Status::RollbackFailed);
-        failed || cluster::heal::policy(&self.cluster).is_some() || self.open.iter().any(|operation| operation.roll.is_some())
+        failed
+            || cluster::heal::policy(&self.cluster).is_some()
+            || self.open.iter().any(|operation| operation.roll.is_some())
     }
 
-    /// Reads only the records that lead to the cluster's engine, without a scan. Node groups, nodes and operations stay empty.
+    /// Reads only the records that lead to the cluster's engine, without a scan. Node groups, nodes and
+    /// operations stay empty.
     pub(crate) fn read_endpoint(view: &dyn View, id: ClusterId) -> Result<Option<Self>, Fault> {
         let Some(cluster) = cluster::query::by_id(view, id)? else { return Ok(None) };
-        let template = template::query::by_id(view, cluster.template_id)?.map(|template| template.spec).unwrap_or_default();
+        let template = template::query::by_id(view, cluster.template_id)?
+            .map(|template| template.spec)
+            .unwrap_or_default();
         let desired = DesiredCluster::new(&cluster, template, Vec::new());
         Ok(Some(Self { cluster, desired, ..Self::default() }))
     }
 
-    /// Returns how long earlier owners' calls on the subject of `operation` stay in doubt. `age` is the worker's age, `now_ms` log time.
-    pub(crate) fn in_doubt(&self, operation: &Operation, epoch: u64, tail: Duration, age: Duration, now_ms: u64) -> Duration {
-        // A retry has the same effect as the earlier call, whichever lands last, so it need not wait. Later operations do.
+    /// Returns how long earlier owners' calls on the subject of `operation` stay in doubt. `age` is the
+    /// worker's age, `now_ms` log time.
+    pub(crate) fn in_doubt(
+        &self,
+        operation: &Operation,
+        epoch: u64,
+        tail: Duration,
+        age: Duration,
+        now_ms: u64,
+    ) -> Duration {
+        // A retry has the same effect as the earlier call, whichever lands last, so it need not wait. Later
+        // operations do.
         let whole = operation.subject() == Subject::Cluster;
-        let repeated = |other: &Operation| other.id == operation.id && !whole && !operation.kind().at_most_once();
+        let repeated =
+            |other: &Operation| other.id == operation.id && !whole && !operation.kind().at_most_once();
         // Deleting a cluster deletes everything in it, so every call is relevant.
         let same = self.history.iter().filter(|other| whole || other.subject() == operation.subject());
-        // The log does not tell a running command from an unanswered call, but the worker that has made the call knows.
-        let is_own_command = |other: &Operation| other.kind().executes() && other.steps.iter().all(|step| step.epoch == epoch);
+        // The log does not tell a running command from an unanswered call, but the worker that has made the
+        // call knows.
+        let is_own_command =
+            |other: &Operation| other.kind().executes() && other.steps.iter().all(|step| step.epoch == epoch);
         in_doubt::of_steps(same.filter(|other| !repeated(other) && !is_own_command(other)), tail, age, now_ms)
     }
 

@@ -20,8 +20,8 @@ use crate::{
     workload,
 };
 
-/// Returns the differences between a poll and the current records, and the containers that have lost replicas. `busy` subjects are
-/// skipped, because their steps report them.
+/// Returns the differences between a poll and the current records, and the containers that have lost
+/// replicas. `busy` subjects are skipped, because their steps report them.
 pub(crate) fn between(
     view: &SharedView,
     cluster: &Cluster,
@@ -31,7 +31,11 @@ pub(crate) fn between(
 ) -> Result<(Option<Observation>, Vec<Container>), TaskError> {
     let mut observation = Observation { cluster: cluster.id, epoch, ..Observation::default() };
     let open = operation::query::open(&**view, cluster.id)?;
-    let acted: Vec<_> = open.iter().filter(|operation| !operation.kind().executes()).map(operation::Operation::subject).collect();
+    let acted: Vec<_> = open
+        .iter()
+        .filter(|operation| !operation.kind().executes())
+        .map(operation::Operation::subject)
+        .collect();
     let idle = |subject| !busy(subject) && !acted.contains(&subject);
     let failure = seen.engine.as_ref().err();
     let mut lost = Vec::new();
@@ -44,7 +48,9 @@ pub(crate) fn between(
                     Some(containers) => container_diff(&record, containers, has_details),
                     None => failure.and_then(|error| container_unknown(&record, error)),
                 });
-                if version >= version::ROLLOUTS && seen.containers.as_ref().is_some_and(|found| lost_replicas::is_lost(&record, found)) {
+                if version >= version::ROLLOUTS
+                    && seen.containers.as_ref().is_some_and(|found| lost_replicas::is_lost(&record, found))
+                {
                     lost.push(record);
                 }
             }
@@ -57,22 +63,27 @@ pub(crate) fn between(
             }
         }
     }
-    // An open operation reports the cluster's status when it ends, but a rollout needs node readiness meanwhile.
+    // An open operation reports the cluster's status when it ends, but a rollout needs node readiness
+    // meanwhile.
     let rolls = open.iter().any(|operation| operation.roll.is_some());
     // It must not hide an outage of the API, nor its end. Nodes that come and go are no reason to report.
     // During a CA rotation, a working API may refuse the owner's certificate.
-    let reports = seen.condition.is_some() && open.iter().all(|operation| operation.kind() != operation::Kind::ClusterRotate);
-    let outage = cluster
-        .observed
-        .as_ref()
-        .filter(|before| reports && before.health.is_some() && (seen.engine.is_err() || before.health() != Health::Healthy));
+    let reports = seen.condition.is_some()
+        && open.iter().all(|operation| operation.kind() != operation::Kind::ClusterRotate);
+    let outage = cluster.observed.as_ref().filter(|before| {
+        reports && before.health.is_some() && (seen.engine.is_err() || before.health() != Health::Healthy)
+    });
     if cluster.operation.is_none() {
         cluster_diff(view, cluster, seen, &mut observation)?;
     } else if rolls || outage.is_some() {
         cluster_diff(view, cluster, seen, &mut observation)?;
         observation.observed = observation.observed.zip(outage).and_then(|(now, before)| {
-            Some(cluster::Observed { health: Some(now.health?), health_reason: now.health_reason, ..before.clone() })
-                .filter(|new| new != before)
+            Some(cluster::Observed {
+                health: Some(now.health?),
+                health_reason: now.health_reason,
+                ..before.clone()
+            })
+            .filter(|new| new != before)
         });
         if !rolls {
             observation.nodes = Vec::new();
@@ -94,10 +105,17 @@ fn container_unknown(record: &Container, error: &Error) -> Option<ContainerObser
     })
 }
 
-/// `has_details` tells whether apply stores exit codes and the state of serving. If not, they would differ at every poll.
-fn container_diff(record: &Container, seen: &[ObservedContainer], has_details: bool) -> Option<ContainerObservation> {
+/// `has_details` tells whether apply stores exit codes and the state of serving. If not, they would differ at
+/// every poll.
+fn container_diff(
+    record: &Container,
+    seen: &[ObservedContainer],
+    has_details: bool,
+) -> Option<ContainerObservation> {
     let Some(seen) = seen.iter().find(|seen| seen.id == record.id) else {
-        let gone = record.engine_id.is_some() && record.status() != ContainerStatus::Error && record.wanted() != Wanted::Deleted;
+        let gone = record.engine_id.is_some()
+            && record.status() != ContainerStatus::Error
+            && record.wanted() != Wanted::Deleted;
         return gone.then(|| ContainerObservation {
             id: record.id,
             status: ContainerStatus::Error.into(),
@@ -111,10 +129,13 @@ fn container_diff(record: &Container, seen: &[ObservedContainer], has_details: b
     if has_details && (record.exit_code, &record.serving) != (observation.exit_code, &observation.serving) {
         return Some(observation);
     }
-    let same =
-        record.status == observation.status && record.engine_id == observation.engine_id && record.status_reason == observation.reason;
+    let same = record.status == observation.status
+        && record.engine_id == observation.engine_id
+        && record.status_reason == observation.reason;
     // Keep a failed operation's reason until the status changes.
-    let keeps_reason = record.status == observation.status && record.engine_id == observation.engine_id && observation.reason.is_none();
+    let keeps_reason = record.status == observation.status
+        && record.engine_id == observation.engine_id
+        && observation.reason.is_none();
     (!same && !keeps_reason).then_some(observation)
 }
 
@@ -129,8 +150,10 @@ fn workload_diff(record: &Workload, seen: &[ObservedWorkload]) -> Option<Workloa
         });
     };
     let now = workload::act::workload_observation(seen);
-    // A failed operation's reason stays until there is a new one or the status changes. But a pod leaves a crash loop with the same status.
-    let keeps_reason = now.reason.is_none() && record.status == now.status && record.spec.kind() != WorkloadKind::Pod;
+    // A failed operation's reason stays until there is a new one or the status changes. But a pod leaves a
+    // crash loop with the same status.
+    let keeps_reason =
+        now.reason.is_none() && record.status == now.status && record.spec.kind() != WorkloadKind::Pod;
     let before = WorkloadObservation {
         id: record.id,
         status: record.status,
@@ -144,36 +167,55 @@ fn workload_diff(record: &Workload, seen: &[ObservedWorkload]) -> Option<Workloa
     (now != before).then_some(now)
 }
 
-fn cluster_diff(view: &SharedView, cluster: &Cluster, seen: &PollResult, observation: &mut Observation) -> Result<(), TaskError> {
+fn cluster_diff(
+    view: &SharedView,
+    cluster: &Cluster,
+    seen: &PollResult,
+    observation: &mut Observation,
+) -> Result<(), TaskError> {
     let before = cluster.observed.clone().unwrap_or_default();
-    let mut observed = match (&seen.engine, seen.provisioned.clone().or_else(|| cluster_view::provisioned(cluster))) {
-        (Ok(engine), Some(provisioned)) => {
-            let nodes = node::query::of_cluster(&**view, cluster.id)?;
-            let mut records = observe::to_records(cluster.id, &provisioned, (engine.clone(), seen.lists_all), machines(&nodes, seen));
-            if let Some(brake) = brake::plan(&**view, cluster, &nodes)?.brake {
-                records.observed.health_reason.insert(brake::HEALTH_KEY.to_owned(), brake.to_string());
-                records.observed.set_health(Health::Unhealthy);
-            }
-            node_diff(&nodes, records.nodes, observation);
-            Some(records.observed)
-        }
-        (Err(error), _) => {
-            // The request that brings the API back must name the master's present server. Nodes keep their last readiness.
-            if let Some(kept) = &seen.kept {
+    let mut observed =
+        match (&seen.engine, seen.provisioned.clone().or_else(|| cluster_view::provisioned(cluster))) {
+            (Ok(engine), Some(provisioned)) => {
                 let nodes = node::query::of_cluster(&**view, cluster.id)?;
-                let was_down = |node: &Node| nodes.iter().any(|old| old.id == node.id && old.not_ready);
-                let records = kept.iter().map(|node| observe::record(cluster.id, node));
-                node_diff(&nodes, records.map(|node| Node { not_ready: node.not_ready || was_down(&node), ..node }).collect(), observation);
+                let mut records = observe::to_records(
+                    cluster.id,
+                    &provisioned,
+                    (engine.clone(), seen.lists_all),
+                    machines(&nodes, seen),
+                );
+                if let Some(brake) = brake::plan(&**view, cluster, &nodes)?.brake {
+                    records.observed.health_reason.insert(brake::HEALTH_KEY.to_owned(), brake.to_string());
+                    records.observed.set_health(Health::Unhealthy);
+                }
+                node_diff(&nodes, records.nodes, observation);
+                Some(records.observed)
             }
-            observe::after_error(cluster, error, seen.connection.is_some() && !seen.timed_out())
-        }
-        (Ok(_), None) => None,
-    };
+            (Err(error), _) => {
+                // The request that brings the API back must name the master's present server. Nodes keep their
+                // last readiness.
+                if let Some(kept) = &seen.kept {
+                    let nodes = node::query::of_cluster(&**view, cluster.id)?;
+                    let was_down = |node: &Node| nodes.iter().any(|old| old.id == node.id && old.not_ready);
+                    let records = kept.iter().map(|node| observe::record(cluster.id, node));
+                    node_diff(
+                        &nodes,
+                        records
+                            .map(|node| Node { not_ready: node.not_ready || was_down(&node), ..node })
+                            .collect(),
+                        observation,
+                    );
+                }
+                observe::after_error(cluster, error, seen.connection.is_some() && !seen.timed_out())
+            }
+            (Ok(_), None) => None,
+        };
     observed.iter_mut().for_each(|observed| observe::add_condition(observed, seen.condition.as_ref()));
     observation.observed = observed.filter(|observed| {
         let health = if observed.health.is_none() { before.health } else { observed.health };
         let reason = if observed.health.is_none() { &before.health_reason } else { &observed.health_reason };
-        cluster::Observed { at_ms: before.at_ms, health, health_reason: reason.clone(), ..observed.clone() } != before
+        cluster::Observed { at_ms: before.at_ms, health, health_reason: reason.clone(), ..observed.clone() }
+            != before
     });
     Ok(())
 }
@@ -187,12 +229,15 @@ fn node_diff(recorded: &[Node], seen: Vec<Node>, observation: &mut Observation) 
 
 /// Returns the nodes in groups, from the provisioner if it was queried and otherwise from the records.
 fn machines(nodes: &[Node], seen: &PollResult) -> Option<Vec<ObservedNode>> {
-    let recorded = || nodes.iter().map(observe::from_record).collect::<Option<Vec<_>>>().filter(|kept| !kept.is_empty());
+    let recorded =
+        || nodes.iter().map(observe::from_record).collect::<Option<Vec<_>>>().filter(|kept| !kept.is_empty());
     seen.kept.clone().or_else(recorded)
 }
 
 fn alike(old: &Node, new: &Node) -> bool {
     let shown = |node: &Node| (node.id, node.name.clone(), node.address.clone(), node.image_id.clone());
-    let kept = |node: &Node| (node.external_id.clone(), node.group.clone(), node.zone.clone(), node.master, node.not_ready);
+    let kept = |node: &Node| {
+        (node.external_id.clone(), node.group.clone(), node.zone.clone(), node.master, node.not_ready)
+    };
     shown(old) == shown(new) && kept(old) == kept(new)
 }

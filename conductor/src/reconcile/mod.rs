@@ -1,20 +1,22 @@
 //! The reconciliation loop that drives each cluster towards its spec.
 //!
-//! *Level-triggered.* A wake-up carries no data. The worker rereads the state, and pure functions ([`crate::cluster::decide`],
-//! [`crate::workload::container`]) choose the next action. Periodic polls and resyncs cover lost wake-ups.
+//! *Level-triggered.* A wake-up carries no data. The worker rereads the state, and pure functions
+//! ([`crate::cluster::decide`], [`crate::workload::container`]) choose the next action. Periodic polls and
+//! resyncs cover lost wake-ups.
 //!
-//! *One worker per cluster* and epoch (`worker`). The `supervisor` starts it on assignment, and stops and awaits it when the assignment
-//! ends. Operations on different containers run concurrently, those on one container in order. An execute leaves that order once its
-//! command has started.
+//! *One worker per cluster* and epoch (`worker`). The `supervisor` starts it on assignment, and stops and
+//! awaits it when the assignment ends. Operations on different containers run concurrently, those on one
+//! container in order. An execute leaves that order once its command has started.
 //!
-//! *The owner polls* a cluster (`poller`), at an adaptive interval (`poll_schedule`). Engine events (`watches`) bring a poll forward
-//! but never replace one.
+//! *The owner polls* a cluster (`poller`), at an adaptive interval (`poll_schedule`). Engine events
+//! (`watches`) bring a poll forward but never replace one.
 //!
-//! *A step* (`step`) records its intent, checks the lease, calls the backend and records the outcome, all under the epoch. A later owner
-//! continues from the recorded intent.
+//! *A step* (`step`) records its intent, checks the lease, calls the backend and records the outcome, all
+//! under the epoch. A later owner continues from the recorded intent.
 //!
-//! Reading order: `next`, `in_doubt`, `retry`, `poll_schedule`, `cluster_view`, `step`, `worker`, `poller`, `poll`, `diff`, `sweep`,
-//! `baseline`, `healer`, `lost_replicas`, `repairer`, `report`, `startup_throttle`, `poll_limiter`, `watches`, `supervisor`.
+//! Reading order: `next`, `in_doubt`, `retry`, `poll_schedule`, `cluster_view`, `step`, `worker`, `poller`,
+//! `poll`, `diff`, `sweep`, `baseline`, `healer`, `lost_replicas`, `repairer`, `report`, `startup_throttle`,
+//! `poll_limiter`, `watches`, `supervisor`.
 
 pub mod next;
 

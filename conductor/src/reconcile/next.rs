@@ -102,22 +102,27 @@ impl NodeWork {
 }
 
 impl Facts {
-    /// Returns how long a call other than create-or-adopt must wait so that no older call can take effect after it.
+    /// Returns how long a call other than create-or-adopt must wait so that no older call can take effect
+    /// after it.
     ///
-    /// The model in `tests/lease-model` shows that this must include the worker's own calls, and calls of steps that were since retried and
-    /// ended.
+    /// The model in `tests/lease-model` shows that this must include the worker's own calls, and calls of
+    /// steps that were since retried and ended.
     pub fn wait_time(&self) -> Duration {
         self.in_doubt.max(self.own)
     }
 }
 
-/// Whether the node to be replaced became ready again before healing started. One that a user has named is replaced in any case, and
-/// one that a failed attempt has removed still needs its successor.
+/// Whether the node to be replaced became ready again before healing started. One that a user has named is
+/// replaced in any case, and one that a failed attempt has removed still needs its successor.
 fn recovered(operation: &Operation, nodes: &[Node]) -> bool {
-    let Some(roll) = operation.roll.as_ref().filter(|roll| operation.kind() == Kind::ClusterHeal && roll.batch.is_empty()) else {
+    let Some(roll) =
+        operation.roll.as_ref().filter(|roll| operation.kind() == Kind::ClusterHeal && roll.batch.is_empty())
+    else {
         return false;
     };
-    roll.waiting.iter().all(|machine| !machine.pinned && nodes.iter().any(|node| machine.is(node) && !node.not_ready))
+    roll.waiting
+        .iter()
+        .all(|machine| !machine.pinned && nodes.iter().any(|node| machine.is(node) && !node.not_ready))
 }
 
 /// Returns the recorded step of this name.

@@ -1,4 +1,5 @@
-//! Paces the repeated calls of one attempt, renews its intent so that no call outlasts what the intent declares, and records its progress.
+//! Paces the repeated calls of one attempt, renews its intent so that no call outlasts what the intent
+//! declares, and records its progress.
 
 use std::time::Duration;
 
@@ -29,12 +30,20 @@ pub(crate) struct Pacer<'a> {
 }
 
 impl<'a> Pacer<'a> {
-    /// Starts after the intent of an operation of this kind was recorded. `renewal` is the command that renews it.
+    /// Starts after the intent of an operation of this kind was recorded. `renewal` is the command that
+    /// renews it.
     pub(crate) fn new(shared: &'a Shared, kind: Kind, renewal: StepBegin) -> Self {
-        Self { shared, kind, renewal, renew_at: Instant::now() + RENEWED, progress_at: Instant::now() + FIRST_PROGRESS }
+        Self {
+            shared,
+            kind,
+            renewal,
+            renew_at: Instant::now() + RENEWED,
+            progress_at: Instant::now() + FIRST_PROGRESS,
+        }
     }
 
-    /// Follows each backend call that has returned. `again` is the delay before its repetition, if it has not finished.
+    /// Follows each backend call that has returned. `again` is the delay before its repetition, if it has not
+    /// finished.
     pub(crate) async fn called(&mut self, again: Option<Duration>) -> Result<(), Error> {
         model::fault_point!("step::call::after", Err(Error::Timeout("the answer was lost".to_owned())));
         match again {
@@ -67,9 +76,14 @@ impl<'a> Pacer<'a> {
             return;
         }
         self.progress_at = Instant::now() + PROGRESS_INTERVAL;
-        let renewal = StepBegin { progress: Some(progress.chars().take(MAX_PROGRESS).collect()), ..self.renewal.clone() };
+        let renewal = StepBegin {
+            progress: Some(progress.chars().take(MAX_PROGRESS).collect()),
+            ..self.renewal.clone()
+        };
         // The step does not depend on this write. After a failure the next report repeats it.
-        if renewal != self.renewal && matches!(self.shared.write(Command::StepBegin(renewal.clone())).await, Ok(Ok(_))) {
+        if renewal != self.renewal
+            && matches!(self.shared.write(Command::StepBegin(renewal.clone())).await, Ok(Ok(_)))
+        {
             self.renewal = renewal;
         }
     }
@@ -87,9 +101,13 @@ impl<'a> Pacer<'a> {
         if began < self.progress_at {
             return Pending::default();
         }
-        let pending = async { self.shared.registry.provisioner(desired)?.pending(desired, self.kind).await }.await;
         let pending =
-            pending.inspect_err(|error| tracing::debug!(cluster = %desired.id, %error, "failed to read the progress")).unwrap_or_default();
+            async { self.shared.registry.provisioner(desired)?.pending(desired, self.kind).await }.await;
+        let pending = pending
+            .inspect_err(
+                |error| tracing::debug!(cluster = %desired.id, %error, "failed to read the progress"),
+            )
+            .unwrap_or_default();
         if let Some(description) = &pending.description {
             self.report(description).await;
         }

@@ -1,9 +1,11 @@
 //! Polls one cluster: periodically, to cover lost events, and as a new owner's first action.
 //!
-//! A poll observes the endpoint and lists everything with the cluster's tag. `diff` and `sweep` evaluate the result.
+//! A poll observes the endpoint and lists everything with the cluster's tag. `diff` and `sweep` evaluate the
+//! result.
 //!
-//! A cluster without an endpoint, or being deleted, is not polled. Its new owner only queries the provisioner ([`announce_epoch`]). That
-//! shows the new epoch to a fencing backend or proxy before any change, so that late calls of former owners are rejected.
+//! A cluster without an endpoint, or being deleted, is not polled. Its new owner only queries the provisioner
+//! ([`announce_epoch`]). That shows the new epoch to a fencing backend or proxy before any change, so that
+//! late calls of former owners are rejected.
 
 use std::{
     collections::BTreeSet,
@@ -13,7 +15,8 @@ use std::{
 };
 
 use drivers_core::{
-    DesiredCluster, Engine, Error, ObservedContainer, ObservedEngine, ObservedNode, ObservedWorkload, Provisioned, provision::Condition,
+    DesiredCluster, Engine, Error, ObservedContainer, ObservedEngine, ObservedNode, ObservedWorkload,
+    Provisioned, provision::Condition,
 };
 use model::{cluster::Health, id::ClusterId};
 use raft::Reading;
@@ -40,7 +43,8 @@ pub(crate) struct PollResult {
     pub(super) kept: Option<Vec<ObservedNode>>,
     /// The provisioner's part of the health.
     pub(super) condition: Option<Condition>,
-    /// The provisioner's addresses, if its records have changed. `kept` is then set too, even if the engine is down.
+    /// The provisioner's addresses, if its records have changed. `kept` is then set too, even if the engine
+    /// is down.
     pub(super) provisioned: Option<Provisioned>,
     /// The state before the poll. Records changed later are newer than the poll.
     pub(super) before: Reading,
@@ -74,7 +78,11 @@ impl PollResult {
 }
 
 /// Polls the cluster; `None` if it has no endpoint yet.
-pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: u64) -> Result<Option<PollResult>, TaskError> {
+pub(crate) async fn run(
+    shared: &Shared,
+    cluster_view: &ClusterView,
+    epoch: u64,
+) -> Result<Option<PollResult>, TaskError> {
     let Some(provisioned) = cluster_view.provisioned() else { return Ok(None) };
     let before = shared.reading().await?;
     let condition = match shared.registry.provisioner(&cluster_view.desired) {
@@ -82,7 +90,11 @@ pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: u64)
         Err(_) => Ok(None),
     };
     let condition = condition.unwrap_or_else(|error| {
-        Some(Condition { findings: [("records".to_owned(), error.to_string())].into(), is_held: true, ..Condition::default() })
+        Some(Condition {
+            findings: [("records".to_owned(), error.to_string())].into(),
+            is_held: true,
+            ..Condition::default()
+        })
     });
     let engine = match Box::pin(connect(shared, cluster_view, epoch, &provisioned)).await {
         Ok(engine) => engine,
@@ -102,11 +114,16 @@ pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: u64)
     };
     // An engine that lacks containers or workloads refuses that listing without a network call.
     let (seen, containers) = status_and_containers(&*engine, cluster_view.cluster.id).await;
-    let workloads = if seen.is_ok() { Some(bounded(engine.workloads(cluster_view.cluster.id)).await) } else { None };
+    let workloads =
+        if seen.is_ok() { Some(bounded(engine.workloads(cluster_view.cluster.id)).await) } else { None };
     let containers = containers.and_then(Result::ok);
     let workloads = workloads.and_then(Result::ok);
     shared.metrics.polled(seen.is_ok());
-    let kept = if seen.is_ok() && cluster_view.needs_node_status() { provisioner_nodes(shared, cluster_view).await } else { None };
+    let kept = if seen.is_ok() && cluster_view.needs_node_status() {
+        provisioner_nodes(shared, cluster_view).await
+    } else {
+        None
+    };
     Ok(Some(PollResult {
         engine: seen,
         lists_all: engine.drains(),
@@ -122,7 +139,8 @@ pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: u64)
 
 /// Adds the nodes and addresses from the provisioner's own records.
 pub(crate) async fn refresh(shared: &Shared, cluster_view: &ClusterView, seen: &mut PollResult) {
-    let look = async { shared.registry.provisioner(&cluster_view.desired)?.look(&cluster_view.desired).await };
+    let look =
+        async { shared.registry.provisioner(&cluster_view.desired)?.look(&cluster_view.desired).await };
     seen.provisioned = bounded(look).await.ok().flatten().filter(|found| found.api_address.is_some());
     if seen.kept.is_none() {
         seen.kept = provisioner_nodes(shared, cluster_view).await;
@@ -139,7 +157,10 @@ async fn bounded<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, E
 }
 
 /// A recent status saves a call, but only if the engine responds for this cluster too.
-async fn status_and_containers(engine: &dyn Engine, cluster: ClusterId) -> (Result<ObservedEngine, Error>, Listing<ObservedContainer>) {
+async fn status_and_containers(
+    engine: &dyn Engine,
+    cluster: ClusterId,
+) -> (Result<ObservedEngine, Error>, Listing<ObservedContainer>) {
     if let Some(recent) = engine.recent_look() {
         return match bounded(engine.containers(cluster)).await {
             Ok(containers) => (Ok(recent), Some(Ok(containers))),
@@ -153,10 +174,17 @@ async fn status_and_containers(engine: &dyn Engine, cluster: ClusterId) -> (Resu
 }
 
 /// Connects for a poll, after checking and if necessary recording the cluster's Docker Engine.
-async fn connect(shared: &Shared, cluster_view: &ClusterView, epoch: u64, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+async fn connect(
+    shared: &Shared,
+    cluster_view: &ClusterView,
+    epoch: u64,
+    provisioned: &Provisioned,
+) -> Result<Arc<dyn Engine>, Error> {
     let desired = &cluster_view.desired;
     // An open operation records the engine itself, and a second write could overwrite its result.
-    if cluster_view.cluster.operation.is_some() || shared.registry.engine_id(&desired.driver).await? == desired.engine_id {
+    if cluster_view.cluster.operation.is_some()
+        || shared.registry.engine_id(&desired.driver).await? == desired.engine_id
+    {
         return shared.connect(desired, provisioned).await;
     }
     let engine_id = placement::verify(shared, cluster_view.cluster.id, epoch, Intent::Use).await?;
@@ -167,29 +195,40 @@ async fn connect(shared: &Shared, cluster_view: &ClusterView, epoch: u64, provis
 async fn provisioner_nodes(shared: &Shared, cluster_view: &ClusterView) -> Option<Vec<ObservedNode>> {
     let provisioner = shared.registry.provisioner(&cluster_view.desired).ok()?;
     let nodes = bounded(provisioner.list_nodes(&cluster_view.desired)).await;
-    nodes.inspect_err(|error| tracing::debug!(cluster = %cluster_view.cluster.id, %error, "failed to list the nodes")).ok()?
+    nodes
+        .inspect_err(
+            |error| tracing::debug!(cluster = %cluster_view.cluster.id, %error, "failed to list the nodes"),
+        )
+        .ok()?
 }
 
 /// Asks the provisioner whether it can replace a master of this cluster.
 pub(crate) async fn replaces_masters(shared: &Shared, cluster_view: &ClusterView) -> Result<bool, Error> {
     let desired = &cluster_view.desired;
     let asked = async {
-        if let Some(nodes) = shared.registry.provisioner(desired)?.nodes() { nodes.replaces_masters(desired).await } else { Ok(false) }
+        if let Some(nodes) = shared.registry.provisioner(desired)?.nodes() {
+            nodes.replaces_masters(desired).await
+        } else {
+            Ok(false)
+        }
     };
     bounded(asked).await
 }
 
-/// Queries the provisioner before the first change under an epoch, and returns whether it responded. The next step adopts or removes any
-/// existing resources.
+/// Queries the provisioner before the first change under an epoch, and returns whether it responded. The next
+/// step adopts or removes any existing resources.
 pub(crate) async fn announce_epoch(shared: &Shared, cluster_view: &ClusterView) -> bool {
-    let asked = async { shared.registry.provisioner(&cluster_view.desired)?.look(&cluster_view.desired).await };
+    let asked =
+        async { shared.registry.provisioner(&cluster_view.desired)?.look(&cluster_view.desired).await };
     let listed = bounded(asked).await;
     match &listed {
         Ok(Some(found)) => {
             tracing::info!(cluster = %cluster_view.cluster.id, id = found.backend_id, made_under = found.epoch, "found resources created by a former owner")
         }
         Ok(None) => {}
-        Err(error) => tracing::debug!(cluster = %cluster_view.cluster.id, %error, "failed to list the cluster's resources"),
+        Err(error) => {
+            tracing::debug!(cluster = %cluster_view.cluster.id, %error, "failed to list the cluster's resources")
+        }
     }
     listed.is_ok()
 }
@@ -203,6 +242,7 @@ pub(crate) fn unready_nodes(seen: &PollResult) -> Option<BTreeSet<String>> {
 
 /// Connects to the engine of a cluster with a recorded endpoint.
 pub(crate) async fn engine(shared: &Shared, cluster_view: &ClusterView) -> Result<Arc<dyn Engine>, Error> {
-    let provisioned = cluster_view.provisioned().ok_or_else(|| Error::Refused("the cluster has no endpoint".to_owned()))?;
+    let provisioned =
+        cluster_view.provisioned().ok_or_else(|| Error::Refused("the cluster has no endpoint".to_owned()))?;
     shared.connect(&cluster_view.desired, &provisioned).await
 }

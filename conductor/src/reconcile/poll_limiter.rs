@@ -1,7 +1,8 @@
 //! Bounds a member's concurrent polls of idle clusters.
 //!
-//! Without a bound, a member that falls behind opens a connection for every overdue poll, and falls behind further. With one, overdue polls
-//! wait their turn and cost nothing meanwhile. Polls for an operation or a client's request never wait.
+//! Without a bound, a member that falls behind opens a connection for every overdue poll, and falls behind
+//! further. With one, overdue polls wait their turn and cost nothing meanwhile. Polls for an operation or a
+//! client's request never wait.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,7 +16,8 @@ use crate::waiters::Waiters;
 /// Concurrent polls: 2,500 per second at 50 ms each, which is about as many as one core can make.
 const SLOTS: usize = 128;
 
-/// A poll that takes longer continues without its slot, so that unresponsive backends cannot keep the others from being polled.
+/// A poll that takes longer continues without its slot, so that unresponsive backends cannot keep the others
+/// from being polled.
 const HOLD: Duration = Duration::from_secs(1);
 
 /// The slots shared by all workers of a member.

@@ -1,10 +1,10 @@
 //! Decides when a cluster is polled next. Pure: the caller supplies the time and the jitter.
 //!
-//! A cluster that just changed or is unhealthy is polled often; the interval of an unchanged one doubles up to a limit. So a thousand idle
-//! clusters cause little load.
+//! A cluster that just changed or is unhealthy is polled often; the interval of an unchanged one doubles up
+//! to a limit. So a thousand idle clusters cause little load.
 //!
-//! Engine events bring the next poll forward, but not within a second of the last one, and not so often that polls take more than a fifth
-//! of the time: the worker starts no step during a poll.
+//! Engine events bring the next poll forward, but not within a second of the last one, and not so often that
+//! polls take more than a fifth of the time: the worker starts no step during a poll.
 
 use std::time::Duration;
 
@@ -39,7 +39,15 @@ pub(crate) struct PollSchedule {
 impl PollSchedule {
     /// The first poll is due at once.
     pub(crate) fn new(now: Instant, least: Duration, most: Duration) -> Self {
-        Self { least, most: most.max(least), interval: least, due: now, last_end: now, last_duration: Duration::ZERO, timeouts: 0 }
+        Self {
+            least,
+            most: most.max(least),
+            interval: least,
+            due: now,
+            last_end: now,
+            last_duration: Duration::ZERO,
+            timeouts: 0,
+        }
     }
 
     pub(crate) const fn due(&self) -> Instant {
@@ -57,14 +65,20 @@ impl PollSchedule {
         self.last_duration = now.saturating_duration_since(began);
     }
 
-    /// Returns whether a poll's result counts. A single timeout does not, and the next poll follows at the shortest interval.
+    /// Returns whether a poll's result counts. A single timeout does not, and the next poll follows at the
+    /// shortest interval.
     pub(crate) const fn accepts(&mut self, timed_out: bool) -> bool {
         self.timeouts = if timed_out { self.timeouts.saturating_add(1) } else { 0 };
         self.timeouts != 1
     }
 
     /// Sets the time of the next poll from the outcome of this one.
-    pub(crate) fn finish(&mut self, outcome: PollOutcome, now: Instant, jittered: impl FnOnce(Duration) -> Duration) {
+    pub(crate) fn finish(
+        &mut self,
+        outcome: PollOutcome,
+        now: Instant,
+        jittered: impl FnOnce(Duration) -> Duration,
+    ) {
         self.interval = match outcome {
             PollOutcome::Changed => self.least,
             PollOutcome::Unchanged => (self.interval * 2).min(self.most),
@@ -116,7 +130,10 @@ mod tests {
 
     #[test]
     fn interval_grows_when_idle_and_resets_on_change() {
-        assert_eq!(intervals(10, 60, [Unchanged, Unchanged, Unchanged, Unchanged, Changed, Unchanged]), [20, 40, 60, 60, 10, 20]);
+        assert_eq!(
+            intervals(10, 60, [Unchanged, Unchanged, Unchanged, Unchanged, Changed, Unchanged]),
+            [20, 40, 60, 60, 10, 20]
+        );
     }
 
     #[test]
@@ -150,6 +167,9 @@ mod tests {
     #[test]
     fn only_the_first_of_consecutive_timeouts_is_ignored() {
         let mut schedule = PollSchedule::new(Instant::now(), s(10), s(60));
-        assert_eq!([true, true, true, false, true].map(|timed_out| schedule.accepts(timed_out)), [false, true, true, true, false]);
+        assert_eq!(
+            [true, true, true, false, true].map(|timed_out| schedule.accepts(timed_out)),
+            [false, true, true, true, false]
+        );
     }
 }

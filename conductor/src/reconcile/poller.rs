@@ -1,6 +1,7 @@
 //! Polls one cluster for its worker, and keeps the state between polls.
 //!
-//! [`PollSchedule`] decides when, [`poll`] makes the calls, and [`diff`] compares their results with the records.
+//! [`PollSchedule`] decides when, [`poll`] makes the calls, and [`diff`] compares their results with the
+//! records.
 
 use std::{borrow::Cow, sync::Arc, time::Duration};
 
@@ -63,7 +64,13 @@ pub(crate) struct Poller {
 }
 
 impl Poller {
-    pub(crate) fn new(shared: Arc<Shared>, reports: Reports, watches: Arc<Watches>, cluster: ClusterId, handle: Arc<WorkerHandle>) -> Self {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        reports: Reports,
+        watches: Arc<Watches>,
+        cluster: ClusterId,
+        handle: Arc<WorkerHandle>,
+    ) -> Self {
         let (least, most) = shared.settings.looks;
         let schedule = PollSchedule::new(Instant::now(), least, most);
         let repairer = Repairer::default();
@@ -103,8 +110,8 @@ impl Poller {
         self.watching = None;
     }
 
-    /// Brings the next poll forward after an engine event, with jitter, so that a restarted engine is not polled for all its clusters at
-    /// once.
+    /// Brings the next poll forward after an engine event, with jitter, so that a restarted engine is not
+    /// polled for all its clusters at once.
     pub(crate) fn follow_hint(&mut self) {
         if self.handle.hinted() {
             self.schedule.hint(Instant::now(), Duration::from_millis(self.shared.rng.number() % SPREAD_MS));
@@ -119,7 +126,8 @@ impl Poller {
         }
     }
 
-    /// Whether the last poll saw all nodes during this replacement of a master. If not, the next poll is brought forward.
+    /// Whether the last poll saw all nodes during this replacement of a master. If not, the next poll is
+    /// brought forward.
     pub(crate) fn require_poll_for(&mut self, replacement: OperationId) -> bool {
         let polled = self.polled_for == Some(replacement);
         if !polled {
@@ -128,8 +136,9 @@ impl Poller {
         polled
     }
 
-    /// Polls, reports the differences from the records, and gives `healer` its evidence. `busy` tells which subjects have a running step;
-    /// it is `None` if no operation is open and no step runs. Returns false if there was nothing to poll.
+    /// Polls, reports the differences from the records, and gives `healer` its evidence. `busy` tells which
+    /// subjects have a running step; it is `None` if no operation is open and no step runs. Returns false if
+    /// there was nothing to poll.
     pub(crate) async fn poll(
         &mut self,
         cluster_view: &ClusterView,
@@ -146,9 +155,14 @@ impl Poller {
         }
         let caller = |step| self.shared.caller(self.cluster, self.handle.epoch, step);
         let began = Instant::now();
-        let seen = if deleting { None } else { caller("look").makes(poll::run(&self.shared, cluster_view, self.handle.epoch)).await? };
+        let seen = if deleting {
+            None
+        } else {
+            caller("look").makes(poll::run(&self.shared, cluster_view, self.handle.epoch)).await?
+        };
         self.schedule.responded(began, Instant::now());
-        // After the poll, so that a new watch finds its connection open instead of racing it with further handshakes.
+        // After the poll, so that a new watch finds its connection open instead of racing it with further
+        // handshakes.
         let engine = match &seen {
             Some(seen) => seen.connection.clone(),
             None => poll::engine(&self.shared, cluster_view).await.ok(),
@@ -160,11 +174,19 @@ impl Poller {
             return Ok(true);
         }
         let is_idle = cluster_view.cluster.operation.is_none();
-        if is_idle && seen.condition.as_ref().is_some_and(|condition| Some(condition.revision) != self.agreed_revision) {
+        if is_idle
+            && seen
+                .condition
+                .as_ref()
+                .is_some_and(|condition| Some(condition.revision) != self.agreed_revision)
+        {
             poll::refresh(&self.shared, cluster_view, &mut seen).await;
         }
         self.compare(cluster_view, &seen, baseline, busy, healer).await?;
-        if busy.is_none() && is_idle && self.repairer.run(&self.shared, &cluster_view.desired, self.handle.epoch, &seen).await? {
+        if busy.is_none()
+            && is_idle
+            && self.repairer.run(&self.shared, &cluster_view.desired, self.handle.epoch, &seen).await?
+        {
             self.schedule.expedite();
         }
         Ok(true)
@@ -186,7 +208,8 @@ impl Poller {
             return Ok(());
         }
         let caller = self.shared.caller(self.cluster, self.handle.epoch, "sweep");
-        let suspects = caller.makes(sweep::remove_orphans(&self.shared, cluster_view, self.handle.epoch, seen)).await?;
+        let suspects =
+            caller.makes(sweep::remove_orphans(&self.shared, cluster_view, self.handle.epoch, seen)).await?;
         let Reading { view, index, .. } = self.shared.reading().await?;
         let cluster = if cluster_view.index == Some(index) {
             Some(Cow::Borrowed(&cluster_view.cluster))
@@ -195,8 +218,11 @@ impl Poller {
         };
         let Some(cluster) = cluster else { return Ok(()) };
         let is_held = seen.condition.as_ref().is_some_and(|condition| condition.is_held);
-        healer.down = poll::unready_nodes(seen).filter(|_| cluster_view.cluster.operation.is_none() && !is_held);
-        let (changes, lost) = diff::between(&view, &cluster, self.handle.epoch, seen, &|subject| busy.is_some_and(|busy| busy(subject)))?;
+        healer.down =
+            poll::unready_nodes(seen).filter(|_| cluster_view.cluster.operation.is_none() && !is_held);
+        let (changes, lost) = diff::between(&view, &cluster, self.handle.epoch, seen, &|subject| {
+            busy.is_some_and(|busy| busy(subject))
+        })?;
         self.finish(if changes.is_some() { PollOutcome::Changed } else { unchanged });
         if changes.is_none() && seen.provisioned.is_some() && seen.has_nodes() {
             self.agreed_revision = seen.condition.as_ref().map(|condition| condition.revision);
@@ -205,7 +231,12 @@ impl Poller {
         Box::pin(lost_replicas::heal(&self.shared, &cluster, self.handle.epoch, lost)).await?;
         if let Some(changes) = changes {
             self.reports.submit(changes).await;
-        } else if baseline.is_none() && !suspects && !has_lost && busy.is_none() && !cluster_view.needs_node_status() {
+        } else if baseline.is_none()
+            && !suspects
+            && !has_lost
+            && busy.is_none()
+            && !cluster_view.needs_node_status()
+        {
             self.baseline = seen.digest().map(|digest| Baseline::new(&cluster_view.cluster, digest));
         }
         if seen.has_nodes() {
@@ -234,15 +265,20 @@ impl Poller {
     /// Asks whether the provisioner can replace a master, if one is down or about to be replaced.
     async fn ask_about_masters(&mut self, cluster_view: &ClusterView, healer: &mut Healer) {
         let pending = cluster_view.open.iter().find(|operation| is_pending_master_replacement(operation));
-        let may_heal =
-            cluster_view.cluster.operation.is_none() && cluster_view.nodes.iter().any(|node| node.master && healer.is_down(node));
+        let may_heal = cluster_view.cluster.operation.is_none()
+            && cluster_view.nodes.iter().any(|node| node.master && healer.is_down(node));
         if pending.is_none() && !may_heal {
             return;
         }
         let caller = self.shared.caller(self.cluster, self.handle.epoch, "look");
         match caller.makes(poll::replaces_masters(&self.shared, cluster_view)).await {
-            Ok(replaces_masters) => (healer.replaces_masters, self.polled_for) = (replaces_masters, pending.map(|operation| operation.id)),
-            Err(error) => tracing::debug!(cluster = %self.cluster, %error, "failed to ask whether a master can be replaced"),
+            Ok(replaces_masters) => {
+                (healer.replaces_masters, self.polled_for) =
+                    (replaces_masters, pending.map(|operation| operation.id))
+            }
+            Err(error) => {
+                tracing::debug!(cluster = %self.cluster, %error, "failed to ask whether a master can be replaced")
+            }
         }
     }
 }

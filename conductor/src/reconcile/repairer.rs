@@ -1,5 +1,5 @@
-//! Lets the provisioner of an idle cluster repair drift: once an hour, and sooner while the cluster is unhealthy or the
-//! provisioner asks for it.
+//! Lets the provisioner of an idle cluster repair drift: once an hour, and sooner while the cluster is
+//! unhealthy or the provisioner asks for it.
 
 use std::time::Duration;
 
@@ -24,16 +24,23 @@ pub(crate) struct Repairer {
 }
 
 impl Repairer {
-    /// Whether a repair is due, which then counts as made. `random` spreads the first repairs of a new owner's clusters.
+    /// Whether a repair is due, which then counts as made. `random` spreads the first repairs of a new
+    /// owner's clusters.
     fn take_turn(&mut self, now: Instant, is_healthy: bool, random: impl FnOnce() -> u64) -> bool {
-        let routine = *self.routine.get_or_insert_with(|| now + Duration::from_secs(random() % INTERVAL.as_secs()));
+        let routine =
+            *self.routine.get_or_insert_with(|| now + Duration::from_secs(random() % INTERVAL.as_secs()));
         if is_healthy {
             self.attempts = 0;
         }
         let backoff = FIRST_BACKOFF.saturating_mul(2_u32.saturating_pow(self.attempts.saturating_sub(1)));
-        let is_due = now >= routine || (!is_healthy && self.last.is_none_or(|last| now.duration_since(last) >= backoff));
+        let is_due = now >= routine
+            || (!is_healthy && self.last.is_none_or(|last| now.duration_since(last) >= backoff));
         if is_due {
-            *self = Self { routine: Some(now + INTERVAL), last: Some(now), attempts: self.attempts.saturating_add(1) };
+            *self = Self {
+                routine: Some(now + INTERVAL),
+                last: Some(now),
+                attempts: self.attempts.saturating_add(1),
+            };
         }
         is_due
     }
@@ -47,7 +54,9 @@ impl Repairer {
         seen: &PollResult,
     ) -> Result<bool, TaskError> {
         let provisioner = shared.registry.provisioner(desired).ok();
-        let Some(upkeep) = provisioner.as_ref().and_then(|provisioner| provisioner.upkeep()) else { return Ok(false) };
+        let Some(upkeep) = provisioner.as_ref().and_then(|provisioner| provisioner.upkeep()) else {
+            return Ok(false);
+        };
         let Some(hold) = shared.lease.hold(epoch) else { return Ok(false) };
         let is_due = seen.condition.as_ref().is_some_and(|condition| condition.is_due);
         if !self.take_turn(Instant::now(), seen.healthy(), || shared.rng.number()) && !is_due {
@@ -57,15 +66,19 @@ impl Repairer {
         if shared.epoch_in(&view, desired.id)? != Some(epoch) {
             return Err(TaskError::Stale);
         }
-        let whole = shared.cluster_view(&*view, desired.id, Scope::Spec)?.filter(|whole| whole.cluster.operation.is_none());
+        let whole = shared
+            .cluster_view(&*view, desired.id, Scope::Spec)?
+            .filter(|whole| whole.cluster.operation.is_none());
         let Some(desired) = whole.as_ref().map(|whole| &whole.desired) else { return Ok(false) };
         drop(view);
         let caller = shared.caller(desired.id, epoch, "repair");
         match Box::pin(shared.lease.guard(hold, caller.makes(upkeep.repair(epoch, desired)))).await {
-            Ok(Ok(results)) => {
-                results.iter().for_each(|result| tracing::warn!(cluster = %desired.id, result, "checked the cloud for drift"))
+            Ok(Ok(results)) => results.iter().for_each(
+                |result| tracing::warn!(cluster = %desired.id, result, "checked the cloud for drift"),
+            ),
+            Ok(Err(error)) => {
+                tracing::warn!(cluster = %desired.id, %error, "failed to check the cloud for drift")
             }
-            Ok(Err(error)) => tracing::warn!(cluster = %desired.id, %error, "failed to check the cloud for drift"),
             Err(_) => tracing::debug!(cluster = %desired.id, "the lease expired during a repair"),
         }
         Ok(true)
@@ -80,7 +93,10 @@ mod tests {
     fn turns(seconds: u64, is_healthy: impl Fn(u64) -> bool) -> Vec<u64> {
         let mut repairer = Repairer::default();
         let start = Instant::now();
-        (0..seconds).step_by(10).filter(|at| repairer.take_turn(start + Duration::from_secs(*at), is_healthy(*at), || 4200)).collect()
+        (0..seconds)
+            .step_by(10)
+            .filter(|at| repairer.take_turn(start + Duration::from_secs(*at), is_healthy(*at), || 4200))
+            .collect()
     }
 
     #[test]

@@ -1,8 +1,10 @@
 //! Batches the observations of many clusters into one log entry.
 //!
-//! Workers report only differences from the records and wait until they are written, so a burst of changes makes larger entries, not more.
+//! Workers report only differences from the records and wait until they are written, so a burst of changes
+//! makes larger entries, not more.
 //!
-//! Tenants control what is observed. An entry therefore never grows beyond what the log accepts, and each cluster has a rate of bytes.
+//! Tenants control what is observed. An entry therefore never grows beyond what the log accepts, and each
+//! cluster has a rate of bytes.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -31,7 +33,8 @@ const BATCH: usize = 256;
 /// Most bytes in one entry, unless one cluster's nodes need more. The log accepts 1 MiB.
 const BATCH_BYTES: usize = 512 << 10;
 
-/// The bytes per second of one cluster's observations. Those below this size always pass, so an outage is recorded at once.
+/// The bytes per second of one cluster's observations. Those below this size always pass, so an outage is
+/// recorded at once.
 const RATE: usize = 16 << 10;
 
 /// A cluster may use the bytes of this much time at once: 4 MiB.
@@ -58,7 +61,8 @@ pub(crate) fn reports(shared: Arc<Shared>) -> (Reports, Reporter) {
 }
 
 impl Reports {
-    /// Queues an observation and waits until the write has ended. If it failed, the next poll reports the difference again.
+    /// Queues an observation and waits until the write has ended. If it failed, the next poll reports the
+    /// difference again.
     pub(crate) async fn submit(&self, mut observation: Observation) {
         shrink(&mut observation);
         let (done, written) = oneshot::channel();
@@ -71,7 +75,9 @@ impl Reports {
 
 /// Leaves the containers and workloads that do not fit into an entry to the next polls.
 fn shrink(observation: &mut Observation) {
-    while observation.encoded_len() > BATCH_BYTES && observation.containers.len() + observation.workloads.len() > 0 {
+    while observation.encoded_len() > BATCH_BYTES
+        && observation.containers.len() + observation.workloads.len() > 0
+    {
         observation.containers.truncate(observation.containers.len() / 2);
         observation.workloads.truncate(observation.workloads.len() / 2);
     }
@@ -127,7 +133,8 @@ impl Reporter {
                 first = self.receiver.recv() => first,
             };
             let Some(first) = first else { return };
-            sleep(if first.0.containers.is_empty() && first.0.workloads.is_empty() { GATHER } else { SOON }).await;
+            sleep(if first.0.containers.is_empty() && first.0.workloads.is_empty() { GATHER } else { SOON })
+                .await;
             let mut batch = vec![first];
             while batch.len() < BATCH
                 && let Ok(more) = self.receiver.try_recv()
@@ -147,12 +154,20 @@ impl Reporter {
 
     async fn write(&self, entry: Observe) {
         self.shared.metrics.reported(entry.observations.len());
-        let oversized = entry.observations.first().filter(|first| first.encoded_len() > BATCH_BYTES).map(|first| first.cluster);
+        let oversized = entry
+            .observations
+            .first()
+            .filter(|first| first.encoded_len() > BATCH_BYTES)
+            .map(|first| first.cluster);
         model::fault_point!("status::report::before");
         match (self.shared.write(Command::Observe(entry)).await, oversized) {
             (Ok(_), _) => {}
-            (Err(error), Some(cluster)) => tracing::warn!(%cluster, %error, "failed to record the status of a very large cluster"),
-            (Err(error), None) => tracing::debug!(%error, "failed to record observations; the next poll reports them again"),
+            (Err(error), Some(cluster)) => {
+                tracing::warn!(%cluster, %error, "failed to record the status of a very large cluster")
+            }
+            (Err(error), None) => {
+                tracing::debug!(%error, "failed to record observations; the next poll reports them again")
+            }
         }
         model::fault_point!("status::report::after");
     }
@@ -165,8 +180,13 @@ mod tests {
     use super::*;
 
     fn observation(cluster: u128, kilobytes: usize) -> Observation {
-        let workload = WorkloadObservation { reason: Some("x".repeat(980)), ..WorkloadObservation::default() };
-        Observation { cluster: uuid::Uuid::from_u128(cluster).into(), workloads: vec![workload; kilobytes], ..Observation::default() }
+        let workload =
+            WorkloadObservation { reason: Some("x".repeat(980)), ..WorkloadObservation::default() };
+        Observation {
+            cluster: uuid::Uuid::from_u128(cluster).into(),
+            workloads: vec![workload; kilobytes],
+            ..Observation::default()
+        }
     }
 
     #[test]

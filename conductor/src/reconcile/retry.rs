@@ -26,7 +26,8 @@ pub enum Verdict {
     Unknown,
 }
 
-/// Decides whether to retry. `attempts` counts the operation's attempts by all owners, and `limit` is its budget.
+/// Decides whether to retry. `attempts` counts the operation's attempts by all owners, and `limit` is its
+/// budget.
 pub fn judge(kind: Kind, error: &Error, attempts: u32, limit: u32, rng: &dyn RandomSource) -> Verdict {
     if kind.at_most_once() {
         return match error {
@@ -34,7 +35,9 @@ pub fn judge(kind: Kind, error: &Error, attempts: u32, limit: u32, rng: &dyn Ran
             // Fail at once: the caller would not wait for another attempt.
             _ if kind.executes() => Verdict::Fail,
             // The call had no effect, so it may still run once.
-            Error::Busy { .. } if attempts < limit => Verdict::Again(pause(attempts, error.retry_after(), rng)),
+            Error::Busy { .. } if attempts < limit => {
+                Verdict::Again(pause(attempts, error.retry_after(), rng))
+            }
             _ => Verdict::Fail,
         };
     }
@@ -44,14 +47,16 @@ pub fn judge(kind: Kind, error: &Error, attempts: u32, limit: u32, rng: &dyn Ran
     Verdict::Again(pause(attempts, error.retry_after(), rng))
 }
 
-/// Returns the error for a call that was not made for lack of a lease; `None` if the step simply starts again.
+/// Returns the error for a call that was not made for lack of a lease; `None` if the step simply starts
+/// again.
 pub fn not_called(kind: Kind) -> Option<Error> {
     let busy = || Error::Busy { reason: NOT_CALLED.to_owned(), retry_after: FIRST };
     // As above, the caller of an execute is told at once.
     kind.executes().then(busy)
 }
 
-/// Returns the exponential backoff before another attempt: at least the backend's `asked` delay, plus up to 50 % jitter.
+/// Returns the exponential backoff before another attempt: at least the backend's `asked` delay, plus up to
+/// 50 % jitter.
 pub fn pause(attempts: u32, asked: Option<Duration>, rng: &dyn RandomSource) -> Duration {
     let doubled = FIRST.saturating_mul(1 << attempts.saturating_sub(1).min(10)).min(LAST);
     let least = doubled.max(asked.unwrap_or_default());
@@ -84,7 +89,10 @@ mod tests {
 
     #[test]
     fn a_refusal_is_final() {
-        assert_eq!(judge(Kind::ContainerCreate, &Error::Refused("no such image".to_owned()), 1, 9, &Never), Verdict::Fail);
+        assert_eq!(
+            judge(Kind::ContainerCreate, &Error::Refused("no such image".to_owned()), 1, 9, &Never),
+            Verdict::Fail
+        );
     }
 
     #[test]
@@ -98,7 +106,8 @@ mod tests {
 
     #[test]
     fn busy_backend_sets_the_retry_delay() {
-        let busy = Error::Busy { reason: "update in progress".to_owned(), retry_after: Duration::from_secs(7) };
+        let busy =
+            Error::Busy { reason: "update in progress".to_owned(), retry_after: Duration::from_secs(7) };
         assert_eq!(judge(Kind::ClusterUpdate, &busy, 1, 9, &Never), Verdict::Again(Duration::from_secs(7)));
         assert_eq!(judge(Kind::ContainerReboot, &busy, 1, 9, &Never), Verdict::Again(Duration::from_secs(7)));
         assert_eq!(judge(Kind::WorkloadExecute, &busy, 1, 9, &Never), Verdict::Fail);
@@ -107,7 +116,10 @@ mod tests {
     #[test]
     fn at_most_once_call_is_not_retried_when_in_doubt() {
         assert_eq!(judge(Kind::ContainerReboot, &timeout(), 1, 9, &Never), Verdict::Unknown);
-        assert_eq!(judge(Kind::ContainerExecute, &Error::Broken("reset".to_owned()), 1, 9, &Never), Verdict::Fail);
+        assert_eq!(
+            judge(Kind::ContainerExecute, &Error::Broken("reset".to_owned()), 1, 9, &Never),
+            Verdict::Fail
+        );
     }
 
     #[test]

@@ -1,10 +1,12 @@
 //! Throttles the first polls when a member is assigned many clusters at once.
 //!
-//! A failover or restart assigns hundreds of clusters in one entry, and each worker starts with a poll. Polling all idle clusters at once
-//! would delay those with an interrupted operation. So a cluster with an open operation starts at once, and the others wait for a permit,
-//! at most [`PATIENCE`] and [`SPACING`] for each one ahead of them.
+//! A failover or restart assigns hundreds of clusters in one entry, and each worker starts with a poll.
+//! Polling all idle clusters at once would delay those with an interrupted operation. So a cluster with an
+//! open operation starts at once, and the others wait for a permit, at most [`PATIENCE`] and [`SPACING`] for
+//! each one ahead of them.
 //!
-//! This affects only the order: a worker still needs a lease, stops waiting when an operation is accepted, and polls before its first step.
+//! This affects only the order: a worker still needs a lease, stops waiting when an operation is accepted,
+//! and polls before its first step.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,13 +17,15 @@ use tokio::{
 
 use crate::waiters::Waiters;
 
-/// Concurrent first polls of idle clusters: several hundred per second at 20 ms per call, without crowding out operations.
+/// Concurrent first polls of idle clusters: several hundred per second at 20 ms per call, without crowding
+/// out operations.
 const AT_A_TIME: usize = 16;
 
 /// Longest wait for a permit, so that an unresponsive backend cannot block other clusters.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The distance between the timeouts of successive waiters. With one timeout for all, tens of thousands would poll in the same instant.
+/// The distance between the timeouts of successive waiters. With one timeout for all, tens of thousands would
+/// poll in the same instant.
 const SPACING: Duration = Duration::from_millis(2);
 
 /// The throttle shared by all workers of a member.

@@ -1,9 +1,13 @@
 //! Executes one step: intent, lease check, backend call, outcome.
 //!
-//! 1. Write `StepBegin` under the epoch, so that a successor knows a resource may exist. If it is refused as stale, the worker stops.
-//! 2. Take a [`Hold`](crate::ownership::lease::Hold) on the lease, *then* check in the state that the epoch is still current.
-//! 3. Call the backend under that hold. If the lease expires or the operation ends, the call is dropped, which counts as a timeout.
-//! 4. Write `StepEnd` under the epoch, retrying for as long as this member owns the cluster, so that no response is lost.
+//! 1. Write `StepBegin` under the epoch, so that a successor knows a resource may exist. If it is refused as
+//!    stale, the worker stops.
+//! 2. Take a [`Hold`](crate::ownership::lease::Hold) on the lease, *then* check in the state that the epoch
+//!    is still current.
+//! 3. Call the backend under that hold. If the lease expires or the operation ends, the call is dropped,
+//!    which counts as a timeout.
+//! 4. Write `StepEnd` under the epoch, retrying for as long as this member owns the cluster, so that no
+//!    response is lost.
 //!
 //! A step runs in its own task, which the worker awaits, so a dropped request cannot leave it half done.
 
@@ -121,7 +125,11 @@ impl Step {
     }
 
     fn span(&self) -> Span {
-        let mut span = self.shared.settings.tracer.step(&self.operation.request_id, self.operation.id.uuid(), self.plan.name);
+        let mut span = self.shared.settings.tracer.step(
+            &self.operation.request_id,
+            self.operation.id.uuid(),
+            self.plan.name,
+        );
         span.text("jeroboam.cluster.id", self.cluster);
         span.text("jeroboam.operation.id", self.operation.id);
         span.text("jeroboam.operation.kind", self.operation.kind().word());
@@ -137,11 +145,14 @@ impl Step {
         }
         model::fault_point!("step::intent::after", Err(raft::Error::Timeout.into()));
         let response = self.call(self.plan.name).await?;
-        let not_called = || retry::not_called(self.operation.kind()).map(|error| CallResult::Returned(Err(error)));
+        let not_called =
+            || retry::not_called(self.operation.kind()).map(|error| CallResult::Returned(Err(error)));
         let Some(response) = response.or_else(not_called) else {
-            // Without a lease no call was made. That is certain, so even an at-most-once operation may start again.
+            // Without a lease no call was made. That is certain, so even an at-most-once operation may start
+            // again.
             self.report(self.end(StepOutcome::Failed, Some(retry::NOT_CALLED.to_owned()), None)).await?;
-            let attempt_result = AttemptResult { pause: self.shared.settings.lease / 20, ..AttemptResult::DONE };
+            let attempt_result =
+                AttemptResult { pause: self.shared.settings.lease / 20, ..AttemptResult::DONE };
             return Ok((attempt_result, Some(retry::NOT_CALLED.to_owned())));
         };
         self.record(response).await
@@ -164,8 +175,8 @@ impl Step {
     /// Makes the step's call under the lease; `None` if there was no lease and nothing was sent.
     async fn call(&self, step: &'static str) -> Result<Option<CallResult>, TaskError> {
         let Some(hold) = self.shared.lease.hold(self.epoch) else { return Ok(None) };
-        // Read after taking the hold, so the state is at least as new as the grant. The hold covers only what this state assigns to the
-        // epoch.
+        // Read after taking the hold, so the state is at least as new as the grant. The hold covers only what
+        // this state assigns to the epoch.
         let view = self.shared.view().await?;
         if self.shared.epoch_in(&view, self.cluster)? != Some(self.epoch) {
             return Err(TaskError::Stale);
@@ -190,7 +201,8 @@ impl Step {
         Ok(Some(response))
     }
 
-    /// Calls the backend repeatedly until it has finished, renewing the intent so that no call outlasts what it declares.
+    /// Calls the backend repeatedly until it has finished, renewing the intent so that no call outlasts what
+    /// it declares.
     async fn call_backend(&self, step: &str, job: &Job) -> Result<Effect, Error> {
         let mark = Mark { cluster: self.cluster, epoch: self.epoch, operation: self.operation.id };
         model::fault_point!("step::call::before");
@@ -200,19 +212,31 @@ impl Step {
             cluster::obstacles::check(&self.shared, (step, &self.operation), desired).await?;
         }
         if let Some(desired) = self.changes_nodes(step) {
-            let effect = Box::pin(cluster::nodes::run(&self.shared, (step, job), &mark, desired, pacer)).await?;
+            let effect =
+                Box::pin(cluster::nodes::run(&self.shared, (step, job), &mark, desired, pacer)).await?;
             return self.with_nodes(desired, effect).await;
         }
         loop {
             let effect = match &self.act {
-                Act::Cluster(desired) => cluster::act::call(&self.shared, (step, self.operation.kind(), job), &mark, desired).await?,
+                Act::Cluster(desired) => {
+                    cluster::act::call(&self.shared, (step, self.operation.kind(), job), &mark, desired)
+                        .await?
+                }
                 Act::Container { engine, desired, container } => {
                     let home = ContainerHost { shared: &self.shared, cluster: desired, engine };
-                    workload::act::call_container(&home, &mark, (step, &self.operation), container, &mut pacer).await?
+                    workload::act::call_container(
+                        &home,
+                        &mark,
+                        (step, &self.operation),
+                        container,
+                        &mut pacer,
+                    )
+                    .await?
                 }
                 Act::Execute(execute) => execute.call(&mark, &self.operation).await?,
                 Act::Workload { engine, workload } => {
-                    workload::act::call_workload((&self.shared, engine), &mark, &self.operation, workload).await?
+                    workload::act::call_workload((&self.shared, engine), &mark, &self.operation, workload)
+                        .await?
                 }
             };
             pacer.called(effect.again).await?;
@@ -244,7 +268,8 @@ impl Step {
         placement::verify(&self.shared, self.cluster, self.epoch, intent).await.map(drop)
     }
 
-    /// Adds the nodes observed after a batch. The next batch is picked from them, so without them the attempt fails.
+    /// Adds the nodes observed after a batch. The next batch is picked from them, so without them the attempt
+    /// fails.
     async fn with_nodes(&self, desired: &DesiredCluster, effect: Effect) -> Result<Effect, Error> {
         if !self.plan.batch {
             return Ok(effect);
@@ -255,15 +280,20 @@ impl Step {
         }
     }
 
-    /// Cleans up the engine's nodes after an operation that ends unfinished, if the backends allow it. Otherwise the next change of nodes
-    /// does. Returns the nodes that are left, from which a failed resize gets its sizes.
+    /// Cleans up the engine's nodes after an operation that ends unfinished, if the backends allow it.
+    /// Otherwise the next change of nodes does. Returns the nodes that are left, from which a failed resize
+    /// gets its sizes.
     async fn release_nodes(&self) -> Option<Vec<Node>> {
         let desired = self.changes_nodes(self.plan.name)?;
         let hold = self.shared.lease.hold(self.epoch)?;
         let job = self.job_to_release().await.ok()??;
         let mark = Mark { cluster: self.cluster, epoch: self.epoch, operation: self.operation.id };
-        let caller = self.shared.caller(self.cluster, self.epoch, self.plan.name).at(self.operation.id, self.plan.name);
-        let release = Box::pin(timeout(limit::CHANGE, cluster::nodes::release(&self.shared, &job, &mark, desired)));
+        let caller = self
+            .shared
+            .caller(self.cluster, self.epoch, self.plan.name)
+            .at(self.operation.id, self.plan.name);
+        let release =
+            Box::pin(timeout(limit::CHANGE, cluster::nodes::release(&self.shared, &job, &mark, desired)));
         let error = match self.shared.lease.guard(hold, caller.makes(release)).await {
             Ok(Ok(Ok(nodes))) => return nodes,
             Ok(Ok(Err(error))) => error.to_string(),
@@ -277,7 +307,8 @@ impl Step {
     /// Returns `None` if the epoch is over, or if a successor continues the batch or deletes the cluster.
     async fn job_to_release(&self) -> Result<Option<Job>, TaskError> {
         let view = self.shared.view().await?;
-        let superseded = operation::query::by_id(&*view, self.operation.id)?.is_none_or(|now| now.state() == State::Superseded);
+        let superseded = operation::query::by_id(&*view, self.operation.id)?
+            .is_none_or(|now| now.state() == State::Superseded);
         let owned = self.shared.epoch_in(&view, self.cluster)? == Some(self.epoch);
         Ok(if owned && !superseded { Some(Job::read(&*view, &self.operation)?) } else { None })
     }
@@ -286,10 +317,13 @@ impl Step {
         let kind = self.operation.kind();
         let residual = in_doubt::residual(kind, self.shared.settings.tail);
         let (mut end, attempt_result) = match response {
-            CallResult::Returned(Ok(effect)) => {
-                (self.with_observation(self.succeeded(&effect), effect.provisioned).await, AttemptResult::DONE)
-            }
-            CallResult::Returned(Err(Error::Gone(_))) if matches!(kind, Kind::ContainerDelete | Kind::WorkloadDelete) => {
+            CallResult::Returned(Ok(effect)) => (
+                self.with_observation(self.succeeded(&effect), effect.provisioned).await,
+                AttemptResult::DONE,
+            ),
+            CallResult::Returned(Err(Error::Gone(_)))
+                if matches!(kind, Kind::ContainerDelete | Kind::WorkloadDelete) =>
+            {
                 (self.succeeded(&Effect::default()), AttemptResult::DONE)
             }
             CallResult::Returned(Err(error)) => {
@@ -299,8 +333,17 @@ impl Step {
                 }
                 // Polls skip the container during these retries, which may last minutes.
                 if let (Kind::ContainerCreate, None, Some(id)) = (kind, end.ends, self.operation.container) {
-                    let containers = vec![ContainerObservation { id, reason: Some(error.to_string()), ..ContainerObservation::default() }];
-                    end.seen = Some(Observation { cluster: self.cluster, epoch: self.epoch, containers, ..Observation::default() });
+                    let containers = vec![ContainerObservation {
+                        id,
+                        reason: Some(error.to_string()),
+                        ..ContainerObservation::default()
+                    }];
+                    end.seen = Some(Observation {
+                        cluster: self.cluster,
+                        epoch: self.epoch,
+                        containers,
+                        ..Observation::default()
+                    });
                 }
                 (end, attempt_result)
             }
@@ -312,8 +355,13 @@ impl Step {
             }
         };
         if end.outcome() != StepOutcome::Done && (end.ends.is_some() || self.overtaken.is_cancelled()) {
-            let observation =
-                |nodes| Observation { cluster: self.cluster, epoch: self.epoch, nodes, nodes_seen: true, ..Observation::default() };
+            let observation = |nodes| Observation {
+                cluster: self.cluster,
+                epoch: self.epoch,
+                nodes,
+                nodes_seen: true,
+                ..Observation::default()
+            };
             end.seen = self.release_nodes().await.filter(|_| end.ends.is_some()).map(observation);
         }
         if kind == Kind::ContainerUpdate && end.ends == Some(State::Failed.into()) {
@@ -337,13 +385,14 @@ impl Step {
         }
     }
 
-    /// Ends a failed forced deletion as succeeded and records its leftovers. Trusts are still revoked: no later step will do it, and that
-    /// may work even though deleting the stack did not.
+    /// Ends a failed forced deletion as succeeded and records its leftovers. Trusts are still revoked: no
+    /// later step will do it, and that may work even though deleting the stack did not.
     async fn end_forced(&self, end: &mut StepEnd) {
         let Act::Cluster(desired) = &self.act else { return };
         end.ends = Some(State::Succeeded.into());
         if self.operation.returns && self.plan.name != cluster::decide::RETURN {
-            end.returned = matches!(self.call(cluster::decide::RETURN).await, Ok(Some(CallResult::Returned(Ok(_)))));
+            end.returned =
+                matches!(self.call(cluster::decide::RETURN).await, Ok(Some(CallResult::Returned(Ok(_)))));
         }
         let left = async {
             placement::verify(&self.shared, self.cluster, self.epoch, Intent::Use).await?;
@@ -361,18 +410,26 @@ impl Step {
         }
     }
 
-    /// Polls have skipped the container during its update, so its record would still show the replicas from before.
+    /// Polls have skipped the container during its update, so its record would still show the replicas from
+    /// before.
     async fn observe_container(&self) -> Option<Observation> {
         let Act::Container { engine, container, .. } = &self.act else { return None };
         let caller = self.shared.caller(self.cluster, self.epoch, "finish").at(self.operation.id, "finish");
-        let seen = self.overtaken.run_until_cancelled(caller.makes(engine.container(container.id))).await?.ok()??;
+        let seen = self
+            .overtaken
+            .run_until_cancelled(caller.makes(engine.container(container.id)))
+            .await?
+            .ok()??;
         let containers = vec![workload::act::container_observation(container, &seen)];
         Some(Observation { cluster: self.cluster, epoch: self.epoch, containers, ..Observation::default() })
     }
 
-    /// Observes a created or updated cluster, so that one entry ends both step and operation. On failure the worker observes it again.
+    /// Observes a created or updated cluster, so that one entry ends both step and operation. On failure the
+    /// worker observes it again.
     async fn with_observation(&self, mut end: StepEnd, provisioned: Option<Box<Provisioned>>) -> StepEnd {
-        let (Act::Cluster(desired), Some(provisioned), None) = (&self.act, provisioned, end.ends) else { return end };
+        let (Act::Cluster(desired), Some(provisioned), None) = (&self.act, provisioned, end.ends) else {
+            return end;
+        };
         let caller = self.shared.caller(self.cluster, self.epoch, "finish").at(self.operation.id, "finish");
         let call = Box::pin(caller.makes(cluster::observe::endpoint(&self.shared, desired, &provisioned)));
         let observed = tokio::select! {
@@ -382,24 +439,34 @@ impl Step {
         };
         match observed {
             Ok(observed) => {
-                end.reason = cluster::observe::note(&self.shared, self.operation.id, desired, &observed).await;
+                end.reason =
+                    cluster::observe::note(&self.shared, self.operation.id, desired, &observed).await;
                 end.seen = Some(observed.observation(self.cluster, self.epoch));
                 end.ends = Some(State::Succeeded.into());
             }
-            Err(error) => tracing::debug!(cluster = %self.cluster, %error, "failed to observe the cluster after its step; will retry"),
+            Err(error) => {
+                tracing::debug!(cluster = %self.cluster, %error, "failed to observe the cluster after its step; will retry")
+            }
         }
         end
     }
 
     fn succeeded(&self, effect: &Effect) -> StepEnd {
         // These end only after an observation; see `with_observation`.
-        let needs_observation = self.operation.kind() == Kind::ClusterCreate || self.operation.kind().updates();
+        let needs_observation =
+            self.operation.kind() == Kind::ClusterCreate || self.operation.kind().updates();
         // Trusts are revoked in a last step, after everything else.
-        let last = !self.plan.followed && (!self.operation.returns || self.plan.name == cluster::decide::RETURN);
+        let last =
+            !self.plan.followed && (!self.operation.returns || self.plan.name == cluster::decide::RETURN);
         // A deletion's note on the data that it has kept must outlast that step.
-        let deletion = self.operation.steps.iter().find(|step| step.name == cluster::decide::DELETE && step.outcome() == StepOutcome::Done);
+        let deletion = self
+            .operation
+            .steps
+            .iter()
+            .find(|step| step.name == cluster::decide::DELETE && step.outcome() == StepOutcome::Done);
         let reason = effect.reason.clone().or_else(|| deletion?.reason.clone());
-        let mut end = self.end(StepOutcome::Done, reason, (last && !needs_observation).then_some(State::Succeeded));
+        let mut end =
+            self.end(StepOutcome::Done, reason, (last && !needs_observation).then_some(State::Succeeded));
         end.external_id.clone_from(&effect.external_id);
         end.delegated.clone_from(&effect.delegated);
         if effect.seen.is_some() || effect.workload.is_some() || effect.nodes.is_some() {
@@ -422,14 +489,16 @@ impl Step {
     fn failed(&self, error: &Error, residual: Duration) -> (StepEnd, AttemptResult) {
         let begun = self.operation.attempts().saturating_add(1);
         let settings = &self.shared.settings;
-        let mut verdict = retry::judge(self.operation.kind(), error, begun, settings.attempts, &*self.shared.rng);
+        let mut verdict =
+            retry::judge(self.operation.kind(), error, begun, settings.attempts, &*self.shared.rng);
         if let Verdict::Again(pause) = verdict
             && self.too_late(pause)
         {
             verdict = Verdict::Fail;
         }
         // Only a definite rejection is known to have had no effect.
-        let outcome = if error.class() == Class::Timeout { StepOutcome::Unknown } else { StepOutcome::Failed };
+        let outcome =
+            if error.class() == Class::Timeout { StepOutcome::Unknown } else { StepOutcome::Failed };
         let ends = match verdict {
             Verdict::Again(_) => None,
             Verdict::Fail => Some(State::Failed),
@@ -438,7 +507,10 @@ impl Step {
         if ends.is_some()
             && let Some(caller) = self.act.caller()
         {
-            send_end(caller, Ended { exit_code: None, reason: Some(error.to_string()), failure: error.failure().into() });
+            send_end(
+                caller,
+                Ended { exit_code: None, reason: Some(error.to_string()), failure: error.failure().into() },
+            );
         }
         let pause = if let Verdict::Again(pause) = verdict { pause } else { Duration::ZERO };
         let in_doubt = error.outcome_unknown().then_some(residual);
@@ -451,9 +523,11 @@ impl Step {
         (end, AttemptResult { pause, in_doubt, stale: false })
     }
 
-    /// Whether the next attempt would start after the operation's deadline. The operation then fails with the last error.
+    /// Whether the next attempt would start after the operation's deadline. The operation then fails with the
+    /// last error.
     fn too_late(&self, pause: Duration) -> bool {
-        let then = self.shared.handle.now_ms().saturating_add(u64::try_from(pause.as_millis()).unwrap_or(u64::MAX));
+        let then =
+            self.shared.handle.now_ms().saturating_add(u64::try_from(pause.as_millis()).unwrap_or(u64::MAX));
         self.operation.deadline_ms != 0 && then >= self.operation.deadline_ms
     }
 
@@ -479,7 +553,9 @@ impl Step {
                     tracing::warn!(operation = %self.operation.id, step = self.plan.name, %refusal.message, "the step's outcome was refused");
                     return Ok(());
                 }
-                Err(TaskError::Log(error)) if error.retryable() => sleep(self.shared.jittered(Duration::from_millis(200))).await,
+                Err(TaskError::Log(error)) if error.retryable() => {
+                    sleep(self.shared.jittered(Duration::from_millis(200))).await
+                }
                 Err(error) => return Err(error),
             }
         }

@@ -1,7 +1,7 @@
 //! Starts, wakes, stops and awaits one worker for each cluster assigned to this member.
 //!
-//! It follows change notifications, and a periodic resync covers missed ones. A worker is awaited before the next one for its cluster
-//! starts, so two epochs never act concurrently in one process.
+//! It follows change notifications, and a periodic resync covers missed ones. A worker is awaited before the
+//! next one for its cluster starts, so two epochs never act concurrently in one process.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -27,7 +27,8 @@ use crate::{
     shared::Shared,
 };
 
-/// After missed notifications, this many idle workers are woken in each [`SWEEP_INTERVAL`]. Waking all at once would make this task miss more.
+/// After missed notifications, this many idle workers are woken in each [`SWEEP_INTERVAL`]. Waking all at
+/// once would make this task miss more.
 const SWEEP_BATCH: usize = 50;
 const SWEEP_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -81,12 +82,20 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Wakes the affected workers and handles changed assignments. Returns true if a read failed and a resync is needed.
-    async fn follow(&self, committed: &Committed, workers: &mut JoinSet<(ClusterId, u64)>) -> Result<bool, Error> {
+    /// Wakes the affected workers and handles changed assignments. Returns true if a read failed and a resync
+    /// is needed.
+    async fn follow(
+        &self,
+        committed: &Committed,
+        workers: &mut JoinSet<(ClusterId, u64)>,
+    ) -> Result<bool, Error> {
         let mut assigned = Vec::new();
         for change in &committed.changes {
             match change {
-                Change::Cluster(cluster) | Change::Container(_, cluster) | Change::Workload(_, cluster) | Change::Operation(_, cluster) => {
+                Change::Cluster(cluster)
+                | Change::Container(_, cluster)
+                | Change::Workload(_, cluster)
+                | Change::Operation(_, cluster) => {
                     self.wake(*cluster);
                 }
                 Change::Ownership(cluster) => assigned.push(*cluster),
@@ -105,11 +114,14 @@ impl Supervisor {
     /// Wakes the workers of clusters with an open operation.
     async fn wake_busy(&self) -> Result<(), TaskError> {
         let view = self.shared.view().await?;
-        raft::platform::blocking(|| operation::query::open_counts(&*view))?.into_keys().for_each(|cluster| self.wake(cluster));
+        raft::platform::blocking(|| operation::query::open_counts(&*view))?
+            .into_keys()
+            .for_each(|cluster| self.wake(cluster));
         Ok(())
     }
 
-    /// Returns all workers' clusters, with `unswept` last. The sweep takes from the end, so repeated lags do not keep it from reaching them.
+    /// Returns all workers' clusters, with `unswept` last. The sweep takes from the end, so repeated lags do
+    /// not keep it from reaching them.
     fn with_all_workers(&self, unswept: Vec<ClusterId>) -> Vec<ClusterId> {
         let mut others = self.epochs();
         for cluster in &unswept {
@@ -120,15 +132,21 @@ impl Supervisor {
 
     /// Returns the epoch of each worker.
     fn epochs(&self) -> BTreeMap<ClusterId, u64> {
-        self.handles.locked(|handles| handles.iter().map(|(cluster, handle)| (*cluster, handle.epoch)).collect())
+        self.handles
+            .locked(|handles| handles.iter().map(|(cluster, handle)| (*cluster, handle.epoch)).collect())
     }
 
-    async fn sync_clusters(&self, clusters: &[ClusterId], workers: &mut JoinSet<(ClusterId, u64)>) -> Result<(), TaskError> {
+    async fn sync_clusters(
+        &self,
+        clusters: &[ClusterId],
+        workers: &mut JoinSet<(ClusterId, u64)>,
+    ) -> Result<(), TaskError> {
         let view = self.shared.view().await?;
         for cluster in clusters {
             self.sync_worker(&view, *cluster, workers)?;
         }
-        // A failover assigns thousands of clusters in consecutive entries, and other tasks must run in between.
+        // A failover assigns thousands of clusters in consecutive entries, and other tasks must run in
+        // between.
         if clusters.len() > SWEEP_BATCH {
             tokio::task::yield_now().await;
         }
@@ -150,7 +168,12 @@ impl Supervisor {
     }
 
     /// Starts or stops a cluster's worker to match its assignment.
-    fn sync_worker(&self, view: &SharedView, cluster: ClusterId, workers: &mut JoinSet<(ClusterId, u64)>) -> Result<(), TaskError> {
+    fn sync_worker(
+        &self,
+        view: &SharedView,
+        cluster: ClusterId,
+        workers: &mut JoinSet<(ClusterId, u64)>,
+    ) -> Result<(), TaskError> {
         let epoch = self.shared.epoch_in(view, cluster)?;
         match (self.handles.of(cluster), epoch) {
             (Some(handle), Some(epoch)) if handle.epoch == epoch => {}
@@ -170,7 +193,13 @@ impl Supervisor {
         if self.shared.lease.may_act(epoch).is_none() {
             self.renew_now.notify_one();
         }
-        let poller = Poller::new(Arc::clone(&self.shared), self.reports.clone(), Arc::clone(&self.watches), cluster, Arc::clone(&handle));
+        let poller = Poller::new(
+            Arc::clone(&self.shared),
+            self.reports.clone(),
+            Arc::clone(&self.watches),
+            cluster,
+            Arc::clone(&handle),
+        );
         let worker = Worker::new(Arc::clone(&self.shared), poller, self.throttle.clone(), cluster, handle);
         workers.spawn(async move {
             worker.run().await;
@@ -178,9 +207,14 @@ impl Supervisor {
         });
     }
 
-    /// Handles a worker's exit, and starts another if the cluster was reassigned here under a new epoch. Under the same epoch that is left
-    /// to the next resync, to avoid a restart loop.
-    async fn ended(&self, cluster: ClusterId, epoch: u64, workers: &mut JoinSet<(ClusterId, u64)>) -> Result<(), Error> {
+    /// Handles a worker's exit, and starts another if the cluster was reassigned here under a new epoch.
+    /// Under the same epoch that is left to the next resync, to avoid a restart loop.
+    async fn ended(
+        &self,
+        cluster: ClusterId,
+        epoch: u64,
+        workers: &mut JoinSet<(ClusterId, u64)>,
+    ) -> Result<(), Error> {
         tracing::info!(%cluster, epoch, "stopped reconciling the cluster");
         self.handles.locked(|handles| handles.remove(&cluster));
         self.shared.metrics.set_owned(self.handles.locked(|handles| handles.len()));
@@ -198,7 +232,10 @@ impl Supervisor {
         all.iter().for_each(|handle| handle.park.cancel());
         while let Ok(Some(_)) = timeout_at(until, workers.join_next()).await {}
         if !workers.is_empty() {
-            tracing::warn!(workers = workers.len(), "timed out waiting for running steps; their clusters move when the lease expires");
+            tracing::warn!(
+                workers = workers.len(),
+                "timed out waiting for running steps; their clusters move when the lease expires"
+            );
             all.iter().for_each(|handle| handle.lost.cancel());
             while workers.join_next().await.is_some() {}
         }
@@ -207,7 +244,8 @@ impl Supervisor {
     }
 }
 
-/// Fails if the state cannot be read. Returns true if only the log was unavailable, so that the caller retries soon.
+/// Fails if the state cannot be read. Returns true if only the log was unavailable, so that the caller
+/// retries soon.
 fn tolerate(result: Result<(), TaskError>) -> Result<bool, Error> {
     match result {
         Ok(()) | Err(TaskError::Stale) => Ok(false),

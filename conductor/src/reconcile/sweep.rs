@@ -1,10 +1,11 @@
 //! Removes the resources that a poll has found with the cluster's tag but without a record (orphans).
 //!
-//! Only the owner removes orphans, under its lease and after a linearizable read: a deposed owner with a stale view would mistake its
-//! successor's containers for orphans. An orphan created by a late call is found by the next poll.
+//! Only the owner removes orphans, under its lease and after a linearizable read: a deposed owner with a
+//! stale view would mistake its successor's containers for orphans. An orphan created by a late call is found
+//! by the next poll.
 //!
-//! In a Raft group that was restored from a backup, a resource without a record may be a user's work from after the backup. There the owner
-//! removes only what it can account for, and reports the rest.
+//! In a Raft group that was restored from a backup, a resource without a record may be a user's work from
+//! after the backup. There the owner removes only what it can account for, and reports the rest.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -29,10 +30,13 @@ use crate::{
 /// Most orphans removed per poll, so that accidentally lost records do not destroy all containers at once.
 const MAX_REMOVALS: usize = 16;
 
-/// Returns the keys of a cluster's containers and workloads without reading the records, since manifests are large.
+/// Returns the keys of a cluster's containers and workloads without reading the records, since manifests are
+/// large.
 fn keys(view: &SharedView, cluster: ClusterId) -> Result<BTreeSet<Vec<u8>>, TaskError> {
-    let containers = record::keys_by::<Container>(&**view, Index::ContainerByCluster, cluster.bytes(), 16, usize::MAX)?;
-    let workloads = record::keys_by::<Workload>(&**view, Index::WorkloadByCluster, cluster.bytes(), 16, usize::MAX)?;
+    let containers =
+        record::keys_by::<Container>(&**view, Index::ContainerByCluster, cluster.bytes(), 16, usize::MAX)?;
+    let workloads =
+        record::keys_by::<Workload>(&**view, Index::WorkloadByCluster, cluster.bytes(), 16, usize::MAX)?;
     Ok(containers.into_iter().chain(workloads).collect())
 }
 
@@ -54,15 +58,20 @@ impl Suspect<'_> {
     /// Returns its name, and the epoch and operation that created it.
     fn describe(&self) -> (String, u64, OperationId) {
         match self {
-            Self::Container(seen) => (format!("container {}", seen.id), seen.epoch, seen.operation.unwrap_or_default()),
+            Self::Container(seen) => {
+                (format!("container {}", seen.id), seen.epoch, seen.operation.unwrap_or_default())
+            }
             Self::Workload(seen) => (seen.name.to_string(), seen.epoch, seen.operation.unwrap_or_default()),
         }
     }
 
-    /// Whether it may stem from the writes that a restore has lost: an earlier owner created it, for an operation that the state lacks.
+    /// Whether it may stem from the writes that a restore has lost: an earlier owner created it, for an
+    /// operation that the state lacks.
     fn may_be_newer_than_backup(&self, view: &SharedView, epoch: u64) -> Result<bool, TaskError> {
         let (_, made_under, operation) = self.describe();
-        Ok(made_under != epoch && !self.recorded(view)? && operation::query::by_id(&**view, operation)?.is_none())
+        Ok(made_under != epoch
+            && !self.recorded(view)?
+            && operation::query::by_id(&**view, operation)?.is_none())
     }
 
     fn to_orphan(&self, cluster: &Cluster) -> Orphan {
@@ -86,8 +95,13 @@ fn suspects<'a>(cluster_view: &ClusterView, seen: &'a PollResult) -> Result<Vec<
     let cluster = cluster_view.cluster.id;
     let known = keys(&seen.before.view, cluster)?;
     let unknown = |id: &[u8; 16]| !known.contains(id.as_slice());
-    let containers = seen.containers.iter().flatten().filter(|found| found.cluster == cluster && unknown(found.id.bytes()));
-    let workloads = seen.workloads.iter().flatten().filter(|found| found.cluster == cluster && unknown(found.id.bytes()));
+    let containers = seen
+        .containers
+        .iter()
+        .flatten()
+        .filter(|found| found.cluster == cluster && unknown(found.id.bytes()));
+    let workloads =
+        seen.workloads.iter().flatten().filter(|found| found.cluster == cluster && unknown(found.id.bytes()));
     Ok(containers.map(Suspect::Container).chain(workloads.map(Suspect::Workload)).collect())
 }
 
@@ -116,7 +130,8 @@ async fn spare<'a>(
     Ok(others)
 }
 
-/// Removes the cluster's orphans. Returns whether there was any suspect, which the next poll must then examine again.
+/// Removes the cluster's orphans. Returns whether there was any suspect, which the next poll must then
+/// examine again.
 pub(crate) async fn remove_orphans(
     shared: &Arc<Shared>,
     cluster_view: &ClusterView,
@@ -126,7 +141,9 @@ pub(crate) async fn remove_orphans(
     let suspects = suspects(cluster_view, seen)?;
     let found = !suspects.is_empty();
     let suspects = spare(shared, cluster_view, epoch, seen, suspects).await?;
-    let Some(provisioned) = cluster_view.provisioned().filter(|_| !suspects.is_empty()) else { return Ok(found) };
+    let Some(provisioned) = cluster_view.provisioned().filter(|_| !suspects.is_empty()) else {
+        return Ok(found);
+    };
     let Some(hold) = shared.lease.hold(epoch) else { return Ok(found) };
     let view = shared.fresh_view().await?;
     if shared.epoch_in(&view, cluster_view.cluster.id)? != Some(epoch) {

@@ -1,11 +1,12 @@
 //! Watches engines for events and wakes the affected workers.
 //!
-//! All clusters at one endpoint share a stream. Each worker holds a [`Watching`] guard; the stream opens with the first guard and closes
-//! with the last.
+//! All clusters at one endpoint share a stream. Each worker holds a [`Watching`] guard; the stream opens with
+//! the first guard and closes with the last.
 //!
 //! An event carries no data. It only brings the worker's next poll forward
-//! ([`WorkerHandle::hint`](crate::reconcile::worker_handle::WorkerHandle::hint)), so a burst of events merely sets a flag. A broken stream
-//! is reopened with exponential backoff and jitter. Regular polls continue at the same rate and cover the gap.
+//! ([`WorkerHandle::hint`](crate::reconcile::worker_handle::WorkerHandle::hint)), so a burst of events merely
+//! sets a flag. A broken stream is reopened with exponential backoff and jitter. Regular polls continue at
+//! the same rate and cover the gap.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -69,7 +70,8 @@ impl Watches {
         work(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Starts watching an engine; `None` if it has no event stream, or the limit is reached. Each poll asks again.
+    /// Starts watching an engine; `None` if it has no event stream, or the limit is reached. Each poll asks
+    /// again.
     pub(crate) fn watch(self: &Arc<Self>, engine: Arc<dyn Engine>) -> Option<Watching> {
         let Watch { endpoint, .. } = engine.watch()?;
         self.locked(|state| {
@@ -77,7 +79,10 @@ impl Watches {
             if others == 0 {
                 if state.wanted.len() >= self.limit {
                     if !std::mem::replace(&mut state.has_warned, true) {
-                        tracing::warn!(limit = self.limit, "conductor.watches is reached; further clusters are only polled");
+                        tracing::warn!(
+                            limit = self.limit,
+                            "conductor.watches is reached; further clusters are only polled"
+                        );
                     }
                     return None;
                 }
@@ -115,7 +120,14 @@ impl Watches {
             for endpoint in self.locked(|state| std::mem::take(&mut state.changed)) {
                 match self.engine(&endpoint) {
                     Some(engine) => {
-                        let start = || streams.spawn(listen(Arc::clone(&shared), Arc::clone(&handles), Arc::clone(&self), engine));
+                        let start = || {
+                            streams.spawn(listen(
+                                Arc::clone(&shared),
+                                Arc::clone(&handles),
+                                Arc::clone(&self),
+                                engine,
+                            ))
+                        };
                         open.entry(endpoint).or_insert_with(start);
                     }
                     None => open.remove(&endpoint).into_iter().for_each(|stream| stream.abort()),
@@ -151,7 +163,12 @@ fn check_exit(ended: Result<(), JoinError>) -> Result<(), Error> {
 }
 
 /// Watches one engine, reconnecting whenever the stream breaks.
-async fn listen(shared: Arc<Shared>, handles: Arc<WorkerHandles>, watches: Arc<Watches>, mut engine: Arc<dyn Engine>) {
+async fn listen(
+    shared: Arc<Shared>,
+    handles: Arc<WorkerHandles>,
+    watches: Arc<Watches>,
+    mut engine: Arc<dyn Engine>,
+) {
     let mut breaks = 0_u32;
     while let Some(Watch { endpoint, mut hints }) = engine.watch() {
         let opened = Instant::now();

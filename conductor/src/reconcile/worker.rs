@@ -1,10 +1,12 @@
 //! The worker that reconciles one cluster under one epoch.
 //!
-//! Each iteration rereads the state, drops the calls of operations that have ended, decides the next action for every open operation and
-//! starts the steps that may start. It then sleeps until a wake-up, the end of a step, or the next due time. An idle worker that has not been
-//! woken reads less ([`Baseline`](super::baseline::Baseline)).
+//! Each iteration rereads the state, drops the calls of operations that have ended, decides the next action
+//! for every open operation and starts the steps that may start. It then sleeps until a wake-up, the end of a
+//! step, or the next due time. An idle worker that has not been woken reads less
+//! ([`Baseline`](super::baseline::Baseline)).
 //!
-//! Its in-memory state (`pauses`, `in_doubt_calls`) affects only timing: a new worker derives from the log how long it must wait.
+//! Its in-memory state (`pauses`, `in_doubt_calls`) affects only timing: a new worker derives from the log
+//! how long it must wait.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -197,7 +199,8 @@ impl Worker {
         Box::pin(self.release()).await;
     }
 
-    /// Waits for a startup permit, so that clusters with open operations start first. The caller holds it until the first poll ends.
+    /// Waits for a startup permit, so that clusters with open operations start first. The caller holds it
+    /// until the first poll ends.
     async fn startup_permit(&self) -> Option<Permit> {
         tokio::select! {
             biased;
@@ -206,7 +209,8 @@ impl Worker {
         }
     }
 
-    /// Resolves when there is more to do than polling: an operation, a release, or a read error for the first iteration to handle.
+    /// Resolves when there is more to do than polling: an operation, a release, or a read error for the first
+    /// iteration to handle.
     async fn wait_for_work(&self) {
         while !self.handle.should_release() && self.is_idle().await.unwrap_or(false) {
             tokio::select! {
@@ -224,7 +228,9 @@ impl Worker {
     /// Frees the subjects of the executes that have started.
     fn detach_commands(&mut self) {
         let started = self.handle.take_started();
-        for (subject, running) in self.running.extract_if(.., |_, running| started.contains(&running.operation)) {
+        for (subject, running) in
+            self.running.extract_if(.., |_, running| started.contains(&running.operation))
+        {
             if let Some(about) = about(subject) {
                 self.handle.set_acting(about, false);
             }
@@ -233,13 +239,21 @@ impl Worker {
     }
 
     /// Handles the end of a step. Returns false if the epoch is over.
-    fn on_step_end(&mut self, ended: Result<(Subject, OperationId, AttemptResult), tokio::task::JoinError>) -> bool {
+    fn on_step_end(
+        &mut self,
+        ended: Result<(Subject, OperationId, AttemptResult), tokio::task::JoinError>,
+    ) -> bool {
         self.detach_commands();
         let command = match &ended {
             Ok((_, operation, _)) => Some(*operation),
-            Err(error) => self.commands.values().find(|running| running.task == error.id()).map(|running| running.operation),
+            Err(error) => self
+                .commands
+                .values()
+                .find(|running| running.task == error.id())
+                .map(|running| running.operation),
         };
-        // The engine has answered the call that started a command, so nothing is in doubt, however it has ended.
+        // The engine has answered the call that started a command, so nothing is in doubt, however it has
+        // ended.
         if command.is_some_and(|operation| self.commands.remove(&operation).is_some()) {
             return !ended.is_ok_and(|(_, _, attempt_result)| attempt_result.stale);
         }
@@ -255,7 +269,12 @@ impl Worker {
             self.handle.set_acting(about, false);
         }
         if let Some(act) = attempt_result.in_doubt {
-            self.in_doubt_calls.push(InDoubtCall { target, operation, step_target, until: Instant::now() + act + in_doubt::SLACK });
+            self.in_doubt_calls.push(InDoubtCall {
+                target,
+                operation,
+                step_target,
+                until: Instant::now() + act + in_doubt::SLACK,
+            });
         }
         if !attempt_result.pause.is_zero() {
             self.pause(operation, attempt_result.pause);
@@ -263,7 +282,8 @@ impl Worker {
         !attempt_result.stale
     }
 
-    /// Handles a panic in a step's task. Its call is treated as in doubt and retried with backoff; the cluster's other work continues.
+    /// Handles a panic in a step's task. Its call is treated as in doubt and retried with backoff; the
+    /// cluster's other work continues.
     fn on_step_panic(&self, error: &tokio::task::JoinError) -> Option<(Subject, OperationId, AttemptResult)> {
         tracing::error!(cluster = %self.cluster, error = error as &dyn std::error::Error, "a step panicked");
         let (target, running) = self.running.iter().find(|(_, running)| running.task == error.id())?;
@@ -310,8 +330,13 @@ impl Worker {
                 return Ok(Some(self.poller.due()));
             }
             if poll_limiter::hold(slot, pin!(self.poll(&cluster_view))).await? {
-                // The view is outdated after the poll. That matters only to operations and healing; any change wakes this worker anyway.
-                return Ok(Some(if self.idle && cluster_view.nodes.is_empty() { self.poller.due() } else { Instant::now() }));
+                // The view is outdated after the poll. That matters only to operations and healing; any
+                // change wakes this worker anyway.
+                return Ok(Some(if self.idle && cluster_view.nodes.is_empty() {
+                    self.poller.due()
+                } else {
+                    Instant::now()
+                }));
             }
         } else {
             drop(slot);
@@ -323,11 +348,14 @@ impl Worker {
         Ok(Some(again))
     }
 
-    /// Polls inline, so that no new step of this worker can outdate the result. Returns false if there was nothing to poll.
+    /// Polls inline, so that no new step of this worker can outdate the result. Returns false if there was
+    /// nothing to poll.
     async fn poll(&mut self, cluster_view: &ClusterView) -> Result<bool, TaskError> {
         let running = &self.running;
         let busy: &(dyn Fn(Subject) -> bool + Sync) = &|subject| running.contains_key(&subject);
-        self.poller.poll(cluster_view, (!self.idle || !running.is_empty()).then_some(busy), &mut self.healer).await
+        self.poller
+            .poll(cluster_view, (!self.idle || !running.is_empty()).then_some(busy), &mut self.healer)
+            .await
     }
 
     /// Reads the records for an iteration; `None` if the cluster is gone.
@@ -340,12 +368,14 @@ impl Worker {
         }
         self.poller.drop_baseline();
         // Earlier owners' steps matter only while their calls may be in doubt.
-        let young = self.began.elapsed() <= in_doubt::residual(Kind::ContainerStop, self.shared.settings.tail);
+        let young =
+            self.began.elapsed() <= in_doubt::residual(Kind::ContainerStop, self.shared.settings.tail);
         let waited = !self.handle.awaited_operations().is_empty();
         Ok(self.shared.cluster_view(&**view, self.cluster, Scope::Iteration { young, waited })?)
     }
 
-    /// Whether the iteration can be skipped: a step of an open operation on the cluster itself is running, and no poll or output is wanted.
+    /// Whether the iteration can be skipped: a step of an open operation on the cluster itself is running,
+    /// and no poll or output is wanted.
     fn occupied(&self, view: &SharedView) -> Result<bool, TaskError> {
         let Some(own) = self.running.get(&Subject::Cluster) else { return Ok(false) };
         if self.poller.due() <= Instant::now() || self.handle.has_requests() || !self.commands.is_empty() {
@@ -354,11 +384,14 @@ impl Worker {
         Ok(operation::query::by_id(&**view, own.operation)?.is_some_and(|operation| operation.open()))
     }
 
-    /// Makes the next request of auto-healing if it is due. Returns when to check again. Apply decides, so a repeated request is harmless.
+    /// Makes the next request of auto-healing if it is due. Returns when to check again. Apply decides, so a
+    /// repeated request is harmless.
     async fn heal(&mut self, view: &SharedView, cluster_view: &ClusterView) -> Result<Instant, TaskError> {
         let ClusterView { cluster, nodes, .. } = cluster_view;
         let now_ms = self.shared.handle.now_ms();
-        let Some((due_ms, action)) = self.healer.next(&brake::plan(&**view, cluster, nodes)?, cluster, nodes, now_ms) else {
+        let Some((due_ms, action)) =
+            self.healer.next(&brake::plan(&**view, cluster, nodes)?, cluster, nodes, now_ms)
+        else {
             return Ok(self.poller.due());
         };
         if due_ms > now_ms {
@@ -369,7 +402,14 @@ impl Worker {
         self.healer.down = None;
         let written = match action {
             Action::Replace(node) => {
-                self.shared.write(Command::ClusterHeal(ClusterHeal { id: self.cluster, epoch: self.handle.epoch, node, operation })).await?
+                self.shared
+                    .write(Command::ClusterHeal(ClusterHeal {
+                        id: self.cluster,
+                        epoch: self.handle.epoch,
+                        node,
+                        operation,
+                    }))
+                    .await?
             }
             Action::Retry(failed, _) => {
                 let retry = OperationRetry { operation: failed, retry: operation, secrets: None };
@@ -380,13 +420,22 @@ impl Worker {
                 let id = self.cluster;
                 let expected_revision = cluster.revision;
                 let group = Some(group);
-                let resize = ClusterResize { id, expected_revision, group, node_count, operation, ..ClusterResize::default() };
+                let resize = ClusterResize {
+                    id,
+                    expected_revision,
+                    group,
+                    node_count,
+                    operation,
+                    ..ClusterResize::default()
+                };
                 self.shared.write_in_any_project(Command::ClusterResize(resize)).await?
             }
         };
         match written {
             Ok(_) => tracing::warn!(cluster = %self.cluster, ?action, "replacing a failed node"),
-            Err(refusal) => tracing::debug!(cluster = %self.cluster, ?action, %refusal.message, "node replacement was refused"),
+            Err(refusal) => {
+                tracing::debug!(cluster = %self.cluster, ?action, %refusal.message, "node replacement was refused")
+            }
         }
         Ok(self.poller.due())
     }
@@ -406,7 +455,9 @@ impl Worker {
         self.pauses.retain(|operation, _| open.contains(operation));
         self.in_doubt_calls.retain(|call| call.until > now);
         for operation in self.handle.awaited_operations() {
-            if !open.contains(&operation) && !self.running.values().any(|running| running.operation == operation) {
+            if !open.contains(&operation)
+                && !self.running.values().any(|running| running.operation == operation)
+            {
                 self.dismiss(cluster_view, operation);
             }
         }
@@ -417,14 +468,21 @@ impl Worker {
         if let Some(caller) = self.handle.take_caller(operation) {
             let ended = cluster_view.history.iter().find(|other| other.id == operation);
             let failure = ended.map_or(0, |operation| operation.failure);
-            let reason = ended.and_then(|operation| operation.reason.clone()).unwrap_or_else(|| "operation not found".to_owned());
+            let reason = ended
+                .and_then(|operation| operation.reason.clone())
+                .unwrap_or_else(|| "operation not found".to_owned());
             // A caller that has gone can read the reason from the operation.
-            caller.try_send(Output { ended: Some(Ended { reason: Some(reason), failure, ..Ended::default() }), ..Output::default() }).ok();
+            caller
+                .try_send(Output {
+                    ended: Some(Ended { reason: Some(reason), failure, ..Ended::default() }),
+                    ..Output::default()
+                })
+                .ok();
         }
     }
 
-    /// Returns the first open operation of each subject without a running step. The cluster's own operation excludes all others, except
-    /// while it is blocked between batches, which may last a day.
+    /// Returns the first open operation of each subject without a running step. The cluster's own operation
+    /// excludes all others, except while it is blocked between batches, which may last a day.
     fn runnable<'a>(&self, cluster_view: &'a ClusterView) -> Vec<&'a Operation> {
         let own = cluster_view.open.iter().find(|operation| operation.subject() == Subject::Cluster);
         if let Some(own) = own.filter(|own| NodeWork::of(own, &cluster_view.nodes) != NodeWork::Blocked) {
@@ -433,13 +491,23 @@ impl Worker {
         }
         let mut seen = BTreeSet::new();
         let is_full = self.commands.len() >= MAX_COMMANDS;
-        let is_aside = |operation: &Operation| operation.kind().executes() && (is_full || self.commands.contains_key(&operation.id));
-        let first = cluster_view.open.iter().filter(|operation| !is_aside(operation)).filter(|operation| seen.insert(operation.subject()));
+        let is_aside = |operation: &Operation| {
+            operation.kind().executes() && (is_full || self.commands.contains_key(&operation.id))
+        };
+        let first = cluster_view
+            .open
+            .iter()
+            .filter(|operation| !is_aside(operation))
+            .filter(|operation| seen.insert(operation.subject()));
         first.filter(|operation| !self.running.contains_key(&operation.subject())).collect()
     }
 
     /// Decides on one operation and acts if it may. Returns when to check again.
-    async fn advance(&mut self, cluster_view: &ClusterView, operation: &Operation) -> Result<Instant, TaskError> {
+    async fn advance(
+        &mut self,
+        cluster_view: &ClusterView,
+        operation: &Operation,
+    ) -> Result<Instant, TaskError> {
         let now = Instant::now();
         if let Some((until, _)) = self.pauses.get(&operation.id).filter(|(until, _)| *until > now) {
             return Ok(*until);
@@ -453,22 +521,32 @@ impl Worker {
             return Ok(self.poller.due()); // woken when a step ends
         }
         if is_pending_master_replacement(operation) {
-            // The records may be minutes old, and a second master that has failed since must hold the replacement.
+            // The records may be minutes old, and a second master that has failed since must hold the
+            // replacement.
             if !self.poller.require_poll_for(operation.id) {
                 return self.await_poll(operation).await;
             }
             if !self.healer.replaces_masters {
-                let reason = "the masters of this cluster cannot admit a new one, so no node was changed; create a new cluster instead";
-                self.end(operation, State::Failed, EndDetails { reason: Some(reason.to_owned()), failure: Failure::Refused, seen: None })
-                    .await?;
+                let reason = "the masters of this cluster cannot admit a new one, so no node was changed; \
+                              create a new cluster instead";
+                self.end(
+                    operation,
+                    State::Failed,
+                    EndDetails { reason: Some(reason.to_owned()), failure: Failure::Refused, seen: None },
+                )
+                .await?;
                 return Ok(now);
             }
         }
         let facts = self.facts(cluster_view, operation);
         let next = match operation.subject() {
             Subject::Cluster => cluster::decide::decide(&cluster_view.cluster, operation, &facts),
-            Subject::Container(container) => workload::container::decide(operation, cluster_view.containers.get(&container), &facts),
-            Subject::Workload(workload) => workload::manifest::decide(operation, cluster_view.workloads.get(&workload), &facts),
+            Subject::Container(container) => {
+                workload::container::decide(operation, cluster_view.containers.get(&container), &facts)
+            }
+            Subject::Workload(workload) => {
+                workload::manifest::decide(operation, cluster_view.workloads.get(&workload), &facts)
+            }
         };
         match next {
             Next::Wait(time) => Ok(now + time),
@@ -477,7 +555,12 @@ impl Worker {
                 Ok(self.poller.due())
             }
             Next::End(state, reason) => {
-                self.end(operation, state, EndDetails { reason: (!reason.is_empty()).then_some(reason), ..EndDetails::default() }).await?;
+                self.end(
+                    operation,
+                    state,
+                    EndDetails { reason: (!reason.is_empty()).then_some(reason), ..EndDetails::default() },
+                )
+                .await?;
                 Ok(now)
             }
             Next::Finish => self.finish(cluster_view, operation).await,
@@ -489,13 +572,21 @@ impl Worker {
         let here = operation.subject();
         let step_target = cluster::decide::step_target(self.cluster, operation);
         // The operation's own calls count only if they had another target, such as an earlier batch.
-        let other = |call: &InDoubtCall| call.operation != operation.id || (here == Subject::Cluster && call.step_target != step_target);
+        let other = |call: &InDoubtCall| {
+            call.operation != operation.id || (here == Subject::Cluster && call.step_target != step_target)
+        };
         let concerns = |call: &&InDoubtCall| other(call) && (here == Subject::Cluster || call.target == here);
         let own = self.in_doubt_calls.iter().filter(concerns).map(|call| call.until).max();
         let now_ms = self.shared.handle.now_ms();
         Facts {
             now_ms,
-            in_doubt: cluster_view.in_doubt(operation, self.handle.epoch, settings.tail, self.began.elapsed(), now_ms),
+            in_doubt: cluster_view.in_doubt(
+                operation,
+                self.handle.epoch,
+                settings.tail,
+                self.began.elapsed(),
+                now_ms,
+            ),
             own: own.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now())),
             caller: self.handle.has_caller(operation.id),
             collect: settings.collect,
@@ -503,9 +594,16 @@ impl Worker {
         }
     }
 
-    async fn begin(&mut self, cluster_view: &ClusterView, operation: &Operation, plan: Plan) -> Result<(), TaskError> {
+    async fn begin(
+        &mut self,
+        cluster_view: &ClusterView,
+        operation: &Operation,
+        plan: Plan,
+    ) -> Result<(), TaskError> {
         // Without an endpoint nothing was ever created.
-        if matches!(operation.kind(), Kind::ContainerDelete | Kind::WorkloadDelete) && cluster_view.provisioned().is_none() {
+        if matches!(operation.kind(), Kind::ContainerDelete | Kind::WorkloadDelete)
+            && cluster_view.provisioned().is_none()
+        {
             return self.end(operation, State::Succeeded, EndDetails::default()).await;
         }
         let act = match self.act(cluster_view, operation).await {
@@ -535,15 +633,27 @@ impl Worker {
     }
 
     /// Prepares the call for an operation. Fails if the engine cannot be connected.
-    async fn act(&self, cluster_view: &ClusterView, operation: &Operation) -> Result<Act, drivers_core::Error> {
+    async fn act(
+        &self,
+        cluster_view: &ClusterView,
+        operation: &Operation,
+    ) -> Result<Act, drivers_core::Error> {
         let container = operation.container.and_then(|container| cluster_view.containers.get(&container));
         let workload = operation.workload.and_then(|workload| cluster_view.workloads.get(&workload));
         if operation.kind().executes()
-            && let Some(place) = operation.container.map(Place::Container).or_else(|| Some(Place::Pod((&workload?.spec).into())))
+            && let Some(place) = operation
+                .container
+                .map(Place::Container)
+                .or_else(|| Some(Place::Pod((&workload?.spec).into())))
         {
             let engine = poll::engine(&self.shared, cluster_view).await?;
             let worker = Arc::clone(&self.handle);
-            return Ok(Act::Execute(Execute { engine, place, caller: self.handle.take_caller(operation.id), worker }));
+            return Ok(Act::Execute(Execute {
+                engine,
+                place,
+                caller: self.handle.take_caller(operation.id),
+                worker,
+            }));
         }
         Ok(match (container, workload) {
             (Some(container), _) => Act::Container {
@@ -551,21 +661,28 @@ impl Worker {
                 desired: Box::new(cluster_view.desired.clone()),
                 container: Box::new(container.clone()),
             },
-            (None, Some(workload)) => {
-                Act::Workload { engine: poll::engine(&self.shared, cluster_view).await?, workload: Box::new(workload.clone()) }
-            }
+            (None, Some(workload)) => Act::Workload {
+                engine: poll::engine(&self.shared, cluster_view).await?,
+                workload: Box::new(workload.clone()),
+            },
             (None, None) => Act::Cluster(Box::new(cluster_view.desired.clone())),
         })
     }
 
     /// Backs off, or fails the operation, when its backend cannot be reached.
-    async fn on_unreachable(&mut self, operation: &Operation, error: &drivers_core::Error) -> Result<(), TaskError> {
+    async fn on_unreachable(
+        &mut self,
+        operation: &Operation,
+        error: &drivers_core::Error,
+    ) -> Result<(), TaskError> {
         let times = self.pauses.get(&operation.id).map_or(0, |(_, times)| *times);
         let pause = retry::pause(times + 1, error.retry_after(), &*self.shared.rng);
         // This error is not recorded, so the deadline's own reason would lack it.
-        let is_last = operation.subject() == Subject::Cluster && deadline::is_near(operation, self.shared.handle.now_ms(), pause);
+        let is_last = operation.subject() == Subject::Cluster
+            && deadline::is_near(operation, self.shared.handle.now_ms(), pause);
         if error.is_final() || times >= self.shared.settings.attempts || is_last {
-            let details = EndDetails { reason: Some(error.to_string()), failure: error.failure(), seen: None };
+            let details =
+                EndDetails { reason: Some(error.to_string()), failure: error.failure(), seen: None };
             return self.end(operation, State::Failed, details).await;
         }
         self.pause(operation.id, pause);
@@ -573,17 +690,30 @@ impl Worker {
         Ok(())
     }
 
-    /// Lets a master's replacement wait for the next poll. If that comes too late, it fails with a cause, which the deadline would lack.
+    /// Lets a master's replacement wait for the next poll. If that comes too late, it fails with a cause,
+    /// which the deadline would lack.
     async fn await_poll(&self, operation: &Operation) -> Result<Instant, TaskError> {
-        if deadline::is_near(operation, self.shared.handle.now_ms(), self.poller.due().saturating_duration_since(Instant::now())) {
-            let reason = Some("timed out waiting for the state of the other masters: the cluster's API does not respond".to_owned());
-            self.end(operation, State::Failed, EndDetails { reason, failure: Failure::Late, seen: None }).await?;
+        if deadline::is_near(
+            operation,
+            self.shared.handle.now_ms(),
+            self.poller.due().saturating_duration_since(Instant::now()),
+        ) {
+            let reason = Some(
+                "timed out waiting for the state of the other masters: the cluster's API does not respond"
+                    .to_owned(),
+            );
+            self.end(operation, State::Failed, EndDetails { reason, failure: Failure::Late, seen: None })
+                .await?;
         }
         Ok(self.poller.due())
     }
 
     /// Observes the result and ends an operation whose steps are all done.
-    async fn finish(&mut self, cluster_view: &ClusterView, operation: &Operation) -> Result<Instant, TaskError> {
+    async fn finish(
+        &mut self,
+        cluster_view: &ClusterView,
+        operation: &Operation,
+    ) -> Result<Instant, TaskError> {
         if operation.subject() != Subject::Cluster {
             self.end(operation, State::Succeeded, EndDetails::default()).await?;
             return Ok(Instant::now());
@@ -591,9 +721,16 @@ impl Worker {
         let caller = self.shared.caller(self.cluster, self.handle.epoch, "finish").at(operation.id, "finish");
         match caller.makes(cluster::observe::cluster(&self.shared, &cluster_view.desired)).await {
             Ok(observed) => {
-                let reason = cluster::observe::note(&self.shared, operation.id, &cluster_view.desired, &observed).await;
+                let reason =
+                    cluster::observe::note(&self.shared, operation.id, &cluster_view.desired, &observed)
+                        .await;
                 let seen = observed.observation(self.cluster, self.handle.epoch);
-                self.end(operation, State::Succeeded, EndDetails { reason, seen: Some(seen), ..EndDetails::default() }).await?;
+                self.end(
+                    operation,
+                    State::Succeeded,
+                    EndDetails { reason, seen: Some(seen), ..EndDetails::default() },
+                )
+                .await?;
             }
             Err(error) => self.on_unreachable(operation, &error).await?,
         }
@@ -613,7 +750,9 @@ impl Worker {
                 let took = self.shared.handle.now_ms().saturating_sub(operation.accepted_ms);
                 self.shared.metrics.ended(operation.kind(), state, took);
             }
-            Err(refusal) => tracing::debug!(operation = %operation.id, %refusal.message, "the operation's end was refused"),
+            Err(refusal) => {
+                tracing::debug!(operation = %operation.id, %refusal.message, "the operation's end was refused")
+            }
         }
         if state == State::Unknown {
             self.shared.metrics.step(StepOutcome::Unknown);
@@ -624,11 +763,17 @@ impl Worker {
     /// Releases the cluster, so that the next owner need not wait for the lease to expire.
     async fn release(&self) {
         model::fault_point!("owner::release::before");
-        let release = Release { cluster: self.cluster, epoch: self.handle.epoch, reason: self.handle.handover_reason() };
+        let release = Release {
+            cluster: self.cluster,
+            epoch: self.handle.epoch,
+            reason: self.handle.handover_reason(),
+        };
         let released = self.shared.write(Command::Release(release)).await;
         model::fault_point!("owner::release::after");
         match released {
-            Ok(_) => tracing::info!(cluster = %self.cluster, epoch = self.handle.epoch, "released the cluster"),
+            Ok(_) => {
+                tracing::info!(cluster = %self.cluster, epoch = self.handle.epoch, "released the cluster")
+            }
             Err(error) => {
                 tracing::debug!(cluster = %self.cluster, %error, "failed to release the cluster; it moves when the lease expires")
             }

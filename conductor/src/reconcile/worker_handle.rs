@@ -23,14 +23,16 @@ use tokio_util::sync::CancellationToken;
 /// Output chunks buffered for a caller.
 pub(crate) const OUTPUT_QUEUE: usize = 16;
 
-/// First pause of a handover: the worker starts no new step for this long, so that running ones can end. Each further pause doubles, up to
-/// [`MAX_PAUSE`], because with continuously overlapping calls some pause must outlast the longest call.
+/// First pause of a handover: the worker starts no new step for this long, so that running ones can end. Each
+/// further pause doubles, up to [`MAX_PAUSE`], because with continuously overlapping calls some pause must
+/// outlast the longest call.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
 /// The longest pause: longer than a container may take to stop.
 const MAX_PAUSE: Duration = Duration::from_secs(16);
 
-/// Minimum time of normal work between pauses, and at least twice the pause, so that one long call does not block its whole cluster.
+/// Minimum time of normal work between pauses, and at least twice the pause, so that one long call does not
+/// block its whole cluster.
 const WORK: Duration = Duration::from_secs(4);
 
 /// Lifetime of a handover request unless the leader repeats it.
@@ -85,7 +87,8 @@ impl WorkerHandle {
     pub(crate) fn request_handover(&self, reason: i32) {
         let now = Instant::now();
         self.handover(|handover| {
-            let since = handover.filter(|handover| handover.until > now).map_or(now, |handover| handover.since);
+            let since =
+                handover.filter(|handover| handover.until > now).map_or(now, |handover| handover.since);
             *handover = Some(HandoverRequest { reason, since, until: now + REQUEST_TTL });
         });
         self.wake.notify_one();
@@ -97,7 +100,8 @@ impl WorkerHandle {
 
     /// Whether the worker should release the cluster as soon as no step is running.
     pub(crate) fn should_release(&self) -> bool {
-        self.park.is_cancelled() || self.handover(|handover| handover.is_some_and(|handover| handover.until > Instant::now()))
+        self.park.is_cancelled()
+            || self.handover(|handover| handover.is_some_and(|handover| handover.until > Instant::now()))
     }
 
     /// Returns the end of the current handover pause; `None` if steps may start.
@@ -138,10 +142,13 @@ impl WorkerHandle {
 
     /// Whether a poll or command output is wanted.
     pub(crate) fn has_requests(&self) -> bool {
-        self.poll_requested.load(Ordering::Relaxed) || self.hinted() || self.callers(|callers| !callers.is_empty())
+        self.poll_requested.load(Ordering::Relaxed)
+            || self.hinted()
+            || self.callers(|callers| !callers.is_empty())
     }
 
-    /// Notes an engine event. Events coalesce. Those about the subject of a running call are ignored, because the step reports it.
+    /// Notes an engine event. Events coalesce. Those about the subject of a running call are ignored, because
+    /// the step reports it.
     pub(crate) fn hint(&self, about: About) {
         if !self.acting(|acting| acting.contains(&about)) && !self.hinted.swap(true, Ordering::Relaxed) {
             self.wake.notify_one();
@@ -185,7 +192,8 @@ impl WorkerHandle {
         registered.then_some(receiver)
     }
 
-    /// Whether a caller has asked for an execute's output. It may have disconnected since, and still expects the command to run.
+    /// Whether a caller has asked for an execute's output. It may have disconnected since, and still expects
+    /// the command to run.
     pub(crate) fn has_caller(&self, operation: OperationId) -> bool {
         self.callers(|callers| callers.contains_key(&operation))
     }
@@ -230,7 +238,9 @@ impl WorkerHandles {
 
     /// Lists the clusters with a worker, and their epochs.
     pub(crate) fn owned(&self) -> Vec<Owned> {
-        self.locked(|handles| handles.iter().map(|(cluster, handle)| Owned { cluster: *cluster, epoch: handle.epoch }).collect())
+        self.locked(|handles| {
+            handles.iter().map(|(cluster, handle)| Owned { cluster: *cluster, epoch: handle.epoch }).collect()
+        })
     }
 }
 
@@ -271,9 +281,16 @@ mod tests {
         handle.request_handover(3);
         assert_eq!(handle.paused_until(), None, "a reminder does not begin anew");
         advance(Duration::from_secs(1)).await;
-        assert_eq!(handle.paused_until(), Some(began + (FIRST_PAUSE + WORK) + FIRST_PAUSE * 2), "each hold is longer than the one before");
+        assert_eq!(
+            handle.paused_until(),
+            Some(began + (FIRST_PAUSE + WORK) + FIRST_PAUSE * 2),
+            "each hold is longer than the one before"
+        );
         advance(REQUEST_TTL).await;
-        assert!(!handle.should_release() && handle.paused_until().is_none() && handle.next_pause().is_none(), "nobody repeats it");
+        assert!(
+            !handle.should_release() && handle.paused_until().is_none() && handle.next_pause().is_none(),
+            "nobody repeats it"
+        );
     }
 
     #[test]
@@ -313,7 +330,8 @@ mod tests {
             rounds.push(round(Duration::from_secs(second)));
         }
         rounds.dedup();
-        let seconds: Vec<_> = rounds.iter().map(|(begins, pause)| (begins.as_secs(), pause.as_secs())).collect();
+        let seconds: Vec<_> =
+            rounds.iter().map(|(begins, pause)| (begins.as_secs(), pause.as_secs())).collect();
         assert_eq!(seconds, [(0, 1), (5, 2), (11, 4), (23, 8), (47, 16), (95, 16)]);
     }
 }

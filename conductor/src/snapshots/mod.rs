@@ -1,4 +1,5 @@
-//! The owner's task for [snapshots](model::snapshot): it requests the scheduled ones, takes them, and deletes their objects.
+//! The owner's task for [snapshots](model::snapshot): it requests the scheduled ones, takes them, and deletes
+//! their objects.
 //!
 //! It runs beside the workers, so a slow store delays no operation except one that waits for a snapshot.
 
@@ -40,12 +41,26 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 }
 
 fn has_store(shared: &Shared) -> bool {
-    shared.registry.provisioners().any(|(_, provisioner)| provisioner.snapshots().is_some_and(Snapshots::has_store))
+    shared
+        .registry
+        .provisioners()
+        .any(|(_, provisioner)| provisioner.snapshots().is_some_and(Snapshots::has_store))
 }
 
 /// Requests a snapshot, unless it exists.
-pub(crate) async fn request(shared: &Shared, cluster: ClusterId, snapshot: SnapshotId, trigger: Trigger) -> Result<(), String> {
-    let written = shared.write_in_any_project(Command::SnapshotCreate(SnapshotCreate { cluster, snapshot, trigger: trigger.into() })).await;
+pub(crate) async fn request(
+    shared: &Shared,
+    cluster: ClusterId,
+    snapshot: SnapshotId,
+    trigger: Trigger,
+) -> Result<(), String> {
+    let written = shared
+        .write_in_any_project(Command::SnapshotCreate(SnapshotCreate {
+            cluster,
+            snapshot,
+            trigger: trigger.into(),
+        }))
+        .await;
     written.map_err(|error| error.to_string())?.map(drop).map_err(|refusal| refusal.message)
 }
 
@@ -58,7 +73,11 @@ async fn schedule(shared: &Shared) {
                 cluster::query::by_id(&*view, row.cluster)?
                     .map_or(Ok(false), |cluster| snapshot::is_due(&*view, &cluster, shared.handle.now_ms()))?
             };
-            if is_due && let Err(error) = request(shared, row.cluster, shared.handle.platform().id().into(), Trigger::Schedule).await {
+            if is_due
+                && let Err(error) =
+                    request(shared, row.cluster, shared.handle.platform().id().into(), Trigger::Schedule)
+                        .await
+            {
                 tracing::warn!(cluster = %row.cluster, error, "failed to request a scheduled snapshot");
             }
             tokio::task::yield_now().await;
@@ -67,7 +86,9 @@ async fn schedule(shared: &Shared) {
     };
     while has_store(shared) {
         sleep(SCHEDULE_TICK).await;
-        round().await.unwrap_or_else(|error| tracing::debug!(%error, "failed to check the schedules of snapshots"));
+        round()
+            .await
+            .unwrap_or_else(|error| tracing::debug!(%error, "failed to check the schedules of snapshots"));
     }
 }
 
@@ -90,17 +111,23 @@ async fn work(shared: &Shared) {
             .inspect_err(|error| tracing::debug!(%error, "failed to list the unfinished snapshots"))
             .unwrap_or_default();
         loop {
-            waiting.retain(|(snapshot, ..)| !claims.contains_key(&snapshot.cluster) && !pauses.contains_key(&snapshot.cluster));
-            let Some(index) = slots::next(claims.values(), waiting.iter().map(|(.., claim)| claim)) else { break };
+            waiting.retain(|(snapshot, ..)| {
+                !claims.contains_key(&snapshot.cluster) && !pauses.contains_key(&snapshot.cluster)
+            });
+            let Some(index) = slots::next(claims.values(), waiting.iter().map(|(.., claim)| claim)) else {
+                break;
+            };
             let (snapshot, epoch, claim) = waiting.remove(index);
             claims.insert(snapshot.cluster, claim);
-            running.push(async move { (snapshot.cluster, Box::pin(advance(shared, snapshot, epoch)).await.unwrap_or(RETRY_PAUSE)) });
+            running.push(async move {
+                (snapshot.cluster, Box::pin(advance(shared, snapshot, epoch)).await.unwrap_or(RETRY_PAUSE))
+            });
         }
     }
 }
 
-/// Returns those that an operation waits for, then those to delete, which make room, then the other ones to take; the oldest first.
-/// Deletions that have failed come last.
+/// Returns those that an operation waits for, then those to delete, which make room, then the other ones to
+/// take; the oldest first. Deletions that have failed come last.
 async fn own_unfinished(shared: &Shared) -> Result<Vec<(Snapshot, u64, Claim)>, TaskError> {
     let view = shared.view().await?;
     let mut own = Vec::new();
@@ -123,12 +150,27 @@ async fn advance(shared: &Shared, mut snapshot: Snapshot, epoch: u64) -> Result<
         let attempts = snapshot.attempts;
         let progress = progress.into();
         let error = error.map(|error| error.chars().take(500).collect());
-        shared.write(Command::SnapshotReport(SnapshotReport { cluster, snapshot: snapshot.id, epoch, attempts, progress, contents, error }))
+        shared.write(Command::SnapshotReport(SnapshotReport {
+            cluster,
+            snapshot: snapshot.id,
+            epoch,
+            attempts,
+            progress,
+            contents,
+            error,
+        }))
     };
     let Some(hold) = shared.lease.hold(epoch) else { return Ok(TICK) };
     let takes = snapshot.state() == State::Creating;
     if takes && snapshot.attempts >= ATTEMPTS {
-        return report(&snapshot, SnapshotProgress::Failed, None, Some("it was interrupted too often".to_owned())).await.map(|_| TICK);
+        return report(
+            &snapshot,
+            SnapshotProgress::Failed,
+            None,
+            Some("it was interrupted too often".to_owned()),
+        )
+        .await
+        .map(|_| TICK);
     }
     if takes {
         if report(&snapshot, SnapshotProgress::Beginning, None, None).await?.is_err() {
@@ -139,12 +181,15 @@ async fn advance(shared: &Shared, mut snapshot: Snapshot, epoch: u64) -> Result<
     let call = shared.caller(snapshot.cluster, epoch, "snapshot").makes(Box::pin(call(shared, &snapshot)));
     let Ok(result) = shared.lease.guard(hold, call).await else { return Ok(TICK) };
     match result {
-        Ok(Some(contents)) => report(&snapshot, SnapshotProgress::Stored, Some(contents), None).await.map(|_| Duration::ZERO),
+        Ok(Some(contents)) => {
+            report(&snapshot, SnapshotProgress::Stored, Some(contents), None).await.map(|_| Duration::ZERO)
+        }
         Ok(None) => report(&snapshot, SnapshotProgress::Deleted, None, None).await.map(|_| Duration::ZERO),
         Err(error) => {
             tracing::warn!(cluster = %snapshot.cluster, snapshot = %snapshot.id, %error, takes, "failed to take or to delete a snapshot");
-            let error =
-                Some(error).filter(|error| !takes || error.is_final() || snapshot.attempts >= ATTEMPTS).map(|error| error.to_string());
+            let error = Some(error)
+                .filter(|error| !takes || error.is_final() || snapshot.attempts >= ATTEMPTS)
+                .map(|error| error.to_string());
             if error.is_some() && error != snapshot.error {
                 report(&snapshot, SnapshotProgress::Failed, None, error).await.map(drop)?;
             }
@@ -167,11 +212,18 @@ async fn call(shared: &Shared, snapshot: &Snapshot) -> Result<Option<Contents>, 
     }
 }
 
-/// Makes one attempt within the project's quota. Failed attempts count against no quota, so their objects are deleted at once.
-async fn take(shared: &Shared, snapshots: &dyn Snapshots, desired: &DesiredCluster, snapshot: &Snapshot) -> Result<Contents, Error> {
+/// Makes one attempt within the project's quota. Failed attempts count against no quota, so their objects are
+/// deleted at once.
+async fn take(
+    shared: &Shared,
+    snapshots: &dyn Snapshots,
+    desired: &DesiredCluster,
+    snapshot: &Snapshot,
+) -> Result<Contents, Error> {
     let discard = async |attempts| {
         if attempts > 0
-            && let Err(error) = snapshots.delete_snapshot(desired, &Snapshot { attempts, ..snapshot.clone() }).await
+            && let Err(error) =
+                snapshots.delete_snapshot(desired, &Snapshot { attempts, ..snapshot.clone() }).await
         {
             tracing::warn!(cluster = %desired.id, snapshot = %snapshot.id, %error, "a failed attempt stays in the store until its snapshot is deleted");
         }
@@ -188,9 +240,12 @@ async fn take(shared: &Shared, snapshots: &dyn Snapshots, desired: &DesiredClust
     taken
 }
 
-/// Returns whether a cluster that is being deleted has no snapshot left. Fails with the reason why one cannot be deleted.
+/// Returns whether a cluster that is being deleted has no snapshot left. Fails with the reason why one cannot
+/// be deleted.
 pub(crate) async fn are_deleted(shared: &Shared, cluster: ClusterId) -> Result<bool, Error> {
     let read = async { Ok::<_, TaskError>(snapshot::of_cluster(&*shared.view().await?, cluster)?) };
     let left = read.await.map_err(|error| Error::Broken(error.to_string()))?;
-    left.iter().find_map(|snapshot| snapshot.error.clone()).map_or(Ok(left.is_empty()), |error| Err(Error::Broken(error)))
+    left.iter()
+        .find_map(|snapshot| snapshot.error.clone())
+        .map_or(Ok(left.is_empty()), |error| Err(Error::Broken(error)))
 }

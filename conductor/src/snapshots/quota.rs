@@ -1,6 +1,7 @@
 //! A project's share of the store for snapshots.
 //!
-//! The size of a snapshot is known only once it is stored, so the running attempts can exceed the quota for their duration.
+//! The size of a snapshot is known only once it is stored, so the running attempts can exceed the quota for
+//! their duration.
 
 use drivers_core::Error;
 use model::{
@@ -20,8 +21,8 @@ pub(super) async fn check(shared: &Shared, snapshot: &Snapshot, bytes: u64) -> R
     let limit = if snapshot.trigger() == Trigger::MasterChange { quota.saturating_mul(2) } else { quota };
     match used(shared, snapshot).await.map_err(|error| Error::Broken(error.to_string()))? {
         Some(used) if used.saturating_add(bytes) > limit => Err(Error::Refused(format!(
-            "the snapshot does not fit into the project's quota of {} MiB, of which {} MiB are used; delete snapshots, or ask the \
-             operator to raise drivers.openstack.snapshot_quota_bytes",
+            "the snapshot does not fit into the project's quota of {} MiB, of which {} MiB are used; delete \
+             snapshots, or ask the operator to raise drivers.openstack.snapshot_quota_bytes",
             quota >> 20,
             used >> 20
         ))),
@@ -45,7 +46,9 @@ async fn used(shared: &Shared, snapshot: &Snapshot) -> Result<Option<u64>, TaskE
         page.after = Some(last.serial);
         for cluster in &clusters {
             if coverage.includes(&*view, cluster)? {
-                let stored = snapshot::of_cluster(&*view, cluster.id)?.into_iter().filter_map(|snapshot| snapshot.contents);
+                let stored = snapshot::of_cluster(&*view, cluster.id)?
+                    .into_iter()
+                    .filter_map(|snapshot| snapshot.contents);
                 used = stored.map(|contents| contents.bytes).fold(used, u64::saturating_add);
             }
         }

@@ -13,7 +13,10 @@ pub(super) struct Claim {
 }
 
 /// Returns the position of the claim to start: the first of the projects that hold the fewest slots.
-pub(super) fn next<'a>(running: impl Iterator<Item = &'a Claim> + Clone, waiting: impl Iterator<Item = &'a Claim>) -> Option<usize> {
+pub(super) fn next<'a>(
+    running: impl Iterator<Item = &'a Claim> + Clone,
+    waiting: impl Iterator<Item = &'a Claim>,
+) -> Option<usize> {
     let rank = |(index, claim): (usize, &Claim)| {
         let alike = running.clone().filter(|other| other.is_awaited == claim.is_awaited);
         let held = alike.clone().filter(|other| other.project == claim.project).count();
@@ -28,7 +31,10 @@ mod tests {
 
     /// Each letter is a project's snapshot, in upper case if it is awaited.
     fn started(running: &str, waiting: &str) -> Option<usize> {
-        let claim = |letter: char| Claim { project: letter.to_lowercase().to_string(), is_awaited: letter.is_uppercase() };
+        let claim = |letter: char| Claim {
+            project: letter.to_lowercase().to_string(),
+            is_awaited: letter.is_uppercase(),
+        };
         let [running, waiting] = [running, waiting].map(|letters| Vec::from_iter(letters.chars().map(claim)));
         next(running.iter(), waiting.iter())
     }

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use drivers_core::{DesiredWorkload, Engine, Error, Mark, ObservedContainer, ObservedWorkload, Progress, WorkloadName};
+use drivers_core::{
+    DesiredWorkload, Engine, Error, Mark, ObservedContainer, ObservedWorkload, Progress, WorkloadName,
+};
 use model::{
     command::{ContainerObservation, WorkloadObservation},
     container::Container,
@@ -38,11 +40,17 @@ pub(crate) async fn call_container(
         rollout::restore(home, mark, container, pacer).await?;
     }
     let seen = match operation.kind() {
-        kind @ (Kind::ContainerUpdate | Kind::ContainerHeal) => Box::pin(rollout::converge(home, mark, kind, container, pacer)).await?,
-        Kind::ContainerCreate => match home.with_volumes(mark, &encryption::decrypted(home.shared, container).await?).await? {
-            Progress::Done(desired) => engine.create(mark, &desired).await?,
-            Progress::Working { poll_after } => return Ok(Effect { again: Some(poll_after), ..Effect::default() }),
-        },
+        kind @ (Kind::ContainerUpdate | Kind::ContainerHeal) => {
+            Box::pin(rollout::converge(home, mark, kind, container, pacer)).await?
+        }
+        Kind::ContainerCreate => {
+            match home.with_volumes(mark, &encryption::decrypted(home.shared, container).await?).await? {
+                Progress::Done(desired) => engine.create(mark, &desired).await?,
+                Progress::Working { poll_after } => {
+                    return Ok(Effect { again: Some(poll_after), ..Effect::default() });
+                }
+            }
+        }
         Kind::ContainerStart => engine.start(mark, id).await?,
         Kind::ContainerStop => engine.stop(mark, id).await?,
         Kind::ContainerPause => engine.pause(mark, id).await?,
@@ -82,13 +90,18 @@ pub(crate) async fn call_workload(
     if operation.kind() == Kind::WorkloadDelete {
         return Ok(engine.withdraw(mark, workload.id, &name).await?.into());
     }
-    Ok(match engine.apply(mark, &DesiredWorkload::read(&encryption::decrypted(shared, workload).await?)?).await? {
-        Progress::Done(seen) => {
-            let seen = workload_observation(&seen);
-            Effect { external_id: seen.engine_id.clone(), workload: Some(seen), ..Effect::default() }
-        }
-        Progress::Working { poll_after } => Effect { again: Some(poll_after), ..Effect::default() },
-    })
+    Ok(
+        match engine
+            .apply(mark, &DesiredWorkload::read(&encryption::decrypted(shared, workload).await?)?)
+            .await?
+        {
+            Progress::Done(seen) => {
+                let seen = workload_observation(&seen);
+                Effect { external_id: seen.engine_id.clone(), workload: Some(seen), ..Effect::default() }
+            }
+            Progress::Working { poll_after } => Effect { again: Some(poll_after), ..Effect::default() },
+        },
+    )
 }
 
 /// Converts an observed workload to its report.

@@ -1,7 +1,8 @@
 //! Chooses the next step of an operation on a container. Pure.
 //!
-//! Each operation is one step, except that Cinder volumes are attached before a create and removed after a delete. A create starts at once;
-//! all others wait until no older call is in doubt. An interrupted at-most-once operation is not retried and ends as "outcome unknown".
+//! Each operation is one step, except that Cinder volumes are attached before a create and removed after a
+//! delete. A create starts at once; all others wait until no older call is in doubt. An interrupted
+//! at-most-once operation is not retried and ends as "outcome unknown".
 
 use model::{
     container::Container,
@@ -80,8 +81,13 @@ mod tests {
     const UNCLEAR: Facts = Facts { in_doubt: Duration::from_secs(10), ..QUIET };
 
     fn operation(kind: Kind, step: Option<StepOutcome>) -> Operation {
-        let steps =
-            step.map(|outcome| Step { name: kind.word().to_owned(), outcome: outcome.into(), epoch: 3, attempts: 1, ..Step::default() });
+        let steps = step.map(|outcome| Step {
+            name: kind.word().to_owned(),
+            outcome: outcome.into(),
+            epoch: 3,
+            attempts: 1,
+            ..Step::default()
+        });
         Operation {
             kind: kind.into(),
             container: Some(ContainerId::new(Uuid::from_u128(5))),
@@ -107,7 +113,13 @@ mod tests {
 
     #[test]
     fn other_actions_wait_for_in_doubt_calls() {
-        for kind in [Kind::ContainerStart, Kind::ContainerStop, Kind::ContainerPause, Kind::ContainerUnpause, Kind::ContainerDelete] {
+        for kind in [
+            Kind::ContainerStart,
+            Kind::ContainerStop,
+            Kind::ContainerPause,
+            Kind::ContainerUnpause,
+            Kind::ContainerDelete,
+        ] {
             let open = operation(kind, Some(StepOutcome::Begun));
             assert!(matches!(decide(&open, true, &UNCLEAR), Next::Wait(_)), "{kind:?}");
             assert!(begins(&decide(&open, true, &QUIET)), "{kind:?}");
@@ -137,29 +149,44 @@ mod tests {
 
     #[test]
     fn completed_step_ends_the_operation() {
-        assert_eq!(decide(&operation(Kind::ContainerStop, Some(StepOutcome::Done)), true, &UNCLEAR), Next::Finish);
+        assert_eq!(
+            decide(&operation(Kind::ContainerStop, Some(StepOutcome::Done)), true, &UNCLEAR),
+            Next::Finish
+        );
     }
 
     #[test]
     fn without_a_record_there_is_nothing_to_do() {
-        assert!(matches!(decide(&operation(Kind::ContainerStop, None), false, &QUIET), Next::End(State::Failed, _)));
+        assert!(matches!(
+            decide(&operation(Kind::ContainerStop, None), false, &QUIET),
+            Next::End(State::Failed, _)
+        ));
     }
 
     #[test]
     fn cinder_volumes_are_created_first_and_deleted_last() {
         let volume = Volume { driver: Some(CINDER.to_owned()), ..Volume::default() };
-        let container = Container { spec: ContainerSpec { volumes: vec![volume], ..ContainerSpec::default() }, ..Container::default() };
+        let container = Container {
+            spec: ContainerSpec { volumes: vec![volume], ..ContainerSpec::default() },
+            ..Container::default()
+        };
         for (kind, steps) in [
             (Kind::ContainerCreate, [(ATTACH, true), ("container.create", false)]),
             (Kind::ContainerDelete, [("container.delete", true), (REMOVE, false)]),
         ] {
             let mut open = operation(kind, None);
             for (name, followed) in steps {
-                let Next::Step(plan) = super::decide(&open, Some(&container), &QUIET) else { panic!("{name} is to be done") };
+                let Next::Step(plan) = super::decide(&open, Some(&container), &QUIET) else {
+                    panic!("{name} is to be done")
+                };
                 assert_eq!((plan.name, plan.followed), (name, followed));
                 let waits = matches!(super::decide(&open, Some(&container), &UNCLEAR), Next::Wait(_));
                 assert_eq!(waits, kind == Kind::ContainerDelete, "{name}");
-                open.steps.push(Step { name: name.to_owned(), outcome: StepOutcome::Done.into(), ..Step::default() });
+                open.steps.push(Step {
+                    name: name.to_owned(),
+                    outcome: StepOutcome::Done.into(),
+                    ..Step::default()
+                });
             }
             assert_eq!(super::decide(&open, Some(&container), &QUIET), Next::Finish);
         }

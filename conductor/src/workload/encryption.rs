@@ -18,7 +18,8 @@ use tokio::time::{Instant, sleep};
 use crate::{error::TaskError, shared::Shared};
 
 const TICK: Duration = Duration::from_secs(2);
-/// The time until the next scan after a complete one. Only a write that raced with a change of the members can leave plain text since.
+/// The time until the next scan after a complete one. Only a write that raced with a change of the members
+/// can leave plain text since.
 const AFTER_COMPLETE: Duration = Duration::from_secs(24 * 3600);
 const AFTER_INCOMPLETE: Duration = Duration::from_secs(30);
 /// Manifests are large.
@@ -27,14 +28,18 @@ const BETWEEN_PAGES: Duration = Duration::from_millis(50);
 
 /// Returns the record with its confidential parts.
 pub(crate) async fn decrypted<H: Holder>(shared: &Shared, holder: &H) -> Result<H, drivers_core::Error> {
-    let failed = |error: &dyn std::fmt::Display| drivers_core::Error::Broken(format!("failed to decrypt the spec: {error}"));
+    let failed = |error: &dyn std::fmt::Display| {
+        drivers_core::Error::Broken(format!("failed to decrypt the spec: {error}"))
+    };
     let mut holder = holder.clone();
     if holder.spec().envelope().is_none() {
         return Ok(holder);
     }
     // Read again, because the cluster's data key may have been replaced since.
     let view = shared.view().await.map_err(|error| failed(&error))?;
-    let current = record::get::<H>(&*view, &holder.key()).map_err(|error| failed(&error))?.ok_or_else(|| failed(&"it has been deleted"))?;
+    let current = record::get::<H>(&*view, &holder.key())
+        .map_err(|error| failed(&error))?
+        .ok_or_else(|| failed(&"it has been deleted"))?;
     spec::decrypt(&*view, shared.settings.keyring.as_ref(), current).map_err(|error| failed(&error))
 }
 
@@ -46,8 +51,11 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         if !is_in_charge(&shared).await.unwrap_or(false) {
             due = Instant::now();
         } else if due <= Instant::now() {
-            let is_complete = scan(&shared).await.inspect_err(|error| tracing::debug!(%error, "failed to scan for specs in plain text"));
-            due = Instant::now() + if is_complete.unwrap_or(false) { AFTER_COMPLETE } else { AFTER_INCOMPLETE };
+            let is_complete = scan(&shared)
+                .await
+                .inspect_err(|error| tracing::debug!(%error, "failed to scan for specs in plain text"));
+            due =
+                Instant::now() + if is_complete.unwrap_or(false) { AFTER_COMPLETE } else { AFTER_INCOMPLETE };
         }
     }
 }
@@ -58,14 +66,19 @@ async fn is_in_charge(shared: &Shared) -> Result<bool, TaskError> {
 
 /// Returns whether no plain text is left.
 async fn scan(shared: &Shared) -> Result<bool, TaskError> {
-    let mut is_complete = scan_list::<Container>(shared, |view, page| container::query::list(view, Scope::All, page)).await?;
+    let mut is_complete =
+        scan_list::<Container>(shared, |view, page| container::query::list(view, Scope::All, page)).await?;
     for kind in WorkloadKind::ALL {
-        is_complete &= scan_list(shared, |view, page| workload::query::list(view, kind, Scope::All, page)).await?;
+        is_complete &=
+            scan_list(shared, |view, page| workload::query::list(view, kind, Scope::All, page)).await?;
     }
     Ok(is_complete)
 }
 
-async fn scan_list<H: Holder>(shared: &Shared, list: impl Fn(&dyn View, &Page) -> Result<Vec<H>, Fault>) -> Result<bool, TaskError> {
+async fn scan_list<H: Holder>(
+    shared: &Shared,
+    list: impl Fn(&dyn View, &Page) -> Result<Vec<H>, Fault>,
+) -> Result<bool, TaskError> {
     let mut page = Page::first(PAGE);
     let mut is_complete = true;
     while shared.leads() {
@@ -87,8 +100,15 @@ async fn encrypt<H: Holder>(shared: &Shared, mut holder: H) -> Result<bool, Task
     let (cluster, _, expected_revision) = holder.place();
     let object = holder.key();
     let keys = spec::data_key(&*shared.view().await?, shared.settings.keyring.as_ref(), cluster);
-    let data_key = keys.and_then(|(key, data_key)| spec::encrypt(&key, &object, holder.spec()).map(|()| data_key));
-    let data_key = data_key.inspect_err(|error| tracing::warn!(%cluster, %error, "failed to encrypt a stored spec"));
-    let (Ok(data_key), Some(envelope)) = (data_key, holder.spec().envelope().take()) else { return Ok(false) };
-    Ok(shared.write(Command::SpecEncrypt(SpecEncrypt { object, expected_revision, data_key, envelope })).await?.is_ok())
+    let data_key =
+        keys.and_then(|(key, data_key)| spec::encrypt(&key, &object, holder.spec()).map(|()| data_key));
+    let data_key =
+        data_key.inspect_err(|error| tracing::warn!(%cluster, %error, "failed to encrypt a stored spec"));
+    let (Ok(data_key), Some(envelope)) = (data_key, holder.spec().envelope().take()) else {
+        return Ok(false);
+    };
+    Ok(shared
+        .write(Command::SpecEncrypt(SpecEncrypt { object, expected_revision, data_key, envelope }))
+        .await?
+        .is_ok())
 }

@@ -1,7 +1,7 @@
 //! The call of an execute, in a container or a pod.
 //!
-//! An execute holds its place in its object's queue only until the engine has started the command. Its operation stays open until the
-//! command ends.
+//! An execute holds its place in its object's queue only until the engine has started the command. Its
+//! operation stays open until the command ends.
 
 use std::{sync::Arc, time::Duration};
 
@@ -30,12 +30,15 @@ pub(crate) struct Execute {
 }
 
 impl Execute {
-    /// Streams the output to the caller and waits for the command to exit. A caller that disconnects does not end the command.
+    /// Streams the output to the caller and waits for the command to exit. A caller that disconnects does not
+    /// end the command.
     pub(crate) async fn call(&self, mark: &Mark, operation: &Operation) -> Result<Effect, Error> {
         let command = operation.command.as_deref().unwrap_or_default();
         let Execution { mut output, exit } = match &self.place {
             Place::Container(id) => self.engine.execute(mark, *id, command).await?,
-            Place::Pod(name) => self.engine.pod_execute(mark, name, operation.pod_container.as_deref(), command).await?,
+            Place::Pod(name) => {
+                self.engine.pod_execute(mark, name, operation.pod_container.as_deref(), command).await?
+            }
         };
         self.worker.note_started(operation.id);
         let mut reader = self.caller.as_ref();
@@ -51,7 +54,8 @@ impl Execute {
             // The step's last message does not wait for room.
             drop(timeout(PATIENCE, sender.reserve()).await);
         }
-        let reason = exit_code.map_or_else(|| "exit status unknown".to_owned(), |code| format!("exit status {code}"));
+        let reason =
+            exit_code.map_or_else(|| "exit status unknown".to_owned(), |code| format!("exit status {code}"));
         // A reader that has missed output must not see a success.
         Ok(Effect { reason: Some(reason), exit_code: reader.and(exit_code), ..Effect::default() })
     }

@@ -1,7 +1,8 @@
 //! Chooses the next step of an operation on a workload. Pure.
 //!
-//! Each operation is one step, and all but execute are idempotent. A create is create-or-adopt and starts at once. Updates and deletions
-//! wait until no older call is in doubt: not every engine fences by epoch, and none can fence a call whose object does not exist yet.
+//! Each operation is one step, and all but execute are idempotent. A create is create-or-adopt and starts at
+//! once. Updates and deletions wait until no older call is in doubt: not every engine fences by epoch, and
+//! none can fence a call whose object does not exist yet.
 
 use model::{
     operation::{Kind, Operation, State, StepOutcome},
@@ -73,16 +74,23 @@ mod tests {
     }
 
     fn next(kind: Kind, step: Option<StepOutcome>, facts: &Facts) -> Next {
-        let steps = step.map(|outcome| Step { outcome: outcome.into(), epoch: 3, attempts: 1, ..Step::default() });
+        let steps =
+            step.map(|outcome| Step { outcome: outcome.into(), epoch: 3, attempts: 1, ..Step::default() });
         let workload = workload();
-        let operation =
-            Operation { kind: kind.into(), workload: Some(workload.id), steps: steps.into_iter().collect(), ..Operation::default() };
+        let operation = Operation {
+            kind: kind.into(),
+            workload: Some(workload.id),
+            steps: steps.into_iter().collect(),
+            ..Operation::default()
+        };
         decide(&operation, Some(&workload), facts)
     }
 
     #[test]
     fn create_resumes_immediately_under_any_owner() {
-        let Next::Step(plan) = next(Kind::WorkloadCreate, Some(StepOutcome::Begun), &UNCLEAR) else { panic!("it is to be made") };
+        let Next::Step(plan) = next(Kind::WorkloadCreate, Some(StepOutcome::Begun), &UNCLEAR) else {
+            panic!("it is to be made")
+        };
         assert_eq!((plan.name, plan.target.as_str()), ("workload.create", "Service/default/web"));
     }
 
@@ -100,7 +108,10 @@ mod tests {
         let awaited_operations = Facts { caller: true, ..QUIET };
         assert!(matches!(next(Kind::WorkloadExecute, None, &awaited_operations), Next::Step(_)));
         assert!(matches!(next(Kind::WorkloadExecute, None, &QUIET), Next::End(State::Failed, _)));
-        assert!(matches!(next(Kind::WorkloadExecute, Some(StepOutcome::Begun), &awaited_operations), Next::End(State::Unknown, _)));
+        assert!(matches!(
+            next(Kind::WorkloadExecute, Some(StepOutcome::Begun), &awaited_operations),
+            Next::End(State::Unknown, _)
+        ));
     }
 
     #[test]

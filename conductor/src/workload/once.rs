@@ -8,10 +8,16 @@ use crate::reconcile::next::{Facts, Next};
 
 /// Ends an at-most-once operation as unknown if it was started and interrupted.
 pub(super) fn interrupted(operation: &Operation) -> Option<Next> {
-    let begun = operation.steps.iter().find(|step| matches!(step.outcome(), StepOutcome::Begun | StepOutcome::Unknown))?;
+    let begun = operation
+        .steps
+        .iter()
+        .find(|step| matches!(step.outcome(), StepOutcome::Begun | StepOutcome::Unknown))?;
     operation.kind().at_most_once().then(|| {
-        let words =
-            format!("interrupted in epoch {}; it may or may not have run, and is not retried because it runs at most once", begun.epoch);
+        let words = format!(
+            "interrupted in epoch {}; it may or may not have run, and is not retried because it runs at \
+             most once",
+            begun.epoch
+        );
         Next::End(State::Unknown, words)
     })
 }

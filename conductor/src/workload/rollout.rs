@@ -19,12 +19,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const STEP_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Creates the lost replicas of a container that serves, so that a start can run them.
-pub(super) async fn restore(home: &ContainerHost<'_>, mark: &Mark, container: &Container, pacer: &mut Pacer<'_>) -> Result<(), Error> {
+pub(super) async fn restore(
+    home: &ContainerHost<'_>,
+    mark: &Mark,
+    container: &Container,
+    pacer: &mut Pacer<'_>,
+) -> Result<(), Error> {
     let count = container.spec.replica_count();
     let is_service = container.spec.serves() && container.engine_id.is_some();
     // An engine may be unable to start its replicas without spreading the failed settings.
-    let has_failed = container.engine_id.is_some() && !container.is_settled() && container.rollout_failure.is_some();
-    if has_failed || (is_service && home.engine.container(container.id).await?.is_none_or(|seen| seen.lacks(count))) {
+    let has_failed =
+        container.engine_id.is_some() && !container.is_settled() && container.rollout_failure.is_some();
+    if has_failed
+        || (is_service && home.engine.container(container.id).await?.is_none_or(|seen| seen.lacks(count)))
+    {
         Box::pin(converge(home, mark, Kind::ContainerStart, container, pacer)).await?;
     }
     Ok(())
@@ -43,37 +51,52 @@ pub(super) async fn converge(
     let is_proven = container.is_settled();
     // Healing must not spread an update that has failed.
     if let Some(previous) = container.spec.previous.take().filter(|_| only_heals && !is_proven) {
-        container.spec = ContainerSpec { name: container.spec.name.clone(), replicas: container.spec.replicas, ..*previous };
+        container.spec = ContainerSpec {
+            name: container.spec.name.clone(),
+            replicas: container.spec.replicas,
+            ..*previous
+        };
     }
     let desired = desired(home, mark, &container, pacer).await?;
     let pauses = kind == Kind::ContainerUpdate && container.wanted() == Wanted::Paused;
     let starts = kind != Kind::ContainerStart && should_run(home, &container).await?;
     loop {
-        let pause = match home.engine.converge(mark, &desired, Rollout { starts, is_proven, only_heals }).await? {
-            Converging::Done(seen) if pauses && seen.status == ContainerStatus::Running => {
-                return match home.engine.pause(mark, seen.id).await {
-                    // The engine cannot pause, as the queued request will tell its user.
-                    Err(Error::Refused(_)) => Ok(*seen),
-                    paused => paused,
-                };
-            }
-            Converging::Done(seen) => return Ok(*seen),
-            Converging::Changed => STEP_INTERVAL,
-            Converging::Waiting(_) if starts && !should_run(home, &container).await? => {
-                return Err(Error::State("the container was stopped before all replicas were ready".to_owned()));
-            }
-            Converging::Waiting(reason) => {
-                pacer.report(&reason).await;
-                POLL_INTERVAL
-            }
-        };
+        let pause =
+            match home.engine.converge(mark, &desired, Rollout { starts, is_proven, only_heals }).await? {
+                Converging::Done(seen) if pauses && seen.status == ContainerStatus::Running => {
+                    return match home.engine.pause(mark, seen.id).await {
+                        // The engine cannot pause, as the queued request will tell its user.
+                        Err(Error::Refused(_)) => Ok(*seen),
+                        paused => paused,
+                    };
+                }
+                Converging::Done(seen) => return Ok(*seen),
+                Converging::Changed => STEP_INTERVAL,
+                Converging::Waiting(_) if starts && !should_run(home, &container).await? => {
+                    return Err(Error::State(
+                        "the container was stopped before all replicas were ready".to_owned(),
+                    ));
+                }
+                Converging::Waiting(reason) => {
+                    pacer.report(&reason).await;
+                    POLL_INTERVAL
+                }
+            };
         pacer.called(Some(pause)).await?;
     }
 }
 
-async fn desired(home: &ContainerHost<'_>, mark: &Mark, container: &Container, pacer: &mut Pacer<'_>) -> Result<DesiredContainer, Error> {
-    // An engine that keeps the number of replicas also keeps their node and mounts, so a rollback need not depend on the cloud.
-    if container.spec.attaches() && home.engine.container(container.id).await?.is_some_and(|seen| seen.replicas.is_none()) {
+async fn desired(
+    home: &ContainerHost<'_>,
+    mark: &Mark,
+    container: &Container,
+    pacer: &mut Pacer<'_>,
+) -> Result<DesiredContainer, Error> {
+    // An engine that keeps the number of replicas also keeps their node and mounts, so a rollback need not
+    // depend on the cloud.
+    if container.spec.attaches()
+        && home.engine.container(container.id).await?.is_some_and(|seen| seen.replicas.is_none())
+    {
         return Ok(container.into());
     }
     loop {

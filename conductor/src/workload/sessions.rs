@@ -1,6 +1,7 @@
 //! The interactive commands that this member has started as an owner.
 //!
-//! A session lasts as long as the stream of its output, also if its cluster moves to another member. Its input arrives in separate calls.
+//! A session lasts as long as the stream of its output, also if its cluster moves to another member. Its
+//! input arrives in separate calls.
 
 use std::{
     collections::BTreeMap,
@@ -52,27 +53,36 @@ impl Sessions {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns a session's output: an empty message that confirms its start, the command's bytes, and its exit code.
+    /// Returns a session's output: an empty message that confirms its start, the command's bytes, and its
+    /// exit code.
     pub(crate) fn add(
         self: &Arc<Self>,
         key: SessionKey,
         Session { input, output, exit }: Session,
     ) -> BoxStream<'static, Result<Output, Error>> {
-        self.lock().insert(key.clone(), Arc::new(Input { writer: input, offset: 0, is_closed: false }.into()));
+        self.lock()
+            .insert(key.clone(), Arc::new(Input { writer: input, offset: 0, is_closed: false }.into()));
         let registration = Registration(Arc::clone(self), key);
-        let output = output.map(|chunk| chunk.map(|chunk| Output { data: chunk.data, stderr: chunk.stderr, ended: None }));
+        let output = output
+            .map(|chunk| chunk.map(|chunk| Output { data: chunk.data, stderr: chunk.stderr, ended: None }));
         let end = stream::once(async move {
             drop(registration);
-            Ok(Output { ended: Some(Ended { exit_code: exit.await?, ..Ended::default() }), ..Output::default() })
+            Ok(Output {
+                ended: Some(Ended { exit_code: exit.await?, ..Ended::default() }),
+                ..Output::default()
+            })
         });
         stream::iter([Ok(Output::default())]).chain(output).chain(end).boxed()
     }
 
     /// Passes on the part of the input that is new. A retryable refusal may follow a partial write.
     pub(crate) async fn write(&self, request: SessionInput) -> Result<(), Refused> {
-        let input = self.lock().get(&request.key).cloned().ok_or_else(|| Refused::new("the session has ended"))?;
+        let input =
+            self.lock().get(&request.key).cloned().ok_or_else(|| Refused::new("the session has ended"))?;
         let written = timeout(WRITE_TIMEOUT, async { input.lock().await.write(request).await }).await;
-        written.map_err(|_| Refused::transient("the command is not reading its input"))?.map_err(|error| Refused::new(error.to_string()))
+        written
+            .map_err(|_| Refused::transient("the command is not reading its input"))?
+            .map_err(|error| Refused::new(error.to_string()))
     }
 }
 
@@ -85,10 +95,15 @@ impl Input {
             return Ok(());
         }
         let known = self.offset.checked_sub(request.offset).and_then(|known| usize::try_from(known).ok());
-        let known = known.ok_or_else(|| Error::Refused(format!("input is missing: the next offset is {}", self.offset)))?;
+        let known = known
+            .ok_or_else(|| Error::Refused(format!("input is missing: the next offset is {}", self.offset)))?;
         let mut rest = request.data.get(known..).unwrap_or_default();
         if self.is_closed {
-            return if rest.is_empty() { Ok(()) } else { Err(Error::Refused("the input has been closed".to_owned())) };
+            return if rest.is_empty() {
+                Ok(())
+            } else {
+                Err(Error::Refused("the input has been closed".to_owned()))
+            };
         }
         while !rest.is_empty() {
             let count = Some(self.writer.write(rest).await?).filter(|count| *count > 0);
@@ -118,7 +133,8 @@ mod tests {
             Ok(self.0.write(data).await.unwrap())
         }
         async fn flush(&mut self, close: bool) -> Result<(), Error> {
-            if close { self.0.shutdown().await } else { self.0.flush().await }.map_err(|error| Error::Gone(error.to_string()))
+            if close { self.0.shutdown().await } else { self.0.flush().await }
+                .map_err(|error| Error::Gone(error.to_string()))
         }
         async fn resize(&mut self, _: TerminalSize) -> Result<(), Error> {
             Ok(())
@@ -130,9 +146,19 @@ mod tests {
         let sessions = Arc::<Sessions>::default();
         let key = SessionKey::default();
         let (near, mut far) = tokio::io::duplex(4);
-        let session = Session { input: Box::new(Pipe(near)), output: stream::pending().boxed(), exit: async { Ok(None) }.boxed() };
+        let session = Session {
+            input: Box::new(Pipe(near)),
+            output: stream::pending().boxed(),
+            exit: async { Ok(None) }.boxed(),
+        };
         let output = sessions.add(key.clone(), session);
-        let input = |offset, data: &str, close| SessionInput { key: key.clone(), offset, data: data.into(), close, terminal: None };
+        let input = |offset, data: &str, close| SessionInput {
+            key: key.clone(),
+            offset,
+            data: data.into(),
+            close,
+            terminal: None,
+        };
 
         assert!(sessions.write(input(0, "abcdef", false)).await.unwrap_err().retryable);
         let mut first = [0; 4];
@@ -140,9 +166,17 @@ mod tests {
         for _ in 0..2 {
             sessions.write(input(0, "abcdef", false)).await.unwrap();
         }
-        assert!(sessions.write(input(7, "h", false)).await.unwrap_err().reason.contains("the next offset is 6"));
+        assert!(
+            sessions.write(input(7, "h", false)).await.unwrap_err().reason.contains("the next offset is 6")
+        );
         let stranger = SessionKey { user_id: "other".to_owned(), ..key.clone() };
-        assert!(!sessions.write(SessionInput { key: stranger, ..input(6, "x", false) }).await.unwrap_err().retryable);
+        assert!(
+            !sessions
+                .write(SessionInput { key: stranger, ..input(6, "x", false) })
+                .await
+                .unwrap_err()
+                .retryable
+        );
         for _ in 0..2 {
             sessions.write(input(6, "g", true)).await.unwrap();
         }

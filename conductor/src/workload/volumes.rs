@@ -1,7 +1,7 @@
 //! A container's Cinder volumes, attached before it is created and removed after it.
 //!
-//! The engine chooses the node and the provisioner attaches the volumes to it. Later steps find the volumes by repeating the idempotent
-//! call to the cloud, not from the log.
+//! The engine chooses the node and the provisioner attaches the volumes to it. Later steps find the volumes
+//! by repeating the idempotent call to the cloud, not from the log.
 
 use std::sync::Arc;
 
@@ -24,7 +24,11 @@ pub(crate) struct ContainerHost<'a> {
 
 impl ContainerHost<'_> {
     /// Returns the container's spec for the engine, with its volumes attached to the chosen node.
-    pub(super) async fn with_volumes(&self, mark: &Mark, container: &Container) -> Result<Progress<DesiredContainer>, Error> {
+    pub(super) async fn with_volumes(
+        &self,
+        mark: &Mark,
+        container: &Container,
+    ) -> Result<Progress<DesiredContainer>, Error> {
         let publish_address = self.shared.settings.publish_address.filter(|_| container.shares_host);
         let desired = DesiredContainer { publish_address, ..container.into() };
         if !desired.spec.attaches() {
@@ -32,7 +36,8 @@ impl ContainerHost<'_> {
         }
         let machine = self.engine.home(&desired).await?;
         let provisioner = self.shared.registry.provisioner(self.cluster)?;
-        let volumes = provisioner.volumes().ok_or_else(|| self.cluster.unsupported("attach Cinder volumes"))?;
+        let volumes =
+            provisioner.volumes().ok_or_else(|| self.cluster.unsupported("attach Cinder volumes"))?;
         volumes.attach_volumes(mark, self.cluster, &DesiredContainer { machine, ..desired }).await
     }
 
@@ -40,7 +45,8 @@ impl ContainerHost<'_> {
     pub(super) async fn attach(&self, mark: &Mark, container: &Container) -> Result<Effect, Error> {
         Ok(match self.with_volumes(mark, container).await? {
             Progress::Done(desired) => {
-                let ids: Vec<String> = desired.spec.volumes.into_iter().filter_map(|volume| volume.id).collect();
+                let ids: Vec<String> =
+                    desired.spec.volumes.into_iter().filter_map(|volume| volume.id).collect();
                 Effect { external_id: Some(ids.join(" ")), ..Effect::default() }
             }
             Progress::Working { poll_after } => Effect { again: Some(poll_after), ..Effect::default() },

@@ -42,7 +42,9 @@ impl Routes {
         let since = Instant::now();
         loop {
             let arrived = self.asked.notified();
-            if let Some(at) = self.inner(|inner| inner.asked.get(&MemberId(member)).copied()).filter(|at| *at > since) {
+            if let Some(at) =
+                self.inner(|inner| inner.asked.get(&MemberId(member)).copied()).filter(|at| *at > since)
+            {
                 return at;
             }
             arrived.await;

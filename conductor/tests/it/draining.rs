@@ -51,7 +51,9 @@ impl Work {
             for round in 0..4_000_u64 {
                 group.outside.script(
                     what,
-                    ScriptedFault::Slow(Duration::from_millis(least + (round * 37 + u64::try_from(at).unwrap() * 11) % span)),
+                    ScriptedFault::Slow(Duration::from_millis(
+                        least + (round * 37 + u64::try_from(at).unwrap() * 11) % span,
+                    )),
                 );
             }
         }
@@ -74,9 +76,26 @@ impl Work {
                 loop {
                     let id = ContainerId::new(rng.uuid());
                     let operation = OperationId::new(rng.uuid());
-                    let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
-                    let create = ContainerCreate { id, cluster: bay, spec, operation, timeout_ms: 60_000, ..Default::default() };
-                    let act = |kind: Kind, operation| ContainerAct { id, kind: kind.into(), operation, timeout_ms: 60_000, command: None };
+                    let spec = ContainerSpec {
+                        name: "c".to_owned(),
+                        image: "busybox".to_owned(),
+                        ..ContainerSpec::default()
+                    };
+                    let create = ContainerCreate {
+                        id,
+                        cluster: bay,
+                        spec,
+                        operation,
+                        timeout_ms: 60_000,
+                        ..Default::default()
+                    };
+                    let act = |kind: Kind, operation| ContainerAct {
+                        id,
+                        kind: kind.into(),
+                        operation,
+                        timeout_ms: 60_000,
+                        command: None,
+                    };
                     let start = OperationId::new(rng.uuid());
                     let remove = OperationId::new(rng.uuid());
                     for (operation, command) in [
@@ -84,7 +103,8 @@ impl Work {
                         (start, Command::ContainerAct(act(Kind::ContainerStart, start))),
                         (remove, Command::ContainerAct(act(Kind::ContainerDelete, remove))),
                     ] {
-                        let actor = Actor { project_id: "p".to_owned(), user_id: "u".to_owned(), ..Actor::default() };
+                        let actor =
+                            Actor { project_id: "p".to_owned(), user_id: "u".to_owned(), ..Actor::default() };
                         let write = Write { command, actor: Some(actor), key: None };
                         let Ok(written) = handle.write(write, Instant::now() + LIMIT).await else { return };
                         written.outcome.into_result().unwrap();
@@ -122,7 +142,8 @@ async fn outcomes(group: &Group, work: &Work) -> Vec<Operation> {
     all
 }
 
-/// How long an operation waited before its first call: for the one before it on the same container, or for an owner.
+/// How long an operation waited before its first call: for the one before it on the same container, or for an
+/// owner.
 fn waited(operations: &[Operation]) -> u64 {
     let mut free: BTreeMap<Option<ContainerId>, u64> = BTreeMap::new();
     let mut longest = 0;
@@ -190,7 +211,11 @@ async fn drain_under_load_causes_no_failure_repeat_or_delay() {
         assert_ne!(row.member, drains);
     }
     let reading = group.handle().read(Consistency::Stale, Instant::now() + LIMIT).await.unwrap();
-    let moved = ownership::query::all(&*reading.view).unwrap().iter().filter(|row| row.reason() == Reason::Drain).count();
+    let moved = ownership::query::all(&*reading.view)
+        .unwrap()
+        .iter()
+        .filter(|row| row.reason() == Reason::Drain)
+        .count();
     assert_eq!(moved, had, "the reason stays with the assignment");
 }
 

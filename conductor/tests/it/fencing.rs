@@ -39,7 +39,11 @@ async fn lease_runs_from_the_request_despite_a_late_response() {
     group.sever(before.member);
     let after = group.owner_when(bay, |row| row.owner().is_some() && row.epoch != before.epoch).await;
     called(&group.outside, "start", 2).await;
-    assert!(asked.elapsed() < Duration::from_millis(7_200), "{:?}: too late to show anything", asked.elapsed());
+    assert!(
+        asked.elapsed() < Duration::from_millis(7_200),
+        "{:?}: too late to show anything",
+        asked.elapsed()
+    );
     // If the old owner's call is still alive, it acts now, after its successor.
     word.notify_waiters();
     sleep(Duration::from_secs(1)).await;
@@ -83,7 +87,11 @@ async fn in_flight_call_is_in_the_log_when_its_owner_dies() {
     let mut group = Group::new().await;
     let (_, before, operation) = group.bay_with_fault(ScriptedFault::Hangs).await;
     group.kill(before.member).await;
-    assert_eq!(steps(&group.operation(operation).await), [(StepOutcome::Begun, before.epoch)], "nobody knows of the call that is out");
+    assert_eq!(
+        steps(&group.operation(operation).await),
+        [(StepOutcome::Begun, before.epoch)],
+        "nobody knows of the call that is out"
+    );
     assert_eq!(group.ended(operation).await.state(), State::Succeeded);
 }
 
@@ -110,7 +118,11 @@ async fn record_is_removed_only_after_backend_resources() {
     rig.outside.script("provision.delete", ScriptedFault::Hangs);
     let delete = rig.begin_delete(bay).await;
     sleep(Duration::from_secs(5)).await;
-    assert!(rig.cluster(bay).await.is_some(), "the record has gone, and {} network is there", rig.outside.networks());
+    assert!(
+        rig.cluster(bay).await.is_some(),
+        "the record has gone, and {} network is there",
+        rig.outside.networks()
+    );
     assert_eq!(rig.outside.count("provision.delete"), 1);
     let rig = rig.crash().await;
     assert_eq!(rig.ended(delete).await.state(), State::Succeeded);
@@ -237,8 +249,15 @@ async fn every_effect_is_marked_with_its_epoch() {
     let id = group.created_container(bay).await;
     group.begin_act(id, Kind::ContainerStart).await;
     called(&group.outside, "start", 1).await;
-    let of =
-        |what: &str| group.outside.journal().iter().filter(|called| called.what == what).map(|called| called.epoch).collect::<Vec<_>>();
+    let of = |what: &str| {
+        group
+            .outside
+            .journal()
+            .iter()
+            .filter(|called| called.what == what)
+            .map(|called| called.epoch)
+            .collect::<Vec<_>>()
+    };
     assert_eq!((of("create"), of("start")), (vec![owner.epoch], vec![owner.epoch]));
     assert!(!of("provision.create").contains(&0));
     assert_eq!(group.outside.containers()[0].epoch, owner.epoch);

@@ -1,4 +1,5 @@
-//! One member with real Raft on a simulated disk, and its conductor. Time is paused and advances whenever all tasks are idle.
+//! One member with real Raft on a simulated disk, and its conductor. Time is paused and advances whenever all
+//! tasks are idle.
 
 use std::{
     collections::BTreeMap,
@@ -44,7 +45,8 @@ pub(crate) struct Counting(AtomicU64);
 impl RandomSource for Counting {
     fn fill(&self, bytes: &mut [u8]) {
         for chunk in bytes.chunks_mut(8) {
-            let mixed = self.0.fetch_add(1, Ordering::Relaxed).wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+            let mixed =
+                self.0.fetch_add(1, Ordering::Relaxed).wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
             chunk.copy_from_slice(&mixed.to_le_bytes()[..chunk.len()]);
         }
     }
@@ -160,7 +162,12 @@ impl Fixture {
         let disk = SimDisk::new(1);
         let rng = Arc::new(Counting::default());
         let store = Store::create(disk.attach(), Uuid::from_u128(77), 1).await.unwrap();
-        let member = raft::bootstrap(Boot { settings: raft_settings.clone(), ..boot(store, &rng) }, Instant::now() + LIMIT).await.unwrap();
+        let member = raft::bootstrap(
+            Boot { settings: raft_settings.clone(), ..boot(store, &rng) },
+            Instant::now() + LIMIT,
+        )
+        .await
+        .unwrap();
         Self::start(disk, rng, member, ScriptedBackend::default(), (settings, raft_settings, receiver)).await
     }
 
@@ -179,7 +186,19 @@ impl Fixture {
         let stop = CancellationToken::new();
         let mut running = JoinSet::new();
         running.spawn(conductor.run(stop.clone()));
-        let rig = Self { outside, metrics, handle, disk, rng, member, stop, running, settings, raft_settings, receiver };
+        let rig = Self {
+            outside,
+            metrics,
+            handle,
+            disk,
+            rng,
+            member,
+            stop,
+            running,
+            settings,
+            raft_settings,
+            receiver,
+        };
         rig.announce().await;
         rig
     }
@@ -188,7 +207,9 @@ impl Fixture {
     async fn announce(&self) {
         let record = timeout(LIMIT, async {
             loop {
-                if let Some(record) = self.read(|view| member::query::by_number(view, self.handle.member()).unwrap()).await {
+                if let Some(record) =
+                    self.read(|view| member::query::by_number(view, self.handle.member()).unwrap()).await
+                {
                     return record;
                 }
                 sleep(Duration::from_millis(50)).await;
@@ -215,8 +236,17 @@ impl Fixture {
         while self.running.join_next().await.is_some() {}
         self.member.abort().await;
         let store = Store::open(self.disk.attach(), Expect::default()).unwrap();
-        let member = raft::restart(Boot { settings: self.raft_settings.clone(), ..boot(store, &self.rng) }).await.unwrap();
-        Self::start(self.disk, self.rng, member, self.outside, (self.settings, self.raft_settings, self.receiver)).await
+        let member = raft::restart(Boot { settings: self.raft_settings.clone(), ..boot(store, &self.rng) })
+            .await
+            .unwrap();
+        Self::start(
+            self.disk,
+            self.rng,
+            member,
+            self.outside,
+            (self.settings, self.raft_settings, self.receiver),
+        )
+        .await
     }
 
     /// Returns a backup of the state.
@@ -229,7 +259,12 @@ impl Fixture {
     /// Loses the member with its disk, and starts one that is restored from `backup` on the same backend.
     pub(crate) async fn restore(self, backup: &[u8]) -> Self {
         let disk = SimDisk::new(2);
-        let group = NewGroup { id: self.uuid(), member: None, addresses: Addresses::default(), now_ms: FixedClock.now_ms() };
+        let group = NewGroup {
+            id: self.uuid(),
+            member: None,
+            addresses: Addresses::default(),
+            now_ms: FixedClock.now_ms(),
+        };
         raft::backup::restore(disk.attach(), Reader::open(backup).unwrap(), group).await.unwrap();
         Self { disk, ..self }.crash().await
     }
@@ -246,7 +281,10 @@ impl Fixture {
     }
 
     pub(crate) async fn write(&self, command: Command) -> Written {
-        self.handle.write(Write { command, actor: Some(actor()), key: None }, Instant::now() + LIMIT).await.unwrap()
+        self.handle
+            .write(Write { command, actor: Some(actor()), key: None }, Instant::now() + LIMIT)
+            .await
+            .unwrap()
     }
 
     pub(crate) async fn done(&self, command: Command) -> Written {
@@ -276,7 +314,10 @@ impl Fixture {
     }
 
     pub(crate) async fn ended(&self, id: OperationId) -> Operation {
-        self.until("the operation ends", |view| operation::query::by_id(view, id).unwrap().filter(|operation| !operation.open())).await
+        self.until("the operation ends", |view| {
+            operation::query::by_id(view, id).unwrap().filter(|operation| !operation.open())
+        })
+        .await
     }
 
     /// Starts creating a bay.
@@ -300,7 +341,11 @@ impl Fixture {
     }
 
     /// Starts creating a bay with node groups.
-    pub(crate) async fn begin_racks(&self, node_count: u32, labels: BTreeMap<String, String>) -> (ClusterId, OperationId) {
+    pub(crate) async fn begin_racks(
+        &self,
+        node_count: u32,
+        labels: BTreeMap<String, String>,
+    ) -> (ClusterId, OperationId) {
         let mut create = self.rng.creation("racks", self.template(swarm()).await);
         create.node_count = node_count;
         create.spec.labels = labels;
@@ -343,9 +388,17 @@ impl Fixture {
     pub(crate) async fn begin_container(&self, cluster: ClusterId) -> (ContainerId, OperationId) {
         let id = ContainerId::new(self.uuid());
         let operation = OperationId::new(self.uuid());
-        let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
-        self.done(Command::ContainerCreate(ContainerCreate { id, cluster, spec, operation, timeout_ms: 60_000, ..Default::default() }))
-            .await;
+        let spec =
+            ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
+        self.done(Command::ContainerCreate(ContainerCreate {
+            id,
+            cluster,
+            spec,
+            operation,
+            timeout_ms: 60_000,
+            ..Default::default()
+        }))
+        .await;
         (id, operation)
     }
 
@@ -371,7 +424,13 @@ impl Fixture {
 
     pub(crate) async fn begin_delete(&self, id: ClusterId) -> OperationId {
         let operation = OperationId::new(self.uuid());
-        self.done(Command::ClusterDelete(ClusterDelete { id, expected_revision: 0, operation, force: false })).await;
+        self.done(Command::ClusterDelete(ClusterDelete {
+            id,
+            expected_revision: 0,
+            operation,
+            force: false,
+        }))
+        .await;
         operation
     }
 
@@ -382,8 +441,21 @@ impl Fixture {
 
 pub(crate) fn boot(store: Store, rng: &Arc<Counting>) -> Boot {
     let executor = Executor::current().unwrap();
-    let platform =
-        Platform { rng: rng.clone(), wall: Arc::new(FixedClock), network: Arc::new(NoNetwork), raft: executor.clone(), rest: executor };
-    let addresses = Addresses { peer: "alone:1".to_owned(), api: "alone:2".to_owned(), ..Addresses::default() };
-    Boot { store, platform, settings: raft::Settings::default(), tls: None, listen: "alone:1".to_owned(), addresses }
+    let platform = Platform {
+        rng: rng.clone(),
+        wall: Arc::new(FixedClock),
+        network: Arc::new(NoNetwork),
+        raft: executor.clone(),
+        rest: executor,
+    };
+    let addresses =
+        Addresses { peer: "alone:1".to_owned(), api: "alone:2".to_owned(), ..Addresses::default() };
+    Boot {
+        store,
+        platform,
+        settings: raft::Settings::default(),
+        tls: None,
+        listen: "alone:1".to_owned(),
+        addresses,
+    }
 }

@@ -74,9 +74,17 @@ impl Network for NetworkEndpoint {
     async fn connect(&self, address: &str) -> io::Result<BoxedIo> {
         let (door, tokens) = {
             let mut wires = self.wires.lock().unwrap();
-            let refused = (wires.cut.contains(&self.own) && !wires.outbound.contains(&self.own)) || wires.cut.contains(address);
-            let door = wires.doors.get(address).filter(|_| !refused).cloned().ok_or(io::ErrorKind::ConnectionRefused)?;
-            let token = |wires: &mut MemoryNetwork, host: &str| wires.alive.entry(host.to_owned()).or_default().clone();
+            let refused = (wires.cut.contains(&self.own) && !wires.outbound.contains(&self.own))
+                || wires.cut.contains(address);
+            let door = wires
+                .doors
+                .get(address)
+                .filter(|_| !refused)
+                .cloned()
+                .ok_or(io::ErrorKind::ConnectionRefused)?;
+            let token = |wires: &mut MemoryNetwork, host: &str| {
+                wires.alive.entry(host.to_owned()).or_default().clone()
+            };
             (door, (token(&mut wires, &self.own), token(&mut wires, address)))
         };
         let (near, mut inner_near) = duplex(1 << 16);
@@ -152,7 +160,12 @@ impl Group {
 
     /// With one backend for each member.
     pub(crate) async fn with_backends(backends: [&ScriptedBackend; 3]) -> Self {
-        Self::with(Receiver::default(), (1..).zip(backends.map(ScriptedBackend::clone)).collect(), Settings::default()).await
+        Self::with(
+            Receiver::default(),
+            (1..).zip(backends.map(ScriptedBackend::clone)).collect(),
+            Settings::default(),
+        )
+        .await
     }
 
     async fn with(receiver: Receiver, separate: BTreeMap<u64, ScriptedBackend>, settings: Settings) -> Self {
@@ -198,8 +211,15 @@ impl Group {
         let own = format!("m{number}:1");
         let executor = Executor::current().unwrap();
         let network = Arc::new(NetworkEndpoint { own: own.clone(), wires: self.wires.clone() });
-        let platform = Platform { rng: self.rng.clone(), wall: self.clock.clone(), network, raft: executor.clone(), rest: executor };
-        let addresses = Addresses { peer: own.clone(), api: format!("m{number}:2"), name: format!("m{number}") };
+        let platform = Platform {
+            rng: self.rng.clone(),
+            wall: self.clock.clone(),
+            network,
+            raft: executor.clone(),
+            rest: executor,
+        };
+        let addresses =
+            Addresses { peer: own.clone(), api: format!("m{number}:2"), name: format!("m{number}") };
         Boot { store, platform, settings: raft::Settings::default(), tls: None, listen: own, addresses }
     }
 
@@ -209,8 +229,17 @@ impl Group {
         let registry = backend.registry();
         let keyring = backend.world(|world| world.cloud.as_ref().map(|cloud| cloud.keyring.clone()));
         registry.refresh_engine_ids().await;
-        let drivers = registry.names().into_iter().filter(|name| name.starts_with("local") || name == "openstack").collect();
-        let conductor = Conductor::new(handle.clone(), registry, Settings { keyring, ..self.settings.clone() }, self.rng.clone());
+        let drivers = registry
+            .names()
+            .into_iter()
+            .filter(|name| name.starts_with("local") || name == "openstack")
+            .collect();
+        let conductor = Conductor::new(
+            handle.clone(),
+            registry,
+            Settings { keyring, ..self.settings.clone() },
+            self.rng.clone(),
+        );
         let conductor = conductor.with_sinks(self.receiver.sinks(number));
         handle.serve(self.ways.under(conductor.answers()));
         let stop = CancellationToken::new();
@@ -228,20 +257,30 @@ impl Group {
             }
         };
         let record = timeout(LIMIT, record).await.unwrap();
-        let member = member::Member { drivers, incarnation: handle.incarnation(), version_max: model::VERSION, ..record };
+        let member = member::Member {
+            drivers,
+            incarnation: handle.incarnation(),
+            version_max: model::VERSION,
+            ..record
+        };
         self.write(Command::MemberStarted(MemberStarted { member })).await;
     }
 
     /// Makes a member announce no drivers.
     pub(crate) async fn without_drivers(&self, number: u64) {
-        let record = self.view(|view| member::query::by_number(view, MemberId(number)).unwrap().unwrap()).await;
-        self.write(Command::MemberStarted(MemberStarted { member: member::Member { drivers: Vec::new(), ..record } })).await;
+        let record =
+            self.view(|view| member::query::by_number(view, MemberId(number)).unwrap().unwrap()).await;
+        self.write(Command::MemberStarted(MemberStarted {
+            member: member::Member { drivers: Vec::new(), ..record },
+        }))
+        .await;
     }
 
     /// A member that lives and is not cut off.
     pub(crate) fn handle(&self) -> Handle {
         let cut = self.wires.lock().unwrap().cut.clone();
-        let (_, one) = self.members.iter().rfind(|(number, _)| !cut.contains(&format!("m{number}:1"))).unwrap();
+        let (_, one) =
+            self.members.iter().rfind(|(number, _)| !cut.contains(&format!("m{number}:1"))).unwrap();
         one.member.handle()
     }
 
@@ -270,7 +309,11 @@ impl Group {
         ownership::query::of(&*reading.view, cluster).unwrap()
     }
 
-    pub(crate) async fn owner_when(&self, cluster: ClusterId, wanted: impl Fn(&Ownership) -> bool) -> Ownership {
+    pub(crate) async fn owner_when(
+        &self,
+        cluster: ClusterId,
+        wanted: impl Fn(&Ownership) -> bool,
+    ) -> Ownership {
         let waits = async {
             loop {
                 if let Some(row) = self.owner(cluster).await.filter(|row| wanted(row)) {
@@ -316,9 +359,17 @@ impl Group {
     async fn container(&self, cluster: ClusterId) -> (ContainerId, OperationId) {
         let id = ContainerId::new(self.rng.uuid());
         let operation = OperationId::new(self.rng.uuid());
-        let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
-        self.write(Command::ContainerCreate(ContainerCreate { id, cluster, spec, operation, timeout_ms: 60_000, ..Default::default() }))
-            .await;
+        let spec =
+            ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
+        self.write(Command::ContainerCreate(ContainerCreate {
+            id,
+            cluster,
+            spec,
+            operation,
+            timeout_ms: 60_000,
+            ..Default::default()
+        }))
+        .await;
         (id, operation)
     }
 
@@ -331,7 +382,14 @@ impl Group {
 
     pub(crate) async fn begin_act(&self, id: ContainerId, kind: Kind) -> OperationId {
         let operation = OperationId::new(self.rng.uuid());
-        self.write(Command::ContainerAct(ContainerAct { id, kind: kind.into(), operation, timeout_ms: 60_000, command: None })).await;
+        self.write(Command::ContainerAct(ContainerAct {
+            id,
+            kind: kind.into(),
+            operation,
+            timeout_ms: 60_000,
+            command: None,
+        }))
+        .await;
         operation
     }
 
@@ -405,14 +463,18 @@ impl Group {
 
     /// Asserts that no call arrived after one of a newer epoch, as a fence would enforce.
     pub(crate) fn epochs_never_fall(&self) {
-        let epochs: Vec<_> = self.outside.journal().iter().map(|called| called.epoch).filter(|epoch| *epoch != 0).collect();
+        let epochs: Vec<_> =
+            self.outside.journal().iter().map(|called| called.epoch).filter(|epoch| *epoch != 0).collect();
         assert!(epochs.is_sorted(), "{:?}", self.outside.journal());
     }
 
     /// No call has acted for a bay after one of a newer epoch has. With one bay under work.
     pub(crate) fn effects_never_fall(&self) {
         let effects: Vec<_> = self.outside.effects().into_iter().filter(|called| called.epoch != 0).collect();
-        assert!(effects.is_sorted_by_key(|called| called.epoch), "a call of a stale epoch has acted: {effects:?}");
+        assert!(
+            effects.is_sorted_by_key(|called| called.epoch),
+            "a call of a stale epoch has acted: {effects:?}"
+        );
     }
 }
 
@@ -422,7 +484,9 @@ pub(crate) async fn called(outside: &ScriptedBackend, what: &str, times: usize) 
             sleep(Duration::from_millis(10)).await;
         }
     };
-    timeout(LIMIT, waits).await.unwrap_or_else(|_| panic!("{what} is not called {times} times: {:?}", outside.journal()));
+    timeout(LIMIT, waits)
+        .await
+        .unwrap_or_else(|_| panic!("{what} is not called {times} times: {:?}", outside.journal()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -465,7 +529,11 @@ async fn the_bay_of_a_killed_leader_moves_too() {
     let killed = Instant::now();
     group.kill(before.member).await;
     group.owner_when(bay, |row| row.epoch != before.epoch).await;
-    assert!(killed.elapsed() > Duration::from_secs(6) && killed.elapsed() < Duration::from_secs(9), "{:?}", killed.elapsed());
+    assert!(
+        killed.elapsed() > Duration::from_secs(6) && killed.elapsed() < Duration::from_secs(9),
+        "{:?}",
+        killed.elapsed()
+    );
     let operation = group.begin_container(bay).await;
     assert_eq!(group.ended(operation).await.state(), State::Succeeded);
 }
@@ -488,7 +556,11 @@ async fn an_owner_that_is_cut_off_stops_before_its_successor_begins() {
     group.heal();
     sleep(Duration::from_secs(40)).await;
     assert_eq!(group.outside.containers().len(), 1);
-    assert_eq!(group.outside.containers()[0].epoch, after.epoch, "the old owner's call was dropped with its lease");
+    assert_eq!(
+        group.outside.containers()[0].epoch,
+        after.epoch,
+        "the old owner's call was dropped with its lease"
+    );
     let calls = group.outside.journal();
     let first_new = calls.iter().position(|called| called.epoch == after.epoch).unwrap();
     assert!(calls[first_new..].iter().all(|called| called.epoch != before.epoch), "{calls:?}");
@@ -574,7 +646,8 @@ async fn concurrent_creates_fill_the_quota_exactly_across_leaders() {
     let there = model::cluster::query::count_of_project(&*reading.view, "quota").unwrap();
     assert_eq!(there, 20, "{answers:?}");
     // A create accepted just before the leader died may get a conflict.
-    let accepted = answers.remove("accepted").unwrap_or_default() + answers.remove("cluster-exists").unwrap_or_default();
+    let accepted =
+        answers.remove("accepted").unwrap_or_default() + answers.remove("cluster-exists").unwrap_or_default();
     assert_eq!((accepted, answers), (20, BTreeMap::from([("quota-exceeded".to_owned(), 180)])));
 }
 
@@ -597,7 +670,10 @@ async fn deadline_survives_a_leader_change() {
 #[tokio::test(start_paused = true)]
 async fn new_owner_keeps_the_old_owners_backoff() {
     let mut group = Group::new().await;
-    let busy = drivers_core::Error::Busy { reason: "in maintenance".to_owned(), retry_after: Duration::from_secs(25) };
+    let busy = drivers_core::Error::Busy {
+        reason: "in maintenance".to_owned(),
+        retry_after: Duration::from_secs(25),
+    };
     let (_, before, operation) = group.bay_with_fault(ScriptedFault::Fails(busy)).await;
     let asked = Instant::now();
     sleep(Duration::from_millis(100)).await;

@@ -22,7 +22,8 @@ use crate::{
     fleet::{Fleet, KUBERNETES},
 };
 
-const LABELS: [(&str, &str); 3] = [("auto_healing_enabled", "true"), ("auto_healing_after", "90"), ("node_ready_timeout", "40")];
+const LABELS: [(&str, &str); 3] =
+    [("auto_healing_enabled", "true"), ("auto_healing_after", "90"), ("node_ready_timeout", "40")];
 const SEEDS: u8 = 16;
 
 async fn minutes(count: u64) {
@@ -39,11 +40,23 @@ impl Cluster {
         // These tests span hours. The heartbeats of a lone member would be most of their work.
         let heartbeat = Duration::from_millis(500);
         let election = Duration::from_millis(1500);
-        let timers = raft::Settings { heartbeat, election_min: election, election_max: 2 * election, ..raft::Settings::default() };
+        let timers = raft::Settings {
+            heartbeat,
+            election_min: election,
+            election_max: 2 * election,
+            ..raft::Settings::default()
+        };
         let rig = Fixture::with_raft(timers).await;
-        let mut create = rig.rng.creation(KUBERNETES.driver, rig.template(TemplateSpec { coe: "kubernetes".to_owned(), ..swarm() }).await);
+        let mut create = rig.rng.creation(
+            KUBERNETES.driver,
+            rig.template(TemplateSpec { coe: "kubernetes".to_owned(), ..swarm() }).await,
+        );
         create.node_count = workers;
-        create.spec.labels = LABELS.iter().chain(labels).map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+        create.spec.labels = LABELS
+            .iter()
+            .chain(labels)
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+            .collect();
         let (id, operation) = rig.begin_with(create).await;
         assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
         Self { rig, id }
@@ -71,7 +84,9 @@ impl Cluster {
     }
 
     fn removed(&self) -> Vec<String> {
-        self.fleet(|fleet| fleet.events.iter().filter_map(|event| event.strip_prefix("remove ")).map(str::to_owned).collect())
+        self.fleet(|fleet| {
+            fleet.events.iter().filter_map(|event| event.strip_prefix("remove ")).map(str::to_owned).collect()
+        })
     }
 
     /// Returns the health, and the reason why healing is held back or an empty text.
@@ -82,7 +97,9 @@ impl Cluster {
 
     async fn failure_is_recorded(&self) {
         self.rig
-            .until("the failure", |view| model::node::query::of_cluster(view, self.id).unwrap().into_iter().find(|node| node.not_ready))
+            .until("the failure", |view| {
+                model::node::query::of_cluster(view, self.id).unwrap().into_iter().find(|node| node.not_ready)
+            })
             .await;
     }
 
@@ -93,7 +110,8 @@ impl Cluster {
 
     /// Returns the operations that the owner has started by itself.
     async fn healings(&self) -> Vec<Operation> {
-        let operations = self.rig.read(|view| operation::query::of_cluster(view, self.id, usize::MAX).unwrap()).await;
+        let operations =
+            self.rig.read(|view| operation::query::of_cluster(view, self.id, usize::MAX).unwrap()).await;
         operations.into_iter().filter(|operation| operation.user_id.is_empty()).collect()
     }
 
@@ -161,7 +179,8 @@ async fn lost_workers_beyond_the_limit_are_replaced_by_the_resize_that_the_reaso
     cluster.is_held("nodes_to_remove").await;
     let operation = OperationId::new(cluster.rig.uuid());
     let remove = vec!["worker-0".to_owned()];
-    let resize = ClusterResize { id: cluster.id, node_count: 4, remove, operation, ..ClusterResize::default() };
+    let resize =
+        ClusterResize { id: cluster.id, node_count: 4, remove, operation, ..ClusterResize::default() };
     cluster.rig.done(Command::ClusterResize(resize)).await;
     cluster.recovers(4).await;
     assert_eq!(cluster.removed(), ["worker-0", "worker-1"]);
@@ -177,7 +196,8 @@ async fn a_failed_replacement_is_repeated_with_backoff_and_no_other_node_is_remo
     minutes(12).await;
     assert_eq!(cluster.removed()[1..], ["worker-4", "worker-5"]);
     let healings = cluster.healings().await;
-    let pauses: Vec<u64> = healings.windows(2).map(|pair| (pair[1].accepted_ms - pair[0].ended_ms.unwrap()) / 60_000).collect();
+    let pauses: Vec<u64> =
+        healings.windows(2).map(|pair| (pair[1].accepted_ms - pair[0].ended_ms.unwrap()) / 60_000).collect();
     assert_eq!(pauses, [3, 6]);
     cluster.end_outage();
     cluster.recovers(4).await;
@@ -191,7 +211,11 @@ async fn a_replacement_that_gets_no_server_is_retried_and_no_other_node_is_remov
     cluster.fleet(|fleet| ["worker-0", "worker-1"].map(|name| fleet.kill(name)));
     minutes(10).await;
     cluster.is_held("node group default-worker").await;
-    assert_eq!((cluster.removed().len(), cluster.healings().await.len()), (1, 2), "one repetition after three minutes");
+    assert_eq!(
+        (cluster.removed().len(), cluster.healings().await.len()),
+        (1, 2),
+        "one repetition after three minutes"
+    );
     cluster.end_outage();
     cluster.recovers(5).await;
     assert_eq!(cluster.removed().len(), 2);
@@ -231,8 +255,14 @@ async fn a_failed_replacement_does_not_hold_another_group() {
     let cluster = Cluster::new(2, &[]).await;
     let id = NodeGroupId::new(cluster.rig.uuid());
     let operation = OperationId::new(cluster.rig.uuid());
-    let group =
-        NodeGroup { id, cluster: cluster.id, name: "gpu".to_owned(), role: "gpu".to_owned(), node_count: 1, ..NodeGroup::default() };
+    let group = NodeGroup {
+        id,
+        cluster: cluster.id,
+        name: "gpu".to_owned(),
+        role: "gpu".to_owned(),
+        node_count: 1,
+        ..NodeGroup::default()
+    };
     cluster.rig.done(Command::NodeGroupCreate(NodeGroupCreate { group, operation, warning: None })).await;
     cluster.recovers(3).await;
     cluster.begin_outage(vec!["gpu-0".to_owned()]);
@@ -250,7 +280,8 @@ async fn a_cancelled_healing_is_not_retried() {
     let cluster = Cluster::new(2, &[]).await;
     cluster.fleet(|fleet| fleet.kill("worker-0"));
     cluster.failure_is_recorded().await;
-    let healing = cluster.rig.until("a healing", |view| operation::query::open(view, cluster.id).unwrap().pop()).await;
+    let healing =
+        cluster.rig.until("a healing", |view| operation::query::open(view, cluster.id).unwrap().pop()).await;
     cluster.fleet(|fleet| fleet.full = true);
     cluster.rig.done(Command::OperationCancel(OperationCancel { operation: healing.id })).await;
     minutes(10).await;
@@ -265,14 +296,18 @@ async fn a_worker_whose_server_and_node_are_gone_is_unhealthy_and_then_replaced(
         cluster.fleet(|fleet| fleet.lose("worker-1"));
         sleep(Duration::from_secs(80)).await;
         let observed = cluster.rig.cluster(cluster.id).await.unwrap().observed.unwrap();
-        assert_eq!((observed.health(), observed.health_reason["worker-1.Ready"].as_str()), (Health::Unhealthy, "False"));
+        assert_eq!(
+            (observed.health(), observed.health_reason["worker-1.Ready"].as_str()),
+            (Health::Unhealthy, "False")
+        );
         minutes(5).await;
         assert_eq!(cluster.removed(), removed);
         assert_eq!(cluster.health().await.0 == Health::Healthy, healing == "true");
     }
 }
 
-/// Runs single failures, outages and owner crashes. Returns how many nodes were replaced, and how many outages engaged the brake.
+/// Runs single failures, outages and owner crashes. Returns how many nodes were replaced, and how many
+/// outages engaged the brake.
 async fn random_failures(seed: u8) -> (usize, usize) {
     let mut rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
     let mut below = |bound: usize| usize::try_from(rng.next_u32()).unwrap() % bound;
@@ -283,7 +318,8 @@ async fn random_failures(seed: u8) -> (usize, usize) {
     for _ in 0..3 {
         let before = cluster.workers();
         let removed_before = cluster.removed().len();
-        let dead: Vec<String> = before.iter().cycle().skip(below(size)).take(below(limit + 1)).cloned().collect();
+        let dead: Vec<String> =
+            before.iter().cycle().skip(below(size)).take(below(limit + 1)).cloned().collect();
         cluster.fleet(|fleet| dead.iter().for_each(|name| fleet.kill(name)));
         // The outage may begin at any stage of their healing, and spreads.
         sleep(Duration::from_secs(u64::try_from(below(240)).unwrap())).await;
@@ -301,14 +337,21 @@ async fn random_failures(seed: u8) -> (usize, usize) {
         }
         minutes(u64::try_from(1 + below(8)).unwrap()).await;
         braked += usize::from(!cluster.health().await.1.is_empty());
-        let context = format!("seed {seed}: {dead:?} dead and {hit:?} cut off of {before:?}: {:?}", cluster.removed());
+        let context =
+            format!("seed {seed}: {dead:?} dead and {hit:?} cut off of {before:?}: {:?}", cluster.removed());
         let lost = cluster.removed()[already..].iter().filter(|name| serving.contains(name)).count();
         assert!(lost <= 1, "{context}");
         cluster.end_outage();
         cluster.recovers(size).await;
         let removed = cluster.removed().split_off(removed_before);
-        assert!(removed.iter().all(|name| !before.contains(name) || dead.contains(name) || hit.contains(name)), "{context}");
-        assert!(removed.iter().filter(|name| before.contains(name) && !dead.contains(name)).count() <= 1, "{context}");
+        assert!(
+            removed.iter().all(|name| !before.contains(name) || dead.contains(name) || hit.contains(name)),
+            "{context}"
+        );
+        assert!(
+            removed.iter().filter(|name| before.contains(name) && !dead.contains(name)).count() <= 1,
+            "{context}"
+        );
     }
     (cluster.removed().len(), braked)
 }
@@ -319,7 +362,8 @@ fn random_failures_cost_at_most_one_working_node_each_and_the_cluster_always_rec
     let mut braked = 0;
     for seed in 0..SEEDS {
         // A runtime of its own, or the members of earlier seeds would keep running.
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
         let counts = runtime.block_on(random_failures(seed));
         replaced = replaced + counts.0;
         braked = braked + counts.1;

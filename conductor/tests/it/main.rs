@@ -46,7 +46,8 @@ use model::{
     operation::{Kind, State, StepOutcome},
     ownership,
     peer::{
-        ExecuteRequest, LogsRequest, ObserveContainerRequest, ObserveContainerResponse, Output, OwnershipStatus, StatusRequest, method,
+        ExecuteRequest, LogsRequest, ObserveContainerRequest, ObserveContainerResponse, Output,
+        OwnershipStatus, StatusRequest, method,
     },
 };
 use prost::Message;
@@ -79,7 +80,9 @@ async fn container_lifecycle() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let id = rig.created_container(bay).await;
-    for (kind, status) in [(Kind::ContainerStart, ContainerStatus::Running), (Kind::ContainerStop, ContainerStatus::Stopped)] {
+    for (kind, status) in
+        [(Kind::ContainerStart, ContainerStatus::Running), (Kind::ContainerStop, ContainerStatus::Stopped)]
+    {
         let operation = rig.act(id, kind).await;
         assert_eq!((operation.state(), operation.steps.len()), (State::Succeeded, 1));
         assert_eq!(rig.container(id).await.unwrap().status(), status);
@@ -99,11 +102,17 @@ async fn every_call_carries_the_epoch_and_is_logged_first() {
     let (_, operation) = rig.begin_container(bay).await;
     rig.until("the intent", |view| {
         let operation = model::operation::query::by_id(view, operation).unwrap().unwrap();
-        operation.steps.first().filter(|step| step.outcome() == StepOutcome::Begun && step.epoch == epoch).map(|_| ())
+        operation
+            .steps
+            .first()
+            .filter(|step| step.outcome() == StepOutcome::Begun && step.epoch == epoch)
+            .map(|_| ())
     })
     .await;
     assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
-    assert!(rig.outside.journal().iter().filter(|called| called.epoch != 0).all(|called| called.epoch == epoch));
+    assert!(
+        rig.outside.journal().iter().filter(|called| called.epoch != 0).all(|called| called.epoch == epoch)
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -125,7 +134,10 @@ async fn refusal_fails_the_operation_with_the_backend_message() {
     rig.outside.script("create", ScriptedFault::Fails(Error::Refused("no such image: nonsense".to_owned())));
     let (id, operation) = rig.begin_container(bay).await;
     let operation = rig.ended(operation).await;
-    assert_eq!((operation.state(), operation.reason.as_deref()), (State::Failed, Some("no such image: nonsense")));
+    assert_eq!(
+        (operation.state(), operation.reason.as_deref()),
+        (State::Failed, Some("no such image: nonsense"))
+    );
     assert_eq!(rig.container(id).await.unwrap().status(), ContainerStatus::Error);
     assert_eq!(rig.outside.count("create"), 1);
 }
@@ -152,7 +164,10 @@ async fn a_call_that_hangs_is_ended_by_the_deadline() {
     let id = rig.created_container(bay).await;
     rig.outside.script("start", ScriptedFault::Hangs);
     let operation = rig.act(id, Kind::ContainerStart).await;
-    assert_eq!((operation.state(), operation.reason.as_deref()), (State::Failed, Some("timed out after 60 s")));
+    assert_eq!(
+        (operation.state(), operation.reason.as_deref()),
+        (State::Failed, Some("timed out after 60 s"))
+    );
     // The container is not stuck: the next operation runs.
     assert_eq!(rig.act(id, Kind::ContainerStop).await.state(), State::Succeeded);
 }
@@ -278,7 +293,8 @@ async fn exec_streams_to_its_reader() {
     let id = rig.created_container(bay).await;
     let (operation, index) = rig.begin_act(id, Kind::ContainerExecute).await;
     let request: Bytes = ExecuteRequest { operation, index }.encode_to_vec().into();
-    let mut stream = rig.handle.call_stream(rig.member(), method::EXECUTE, request.clone(), soon()).await.unwrap();
+    let mut stream =
+        rig.handle.call_stream(rig.member(), method::EXECUTE, request.clone(), soon()).await.unwrap();
     let mut output = Vec::new();
     let mut ended = None;
     while let Some(piece) = stream.next().await {
@@ -290,7 +306,10 @@ async fn exec_streams_to_its_reader() {
     assert_eq!(ended.unwrap().exit_code, Some(3));
     let done = rig.ended(operation).await;
     assert_eq!((done.state(), done.steps[0].reason.as_deref()), (State::Succeeded, Some("exit status 3")));
-    assert!(rig.handle.call_stream(rig.member(), method::EXECUTE, request, soon()).await.is_err(), "it runs once");
+    assert!(
+        rig.handle.call_stream(rig.member(), method::EXECUTE, request, soon()).await.is_err(),
+        "it runs once"
+    );
     assert_eq!(rig.outside.count("execute"), 1);
 }
 
@@ -317,7 +336,10 @@ async fn exec_without_a_reader_fails_without_running() {
     let bay = rig.bay().await;
     let id = rig.created_container(bay).await;
     let operation = rig.act(id, Kind::ContainerExecute).await;
-    assert_eq!((operation.state(), operation.reason.as_deref()), (State::Failed, Some("no client connected to read the output")));
+    assert_eq!(
+        (operation.state(), operation.reason.as_deref()),
+        (State::Failed, Some("no client connected to read the output"))
+    );
     assert_eq!(rig.outside.count("execute"), 0);
 }
 
@@ -337,7 +359,9 @@ async fn observations_and_logs_come_from_the_owner() {
     // A difference found by a live read is recorded long before the next regular poll.
     let began = Instant::now();
     rig.until("the sighting", |view| {
-        model::container::query::by_id(view, id).unwrap().filter(|container| container.status() == ContainerStatus::Paused)
+        model::container::query::by_id(view, id)
+            .unwrap()
+            .filter(|container| container.status() == ContainerStatus::Paused)
     })
     .await;
     assert!(began.elapsed() < Duration::from_secs(2));

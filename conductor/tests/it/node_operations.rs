@@ -1,10 +1,13 @@
-//! Draining before a node is removed or rebuilt, and waiting for its successor, on the scripted [`fleet`](crate::fleet).
+//! Draining before a node is removed or rebuilt, and waiting for its successor, on the scripted
+//! [`fleet`](crate::fleet).
 
 use std::{mem, sync::Mutex, time::Duration};
 
 use model::{
     Command,
-    command::{ClusterResize, ClusterUpgrade, NodeGroupCreate, NodeGroupDelete, OperationCancel, OperationRetry},
+    command::{
+        ClusterResize, ClusterUpgrade, NodeGroupCreate, NodeGroupDelete, OperationCancel, OperationRetry,
+    },
     id::{ClusterId, NodeGroupId, OperationId},
     nodegroup::{DEFAULT_WORKER, NodeGroup},
     operation::{self, Kind, Operation, State},
@@ -39,7 +42,8 @@ impl Cluster {
         let mut create = rig.rng.creation(KUBERNETES.driver, rig.template(template("old")).await);
         create.master_count = masters;
         create.node_count = 2;
-        create.spec.labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+        create.spec.labels =
+            labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         let (id, operation) = rig.begin_with(create).await;
         let cluster = Self { rig, id };
         cluster.succeeds(operation).await;
@@ -65,7 +69,13 @@ impl Cluster {
         let operation = OperationId::new(self.rig.uuid());
         let remove = remove.iter().map(|name| (*name).to_owned()).collect();
         self.rig
-            .done(Command::ClusterResize(ClusterResize { id: self.id, node_count, remove, operation, ..ClusterResize::default() }))
+            .done(Command::ClusterResize(ClusterResize {
+                id: self.id,
+                node_count,
+                remove,
+                operation,
+                ..ClusterResize::default()
+            }))
             .await;
         operation
     }
@@ -73,7 +83,13 @@ impl Cluster {
     async fn upgrade(&self, image: &str) -> OperationId {
         let template = self.rig.template(template(image)).await;
         let operation = OperationId::new(self.rig.uuid());
-        let upgrade = ClusterUpgrade { id: self.id, template, max_batch_size: 1, operation, ..ClusterUpgrade::default() };
+        let upgrade = ClusterUpgrade {
+            id: self.id,
+            template,
+            max_batch_size: 1,
+            operation,
+            ..ClusterUpgrade::default()
+        };
         self.rig.done(Command::ClusterUpgrade(upgrade)).await;
         operation
     }
@@ -87,7 +103,12 @@ impl Cluster {
     /// Waits for the healing that the owner starts.
     async fn healing(&self) -> OperationId {
         let open = |view: &dyn model::View| operation::query::open(view, self.id).unwrap();
-        self.rig.until("a healing", |view| open(view).into_iter().find(|operation| operation.kind() == Kind::ClusterHeal)).await.id
+        self.rig
+            .until("a healing", |view| {
+                open(view).into_iter().find(|operation| operation.kind() == Kind::ClusterHeal)
+            })
+            .await
+            .id
     }
 
     async fn operation(&self, id: OperationId) -> Operation {
@@ -110,7 +131,11 @@ impl Cluster {
     async fn fails(&self, id: OperationId, parts: &[&str]) {
         let ended = self.ended(id).await;
         let reason = ended.reason.clone().unwrap_or_default();
-        assert!(ended.state() == State::Failed && parts.iter().all(|part| reason.contains(part)), "{:?}: {reason}", ended.state());
+        assert!(
+            ended.state() == State::Failed && parts.iter().all(|part| reason.contains(part)),
+            "{:?}: {reason}",
+            ended.state()
+        );
     }
 
     /// Kills the owner after every change to the fleet, until the operation has ended.
@@ -154,8 +179,14 @@ async fn deleting_a_group_drains_it_and_deleting_the_cluster_does_not() {
     let id = NodeGroupId::new(rig.uuid());
     let create = OperationId::new(rig.uuid());
     let delete = OperationId::new(rig.uuid());
-    let group =
-        NodeGroup { id, cluster: cluster.id, name: "gpu".to_owned(), role: "gpu".to_owned(), node_count: 1, ..NodeGroup::default() };
+    let group = NodeGroup {
+        id,
+        cluster: cluster.id,
+        name: "gpu".to_owned(),
+        role: "gpu".to_owned(),
+        node_count: 1,
+        ..NodeGroup::default()
+    };
     rig.done(Command::NodeGroupCreate(NodeGroupCreate { group, operation: create, warning: None })).await;
     cluster.succeeds(create).await;
     sleep(Duration::from_secs(30)).await;
@@ -181,7 +212,10 @@ async fn a_budget_that_blocks_too_long_fails_the_resize_and_the_node_stays_in_se
 #[tokio::test(start_paused = true)]
 async fn a_removal_waits_for_volumes_to_detach_but_does_not_fail_for_them() {
     static LOG: Mutex<Vec<u8>> = Mutex::new(Vec::new());
-    let _subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(|| LOG.make_writer()).set_default();
+    let _subscriber = tracing_subscriber::fmt()
+        .with_max_level(tracing::Level::WARN)
+        .with_writer(|| LOG.make_writer())
+        .set_default();
     for (labels, detach_s, waited_s) in [(&[][..], 50, 50), (&[], 9999, 120), (&IMPATIENT, 9999, 60)] {
         let cluster = Cluster::new(1, labels).await;
         let began = Instant::now();
@@ -251,7 +285,10 @@ async fn a_surplus_that_no_batch_covers_is_drained_and_stale_nodes_are_deleted()
     });
     sleep(Duration::from_secs(60)).await;
     cluster.succeeds(cluster.resize(2, &[]).await).await;
-    assert_eq!(cluster.events(), "add worker-2, cordon worker-2, empty worker-2, remove worker-2, delete leftover, delete worker-2");
+    assert_eq!(
+        cluster.events(),
+        "add worker-2, cordon worker-2, empty worker-2, remove worker-2, delete leftover, delete worker-2"
+    );
     assert_eq!(cluster.objects(), "joined-by-the-tenant master-0 worker-0 worker-1");
 }
 
@@ -271,7 +308,11 @@ async fn an_upgrade_makes_the_same_changes_if_the_owner_dies_after_each() {
             false => format!("add worker-2, {}, add worker-3, {}", removed("worker-0"), removed("worker-1")),
         };
         assert_eq!(cluster.events(), format!("{masters}, {workers}"), "in place: {in_place}, kills: {kills}");
-        assert!(cluster.fleet(|fleet| fleet.all_run() && fleet.servers().iter().all(|server| server.ends_with(":new"))));
+        assert!(
+            cluster.fleet(
+                |fleet| fleet.all_run() && fleet.servers().iter().all(|server| server.ends_with(":new"))
+            )
+        );
     }
 }
 
@@ -306,7 +347,9 @@ async fn a_broken_image_stops_at_the_only_master_and_another_upgrade_repairs_it(
 /// Creates a cluster and starts its upgrade to an image that boots only as a master.
 async fn upgrade_broken_for_workers(in_place: bool) -> (Cluster, OperationId) {
     let cluster = Cluster::new(1, &IMPATIENT).await;
-    cluster.fleet(|fleet| (fleet.profile.in_place, fleet.broken_for_workers) = (in_place, Some("new".to_owned())));
+    cluster.fleet(|fleet| {
+        (fleet.profile.in_place, fleet.broken_for_workers) = (in_place, Some("new".to_owned()))
+    });
     let upgrade = cluster.upgrade("new").await;
     (cluster, upgrade)
 }
@@ -315,7 +358,10 @@ async fn upgrade_broken_for_workers(in_place: bool) -> (Cluster, OperationId) {
 async fn a_broken_image_stops_at_the_first_rebuilt_worker() {
     let (cluster, upgrade) = upgrade_broken_for_workers(true).await;
     cluster.fails(upgrade, &["node worker-0 has not reported since its rebuild"]).await;
-    assert_eq!(cluster.events(), format!("{}, cordon worker-0, empty worker-0, rebuild worker-0", rebuilt("master-0")));
+    assert_eq!(
+        cluster.events(),
+        format!("{}, cordon worker-0, empty worker-0, rebuild worker-0", rebuilt("master-0"))
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -330,7 +376,8 @@ async fn a_new_worker_that_does_not_join_costs_no_old_one() {
 #[tokio::test(start_paused = true)]
 async fn a_new_worker_that_is_not_initialized_costs_no_old_one() {
     let cluster = Cluster::new(1, &IMPATIENT).await;
-    cluster.fleet(|fleet| (fleet.profile.in_place, fleet.uninitialized) = (false, Some("worker-2".to_owned())));
+    cluster
+        .fleet(|fleet| (fleet.profile.in_place, fleet.uninitialized) = (false, Some("worker-2".to_owned())));
     let upgrade = cluster.upgrade("new").await;
     let reason = ["the cloud controller has not initialized node worker-2"];
     cluster.fails(upgrade, &reason).await;
@@ -365,7 +412,10 @@ async fn a_node_that_no_batch_covers_is_upgraded_like_the_others() {
         fleet.add(DEFAULT_WORKER, "old", None);
     });
     let ended = cluster.ended(upgrade).await;
-    assert!(ended.state() == State::Succeeded && ended.reason.unwrap().starts_with("2 nodes were requested, but there are 3"));
+    assert!(
+        ended.state() == State::Succeeded
+            && ended.reason.unwrap().starts_with("2 nodes were requested, but there are 3")
+    );
     assert!(cluster.events().ends_with(&format!("{}, {}", rebuilt("worker-1"), rebuilt("worker-2"))));
 }
 

@@ -109,7 +109,11 @@ impl Sink for RecordingSink {
         if mute {
             std::future::pending::<()>().await;
         }
-        if down { Err(SinkError("nobody listens".to_owned())) } else { Ok(u64::try_from(events.len()).unwrap()) }
+        if down {
+            Err(SinkError("nobody listens".to_owned()))
+        } else {
+            Ok(u64::try_from(events.len()).unwrap())
+        }
     }
 }
 
@@ -161,7 +165,11 @@ async fn sink_outage_loses_nothing_and_backs_off() {
     receiver.with(|inner| inner.down = false);
     receiver.has(&rig.read(all).await).await;
     let places = receiver.places();
-    assert_eq!(places.len(), places.iter().collect::<BTreeSet<_>>().len(), "what was refused was not half taken");
+    assert_eq!(
+        places.len(),
+        places.iter().collect::<BTreeSet<_>>().len(),
+        "what was refused was not half taken"
+    );
     rig.until("nothing is left to be delivered", |view| (lag(view) == 0).then_some(())).await;
     assert_eq!(rig.read(|view| sink::query::by_name(view, "ear").unwrap().unwrap().lost).await, 0);
 }
@@ -170,17 +178,22 @@ async fn sink_outage_loses_nothing_and_backs_off() {
 async fn beyond_the_bound_events_are_lost_and_counted() {
     let receiver = Receiver::listening();
     receiver.with(|inner| inner.down = true);
-    let rig = Fixture::listened(receiver.clone(), Settings { events: Some((1_000, 1_000)), ..Settings::default() }).await;
+    let rig =
+        Fixture::listened(receiver.clone(), Settings { events: Some((1_000, 1_000)), ..Settings::default() })
+            .await;
     rig.until("the sink is known", |view| sink::query::by_name(view, "ear").unwrap().map(drop)).await;
-    rig.until("fewer events are kept", |view| (event::bounds(&model::meta::Meta::read(view).unwrap()) == (1_000, 1_000)).then_some(()))
-        .await;
+    rig.until("fewer events are kept", |view| {
+        (event::bounds(&model::meta::Meta::read(view).unwrap()) == (1_000, 1_000)).then_some(())
+    })
+    .await;
     templates(&rig, 3_000).await;
     let kept = rig.read(|view| model::meta::Meta::read(view).unwrap().events).await;
     assert!(kept <= 2_000 + 513, "{kept}");
     receiver.with(|inner| inner.down = false);
     receiver.has(&rig.read(all).await).await;
     let lost = rig.read(|view| sink::query::by_name(view, "ear").unwrap().unwrap().lost).await;
-    let serials: Vec<u64> = receiver.with(|inner| inner.taken.iter().map(|(_, event)| event.serial).collect());
+    let serials: Vec<u64> =
+        receiver.with(|inner| inner.taken.iter().map(|(_, event)| event.serial).collect());
     assert!(serials.windows(2).all(|pair| pair[0] + 1 == pair[1]), "what comes after the gap is whole");
     let first = serials[0];
     let last = *serials.last().unwrap();
@@ -213,16 +226,23 @@ async fn leader_change_loses_no_events_and_positions_identify_duplicates() {
 
     let mut times: BTreeMap<(u64, u32), BTreeSet<u64>> = BTreeMap::new();
     receiver.with(|inner| {
-        inner.taken.iter().for_each(|(member, event)| assert!(times.entry((event.index, event.part)).or_default().insert(*member)))
+        inner.taken.iter().for_each(|(member, event)| {
+            assert!(times.entry((event.index, event.part)).or_default().insert(*member))
+        })
     });
     let repeated = times.values().filter(|members| members.len() > 1).count();
     assert!(repeated > 0, "the delivery without an answer was made again");
     let places: BTreeSet<_> = times.keys().copied().collect();
-    assert_eq!(places, group.view(all).await.intersection(&places).copied().collect(), "nothing was told that did not happen");
+    assert_eq!(
+        places,
+        group.view(all).await.intersection(&places).copied().collect(),
+        "nothing was told that did not happen"
+    );
     assert_eq!(receiver.with(|inner| inner.busiest), 1, "one member at a time");
     for (member, _) in receiver.with(|inner| inner.taken.clone()) {
-        let own: Vec<_> =
-            receiver.with(|inner| inner.taken.iter().filter(|(by, _)| *by == member).map(|(_, event)| event.serial).collect());
+        let own: Vec<_> = receiver.with(|inner| {
+            inner.taken.iter().filter(|(by, _)| *by == member).map(|(_, event)| event.serial).collect()
+        });
         assert!(own.is_sorted(), "each member delivers in the order of the log");
     }
 }

@@ -1,6 +1,7 @@
 //! Seeded histories of overlapping resizes, patches, group changes, upgrades, healing and owner changes.
 //!
-//! Every request that shrinks a group names a node, so any other node that disappears from a healthy group is a wrong deletion.
+//! Every request that shrinks a group names a node, so any other node that disappears from a healthy group is
+//! a wrong deletion.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -56,7 +57,11 @@ impl History {
     async fn start(seed: u8) -> Self {
         let rig = Fixture::new().await;
         // Failed nodes never come back here, and may be most of a cluster that has shrunk.
-        let labels = [("auto_healing_enabled", "true"), ("auto_healing_after", "0"), ("auto_healing_max_unhealthy", "3")];
+        let labels = [
+            ("auto_healing_enabled", "true"),
+            ("auto_healing_after", "0"),
+            ("auto_healing_max_unhealthy", "3"),
+        ];
         let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let (cluster, operation) = rig.begin_racks(6, labels.into()).await;
         rig.ended(operation).await;
@@ -100,7 +105,9 @@ impl History {
     async fn any_node(&mut self, group: &NodeGroup) -> Option<node::Node> {
         let mut nodes = self.rig.read(|view| node::query::of_cluster(view, self.cluster).unwrap()).await;
         let taken = |name: &String| self.named.contains(name) || self.failed.contains(name);
-        nodes.retain(|node| node.group.as_ref() == Some(&group.name) && !node.name.as_ref().is_some_and(taken));
+        nodes.retain(|node| {
+            node.group.as_ref() == Some(&group.name) && !node.name.as_ref().is_some_and(taken)
+        });
         (!nodes.is_empty()).then(|| nodes.swap_remove(self.below(nodes.len())))
     }
 
@@ -123,7 +130,15 @@ impl History {
         let id = self.cluster;
         let group = Some(group.id);
         let operation = self.operation();
-        self.accept(Command::ClusterResize(ClusterResize { id, group, node_count, remove, operation, ..ClusterResize::default() })).await;
+        self.accept(Command::ClusterResize(ClusterResize {
+            id,
+            group,
+            node_count,
+            remove,
+            operation,
+            ..ClusterResize::default()
+        }))
+        .await;
     }
 
     async fn remove_node(&mut self) {
@@ -131,7 +146,8 @@ impl History {
         let Some(node) = self.any_node(&group).await.filter(|_| group.node_count > 0) else { return };
         let name = node.name.unwrap();
         let index = name.rsplit('-').next().unwrap().trim_start_matches('0').to_owned();
-        let entry = [node.external_id.unwrap(), name.clone(), index, node.id.to_string()][self.below(4)].clone();
+        let entry =
+            [node.external_id.unwrap(), name.clone(), index, node.id.to_string()][self.below(4)].clone();
         self.named.insert(name);
         for _ in 0..=self.below(2) {
             self.resize(&group, group.node_count - 1, vec![entry.clone()]).await;
@@ -155,23 +171,45 @@ impl History {
         let expected_revision = group.revision;
         let operation = self.operation();
         let group = NodeGroup { max_node_count: max, ..group };
-        self.accept(Command::NodeGroupUpdate(NodeGroupUpdate { group, expected_revision, operation, warning: None })).await;
+        self.accept(Command::NodeGroupUpdate(NodeGroupUpdate {
+            group,
+            expected_revision,
+            operation,
+            warning: None,
+        }))
+        .await;
     }
 
     async fn create_group(&mut self) {
         let name = format!("group{}", self.log.len());
         self.groups.insert(name.clone(), Expected { size: 4, ..Expected::default() });
         let id = NodeGroupId::new(self.rig.uuid());
-        let group = NodeGroup { id, cluster: self.cluster, name, role: "worker".to_owned(), node_count: 4, ..NodeGroup::default() };
-        self.accept(Command::NodeGroupCreate(NodeGroupCreate { group, operation: self.operation(), warning: None })).await;
+        let group = NodeGroup {
+            id,
+            cluster: self.cluster,
+            name,
+            role: "worker".to_owned(),
+            node_count: 4,
+            ..NodeGroup::default()
+        };
+        self.accept(Command::NodeGroupCreate(NodeGroupCreate {
+            group,
+            operation: self.operation(),
+            warning: None,
+        }))
+        .await;
     }
 
     async fn delete_group(&mut self) {
         let group = self.any_group().await;
         if !group.is_default {
             self.groups.remove(&group.name);
-            self.accept(Command::NodeGroupDelete(NodeGroupDelete { id: group.id, expected_revision: 0, operation: self.operation() }))
-                .await;
+            self.accept(Command::NodeGroupDelete(NodeGroupDelete {
+                id: group.id,
+                expected_revision: 0,
+                operation: self.operation(),
+            }))
+            .await;
         }
     }
 
@@ -179,7 +217,13 @@ impl History {
     async fn upgrade(&mut self) {
         let image = format!("image{}", self.log.len());
         let template = self.rig.template(TemplateSpec { image_id: image.clone(), ..swarm() }).await;
-        let upgrade = ClusterUpgrade { id: self.cluster, template, max_batch_size: 4, operation: self.operation(), ..Default::default() };
+        let upgrade = ClusterUpgrade {
+            id: self.cluster,
+            template,
+            max_batch_size: 4,
+            operation: self.operation(),
+            ..Default::default()
+        };
         match self.rig.write(Command::ClusterUpgrade(upgrade)).await.outcome.into_result() {
             Ok(_) => {
                 self.log.push(format!("upgrade to {image}"));
@@ -192,7 +236,11 @@ impl History {
     /// Fewer nodes fail than an upgrade's batch has, so an upgrade never has to wait for a healing.
     async fn fail_node(&mut self) {
         let group = self.any_group().await;
-        let Some(name) = self.any_node(&group).await.and_then(|node| node.name).filter(|_| self.failed.len() < 3) else { return };
+        let Some(name) =
+            self.any_node(&group).await.and_then(|node| node.name).filter(|_| self.failed.len() < 3)
+        else {
+            return;
+        };
         self.rig.outside.set_ready(self.cluster, &name, false);
         self.log.push(format!("{name} fails"));
         self.failed.insert(name);
@@ -205,14 +253,21 @@ impl History {
         self.existed.extend(nodes.iter().map(|node| (node.name.clone(), node.group.clone().unwrap())));
         let gone = || self.existed.iter().filter(|(name, _)| !nodes.iter().any(|node| node.name == **name));
         for (name, group) in gone() {
-            let may_go =
-                self.named.contains(name) || self.failed.contains(name) || !(self.groups.contains_key(group) || group == "default-master");
+            let may_go = self.named.contains(name)
+                || self.failed.contains(name)
+                || !(self.groups.contains_key(group) || group == "default-master");
             assert!(may_go, "{name} was removed after {:#?}", self.log);
         }
         for (name, expected) in &mut self.groups {
-            let size = u32::try_from(nodes.iter().filter(|node| node.group.as_ref() == Some(name)).count()).unwrap();
+            let size =
+                u32::try_from(nodes.iter().filter(|node| node.group.as_ref() == Some(name)).count()).unwrap();
             // A failed node is removed before its replacement exists.
-            let healing = self.failed.iter().filter(|failed| failed.starts_with(&format!("{name}-")) && !idle).count().min(1);
+            let healing = self
+                .failed
+                .iter()
+                .filter(|failed| failed.starts_with(&format!("{name}-")) && !idle)
+                .count()
+                .min(1);
             assert!(
                 size + u32::try_from(healing).unwrap() >= expected.floor,
                 "{name} has {size} nodes: {expected:?} after {:#?}",
@@ -265,17 +320,37 @@ impl History {
         self.settle().await;
         let cluster = self.rig.cluster(self.cluster).await.unwrap();
         let nodes = self.rig.outside.machines(self.cluster);
-        assert_eq!(cluster.status(), Status::UpdateComplete, "{:?} after {:#?}", cluster.status_reason, self.log);
-        let wanted = |node: &drivers_core::ObservedNode| node.master || self.groups.contains_key(node.group.as_ref().unwrap());
-        assert!(nodes.iter().all(|node| wanted(node) && !self.named.contains(&node.name)), "{nodes:?} after {:#?}", self.log);
+        assert_eq!(
+            cluster.status(),
+            Status::UpdateComplete,
+            "{:?} after {:#?}",
+            cluster.status_reason,
+            self.log
+        );
+        let wanted = |node: &drivers_core::ObservedNode| {
+            node.master || self.groups.contains_key(node.group.as_ref().unwrap())
+        };
+        assert!(
+            nodes.iter().all(|node| wanted(node) && !self.named.contains(&node.name)),
+            "{nodes:?} after {:#?}",
+            self.log
+        );
         let stored = self.stored_groups().await.into_iter().filter(|group| group.role != "master");
-        let stored: BTreeMap<_, _> =
-            stored.map(|group| (group.name.clone(), (group.node_count, group.max_node_count, group.status().idle()))).collect();
-        let expected = self.groups.iter().map(|(name, group)| (name.clone(), (group.size, group.max, true))).collect();
+        let stored: BTreeMap<_, _> = stored
+            .map(|group| {
+                (group.name.clone(), (group.node_count, group.max_node_count, group.status().idle()))
+            })
+            .collect();
+        let expected =
+            self.groups.iter().map(|(name, group)| (name.clone(), (group.size, group.max, true))).collect();
         assert_eq!(stored, expected, "{:#?}", self.log);
         if let Some((template, image)) = &self.upgraded {
             let mut default = nodes.iter().filter(|node| node.group.as_ref().unwrap().starts_with("default"));
-            assert!(cluster.template_id == *template && default.all(|node| node.image.as_ref() == Some(image)), "{:#?}", self.log);
+            assert!(
+                cluster.template_id == *template && default.all(|node| node.image.as_ref() == Some(image)),
+                "{:#?}",
+                self.log
+            );
         }
     }
 }
@@ -288,7 +363,8 @@ fn overlapping_requests_remove_exactly_the_named_nodes_and_all_take_effect() {
     let mut healed = 0;
     for seed in 0..SEEDS {
         // A runtime of its own, or the members of earlier seeds would keep running.
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
         let history = runtime.block_on(async {
             let mut history = History::start(seed).await;
             for _ in 0..REQUESTS {
@@ -300,8 +376,17 @@ fn overlapping_requests_remove_exactly_the_named_nodes_and_all_take_effect() {
         merged += history.overlaps.0;
         queued += history.overlaps.1;
         named += history.named.len();
-        healed += history.rig.outside.gone(history.cluster).iter().filter(|name| history.failed.contains(*name)).count();
+        healed += history
+            .rig
+            .outside
+            .gone(history.cluster)
+            .iter()
+            .filter(|name| history.failed.contains(*name))
+            .count();
     }
     println!("{merged} requests merged, {queued} queued; {named} nodes named, {healed} failed nodes removed");
-    assert!(merged > 100 && queued > 20 && named > 100 && healed > 5, "the histories are too tame: {merged} {queued} {named} {healed}");
+    assert!(
+        merged > 100 && queued > 20 && named > 100 && healed > 5,
+        "the histories are too tame: {merged} {queued} {named} {healed}"
+    );
 }

@@ -1,4 +1,5 @@
-//! A member that cannot keep up: its application runtime is busy, its tasks miss change notifications, or too many polls are due.
+//! A member that cannot keep up: its application runtime is busy, its tasks miss change notifications, or too
+//! many polls are due.
 
 use std::{sync::Arc, time::Duration};
 
@@ -27,7 +28,8 @@ async fn lease_survives_a_busy_runtime_but_not_a_stopped_one() {
     let mut stalled = boot(Store::open(disk.attach(), Expect::default()).unwrap(), &rng);
     stalled.platform.rest = Executor::new(application.handle().clone());
     let member = raft::restart(stalled).await.unwrap();
-    let conductor = Conductor::new(member.handle(), ScriptedBackend::default().registry(), Settings::default(), rng);
+    let conductor =
+        Conductor::new(member.handle(), ScriptedBackend::default().registry(), Settings::default(), rng);
     let metrics = conductor.metrics();
     member.handle().serve(conductor.answers());
     let _running = AbortOnDropHandle::new(tokio::spawn(conductor.run(CancellationToken::new())));
@@ -56,7 +58,11 @@ async fn missed_notifications_delay_no_operation_and_miscount_no_cluster() {
     for (_, operation) in join_all(begun.iter().map(|(cluster, _)| rig.begin_container(*cluster))).await {
         assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
     }
-    assert!(began.elapsed() < Duration::from_secs(1), "workers waited for their next poll: {:?}", began.elapsed());
+    assert!(
+        began.elapsed() < Duration::from_secs(1),
+        "workers waited for their next poll: {:?}",
+        began.elapsed()
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -73,9 +79,17 @@ async fn overdue_polls_take_turns_and_delay_no_operation() {
     sleep(second * 3 / 2).await;
     let started = rig.outside.count("look") - before;
     let waiting = rig.metrics.counts().polls_waiting;
-    assert!((128..=256).contains(&started) && started as u64 + waiting == 500, "{started} started, {waiting} waiting");
+    assert!(
+        (128..=256).contains(&started) && started as u64 + waiting == 500,
+        "{started} started, {waiting} waiting"
+    );
     let began = Instant::now();
     join_all(begun.iter().map(|(cluster, _)| rig.begin_container(*cluster))).await;
     sleep(second / 10).await;
-    assert_eq!((rig.outside.count("look") - before, rig.metrics.counts().polls_waiting), (500, 0), "after {:?}", began.elapsed());
+    assert_eq!(
+        (rig.outside.count("look") - before, rig.metrics.counts().polls_waiting),
+        (500, 0),
+        "after {:?}",
+        began.elapsed()
+    );
 }

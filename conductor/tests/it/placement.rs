@@ -1,4 +1,5 @@
-//! Members with different Docker Engines: a bay is only created, used and deleted on the engine that holds it.
+//! Members with different Docker Engines: a bay is only created, used and deleted on the engine that holds
+//! it.
 
 use std::time::Duration;
 
@@ -49,7 +50,9 @@ async fn read(group: &Group, id: ClusterId) -> Cluster {
 
 async fn begin_delete(group: &Group, id: ClusterId) -> OperationId {
     let operation = OperationId::new(group.rng.uuid());
-    group.write(Command::ClusterDelete(ClusterDelete { id, expected_revision: 0, operation, force: false })).await;
+    group
+        .write(Command::ClusterDelete(ClusterDelete { id, expected_revision: 0, operation, force: false }))
+        .await;
     operation
 }
 
@@ -77,7 +80,8 @@ async fn a_bay_fails_over_only_to_a_member_with_its_engine() {
     for number in 0..6 {
         bays.push(group.bay(&format!("bay{number}")).await);
     }
-    let (on_own, on_shared): (Vec<_>, Vec<_>) = bays.into_iter().partition(|bay| own.world(|world| world.networks.contains_key(bay)));
+    let (on_own, on_shared): (Vec<_>, Vec<_>) =
+        bays.into_iter().partition(|bay| own.world(|world| world.networks.contains_key(bay)));
     assert_eq!((on_own.len(), on_shared.len()), (2, 4));
 
     let disk = group.kill(1).await;
@@ -109,7 +113,8 @@ async fn an_owner_with_another_engine_deletes_nothing() {
     assert!(rig.container(container).await.is_some());
 
     let operation = OperationId::new(rig.uuid());
-    rig.done(Command::ClusterDelete(ClusterDelete { id: bay, expected_revision: 0, operation, force: true })).await;
+    rig.done(Command::ClusterDelete(ClusterDelete { id: bay, expected_revision: 0, operation, force: true }))
+        .await;
     let forced = rig.ended(operation).await;
     assert_eq!(forced.state(), State::Succeeded);
     assert!(forced.left.iter().any(|left| left.id.ends_with("@first")), "{:?}", forced.left);
@@ -151,7 +156,10 @@ async fn a_bay_follows_an_engine_that_only_changed_its_id() {
     let rig = rig.crash().await;
     sleep(SETTLE).await;
     let cluster = rig.cluster(bay).await.unwrap();
-    assert_eq!((recorded(&cluster), cluster.observed.as_ref().unwrap().health()), (Some("renamed"), Health::Healthy));
+    assert_eq!(
+        (recorded(&cluster), cluster.observed.as_ref().unwrap().health()),
+        (Some("renamed"), Health::Healthy)
+    );
     assert_eq!(rig.ended(rig.begin_delete(bay).await).await.state(), State::Succeeded);
 }
 
@@ -189,7 +197,10 @@ async fn a_bay_without_a_recorded_engine_is_deleted_only_where_it_is_found() {
     let delete = begin_delete(&group, bay).await;
     sleep(Duration::from_secs(30)).await;
     let waiting = group.operation(delete).await;
-    assert!(waiting.open() && format!("{:?}", waiting.steps).contains("its engine is not recorded"), "{waiting:?}");
+    assert!(
+        waiting.open() && format!("{:?}", waiting.steps).contains("its engine is not recorded"),
+        "{waiting:?}"
+    );
     group.write(Command::MemberDrain(MemberDrain { member: home, draining: false })).await;
     group.write(Command::Pin(Pin { cluster: bay, member: home })).await;
     assert_eq!(group.ended(delete).await.state(), State::Succeeded);

@@ -89,22 +89,43 @@ async fn the_next_poll_of_an_idle_cluster_finds_a_change_on_either_side() {
     rig.outside.script("remove", ScriptedFault::Fails(Error::Broken("connection refused".to_owned())));
     rig.outside.script("remove", ScriptedFault::Fails(Error::Broken("connection refused".to_owned())));
     polls(3).await;
-    assert_eq!((rig.outside.count("remove"), rig.outside.containers().len()), (3, 1), "each poll tries to remove an orphan");
+    assert_eq!(
+        (rig.outside.count("remove"), rig.outside.containers().len()),
+        (3, 1),
+        "each poll tries to remove an orphan"
+    );
 
     polls(4).await;
-    let containers =
-        vec![ContainerObservation { id, status: ContainerStatus::Running.into(), reason: None, engine_id: None, ..Default::default() }];
-    rig.done(Command::Observe(Observe { observations: vec![Observation { cluster, epoch, containers, ..Observation::default() }] })).await;
+    let containers = vec![ContainerObservation {
+        id,
+        status: ContainerStatus::Running.into(),
+        reason: None,
+        engine_id: None,
+        ..Default::default()
+    }];
+    rig.done(Command::Observe(Observe {
+        observations: vec![Observation { cluster, epoch, containers, ..Observation::default() }],
+    }))
+    .await;
     assert_eq!(status().await, ContainerStatus::Running);
     polls(1).await;
     assert_eq!(status().await, ContainerStatus::Paused, "a container's record changed");
 
     polls(4).await;
     let report = HealthReport { health: Some(Health::Unhealthy.into()), ..HealthReport::default() };
-    rig.done(Command::ClusterUpdate(ClusterUpdate { id: cluster, health: Some(report), ..ClusterUpdate::default() })).await;
+    rig.done(Command::ClusterUpdate(ClusterUpdate {
+        id: cluster,
+        health: Some(report),
+        ..ClusterUpdate::default()
+    }))
+    .await;
     assert_eq!(rig.read(|view| health(view, cluster)).await.0, Health::Unhealthy);
     polls(1).await;
-    assert_eq!(rig.read(|view| health(view, cluster)).await.0, Health::Healthy, "the cluster's record changed");
+    assert_eq!(
+        rig.read(|view| health(view, cluster)).await.0,
+        Health::Healthy,
+        "the cluster's record changed"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -123,7 +144,9 @@ async fn one_lost_response_is_tolerated_and_silence_makes_health_unknown() {
     sleep(Duration::from_secs(100)).await;
     assert_eq!(rig.handle.status().applied, before, "nothing was written for it");
 
-    (0..4).for_each(|_| rig.outside.script("look", ScriptedFault::Fails(Error::Timeout("nothing for 10 s".to_owned()))));
+    (0..4).for_each(|_| {
+        rig.outside.script("look", ScriptedFault::Fails(Error::Timeout("nothing for 10 s".to_owned())))
+    });
     rig.until("unknown", |view| (health(view, bay).0 == Health::Unknown).then_some(())).await;
     assert_eq!(rig.read(|view| health(view, bay)).await.1, "no response: nothing for 10 s");
     rig.until("healthy", |view| (health(view, bay).0 == Health::Healthy).then_some(())).await;
@@ -139,7 +162,10 @@ async fn a_recent_status_saves_a_call_but_hides_no_failure() {
     let looks = rig.outside.count("look");
     rig.outside.set_status(id, ContainerStatus::Paused);
     sleep(Duration::from_secs(200)).await;
-    assert_eq!((rig.container(id).await.unwrap().status(), rig.outside.count("look")), (ContainerStatus::Paused, looks));
+    assert_eq!(
+        (rig.container(id).await.unwrap().status(), rig.outside.count("look")),
+        (ContainerStatus::Paused, looks)
+    );
 
     rig.outside.hang();
     rig.until("unknown", |view| (health(view, bay).0 == Health::Unknown).then_some(())).await;
@@ -152,7 +178,9 @@ async fn a_container_is_not_shown_as_running_while_its_engine_is_silent() {
     let rig = Fixture::new().await;
     let id = rig.created_container(rig.bay().await).await;
     rig.act(id, model::operation::Kind::ContainerStart).await;
-    let has = |view: &dyn View, status| model::container::query::by_id(view, id).unwrap().filter(|record| record.status() == status);
+    let has = |view: &dyn View, status| {
+        model::container::query::by_id(view, id).unwrap().filter(|record| record.status() == status)
+    };
     rig.outside.hang();
     assert!(rig.until("unknown", |view| has(view, ContainerStatus::Unknown)).await.status_reason.is_some());
     rig.outside.heal();
@@ -208,7 +236,11 @@ async fn bay_with_an_open_operation_resumes_before_idle_bays_are_polled() {
     let rig = rig.crash().await;
     called(&rig.outside, "create", 2).await;
     let calls = rig.outside.journal().split_off(before);
-    let looks = calls.iter().take_while(|called| called.what != "create").filter(|called| called.what == "look").count();
+    let looks = calls
+        .iter()
+        .take_while(|called| called.what != "create")
+        .filter(|called| called.what == "look")
+        .count();
     assert!((1..40).contains(&looks), "its own look comes first, but not everybody's: {looks}");
     assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
     sleep(Duration::from_secs(3)).await;
@@ -227,7 +259,11 @@ async fn health_is_unknown_until_polling_resumes() {
     }
     let disk = group.kill(owner.member).await;
     sleep(Duration::from_secs(50)).await;
-    assert_eq!(group.view(|view| health(view, bay)).await.0, Health::Healthy, "not at once: a restart is no matter for anybody");
+    assert_eq!(
+        group.view(|view| health(view, bay)).await.0,
+        Health::Healthy,
+        "not at once: a restart is no matter for anybody"
+    );
     sleep(Duration::from_secs(30)).await;
     let (now, why) = group.view(|view| health(view, bay)).await;
     assert!(now == Health::Unknown && why.starts_with("the cluster is not being polled: "), "{now:?} {why}");
@@ -238,7 +274,11 @@ async fn health_is_unknown_until_polling_resumes() {
 
 /// A member's orphan report: kinds and clusters, and the drivers that could not be listed.
 async fn strays(rig: &Fixture) -> (Vec<(String, ClusterId)>, Vec<String>) {
-    let answer = rig.handle.call(rig.member(), method::STRAYS, Bytes::new(), Instant::now() + Duration::from_secs(30)).await.unwrap();
+    let answer = rig
+        .handle
+        .call(rig.member(), method::STRAYS, Bytes::new(), Instant::now() + Duration::from_secs(30))
+        .await
+        .unwrap();
     let OrphanReport { things, unseen } = OrphanReport::decode(answer).unwrap();
     (things.into_iter().map(|thing| (thing.what, thing.cluster)).collect(), unseen)
 }
@@ -256,7 +296,8 @@ async fn orphans_of_unknown_bays_are_reported_and_kept() {
     assert_eq!(strays(&rig).await, (left.clone(), vec![]));
     sleep(Duration::from_secs(120)).await;
     assert_eq!(strays(&rig).await.0, left, "nobody owns it, so nobody removes it");
-    rig.outside.script("provision.tagged", ScriptedFault::Fails(Error::Broken("connection refused".to_owned())));
+    rig.outside
+        .script("provision.tagged", ScriptedFault::Fails(Error::Broken("connection refused".to_owned())));
     assert_eq!(strays(&rig).await, (vec![], vec!["local: connection refused".to_owned()]));
 }
 
@@ -274,13 +315,21 @@ async fn container_from_after_the_backup_is_reported_and_kept() {
     sleep(Duration::from_secs(120)).await;
     let new_epoch = rig.read(epoch).await;
     assert!(new_epoch > last_index, "the old group may have used any epoch up to its last index");
-    assert_eq!((rig.outside.containers().len(), strays(&rig).await.0), (2, vec![("container".to_owned(), bay)]));
+    assert_eq!(
+        (rig.outside.containers().len(), strays(&rig).await.0),
+        (2, vec![("container".to_owned(), bay)])
+    );
 
-    let own = drivers_core::Mark { cluster: bay, epoch: new_epoch, operation: model::id::OperationId::default() };
+    let own =
+        drivers_core::Mark { cluster: bay, epoch: new_epoch, operation: model::id::OperationId::default() };
     let id = ContainerId::new(rig.uuid());
     rig.outside.world(|world| world.create(&own, id, "late"));
     sleep(Duration::from_secs(120)).await;
-    assert_eq!((rig.outside.containers().len(), rig.metrics.counts().orphans), (2, 1), "the new owner's own orphan is still removed");
+    assert_eq!(
+        (rig.outside.containers().len(), rig.metrics.counts().orphans),
+        (2, 1),
+        "the new owner's own orphan is still removed"
+    );
 }
 
 #[tokio::test(start_paused = true)]

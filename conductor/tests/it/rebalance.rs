@@ -60,7 +60,11 @@ async fn rebalance_request_survives_a_leader_change() {
     assert_eq!(spread(&group).await, [8, 7, 6], "it was moved before anything could be forgotten");
     sleep(Duration::from_secs(20)).await;
     assert_eq!(spread(&group).await, [7, 7, 7]);
-    assert_eq!(group.view(|view| meta::balance_spec(view).unwrap()).await, 0, "what is fulfilled is wished for no longer");
+    assert_eq!(
+        group.view(|view| meta::balance_spec(view).unwrap()).await,
+        0,
+        "what is fulfilled is wished for no longer"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -73,7 +77,14 @@ async fn the_owner_of_a_cluster_that_grows_gives_up_others() {
     assert_eq!(spread(&group).await, [7, 7, 7]);
     let id = group.view(|view| ownership::query::by_member(view, MemberId(3), 1).unwrap()).await[0].cluster;
     let operation = OperationId::new(uuid::Uuid::from_u128(1));
-    group.write(Command::ClusterUpdate(ClusterUpdate { id, node_count: Some(61), operation, ..ClusterUpdate::default() })).await;
+    group
+        .write(Command::ClusterUpdate(ClusterUpdate {
+            id,
+            node_count: Some(61),
+            operation,
+            ..ClusterUpdate::default()
+        }))
+        .await;
     sleep(Duration::from_secs(60)).await;
     // Its work is now that of six clusters.
     assert_eq!(spread(&group).await, [9, 8, 4]);

@@ -24,7 +24,13 @@ async fn called(rig: &Fixture, what: &str, times: usize) {
 
 async fn resize(rig: &Fixture, id: ClusterId, node_count: u32) -> OperationId {
     let operation = OperationId::new(rig.uuid());
-    rig.done(Command::ClusterUpdate(ClusterUpdate { id, node_count: Some(node_count), operation, ..ClusterUpdate::default() })).await;
+    rig.done(Command::ClusterUpdate(ClusterUpdate {
+        id,
+        node_count: Some(node_count),
+        operation,
+        ..ClusterUpdate::default()
+    }))
+    .await;
     operation
 }
 
@@ -51,7 +57,11 @@ async fn a_call_whose_operation_is_cancelled_is_dropped_and_the_next_one_runs() 
     rig.done(Command::OperationCancel(OperationCancel { operation: start })).await;
     let cancelled = Instant::now();
     assert_eq!(rig.act(id, Kind::ContainerStop).await.state(), State::Succeeded);
-    assert!(cancelled.elapsed() > Duration::from_secs(14), "the dropped call could still act for {:?} only", cancelled.elapsed());
+    assert!(
+        cancelled.elapsed() > Duration::from_secs(14),
+        "the dropped call could still act for {:?} only",
+        cancelled.elapsed()
+    );
     let ended = rig.ended(start).await;
     assert_eq!((ended.state(), ended.steps[0].outcome()), (State::Cancelled, StepOutcome::Unknown));
 }
@@ -102,7 +112,10 @@ async fn refused_deletion_can_be_forced_and_lists_leftovers() {
     rig.outside.script("provision.delete", refused());
     let operation = delete(&rig, bay, true).await;
     let ended = rig.ended(operation).await;
-    assert_eq!((ended.state(), ended.reason.as_deref()), (State::Succeeded, Some("forced deletion left 2 resources behind")));
+    assert_eq!(
+        (ended.state(), ended.reason.as_deref()),
+        (State::Succeeded, Some("forced deletion left 2 resources behind"))
+    );
     let left: Vec<_> = ended.left.iter().map(|left| (left.what.as_str(), left.id.as_str())).collect();
     assert_eq!(left, [("local", "network-1"), ("container", "outside-2")]);
     assert_eq!(ended.steps[0].reason.as_deref(), Some("it is locked"));
@@ -113,8 +126,14 @@ async fn refused_deletion_can_be_forced_and_lists_leftovers() {
 async fn a_forced_deletion_names_the_keys_that_it_leaves_in_barbican() {
     // Nothing listens there: the bay has no CA keys, and the deletion never reaches that stage.
     let credentials = Credentials::Application { id: "i".to_owned(), secret: Secret::new("s") };
-    let session = Session::new("http://127.0.0.1:1", credentials, Arc::new(HttpTransport::new(Limits::default(), None).unwrap()));
-    let rig = Fixture::with(Settings { key_store: Some(Arc::new(KeyStore::new(session))), ..Settings::default() }).await;
+    let session = Session::new(
+        "http://127.0.0.1:1",
+        credentials,
+        Arc::new(HttpTransport::new(Limits::default(), None).unwrap()),
+    );
+    let rig =
+        Fixture::with(Settings { key_store: Some(Arc::new(KeyStore::new(session))), ..Settings::default() })
+            .await;
     let bay = rig.bay().await;
     rig.outside.script("provision.delete", ScriptedFault::Fails(Error::Refused("it is locked".to_owned())));
     let ended = rig.ended(delete(&rig, bay, true).await).await;
@@ -153,8 +172,8 @@ async fn panicking_step_is_retried_and_blocks_nothing_else() {
     assert_eq!(rig.outside.made(), made);
 }
 
-/// A leader paused for longer than a lease finds all members silent, including itself. It must grant leases again even though no member can
-/// take over their clusters.
+/// A leader paused for longer than a lease finds all members silent, including itself. It must grant leases
+/// again even though no member can take over their clusters.
 #[tokio::test(start_paused = true)]
 async fn paused_leader_resumes_granting_leases() {
     let rig = Fixture::new().await;

@@ -7,7 +7,8 @@ use model::{
     Command,
     cluster::Status,
     command::{
-        ClusterResize, ClusterRotate, ClusterUpdate, ClusterUpgrade, NodeGroupCreate, NodeGroupDelete, OperationPause, OperationRetry,
+        ClusterResize, ClusterRotate, ClusterUpdate, ClusterUpgrade, NodeGroupCreate, NodeGroupDelete,
+        OperationPause, OperationRetry,
     },
     id::{ClusterId, NodeGroupId, OperationId},
     nodegroup::{self, NodeGroup},
@@ -22,11 +23,18 @@ use crate::{
     scripted::{RecordedCall, ScriptedFault},
 };
 
-const NAMES: [&str; 5] = ["default-worker-002", "default-worker-003", "default-worker-004", "default-worker-005", "default-worker-006"];
+const NAMES: [&str; 5] = [
+    "default-worker-002",
+    "default-worker-003",
+    "default-worker-004",
+    "default-worker-005",
+    "default-worker-006",
+];
 
 /// A bay of one master and five workers.
 async fn racks(rig: &Fixture, labels: &[(&str, &str)]) -> ClusterId {
-    let labels: BTreeMap<_, _> = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+    let labels: BTreeMap<_, _> =
+        labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let (bay, operation) = rig.begin_racks(5, labels).await;
     assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
     assert_eq!(names(rig, bay), [&["default-master-001"], &NAMES[..]].concat());
@@ -37,10 +45,17 @@ fn names(rig: &Fixture, bay: ClusterId) -> Vec<String> {
     rig.outside.machines(bay).into_iter().map(|machine| machine.name).collect()
 }
 
-async fn resize(rig: &Fixture, id: ClusterId, node_count: u32, remove: &[&str], max_batch_size: u32) -> OperationId {
+async fn resize(
+    rig: &Fixture,
+    id: ClusterId,
+    node_count: u32,
+    remove: &[&str],
+    max_batch_size: u32,
+) -> OperationId {
     let operation = OperationId::new(rig.uuid());
     let remove = remove.iter().map(|name| (*name).to_owned()).collect();
-    let command = ClusterResize { id, node_count, remove, max_batch_size, operation, ..ClusterResize::default() };
+    let command =
+        ClusterResize { id, node_count, remove, max_batch_size, operation, ..ClusterResize::default() };
     rig.done(Command::ClusterResize(command)).await;
     operation
 }
@@ -48,7 +63,14 @@ async fn resize(rig: &Fixture, id: ClusterId, node_count: u32, remove: &[&str], 
 async fn upgrade(rig: &Fixture, id: ClusterId, max_batch_size: u32) -> OperationId {
     let template = rig.template(TemplateSpec { image_id: "next".to_owned(), ..swarm() }).await;
     let operation = OperationId::new(rig.uuid());
-    rig.done(Command::ClusterUpgrade(ClusterUpgrade { id, template, max_batch_size, operation, ..ClusterUpgrade::default() })).await;
+    rig.done(Command::ClusterUpgrade(ClusterUpgrade {
+        id,
+        template,
+        max_batch_size,
+        operation,
+        ..ClusterUpgrade::default()
+    }))
+    .await;
     operation
 }
 
@@ -80,8 +102,16 @@ async fn named_nodes_are_removed_in_batches_across_owner_crashes() {
     }
     let ended = rig.ended(operation).await;
     assert_eq!((ended.state(), ended.reason.as_deref()), (State::Succeeded, None));
-    assert_eq!(names(&rig, bay), ["default-master-001", NAMES[3]], "those that were named, and then the youngest");
-    assert_eq!(rig.outside.gone(bay), [NAMES[0], NAMES[1], NAMES[2], NAMES[4]], "batches in the order of the records");
+    assert_eq!(
+        names(&rig, bay),
+        ["default-master-001", NAMES[3]],
+        "those that were named, and then the youngest"
+    );
+    assert_eq!(
+        rig.outside.gone(bay),
+        [NAMES[0], NAMES[1], NAMES[2], NAMES[4]],
+        "batches in the order of the records"
+    );
     assert_eq!(rig.outside.most_out(bay), 2);
     assert_eq!(ended.roll.unwrap().batches, 2);
 }
@@ -96,12 +126,21 @@ async fn upgrade_pauses_between_batches_and_resumes() {
     sleep(RACKS.outage * 2).await;
     rig = rig.crash().await;
     sleep(Duration::from_secs(60)).await;
-    let upgraded = |rig: &Fixture| rig.outside.machines(bay).iter().filter(|machine| machine.image.as_deref() == Some("next")).count();
+    let upgraded = |rig: &Fixture| {
+        rig.outside.machines(bay).iter().filter(|machine| machine.image.as_deref() == Some("next")).count()
+    };
     let paused = operation(&rig, id).await;
-    assert_eq!((upgraded(&rig), paused.roll.clone().unwrap().done, paused.open_step()), (3, 3, None), "the batch that was begun, no more");
+    assert_eq!(
+        (upgraded(&rig), paused.roll.clone().unwrap().done, paused.open_step()),
+        (3, 3, None),
+        "the batch that was begun, no more"
+    );
     rig.done(Command::OperationPause(OperationPause { operation: id, paused: false })).await;
     assert_eq!(rig.ended(id).await.state(), State::Succeeded);
-    assert_eq!((upgraded(&rig), rig.outside.most_out(bay), rig.outside.count("fleet.upgrade") > 0), (6, 2, true));
+    assert_eq!(
+        (upgraded(&rig), rig.outside.most_out(bay), rig.outside.count("fleet.upgrade") > 0),
+        (6, 2, true)
+    );
     assert_eq!(rig.cluster(bay).await.unwrap().status(), Status::UpdateComplete);
 }
 
@@ -132,7 +171,11 @@ async fn upgrade_stops_when_it_breaks_nodes() {
     sleep(Duration::from_secs(100)).await;
     assert!(rig.outside.most_out(bay) <= 3, "one master, and what was down already");
     let ended = rig.ended(id).await;
-    assert_eq!(ended.state(), State::Succeeded, "machines that are down come first, and are well again when they are rebuilt");
+    assert_eq!(
+        ended.state(),
+        State::Succeeded,
+        "machines that are down come first, and are well again when they are rebuilt"
+    );
     assert_eq!(rig.outside.most_out(bay), 3);
 }
 
@@ -158,7 +201,10 @@ async fn a_batch_is_not_done_until_its_nodes_were_observed() {
         rig.outside.script("look", ScriptedFault::Fails(Error::Broken("connection refused".to_owned())));
     }
     sleep(Duration::from_secs(30)).await;
-    assert_eq!((operation(&rig, id).await.roll.unwrap().done, rig.outside.gone(bay)), (0, vec![NAMES[0].to_owned()]));
+    assert_eq!(
+        (operation(&rig, id).await.roll.unwrap().done, rig.outside.gone(bay)),
+        (0, vec![NAMES[0].to_owned()])
+    );
     rig.outside.heal();
     assert_eq!(rig.ended(id).await.state(), State::Succeeded);
 }
@@ -171,14 +217,18 @@ async fn a_late_call_of_a_batch_is_waited_out_before_the_next_batch() {
     let id = resize(&rig, bay, 3, &[NAMES[0], NAMES[1]], 1).await;
     let ended = rig.ended(id).await;
     assert_eq!(ended.state(), State::Succeeded);
-    assert_eq!((rig.outside.most_out(bay), rig.outside.gone(bay)), (1, vec![NAMES[0].to_owned(), NAMES[1].to_owned()]));
+    assert_eq!(
+        (rig.outside.most_out(bay), rig.outside.gone(bay)),
+        (1, vec![NAMES[0].to_owned(), NAMES[1].to_owned()])
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn failed_batch_ends_the_operation_and_is_retried_first() {
     let rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
-    rig.outside.script("nodes.remove", ScriptedFault::Fails(Error::Refused("the server is locked".to_owned())));
+    rig.outside
+        .script("nodes.remove", ScriptedFault::Fails(Error::Refused("the server is locked".to_owned())));
     let id = resize(&rig, bay, 4, &[NAMES[1]], 1).await;
     let failed = rig.ended(id).await;
     assert_eq!((failed.state(), failed.reason.as_deref()), (State::Failed, Some("the server is locked")));
@@ -209,12 +259,17 @@ async fn missing_node_is_replaced_once_across_owner_crashes() {
     sleep(Duration::from_secs(180)).await;
     assert_eq!(rig.outside.count("nodes.replace"), 0, "it came back in time");
     rig.outside.set_ready(bay, NAMES[1], false);
-    rig.until("it is seen", |view| model::node::query::of_cluster(view, bay).unwrap().into_iter().find(|node| node.not_ready).map(drop))
-        .await;
+    rig.until("it is seen", |view| {
+        model::node::query::of_cluster(view, bay).unwrap().into_iter().find(|node| node.not_ready).map(drop)
+    })
+    .await;
     rig = rig.crash().await;
     let heal = rig
         .until("it is being replaced", |view| {
-            operation::query::open(view, bay).unwrap().into_iter().find(|operation| operation.kind() == Kind::ClusterHeal)
+            operation::query::open(view, bay)
+                .unwrap()
+                .into_iter()
+                .find(|operation| operation.kind() == Kind::ClusterHeal)
         })
         .await;
     batch(&rig, heal.id, 1, "nodes.replace").await;
@@ -246,8 +301,10 @@ async fn failed_node_of_an_undeletable_bay_causes_no_log_writes() {
     let deletion = rig.begin_delete(bay).await;
     assert_eq!(rig.ended(deletion).await.state(), State::Failed);
     rig.outside.set_ready(bay, NAMES[1], false);
-    rig.until("it is seen", |view| model::node::query::of_cluster(view, bay).unwrap().into_iter().find(|node| node.not_ready).map(drop))
-        .await;
+    rig.until("it is seen", |view| {
+        model::node::query::of_cluster(view, bay).unwrap().into_iter().find(|node| node.not_ready).map(drop)
+    })
+    .await;
     sleep(Duration::from_secs(300)).await;
     let before = rig.handle.status().applied;
     sleep(Duration::from_secs(100)).await;
@@ -268,7 +325,13 @@ async fn grouped_nodes_pass_the_contract() {
     };
     tokio::time::pause();
     drivers_contract::nodes(&registry, &desired, 1).await.unwrap();
-    drivers_contract::without_nodes(&registry, &drivers_core::DesiredCluster { driver: "local".to_owned(), ..desired }, 1).await.unwrap();
+    drivers_contract::without_nodes(
+        &registry,
+        &drivers_core::DesiredCluster { driver: "local".to_owned(), ..desired },
+        1,
+    )
+    .await
+    .unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -278,7 +341,14 @@ async fn node_groups_are_created_and_deleted_across_owner_crashes() {
     let group = NodeGroupId::new(rig.uuid());
     let made = OperationId::new(rig.uuid());
     let gone = OperationId::new(rig.uuid());
-    let spec = NodeGroup { id: group, cluster: bay, name: "gpu".to_owned(), role: "gpu".to_owned(), node_count: 2, ..NodeGroup::default() };
+    let spec = NodeGroup {
+        id: group,
+        cluster: bay,
+        name: "gpu".to_owned(),
+        role: "gpu".to_owned(),
+        node_count: 2,
+        ..NodeGroup::default()
+    };
     rig.done(Command::NodeGroupCreate(NodeGroupCreate { group: spec, operation: made, warning: None })).await;
     assert_eq!(rig.ended(made).await.state(), State::Succeeded);
     assert_eq!(names(&rig, bay)[6..], ["gpu-007", "gpu-008"]);
@@ -287,7 +357,8 @@ async fn node_groups_are_created_and_deleted_across_owner_crashes() {
         (seen.iter().filter(|node| node.group.as_deref() == Some("gpu")).count() == 2).then_some(())
     })
     .await;
-    rig.done(Command::NodeGroupDelete(NodeGroupDelete { id: group, expected_revision: 0, operation: gone })).await;
+    rig.done(Command::NodeGroupDelete(NodeGroupDelete { id: group, expected_revision: 0, operation: gone }))
+        .await;
     batch(&rig, gone, 1, "nodes.remove").await;
     rig = rig.crash().await;
     assert_eq!(rig.ended(gone).await.state(), State::Succeeded);
@@ -302,15 +373,28 @@ async fn failed_node_in_a_deleting_group_is_skipped_and_hides_no_other() {
     let group = NodeGroupId::new(rig.uuid());
     let made = OperationId::new(rig.uuid());
     let gone = OperationId::new(rig.uuid());
-    let spec = NodeGroup { id: group, cluster: bay, name: "gpu".to_owned(), role: "gpu".to_owned(), node_count: 1, ..NodeGroup::default() };
+    let spec = NodeGroup {
+        id: group,
+        cluster: bay,
+        name: "gpu".to_owned(),
+        role: "gpu".to_owned(),
+        node_count: 1,
+        ..NodeGroup::default()
+    };
     rig.done(Command::NodeGroupCreate(NodeGroupCreate { group: spec, operation: made, warning: None })).await;
     assert_eq!(rig.ended(made).await.state(), State::Succeeded);
     rig.until("its machine is seen", |view| {
-        model::node::query::of_cluster(view, bay).unwrap().into_iter().find(|node| node.group.as_deref() == Some("gpu")).map(drop)
+        model::node::query::of_cluster(view, bay)
+            .unwrap()
+            .into_iter()
+            .find(|node| node.group.as_deref() == Some("gpu"))
+            .map(drop)
     })
     .await;
-    rig.outside.script("nodes.remove", ScriptedFault::Fails(Error::Refused("the server is locked".to_owned())));
-    rig.done(Command::NodeGroupDelete(NodeGroupDelete { id: group, expected_revision: 0, operation: gone })).await;
+    rig.outside
+        .script("nodes.remove", ScriptedFault::Fails(Error::Refused("the server is locked".to_owned())));
+    rig.done(Command::NodeGroupDelete(NodeGroupDelete { id: group, expected_revision: 0, operation: gone }))
+        .await;
     assert_eq!(rig.ended(gone).await.state(), State::Failed);
     rig.outside.set_ready(bay, "gpu-007", false);
     sleep(Duration::from_secs(100)).await;
@@ -327,12 +411,21 @@ async fn rollback_removes_nodes_of_a_failed_scale_up() {
     rig.outside.script("provision.update", ScriptedFault::Fails(Error::Refused("no room".to_owned())));
     let grow = OperationId::new(rig.uuid());
     let back = OperationId::new(rig.uuid());
-    let update = ClusterUpdate { id: bay, node_count: Some(7), operation: grow, rollback: Some(back), ..ClusterUpdate::default() };
+    let update = ClusterUpdate {
+        id: bay,
+        node_count: Some(7),
+        operation: grow,
+        rollback: Some(back),
+        ..ClusterUpdate::default()
+    };
     rig.done(Command::ClusterUpdate(update)).await;
     assert_eq!(rig.ended(grow).await.state(), State::Failed);
     let ended = rig.ended(back).await;
     assert_eq!((ended.state(), ended.rollback_of), (State::Succeeded, Some(grow)));
     let cluster = rig.cluster(bay).await.unwrap();
-    assert_eq!((cluster.status(), cluster.status_reason.as_deref()), (Status::RollbackComplete, Some("no room")));
+    assert_eq!(
+        (cluster.status(), cluster.status_reason.as_deref()),
+        (Status::RollbackComplete, Some("no room"))
+    );
     assert_eq!(names(&rig, bay)[1..], NAMES);
 }

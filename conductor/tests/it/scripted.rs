@@ -1,4 +1,5 @@
-//! A scripted in-memory engine and provisioner, with unique names, a journal of all calls, and injectable faults.
+//! A scripted in-memory engine and provisioner, with unique names, a journal of all calls, and injectable
+//! faults.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -9,9 +10,10 @@ use std::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use drivers_core::{
-    About, Access, Caller, Connector, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Error, Execution, Hint, LogOptions, Mark,
-    ObservedContainer, ObservedEngine, ObservedNode, ObservedWorkload, Phase, Progress, Provisioned, Provisioner, Registry, Snapshots,
-    TaggedResource, Trust, Upkeep, Volumes, Watch, WorkloadName,
+    About, Access, Caller, Connector, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Error,
+    Execution, Hint, LogOptions, Mark, ObservedContainer, ObservedEngine, ObservedNode, ObservedWorkload,
+    Phase, Progress, Provisioned, Provisioner, Registry, Snapshots, TaggedResource, Trust, Upkeep, Volumes,
+    Watch, WorkloadName,
 };
 use futures::{
     FutureExt, StreamExt,
@@ -120,14 +122,21 @@ pub(crate) struct ScriptedBackend {
 
 impl ScriptedBackend {
     pub(crate) fn registry(&self) -> Registry {
-        let registry = self.world(|world| world.cloud.as_ref().map_or_else(|| Registry::new(drivers::CATALOG), |cloud| cloud.registry()));
+        let registry = self.world(|world| {
+            world.cloud.as_ref().map_or_else(|| Registry::new(drivers::CATALOG), |cloud| cloud.registry())
+        });
         let mut registry = registry.with_provisioner("local", Arc::new(self.clone()));
         for profile in [fleet::INSTANT, fleet::RACKS, fleet::KUBERNETES] {
-            registry = registry.with_provisioner(profile.driver, Arc::new(FleetProvisioner { backend: self.clone(), profile }));
+            registry = registry.with_provisioner(
+                profile.driver,
+                Arc::new(FleetProvisioner { backend: self.clone(), profile }),
+            );
         }
         let registry = registry.with_provisioner("secured", Arc::new(Secured(self.clone())));
         let registry = registry.with_trusts(Arc::new(self.clone()));
-        registry.with_connector("swarm", Arc::new(self.clone())).with_connector("kubernetes", Arc::new(self.clone()))
+        registry
+            .with_connector("swarm", Arc::new(self.clone()))
+            .with_connector("kubernetes", Arc::new(self.clone()))
     }
 
     pub(crate) fn world<T>(&self, work: impl FnOnce(&mut World) -> T) -> T {
@@ -392,7 +401,8 @@ impl Provisioner for ScriptedBackend {
     }
     async fn update(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         let id = cluster.id;
-        self.call("provision.update", mark.epoch, move |world| Ok(Progress::Done(world.provisioned(id)))).await
+        self.call("provision.update", mark.epoch, move |world| Ok(Progress::Done(world.provisioned(id))))
+            .await
     }
     async fn delete(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         let id = cluster.id;
@@ -406,9 +416,16 @@ impl Provisioner for ScriptedBackend {
     }
     async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
         self.call("provision.tagged", 0, |world| {
-            let networks = world.networks.iter().map(|(cluster, number)| (*cluster, "network", format!("network-{number}")));
-            let containers = world.containers.values().map(|seen| (seen.cluster, "container", seen.external_id.clone()));
-            Ok(networks.chain(containers).map(|(cluster, what, id)| TaggedResource { cluster, what, name: String::new(), id }).collect())
+            let networks = world
+                .networks
+                .iter()
+                .map(|(cluster, number)| (*cluster, "network", format!("network-{number}")));
+            let containers =
+                world.containers.values().map(|seen| (seen.cluster, "container", seen.external_id.clone()));
+            Ok(networks
+                .chain(containers)
+                .map(|(cluster, what, id)| TaggedResource { cluster, what, name: String::new(), id })
+                .collect())
         })
         .await
     }
@@ -465,7 +482,12 @@ impl Volumes for ScriptedBackend {
         self.attach(mark, container).await
     }
 
-    async fn remove_volumes(&self, mark: &Mark, _cluster: &DesiredCluster, container: &DesiredContainer) -> Result<Progress<()>, Error> {
+    async fn remove_volumes(
+        &self,
+        mark: &Mark,
+        _cluster: &DesiredCluster,
+        container: &DesiredContainer,
+    ) -> Result<Progress<()>, Error> {
         self.release(mark, container.id).await
     }
 }
@@ -477,11 +499,19 @@ impl Upkeep for ScriptedBackend {
         Ok(Vec::new())
     }
 
-    async fn condition(&self, _: Option<u64>, _: &DesiredCluster) -> Result<Option<drivers_core::provision::Condition>, Error> {
+    async fn condition(
+        &self,
+        _: Option<u64>,
+        _: &DesiredCluster,
+    ) -> Result<Option<drivers_core::provision::Condition>, Error> {
         Ok(None)
     }
 
-    async fn survey(&self, _: u64, cluster: &DesiredCluster) -> Result<model::cluster::resync::Findings, Error> {
+    async fn survey(
+        &self,
+        _: u64,
+        cluster: &DesiredCluster,
+    ) -> Result<model::cluster::resync::Findings, Error> {
         Err(cluster.unsupported("resync"))
     }
 }
@@ -494,12 +524,19 @@ impl ScriptedBackend {
 }
 
 impl Connector for ScriptedBackend {
-    fn connect(&self, cluster: &DesiredCluster, _provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+    fn connect(
+        &self,
+        cluster: &DesiredCluster,
+        _provisioned: &Provisioned,
+    ) -> Result<Arc<dyn Engine>, Error> {
         self.world(|world| world.shown.insert(cluster.id, cluster.access.clone()));
         if [fleet::KUBERNETES.driver, drivers_openstack::NAME].contains(&cluster.driver.as_str()) {
             return Ok(Arc::new(FleetEngine { backend: self.clone(), cluster: cluster.id }));
         }
-        Ok(Arc::new(Self { stream: self.world(|world| world.separate_streams).then_some(cluster.id), ..self.clone() }))
+        Ok(Arc::new(Self {
+            stream: self.world(|world| world.separate_streams).then_some(cluster.id),
+            ..self.clone()
+        }))
     }
 }
 
@@ -508,18 +545,24 @@ impl Engine for ScriptedBackend {
     fn watch(&self) -> Option<Watch> {
         let hints = self.world(|world| world.hints.clone())?;
         let opened = stream::once(async move { hints.subscribe() });
-        let told = opened.flat_map(|told| stream::unfold(told, |mut told| async move { Some((Ok(told.recv().await.ok()?), told)) }));
+        let told = opened.flat_map(|told| {
+            stream::unfold(told, |mut told| async move { Some((Ok(told.recv().await.ok()?), told)) })
+        });
         Some(Watch { endpoint: format!("memory://{:?}", self.stream), hints: told.boxed() })
     }
     async fn look(&self) -> Result<ObservedEngine, Error> {
         self.call("look", 0, |world| {
-            let words = if world.flapping == 0 { "ok".to_owned() } else { format!("trouble {}", world.flapping) };
+            let words =
+                if world.flapping == 0 { "ok".to_owned() } else { format!("trouble {}", world.flapping) };
             world.flapping += usize::from(world.flapping != 0);
             Ok(ObservedEngine {
                 coe_version: Some("27.0".to_owned()),
                 health: Some(if words == "ok" { Health::Healthy } else { Health::Unhealthy }),
                 health_reason: BTreeMap::from([("api".to_owned(), words)]),
-                nodes: [node("host", true)].into_iter().chain(world.reported_down.iter().map(|name| node(name, false))).collect(),
+                nodes: [node("host", true)]
+                    .into_iter()
+                    .chain(world.reported_down.iter().map(|name| node(name, false)))
+                    .collect(),
                 ..ObservedEngine::default()
             })
         })
@@ -529,8 +572,10 @@ impl Engine for ScriptedBackend {
         self.world(|world| world.recent_look.clone())
     }
     async fn containers(&self, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
-        self.call("containers", 0, move |world| Ok(world.containers.values().filter(|seen| seen.cluster == cluster).cloned().collect()))
-            .await
+        self.call("containers", 0, move |world| {
+            Ok(world.containers.values().filter(|seen| seen.cluster == cluster).cloned().collect())
+        })
+        .await
     }
     async fn container(&self, id: ContainerId) -> Result<Option<ObservedContainer>, Error> {
         self.call("container", 0, move |world| Ok(world.containers.get(&id).cloned())).await
@@ -557,20 +602,40 @@ impl Engine for ScriptedBackend {
         })
         .await
     }
-    async fn logs(&self, _id: ContainerId, _options: &LogOptions) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
+    async fn logs(
+        &self,
+        _id: ContainerId,
+        _options: &LogOptions,
+    ) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
         Ok(stream::iter([Ok(Bytes::from_static(b"one\n")), Ok(Bytes::from_static(b"two\n"))]).boxed())
     }
     async fn workloads(&self, cluster: ClusterId) -> Result<Vec<ObservedWorkload>, Error> {
-        Ok(self.world(|world| world.workloads.values().map(|(seen, _)| seen.clone()).filter(|seen| seen.cluster == cluster).collect()))
+        Ok(self.world(|world| {
+            world
+                .workloads
+                .values()
+                .map(|(seen, _)| seen.clone())
+                .filter(|seen| seen.cluster == cluster)
+                .collect()
+        }))
     }
-    async fn apply(&self, mark: &Mark, workload: &DesiredWorkload) -> Result<Progress<ObservedWorkload>, Error> {
+    async fn apply(
+        &self,
+        mark: &Mark,
+        workload: &DesiredWorkload,
+    ) -> Result<Progress<ObservedWorkload>, Error> {
         let mark = *mark;
         let id = workload.id;
         let name = workload.name.clone();
         self.call("apply", mark.epoch, move |world| Ok(Progress::Done(world.apply(&mark, id, name)))).await
     }
     /// As with real engines, the deletion completes one poll later.
-    async fn withdraw(&self, mark: &Mark, id: WorkloadId, _name: &WorkloadName) -> Result<Progress<()>, Error> {
+    async fn withdraw(
+        &self,
+        mark: &Mark,
+        id: WorkloadId,
+        _name: &WorkloadName,
+    ) -> Result<Progress<()>, Error> {
         self.call("withdraw", mark.epoch, move |world| {
             let working = Progress::Working { poll_after: Duration::from_secs(1) };
             Ok(match world.workloads.get_mut(&id) {
@@ -590,6 +655,9 @@ impl Engine for ScriptedBackend {
         let output = Bytes::from(format!("ran {command}\n"));
         self.call("execute", mark.epoch, move |_| Ok(())).await?;
         let rest = stream::pending().take(self.world(|world| world.endless_commands).into());
-        Ok(Execution { output: stream::iter([Ok(output)]).chain(rest).boxed(), exit: async { Ok(Some(3)) }.boxed() })
+        Ok(Execution {
+            output: stream::iter([Ok(output)]).chain(rest).boxed(),
+            exit: async { Ok(Some(3)) }.boxed(),
+        })
     }
 }

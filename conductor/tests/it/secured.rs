@@ -5,7 +5,10 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use certificates::CertificateAuthority;
 use conductor::Settings;
-use drivers_core::{Access, Credentials, DesiredCluster, Error, Identity, Mark, Progress, Provisioned, Provisioner, TaggedResource};
+use drivers_core::{
+    Access, Credentials, DesiredCluster, Error, Identity, Mark, Progress, Provisioned, Provisioner,
+    TaggedResource,
+};
 use model::{
     Command, View,
     cluster::{self, Health, Observed},
@@ -70,7 +73,12 @@ impl Provisioner for Secured {
 
 #[async_trait]
 impl Credentials for Secured {
-    async fn rotate(&self, mark: &Mark, _cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
+    async fn rotate(
+        &self,
+        mark: &Mark,
+        _cluster: &DesiredCluster,
+        _credentials: u64,
+    ) -> Result<Progress<()>, Error> {
         self.0.call("rotate", mark.epoch, |_| Ok(Progress::Done(()))).await
     }
 }
@@ -88,7 +96,15 @@ impl Bay {
         let id = ClusterId::new(Uuid::from_u128(7));
         let keyring = Keyring::read(Keyring::generate().unwrap().text().unwrap()).unwrap();
         let (key, wrapped) = keyring.new_data_key("", *id.bytes()).unwrap();
-        Self { id, keyring, key, data_key: cluster_secrets::DataKey { wrapped_by: wrapped.by, key: Encrypted { bytes: wrapped.bytes } } }
+        Self {
+            id,
+            keyring,
+            key,
+            data_key: cluster_secrets::DataKey {
+                wrapped_by: wrapped.by,
+                key: Encrypted { bytes: wrapped.bytes },
+            },
+        }
     }
 
     /// Settings of a member that has the key.
@@ -102,11 +118,21 @@ impl Bay {
     }
 
     fn ca_valid_for(&self, days: u64) -> (Secrets, String) {
-        let made = CertificateAuthority::with_validity("bay", FixedClock.now_ms(), Duration::from_secs(days * 86_400)).unwrap();
+        let made = CertificateAuthority::with_validity(
+            "bay",
+            FixedClock.now_ms(),
+            Duration::from_secs(days * 86_400),
+        )
+        .unwrap();
         let encrypted = |purpose: Purpose| cluster_secrets::CertificateAuthority {
             purpose: purpose.into(),
             certificate: made.certificate_pem().to_owned(),
-            key: Encrypted { bytes: self.key.encrypt(&purpose.field(), &Secret::from(made.key().pem().to_owned())).unwrap() },
+            key: Encrypted {
+                bytes: self
+                    .key
+                    .encrypt(&purpose.field(), &Secret::from(made.key().pem().to_owned()))
+                    .unwrap(),
+            },
         };
         (
             Secrets {
@@ -125,7 +151,9 @@ impl Bay {
 
     /// Waits until the credentials presented to the engine are as expected.
     async fn shown(&self, rig: &Fixture, what: &str, right: impl Fn(&Access) -> bool) {
-        let shown = |_: &dyn View| rig.outside.world(|world| world.shown.get(&self.id).cloned().flatten()).filter(&right).map(drop);
+        let shown = |_: &dyn View| {
+            rig.outside.world(|world| world.shown.get(&self.id).cloned().flatten()).filter(&right).map(drop)
+        };
         rig.until(what, shown).await;
     }
 }
@@ -135,7 +163,11 @@ fn is_of(access: &Access, authority: &str, trusted: &[&str]) -> bool {
     let Identity::Certificate { certificate, .. } = &access.identity else { return false };
     let (_, certificate) = parse_x509_pem(certificate.as_bytes()).unwrap();
     let (_, signer) = parse_x509_pem(authority.as_bytes()).unwrap();
-    let signed = certificate.parse_x509().unwrap().verify_signature(Some(signer.parse_x509().unwrap().public_key())).is_ok();
+    let signed = certificate
+        .parse_x509()
+        .unwrap()
+        .verify_signature(Some(signer.parse_x509().unwrap().public_key()))
+        .is_ok();
     signed && access.authority.as_deref() == Some(trusted.join("\n").as_str())
 }
 
@@ -148,7 +180,11 @@ async fn owner_presents_a_certificate_that_it_signed() {
     assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
     bay.shown(&rig, "a certificate", |access| is_of(access, &authority, &[&authority])).await;
     let plain = rig.bay().await;
-    assert_eq!(rig.outside.world(|world| world.shown.get(&plain).cloned()), Some(None), "an endpoint without TLS is shown nothing");
+    assert_eq!(
+        rig.outside.world(|world| world.shown.get(&plain).cloned()),
+        Some(None),
+        "an endpoint without TLS is shown nothing"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -162,11 +198,18 @@ async fn a_rotation_is_followed_phase_by_phase() {
     let word = Arc::new(Notify::new());
     let operation = OperationId::new(rig.uuid());
     rig.outside.script("rotate", ScriptedFault::Held(Arc::clone(&word)));
-    rig.done(Command::ClusterRotate(ClusterRotate { id: bay.id, expected_revision: 0, operation, secrets: Some(secrets) })).await;
+    rig.done(Command::ClusterRotate(ClusterRotate {
+        id: bay.id,
+        expected_revision: 0,
+        operation,
+        secrets: Some(secrets),
+    }))
+    .await;
     bay.shown(&rig, "the old one while both are trusted", |access| is_of(access, &old, &[&old, &new])).await;
     word.notify_one();
     // The backend has dropped the old CA; the end of the rotation is recorded after a poll.
-    bay.shown(&rig, "the new one before its end is recorded", |access| is_of(access, &new, &[&old, &new])).await;
+    bay.shown(&rig, "the new one before its end is recorded", |access| is_of(access, &new, &[&old, &new]))
+        .await;
     assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
     bay.shown(&rig, "the new one alone", |access| is_of(access, &new, &[&new])).await;
 }
@@ -191,7 +234,13 @@ async fn each_ca_expiry_is_reported_once_across_a_crash() {
     for (days, count) in [(91, 1), (60, 2)] {
         let operation = OperationId::new(rig.uuid());
         let secrets = Some(bay.ca_valid_for(days).0);
-        rig.done(Command::ClusterRotate(ClusterRotate { id: bay.id, expected_revision: 0, operation, secrets })).await;
+        rig.done(Command::ClusterRotate(ClusterRotate {
+            id: bay.id,
+            expected_revision: 0,
+            operation,
+            secrets,
+        }))
+        .await;
         let (told, left) = warnings(&rig, &bay).await;
         assert_eq!((told.len(), left), (count, days.cast_signed()), "{told:?}");
     }

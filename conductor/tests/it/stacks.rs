@@ -1,4 +1,5 @@
-//! Clusters of a provisioner like Heat: replacing masters, the IDs of node groups, and what a failed change leaves behind.
+//! Clusters of a provisioner like Heat: replacing masters, the IDs of node groups, and what a failed change
+//! leaves behind.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -29,10 +30,14 @@ async fn begin(rig: &Fixture, labels: &[(&str, &str)]) -> (ClusterId, OperationI
     let mut member = rig.read(|view| member::query::by_number(view, rig.member()).unwrap().unwrap()).await;
     member.drivers.push(INSTANT.driver.to_owned());
     rig.done(Command::MemberStarted(MemberStarted { member })).await;
-    let mut create = rig.rng.creation(INSTANT.driver, rig.template(TemplateSpec { coe: "kubernetes".to_owned(), ..swarm() }).await);
+    let mut create = rig.rng.creation(
+        INSTANT.driver,
+        rig.template(TemplateSpec { coe: "kubernetes".to_owned(), ..swarm() }).await,
+    );
     create.master_count = 3;
     create.spec.master_lb_enabled = true;
-    create.spec.labels = labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+    create.spec.labels =
+        labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     rig.begin_with(create).await
 }
 
@@ -61,7 +66,14 @@ async fn groups(rig: &Fixture, id: ClusterId) -> Vec<NodeGroup> {
 async fn replace_master(rig: &Fixture, id: ClusterId, name: &str) -> OperationId {
     let group = Some(groups(rig, id).await[0].id);
     let operation = OperationId::new(rig.uuid());
-    let resize = ClusterResize { id, group, node_count: 3, remove: vec![name.to_owned()], operation, ..ClusterResize::default() };
+    let resize = ClusterResize {
+        id,
+        group,
+        node_count: 3,
+        remove: vec![name.to_owned()],
+        operation,
+        ..ClusterResize::default()
+    };
     rig.done(Command::ClusterResize(resize)).await;
     operation
 }
@@ -81,7 +93,10 @@ async fn a_failed_master_is_healed_only_while_the_others_are_ready() {
     rig.outside.set_ready(id, "master-0", true);
     sleep(Duration::from_secs(600)).await;
     assert_eq!(servers(&rig, id).await, ["server-1", "server-5", "server-3", "server-4"]);
-    assert_eq!((healings(&rig, id).await, rig.cluster(id).await.unwrap().status()), (1, Status::UpdateComplete));
+    assert_eq!(
+        (healings(&rig, id).await, rig.cluster(id).await.unwrap().status()),
+        (1, Status::UpdateComplete)
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -89,7 +104,10 @@ async fn masters_that_the_provisioner_cannot_replace_are_left_alone_and_block_no
     let (rig, id) = cluster(&HEALING).await;
     rig.outside.fleet(id, |fleet| fleet.profile.fixed_masters = true);
     let refused = rig.ended(replace_master(&rig, id, "master-1").await).await;
-    assert_eq!((refused.state(), refused.failure(), refused.steps.len()), (State::Failed, Failure::Refused, 0));
+    assert_eq!(
+        (refused.state(), refused.failure(), refused.steps.len()),
+        (State::Failed, Failure::Refused, 0)
+    );
     assert!(refused.reason.unwrap().contains("cannot admit a new one"));
     rig.outside.set_ready(id, "master-0", false);
     sleep(Duration::from_secs(300)).await;
@@ -121,10 +139,16 @@ async fn a_replacement_waits_for_a_master_whose_failure_was_not_recorded_yet() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_that_names_magnums_auto_healer_is_polled_and_healed() {
-    let (rig, id) = cluster(&[HEALING[0], HEALING[1], ("auto_healing_controller", "magnum-auto-healer")]).await;
+    let (rig, id) =
+        cluster(&[HEALING[0], HEALING[1], ("auto_healing_controller", "magnum-auto-healer")]).await;
     let health = async || rig.cluster(id).await.unwrap().observed.unwrap().health();
     let report = HealthReport { health: Some(Health::Unhealthy.into()), ..HealthReport::default() };
-    let update = ClusterUpdate { id, health: Some(report), operation: OperationId::new(rig.uuid()), ..ClusterUpdate::default() };
+    let update = ClusterUpdate {
+        id,
+        health: Some(report),
+        operation: OperationId::new(rig.uuid()),
+        ..ClusterUpdate::default()
+    };
     rig.done(Command::ClusterUpdate(update)).await;
     assert_eq!(health().await, Health::Unhealthy, "an agent's report is accepted");
     sleep(Duration::from_secs(100)).await;
@@ -142,13 +166,26 @@ async fn a_cluster_that_names_magnums_auto_healer_is_polled_and_healed() {
 #[tokio::test(start_paused = true)]
 async fn a_node_group_has_its_stack_id_when_its_creation_completes() {
     let (rig, id) = cluster(&[]).await;
-    let ids =
-        async || groups(&rig, id).await.into_iter().filter_map(|group| Some((group.name, group.backend_id?))).collect::<BTreeMap<_, _>>();
-    let expected = |names: &[&str]| names.iter().map(|name| ((*name).to_owned(), format!("stack-{name}"))).collect::<BTreeMap<_, _>>();
+    let ids = async || {
+        groups(&rig, id)
+            .await
+            .into_iter()
+            .filter_map(|group| Some((group.name, group.backend_id?)))
+            .collect::<BTreeMap<_, _>>()
+    };
+    let expected = |names: &[&str]| {
+        names.iter().map(|name| ((*name).to_owned(), format!("stack-{name}"))).collect::<BTreeMap<_, _>>()
+    };
     assert_eq!(ids().await, expected(&["default-worker"]));
     let group = NodeGroupId::new(rig.uuid());
     let operation = OperationId::new(rig.uuid());
-    let group = NodeGroup { id: group, cluster: id, name: "gpu".to_owned(), role: "gpu".to_owned(), ..NodeGroup::default() };
+    let group = NodeGroup {
+        id: group,
+        cluster: id,
+        name: "gpu".to_owned(),
+        role: "gpu".to_owned(),
+        ..NodeGroup::default()
+    };
     rig.done(Command::NodeGroupCreate(NodeGroupCreate { group, operation, warning: None })).await;
     assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
     assert_eq!(ids().await, expected(&["default-worker", "gpu"]));
@@ -162,7 +199,13 @@ async fn the_nodes_that_a_failed_resize_leaves_are_recorded() {
     let (rig, id) = cluster(&[]).await;
     rig.outside.script("provision.update", ScriptedFault::Fails(Error::Refused("quota exceeded".to_owned())));
     let operation = OperationId::new(rig.uuid());
-    rig.done(Command::ClusterResize(ClusterResize { id, node_count: 2, operation, ..ClusterResize::default() })).await;
+    rig.done(Command::ClusterResize(ClusterResize {
+        id,
+        node_count: 2,
+        operation,
+        ..ClusterResize::default()
+    }))
+    .await;
     assert_eq!(rig.ended(operation).await.state(), State::Failed);
     rig.outside.set_ready(id, "worker-1", false);
     sleep(Duration::from_secs(300)).await;
@@ -173,19 +216,30 @@ async fn the_nodes_that_a_failed_resize_leaves_are_recorded() {
 #[tokio::test(start_paused = true)]
 async fn a_create_whose_api_is_unreachable_names_the_remedy() {
     let rig = Fixture::with(conductor::Settings { attempts: 2, ..conductor::Settings::default() }).await;
-    (0..10).for_each(|_| rig.outside.script("look", ScriptedFault::Fails(Error::Broken("no route to host".to_owned()))));
+    (0..10).for_each(|_| {
+        rig.outside.script("look", ScriptedFault::Fails(Error::Broken("no route to host".to_owned())))
+    });
     let (id, operation) = begin(&rig, &[]).await;
     assert_eq!(rig.ended(operation).await.state(), State::Failed);
     let cluster = rig.cluster(id).await.unwrap();
     assert_eq!(cluster.status(), Status::CreateFailed);
     let reason = cluster.status_reason.unwrap();
-    assert!(["no route to host", "memory://", "master_lb_floating_ip_enabled=true"].iter().all(|part| reason.contains(part)), "{reason}");
+    assert!(
+        ["no route to host", "memory://", "master_lb_floating_ip_enabled=true"]
+            .iter()
+            .all(|part| reason.contains(part)),
+        "{reason}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_obstacle_fails_a_change_before_any_node_is_touched() {
     let (rig, id) = cluster(&[]).await;
-    let obstacle = Obstacle { reason: "server-1 is in ERROR".to_owned(), node: Some("server-1".to_owned()), ..Obstacle::default() };
+    let obstacle = Obstacle {
+        reason: "server-1 is in ERROR".to_owned(),
+        node: Some("server-1".to_owned()),
+        ..Obstacle::default()
+    };
     rig.outside.fleet(id, |fleet| fleet.obstacles.push(obstacle));
     let stopped = rig.ended(replace_master(&rig, id, "server-2").await).await;
     assert_eq!(
@@ -199,9 +253,17 @@ async fn an_obstacle_fails_a_change_before_any_node_is_touched() {
 async fn a_step_records_why_it_is_waiting_once_per_reason() {
     let (rig, id) = cluster(&[]).await;
     let operation = OperationId::new(rig.uuid());
-    let step = async || rig.read(|view| operation::query::by_id(view, operation).unwrap().unwrap()).await.steps.pop().unwrap();
+    let step = async || {
+        rig.read(|view| operation::query::by_id(view, operation).unwrap().unwrap()).await.steps.pop().unwrap()
+    };
     rig.outside.fleet(id, |fleet| fleet.stalled = Some(String::new()));
-    rig.done(Command::ClusterResize(ClusterResize { id, node_count: 2, operation, ..ClusterResize::default() })).await;
+    rig.done(Command::ClusterResize(ClusterResize {
+        id,
+        node_count: 2,
+        operation,
+        ..ClusterResize::default()
+    }))
+    .await;
     for reason in ["waiting for a port", "waiting for a server"] {
         rig.outside.fleet(id, |fleet| fleet.stalled = Some(reason.to_owned()));
         sleep(Duration::from_secs(15)).await;

@@ -14,7 +14,9 @@ const SECOND: Duration = Duration::from_secs(1);
 async fn a_change_at_any_time_of_a_takeover_shows_right_after_the_assignment() {
     for of_leader in [false, true] {
         // No regular poll falls into the test.
-        let mut group = Group::with_settings(Settings { looks: (600 * SECOND, 600 * SECOND), ..Settings::default() }).await;
+        let mut group =
+            Group::with_settings(Settings { looks: (600 * SECOND, 600 * SECOND), ..Settings::default() })
+                .await;
         let leader = group.leader().unwrap().0;
         let victim = if of_leader { leader } else { leader % 3 + 1 };
         let mut clusters = Vec::new();
@@ -35,7 +37,10 @@ async fn a_change_at_any_time_of_a_takeover_shows_right_after_the_assignment() {
         group.owner_when(clusters[0].0, |row| row.member != victim).await;
         sleep(SECOND).await;
         for (_, id) in clusters {
-            assert_eq!(group.view(|view| container::query::by_id(view, id).unwrap().unwrap().status()).await, ContainerStatus::Paused);
+            assert_eq!(
+                group.view(|view| container::query::by_id(view, id).unwrap().unwrap().status()).await,
+                ContainerStatus::Paused
+            );
         }
     }
 }

@@ -40,7 +40,8 @@ impl Trusts for ScriptedBackend {
     ) -> Result<DelegatedTrust, Error> {
         let name = trustee.to_owned();
         let token = token.to_owned();
-        let delegated = DelegatedTrust { trustee_user_id: format!("id of {trustee}"), trust_id: format!("from {token}") };
+        let delegated =
+            DelegatedTrust { trustee_user_id: format!("id of {trustee}"), trust_id: format!("from {token}") };
         self.call("trust.lend", 0, move |world| {
             world.trustees.insert(name, token);
             Ok(delegated)
@@ -73,8 +74,12 @@ async fn lending(rig: &Fixture, cluster: ClusterId, token: &str) -> Secrets {
     );
     let wrapped = Wrapped { by: data_key.wrapped_by.clone(), bytes: data_key.key.bytes.clone() };
     let key = keyring().data_key(*cluster.bytes(), &wrapped).unwrap();
-    let encrypt = |field: &str, text: String| Encrypted { bytes: key.encrypt(field, &Secret::from(text)).unwrap() };
-    let trustor = Trustor { token: encrypt(TOKEN, token.to_owned()), password: encrypt(PASSWORD, format!("password for {token}")) };
+    let encrypt =
+        |field: &str, text: String| Encrypted { bytes: key.encrypt(field, &Secret::from(text)).unwrap() };
+    let trustor = Trustor {
+        token: encrypt(TOKEN, token.to_owned()),
+        password: encrypt(PASSWORD, format!("password for {token}")),
+    };
     Secrets { data_key, authorities: Vec::new(), trustor: Some(trustor) }
 }
 
@@ -117,20 +122,34 @@ async fn cluster_outlives_its_creator_and_leaves_no_trustee() {
     assert_eq!(rig.ended(create).await.state(), State::Succeeded);
     let operation = OperationId::new(rig.uuid());
     let secrets = Some(lending(&rig, id, "bob").await);
-    rig.done(Command::ClusterCredentials(ClusterCredentials { id, expected_revision: 0, operation, secrets })).await;
+    rig.done(Command::ClusterCredentials(ClusterCredentials {
+        id,
+        expected_revision: 0,
+        operation,
+        secrets,
+    }))
+    .await;
     assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
     assert_eq!(lenders(&rig), ["bob"]);
     let told = rig.outside.world(|world| world.told.clone());
-    let told: Vec<_> = told.iter().map(|trust| (trust.trust_id.as_str(), trust.trustee_password.as_str())).collect();
+    let told: Vec<_> =
+        told.iter().map(|trust| (trust.trust_id.as_str(), trust.trustee_password.as_str())).collect();
     assert_eq!(told, [("from alice", "password for alice"), ("from bob", "password for bob")]);
     rig.outside.world(|world| world.kept = Some("kept a volume".to_owned()));
     let operation = delete(&rig, id, false).await;
     let ended = rig.ended(operation).await;
-    assert_eq!((ended.state(), ended.reason.as_deref()), (State::Succeeded, Some("kept a volume")), "revoking the trust ends it");
+    assert_eq!(
+        (ended.state(), ended.reason.as_deref()),
+        (State::Succeeded, Some("kept a volume")),
+        "revoking the trust ends it"
+    );
     assert!(lenders(&rig).is_empty() && rig.cluster(id).await.is_none());
     let made = ["trust.lend", "provision.create"];
     let renewed = ["trust.lend", "entrust", "trust.return"];
-    assert_eq!(acts(&rig), [made.as_slice(), &renewed, &["provision.delete", "trust.return", "trust.return"]].concat());
+    assert_eq!(
+        acts(&rig),
+        [made.as_slice(), &renewed, &["provision.delete", "trust.return", "trust.return"]].concat()
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -167,7 +186,10 @@ async fn a_forced_deletion_names_a_trustee_that_cannot_be_removed() {
     let operation = delete(&rig, id, true).await;
     let ended = rig.ended(operation).await;
     let left: Vec<_> = ended.left.iter().map(|left| (left.what.as_str(), left.name.as_str())).collect();
-    assert_eq!((ended.state(), left), (State::Succeeded, vec![("trustee", format!("jeroboam-{id}-0").as_str())]));
+    assert_eq!(
+        (ended.state(), left),
+        (State::Succeeded, vec![("trustee", format!("jeroboam-{id}-0").as_str())])
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -23,7 +23,11 @@ const WORKING: Duration = Duration::from_secs(1);
 
 impl ScriptedBackend {
     /// Like a real cloud: each call starts the next stage, and the last finds everything done.
-    pub(crate) async fn attach(&self, mark: &Mark, container: &DesiredContainer) -> Result<Progress<DesiredContainer>, Error> {
+    pub(crate) async fn attach(
+        &self,
+        mark: &Mark,
+        container: &DesiredContainer,
+    ) -> Result<Progress<DesiredContainer>, Error> {
         let id = container.id;
         let (what, status) = match self.world(|world| world.volumes.get(&id).copied()) {
             None => ("volume.create", "available"),
@@ -40,8 +44,13 @@ impl ScriptedBackend {
     pub(crate) async fn release(&self, mark: &Mark, id: ContainerId) -> Result<Progress<()>, Error> {
         match self.world(|world| world.volumes.get(&id).copied()) {
             None => return Ok(Progress::Done(())),
-            Some("in-use") => self.call("volume.detach", mark.epoch, move |world| Ok(world.volumes.insert(id, "available"))).await?,
-            Some(_) => self.call("volume.delete", mark.epoch, move |world| Ok(world.volumes.remove(&id))).await?,
+            Some("in-use") => {
+                self.call("volume.detach", mark.epoch, move |world| Ok(world.volumes.insert(id, "available")))
+                    .await?
+            }
+            Some(_) => {
+                self.call("volume.delete", mark.epoch, move |world| Ok(world.volumes.remove(&id))).await?
+            }
         };
         Ok(Progress::Working { poll_after: WORKING })
     }
@@ -60,14 +69,28 @@ async fn begin(rig: &Fixture, cluster: ClusterId) -> (ContainerId, OperationId) 
     let id = ContainerId::new(rig.uuid());
     let operation = OperationId::new(rig.uuid());
     let volumes = vec![Volume { mount_path: "/data".to_owned(), size: Some(1), ..Volume::default() }];
-    let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), volumes, ..ContainerSpec::default() };
-    rig.done(Command::ContainerCreate(ContainerCreate { id, cluster, spec, operation, timeout_ms: 600_000, ..Default::default() })).await;
+    let spec = ContainerSpec {
+        name: "c".to_owned(),
+        image: "busybox".to_owned(),
+        volumes,
+        ..ContainerSpec::default()
+    };
+    rig.done(Command::ContainerCreate(ContainerCreate {
+        id,
+        cluster,
+        spec,
+        operation,
+        timeout_ms: 600_000,
+        ..Default::default()
+    }))
+    .await;
     (id, operation)
 }
 
 /// The volume and container calls, in order.
 fn acts(rig: &Fixture) -> Vec<&'static str> {
-    let acts = ["volume.create", "volume.attach", "create", "start", "remove", "volume.detach", "volume.delete"];
+    let acts =
+        ["volume.create", "volume.attach", "create", "start", "remove", "volume.detach", "volume.delete"];
     rig.outside.effects().iter().map(|called| called.what).filter(|what| acts.contains(what)).collect()
 }
 
@@ -118,7 +141,10 @@ async fn volume_failure_stops_the_create_with_cinders_reason() {
     let (id, create) = begin(&rig, bay).await;
     let failed = rig.ended(create).await;
     assert_eq!((failed.state(), failed.reason.as_deref()), (State::Failed, Some(words)));
-    assert_eq!((rig.container(id).await.unwrap().status(), rig.outside.count("create")), (ContainerStatus::Error, 0));
+    assert_eq!(
+        (rig.container(id).await.unwrap().status(), rig.outside.count("create")),
+        (ContainerStatus::Error, 0)
+    );
     assert_eq!(rig.act(id, Kind::ContainerDelete).await.state(), State::Succeeded);
 }
 

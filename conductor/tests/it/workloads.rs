@@ -1,5 +1,5 @@
-//! Pods, services and replication controllers: applied under the owner's epoch, adopted by the next owner, polled, deleted, and removed as
-//! orphans.
+//! Pods, services and replication controllers: applied under the owner's epoch, adopted by the next owner,
+//! polled, deleted, and removed as orphans.
 
 use std::time::Duration;
 
@@ -17,7 +17,13 @@ use crate::{fixture::Fixture, scripted::ScriptedFault};
 fn spec() -> WorkloadSpec {
     let namespace = "default".to_owned();
     let manifest = "metadata: {name: web}".to_owned();
-    WorkloadSpec { kind: WorkloadKind::Pod.into(), namespace, name: "web".to_owned(), manifest, ..WorkloadSpec::default() }
+    WorkloadSpec {
+        kind: WorkloadKind::Pod.into(),
+        namespace,
+        name: "web".to_owned(),
+        manifest,
+        ..WorkloadSpec::default()
+    }
 }
 
 async fn stored(rig: &Fixture, id: WorkloadId) -> Option<Workload> {
@@ -27,8 +33,15 @@ async fn stored(rig: &Fixture, id: WorkloadId) -> Option<Workload> {
 async fn begin(rig: &Fixture, cluster: ClusterId) -> (WorkloadId, OperationId) {
     let id = WorkloadId::new(rig.uuid());
     let operation = OperationId::new(rig.uuid());
-    rig.done(Command::WorkloadCreate(WorkloadCreate { id, cluster, spec: spec(), operation, timeout_ms: 60_000, ..Default::default() }))
-        .await;
+    rig.done(Command::WorkloadCreate(WorkloadCreate {
+        id,
+        cluster,
+        spec: spec(),
+        operation,
+        timeout_ms: 60_000,
+        ..Default::default()
+    }))
+    .await;
     (id, operation)
 }
 
@@ -40,7 +53,13 @@ async fn made(rig: &Fixture, cluster: ClusterId) -> WorkloadId {
 
 async fn delete(rig: &Fixture, id: WorkloadId) -> Operation {
     let operation = OperationId::new(rig.uuid());
-    rig.done(Command::WorkloadDelete(WorkloadDelete { id, expected_revision: 0, operation, timeout_ms: 60_000 })).await;
+    rig.done(Command::WorkloadDelete(WorkloadDelete {
+        id,
+        expected_revision: 0,
+        operation,
+        timeout_ms: 60_000,
+    }))
+    .await;
     rig.ended(operation).await
 }
 
@@ -48,8 +67,15 @@ async fn update(rig: &Fixture, id: WorkloadId) -> Operation {
     let operation = OperationId::new(rig.uuid());
     let expected_revision = stored(rig, id).await.unwrap().revision;
     let spec = WorkloadSpec { manifest: "{\"metadata\": {\"name\": \"web\"}}".to_owned(), ..spec() };
-    rig.done(Command::WorkloadUpdate(WorkloadUpdate { id, expected_revision, spec, operation, timeout_ms: 60_000, ..Default::default() }))
-        .await;
+    rig.done(Command::WorkloadUpdate(WorkloadUpdate {
+        id,
+        expected_revision,
+        spec,
+        operation,
+        timeout_ms: 60_000,
+        ..Default::default()
+    }))
+    .await;
     rig.ended(operation).await
 }
 
@@ -63,9 +89,14 @@ async fn workload_is_applied_updated_and_deleted_under_the_owners_epoch() {
     assert_eq!(update(&rig, id).await.state(), State::Succeeded);
     assert_eq!(delete(&rig, id).await.state(), State::Succeeded);
     assert_eq!(stored(&rig, id).await, None);
-    assert_eq!((rig.outside.count("apply"), rig.outside.count("withdraw")), (2, 2), "what goes is asked for until it is gone");
+    assert_eq!(
+        (rig.outside.count("apply"), rig.outside.count("withdraw")),
+        (2, 2),
+        "what goes is asked for until it is gone"
+    );
     let epoch = rig.epoch(bay).await;
-    let acted = rig.outside.effects().into_iter().filter(|called| matches!(called.what, "apply" | "withdraw"));
+    let acted =
+        rig.outside.effects().into_iter().filter(|called| matches!(called.what, "apply" | "withdraw"));
     assert!(acted.into_iter().all(|called| called.epoch == epoch && called.shown == epoch));
 }
 
@@ -123,9 +154,15 @@ async fn workloads_without_a_record_are_swept() {
     let id = made(&rig, bay).await;
     let orphan = WorkloadId::new(rig.uuid());
     let mark = Mark { cluster: bay, epoch: 1, operation: OperationId::default() };
-    let name = WorkloadName { kind: WorkloadKind::Service, namespace: "default".to_owned(), name: "stray".to_owned() };
+    let name = WorkloadName {
+        kind: WorkloadKind::Service,
+        namespace: "default".to_owned(),
+        name: "stray".to_owned(),
+    };
     rig.outside.world(|world| world.apply(&mark, orphan, name));
-    let gone = |_: &dyn model::View| rig.outside.world(|world| (!world.workloads.contains_key(&orphan)).then_some(()));
+    let gone = |_: &dyn model::View| {
+        rig.outside.world(|world| (!world.workloads.contains_key(&orphan)).then_some(()))
+    };
     rig.until("the orphan goes", gone).await;
     assert!(rig.outside.world(|world| world.workloads.contains_key(&id)), "what has a record stays");
 }

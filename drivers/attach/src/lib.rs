@@ -1,11 +1,12 @@
 //! The `attach` provisioner: clusters on an existing, externally managed Kubernetes.
 //!
-//! A cluster is a namespace named after its ID, with a network policy that isolates it from other pods. Its nodes are the server's nodes,
-//! whatever node counts were requested. The operator configures a kubeconfig for each server. The label `attach_to` on a template or
-//! cluster selects one, and is optional if there is only one.
+//! A cluster is a namespace named after its ID, with a network policy that isolates it from other pods. Its
+//! nodes are the server's nodes, whatever node counts were requested. The operator configures a kubeconfig
+//! for each server. The label `attach_to` on a template or cluster selects one, and is optional if there is
+//! only one.
 //!
-//! The namespace contains all other resources, so it is created first, adopted by its label, and deleting it deletes everything. A
-//! namespace of that name without the label is never adopted or deleted.
+//! The namespace contains all other resources, so it is created first, adopted by its label, and deleting it
+//! deletes everything. A namespace of that name without the label is never adopted or deleted.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,7 +15,10 @@ use std::{
 };
 
 use async_trait::async_trait;
-use drivers_core::{Components, DesiredCluster, Error, Mark, Phase, Progress, Provisioned, Provisioner, TaggedResource, limit, mark};
+use drivers_core::{
+    Components, DesiredCluster, Error, Mark, Phase, Progress, Provisioned, Provisioner, TaggedResource,
+    limit, mark,
+};
 use drivers_engines::kubernetes::{
     Client, KubernetesConnector,
     client::{Payload, with_timeout},
@@ -52,8 +56,9 @@ pub struct Settings {
 /// Builds the driver, and the Kubernetes connector that shares its clients.
 pub fn build(settings: Option<Settings>) -> Result<Components, Error> {
     let attach = settings.map(Attach::new).transpose()?;
-    let connector =
-        attach.as_ref().map(|attach| KubernetesConnector::new(attach.servers.values().cloned().collect(), attach.allow_privileged));
+    let connector = attach.as_ref().map(|attach| {
+        KubernetesConnector::new(attach.servers.values().cloned().collect(), attach.allow_privileged)
+    });
     Ok(Components::new(attach).with_connector("kubernetes", connector.unwrap_or_default()))
 }
 
@@ -81,11 +86,13 @@ impl model::driver::Capabilities for AttachCapabilities {
 impl Attach {
     /// Creates the provisioner. Fails if a server's address is invalid.
     pub fn new(settings: Settings) -> Result<Self, Error> {
-        let clients = settings
-            .servers
-            .into_iter()
-            .map(|(name, server)| Ok::<_, Error>((name, Arc::new(Client::new(&server.address, server.access)?))));
-        Ok(Self { servers: clients.collect::<Result<_, Error>>()?, allow_privileged: settings.allow_privileged })
+        let clients = settings.servers.into_iter().map(|(name, server)| {
+            Ok::<_, Error>((name, Arc::new(Client::new(&server.address, server.access)?)))
+        });
+        Ok(Self {
+            servers: clients.collect::<Result<_, Error>>()?,
+            allow_privileged: settings.allow_privileged,
+        })
     }
 
     fn server(&self, cluster: &DesiredCluster) -> Result<&Arc<Client>, Error> {
@@ -93,10 +100,15 @@ impl Attach {
         let mut all = self.servers.values();
         match (named, all.next(), all.next()) {
             (Some(name), ..) => self.servers.get(name).ok_or_else(|| {
-                Error::Refused(format!("label {LABEL} names the unknown server {name:?}; use one from drivers.attach.kubeconfigs"))
+                Error::Refused(format!(
+                    "label {LABEL} names the unknown server {name:?}; use one from \
+                     drivers.attach.kubeconfigs"
+                ))
             }),
             (None, Some(only), None) => Ok(only),
-            (None, ..) => Err(Error::Refused(format!("set the label {LABEL} to one of the servers in drivers.attach.kubeconfigs"))),
+            (None, ..) => Err(Error::Refused(format!(
+                "set the label {LABEL} to one of the servers in drivers.attach.kubeconfigs"
+            ))),
         }
     }
 
@@ -110,14 +122,24 @@ impl Attach {
         Ok(Some(provisioned(client, cluster.id, &meta)))
     }
 
-    async fn create_namespace(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, CallError> {
+    async fn create_namespace(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+    ) -> Result<Progress<Provisioned>, CallError> {
         let client = self.server(cluster)?;
         for _ in 0..MAX_ATTEMPTS {
             let created = match client.get(&path(cluster.id)).await? {
                 Some(found) => Ok(found),
                 None => {
                     let namespace = Payload::Object(namespace_manifest(mark, self.allow_privileged));
-                    client.object(Method::POST, &format!("/api/v1/namespaces?fieldManager={MANAGER}"), &namespace).await
+                    client
+                        .object(
+                            Method::POST,
+                            &format!("/api/v1/namespaces?fieldManager={MANAGER}"),
+                            &namespace,
+                        )
+                        .await
                 }
             };
             let created = match created {
@@ -126,8 +148,10 @@ impl Attach {
             };
             let meta = Metadata::read(&created);
             if meta.cluster != Some(cluster.id) {
-                let message =
-                    format!("namespace {} already exists and was not created by Jeroboam; it is left alone", namespace(cluster.id));
+                let message = format!(
+                    "namespace {} already exists and was not created by Jeroboam; it is left alone",
+                    namespace(cluster.id)
+                );
                 return Err(Error::Refused(message).into());
             }
             if meta.deleting {
@@ -154,7 +178,8 @@ impl Attach {
             if meta.deleting {
                 break;
             }
-            let options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": meta.uid}});
+            let options =
+                json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": meta.uid}});
             match client.bytes(Method::DELETE, &path(cluster.id), &Payload::Object(options)).await {
                 Ok(_) => {}
                 Err(failure) if failure.is(404) || failure.is(409) => {}
@@ -196,7 +221,8 @@ fn namespace_manifest(mark: &Mark, allow_privileged: bool) -> Value {
     })
 }
 
-/// Adds the pod security label to a namespace that has none. A level that the server's administrator has chosen stays.
+/// Adds the pod security label to a namespace that has none. A level that the server's administrator has
+/// chosen stays.
 async fn label_pod_security(client: &Client, cluster: ClusterId, namespace: &Value) -> Result<(), CallError> {
     let (name, level) = pod_security::LABEL;
     if namespace.pointer("/metadata/labels").is_some_and(|labels| labels.get(name).is_some()) {
@@ -204,7 +230,8 @@ async fn label_pod_security(client: &Client, cluster: ClusterId, namespace: &Val
     }
     let patch = Payload::Merge(json!({"metadata": {"labels": {name: level}}}));
     match client.object(Method::PATCH, &format!("{}?fieldManager={MANAGER}", path(cluster)), &patch).await {
-        // Version 0.1.0 needed no right to patch namespaces, and the engine checks manifests without the label too.
+        // Version 0.1.0 needed no right to patch namespaces, and the engine checks manifests without the
+        // label too.
         Err(failure) if failure.is(403) => {
             tracing::warn!(%cluster, "cannot add the pod security label: the kubeconfig may not patch namespaces");
             Ok(())
@@ -232,8 +259,8 @@ fn tagged(object: &Value) -> Option<TaggedResource> {
     Some(TaggedResource { cluster: meta.cluster?, what: "namespace", name, id: meta.uid })
 }
 
-/// Returns the pod CIDRs of all nodes, both families for dual-stack nodes. The network policy treats any other address as external, and
-/// admits it.
+/// Returns the pod CIDRs of all nodes, both families for dual-stack nodes. The network policy treats any
+/// other address as external, and admits it.
 async fn pods(client: &Client) -> Result<Vec<String>, CallError> {
     let mut ranges = BTreeSet::new();
     let mut next = String::new();
@@ -287,7 +314,12 @@ mod tests {
     use super::*;
 
     fn attach(names: &[&str]) -> Attach {
-        let server = |name: &&str| ((*name).to_owned(), Server { address: format!("https://{name}:6443"), access: Access::default() });
+        let server = |name: &&str| {
+            (
+                (*name).to_owned(),
+                Server { address: format!("https://{name}:6443"), access: Access::default() },
+            )
+        };
         Attach::new(Settings { servers: names.iter().map(server).collect(), ..Settings::default() }).unwrap()
     }
 
@@ -299,7 +331,9 @@ mod tests {
 
     #[test]
     fn label_selects_among_several_servers() {
-        let address = |attach: &Attach, name| attach.server(&named(name)).map(|client| client.address().to_owned()).ok();
+        let address = |attach: &Attach, name| {
+            attach.server(&named(name)).map(|client| client.address().to_owned()).ok()
+        };
         assert_eq!(address(&attach(&["a"]), None).as_deref(), Some("https://a:6443"));
         let two = attach(&["a", "b"]);
         assert_eq!(address(&two, Some("b")).as_deref(), Some("https://b:6443"));

@@ -1,10 +1,13 @@
-//! Boot scripts for nodes, one per COE and role, concatenated from the parts in this directory. They also handle CA rotation.
+//! Boot scripts for nodes, one per COE and role, concatenated from the parts in this directory. They also
+//! handle CA rotation.
 //!
-//! A provisioner appends the node's settings and files (`take`, `hold`) and the line `up "$@"`. Nova servers and local containers run the
-//! same scripts except for [`CONTAINER`] or [`KIND`], so testing one covers most of the other.
+//! A provisioner appends the node's settings and files (`take`, `hold`) and the line `up "$@"`. Nova servers
+//! and local containers run the same scripts except for [`CONTAINER`] or [`KIND`], so testing one covers most
+//! of the other.
 //!
-//! The image must contain the programs, and a node reports any that are missing. Kubernetes has two kinds of images: those with kubeadm,
-//! and those with the control plane as host programs. [`kubeadm_or_host_programs`] lets the node choose.
+//! The image must contain the programs, and a node reports any that are missing. Kubernetes has two kinds of
+//! images: those with kubeadm, and those with the control plane as host programs.
+//! [`kubeadm_or_host_programs`] lets the node choose.
 
 pub mod rotation;
 
@@ -45,16 +48,24 @@ pub const KUBERNETES: Scripts = Scripts {
 
 const KUBEADM_NODE: &str = concat!(include_str!("kubeadm.sh"), include_str!("kubeadm-network.sh"));
 
-const JOINED_NODE: &str = concat!(include_str!("joined.sh"), include_str!("joined-members.sh"), include_str!("joined-rotation.sh"));
+const JOINED_NODE: &str =
+    concat!(include_str!("joined.sh"), include_str!("joined-members.sh"), include_str!("joined-rotation.sh"));
 
 const KUBEADM: Scripts = Scripts {
-    master: &[KUBEADM_NODE, include_str!("kubeadm-master.sh"), include_str!("kubeadm-maintenance.sh"), include_str!("addons.sh")],
+    master: &[
+        KUBEADM_NODE,
+        include_str!("kubeadm-master.sh"),
+        include_str!("kubeadm-maintenance.sh"),
+        include_str!("addons.sh"),
+    ],
     minion: &[KUBEADM_NODE, include_str!("kubeadm-worker.sh")],
 };
 
 /// For Mesos with Marathon.
-pub const MESOS: Scripts =
-    Scripts { master: &[COMMON, include_str!("mesos-master.sh")], minion: &[COMMON, include_str!("mesos-minion.sh")] };
+pub const MESOS: Scripts = Scripts {
+    master: &[COMMON, include_str!("mesos-master.sh")],
+    minion: &[COMMON, include_str!("mesos-minion.sh")],
+};
 
 /// For a single Docker Engine.
 pub const SWARM: Scripts = Scripts { master: ENGINE, minion: ENGINE };
@@ -73,9 +84,13 @@ pub fn kubeadm(is_master: bool) -> String {
 /// Returns the master's and the worker's script for both kinds of Kubernetes images.
 pub fn kubeadm_or_host_programs() -> [String; 2] {
     let script = |host_programs: &[&str], kubeadm: &[&str]| {
-        let own: String = host_programs.iter().copied().filter(|part| ![COMMON, AUTHORITIES].contains(part)).collect();
+        let own: String =
+            host_programs.iter().copied().filter(|part| ![COMMON, AUTHORITIES].contains(part)).collect();
         // Images for kubeadm run kube-proxy as a container.
-        let script = format!("{COMMON}{AUTHORITIES}\nif command -v kube-proxy >/dev/null; then{own}\nelse\n{}\nfi\n", kubeadm.concat());
+        let script = format!(
+            "{COMMON}{AUTHORITIES}\nif command -v kube-proxy >/dev/null; then{own}\nelse\n{}\nfi\n",
+            kubeadm.concat()
+        );
         // Comments would take a third of the compressed script.
         script.split_inclusive('\n').filter(|line| !line.trim_start().starts_with("# ")).collect()
     };
@@ -104,7 +119,8 @@ pub const JOINED: Scripts = Scripts {
     minion: &[COMMON, KUBEADM_NODE, JOINED_NODE, include_str!("joined-worker.sh")],
 };
 
-/// The commands that follow the files of the phase of a CA rotation in which those nodes begin to trust the new CA.
+/// The commands that follow the files of the phase of a CA rotation in which those nodes begin to trust the
+/// new CA.
 pub const ROTATION_TRUST: &str = include_str!("rotation-trust.sh");
 /// Those of the switch to the new CA.
 pub const ROTATION_SWITCH: &str = include_str!("rotation-switch.sh");
@@ -114,7 +130,8 @@ pub fn hold(name: &str, text: &str) -> String {
     format!("hold {name} <<'END'\n{}\nEND\n", text.trim_end())
 }
 
-/// Returns a script that evaluates `script`. Nova limits user data to 48 KiB, which also has to hold certificates and add-on values.
+/// Returns a script that evaluates `script`. Nova limits user data to 48 KiB, which also has to hold
+/// certificates and add-on values.
 pub fn compressed(script: &str) -> Result<String, Error> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
     let gzip = encoder.write_all(script.as_bytes()).and_then(|()| encoder.finish());

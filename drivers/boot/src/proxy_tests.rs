@@ -24,9 +24,19 @@ impl Proxy {
     /// Starts the proxy with these limits for handshakes, handshakes per source, and sessions.
     async fn start(limits: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let certify = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=node -keyout key -out ca.crt \
-            -addext subjectAltName=IP:127.0.0.1 && cat ca.crt key >engine.pem";
-        assert!(Command::new("sh").args(["-c", certify]).current_dir(&directory).output().await.unwrap().status.success());
+        let certify = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=node \
+                       -keyout key -out ca.crt -addext subjectAltName=IP:127.0.0.1 && cat ca.crt key \
+                       >engine.pem";
+        assert!(
+            Command::new("sh")
+                .args(["-c", certify])
+                .current_dir(&directory)
+                .output()
+                .await
+                .unwrap()
+                .status
+                .success()
+        );
         let socket = directory.path().join("engine.sock");
         let engine = UnixListener::bind(&socket).unwrap();
         let router = axum::Router::new().route("/_ping", axum::routing::get(async || "OK"));
@@ -43,8 +53,14 @@ impl Proxy {
             program = program.replace(own, stand_in);
         }
         let mut python = Command::new("python3");
-        let mut process =
-            python.args(["-c", &program]).arg(directory.path()).arg("0").stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+        let mut process = python
+            .args(["-c", &program])
+            .arg(directory.path())
+            .arg("0")
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+            .unwrap();
         let mut port = [0; 5];
         timeout(LIMIT, process.stdout.as_mut().unwrap().read_exact(&mut port)).await.unwrap().unwrap();
         let address = format!("127.0.0.1:{}", String::from_utf8_lossy(&port)).parse().unwrap();
@@ -60,7 +76,8 @@ impl Proxy {
 
     async fn ping(&self) -> bool {
         let mut curl = Command::new("curl");
-        curl.args(["-s", "-m", "20", "--noproxy", "*", "--cacert", "ca.crt", "--cert", "engine.pem"]).current_dir(&self.directory);
+        curl.args(["-s", "-m", "20", "--noproxy", "*", "--cacert", "ca.crt", "--cert", "engine.pem"])
+            .current_dir(&self.directory);
         curl.arg(format!("https://{}/_ping", self.address)).output().await.unwrap().stdout == b"OK"
     }
 
@@ -94,8 +111,16 @@ async fn one_source_cannot_use_up_the_handshakes_and_all_are_bounded() {
 async fn sessions_are_bounded_and_released() {
     let proxy = Proxy::start("8, 8, 1").await;
     let mut client = Command::new("openssl");
-    client.args(["s_client", "-cert", "engine.pem", "-connect", &proxy.address.to_string()]).current_dir(&proxy.directory);
-    let mut session = client.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true).spawn().unwrap();
+    client
+        .args(["s_client", "-cert", "engine.pem", "-connect", &proxy.address.to_string()])
+        .current_dir(&proxy.directory);
+    let mut session = client
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
     session.stdin.as_mut().unwrap().write_all(b"GET /_ping HTTP/1.1\r\nHost: node\r\n\r\n").await.unwrap();
     let mut lines = BufReader::new(session.stdout.take().unwrap()).lines();
     while !timeout(LIMIT, lines.next_line()).await.unwrap().unwrap().unwrap().contains("200 OK") {}

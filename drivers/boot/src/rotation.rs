@@ -1,7 +1,7 @@
 //! The node metadata for a two-phase CA rotation, which `authorities.sh` reads.
 //!
-//! First nodes trust both CAs and keep their old certificates. When all have confirmed that, they get the new CA only. Each phase's
-//! metadata is complete, so a node can skip a phase.
+//! First nodes trust both CAs and keep their old certificates. When all have confirmed that, they get the new
+//! CA only. Each phase's metadata is complete, so a node can skip a phase.
 
 use certificates::CertificateAuthority;
 use drivers_core::{CertificateAuthorities, Error};
@@ -17,7 +17,8 @@ pub const KEY: &str = "jeroboam.ca.key";
 
 /// The longest Nova metadata value, in characters.
 const METADATA_VALUE_MAX: usize = 255;
-/// The number of values that certificates are split into. It is fixed, because Nova removes and updates keys in separate requests.
+/// The number of values that certificates are split into. It is fixed, because Nova removes and updates keys
+/// in separate requests.
 const CHUNKS: usize = 8;
 
 /// Returns the metadata for the phase [`BOTH`].
@@ -38,5 +39,9 @@ fn metadata(trusted: &str, signer: &CertificateAuthority) -> Result<Map<String, 
         metadata.insert(format!("jeroboam.ca.{number}"), json!(text));
         rest = after;
     }
-    if rest.is_empty() { Ok(metadata) } else { Err(Error::Refused("the CA certificates are too long for the nodes' metadata".to_owned())) }
+    if rest.is_empty() {
+        Ok(metadata)
+    } else {
+        Err(Error::Refused("the CA certificates are too long for the nodes' metadata".to_owned()))
+    }
 }

@@ -1,5 +1,5 @@
-//! Runs the boot scripts of Mesos and of a single Docker Engine, and single functions of a kubeadm node's. systemd and the image's programs
-//! are stubs; OpenSSL is real.
+//! Runs the boot scripts of Mesos and of a single Docker Engine, and single functions of a kubeadm node's.
+//! systemd and the image's programs are stubs; OpenSSL is real.
 
 use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt as _, process::Command};
 
@@ -9,7 +9,8 @@ use tempfile::TempDir;
 use super::{COMMON, JOINED_NODE, MESOS, SWARM};
 
 /// The real programs that the scripts may use. Nothing else of the host is on their `PATH`.
-const TOOLS: [&str; 13] = ["bash", "cat", "chmod", "cp", "cut", "grep", "mkdir", "mv", "openssl", "python3", "sed", "seq", "tr"];
+const TOOLS: [&str; 13] =
+    ["bash", "cat", "chmod", "cp", "cut", "grep", "mkdir", "mv", "openssl", "python3", "sed", "seq", "tr"];
 
 /// Ends the script where it would pause before it tries again.
 const SLEEP: &str = "sleep() { exit 3; }\n";
@@ -24,13 +25,16 @@ struct Node {
 impl Node {
     /// Creates a node whose image has these programs. Each logs its arguments and succeeds.
     fn with(programs: &[&str]) -> Self {
-        let node = Self { root: tempfile::tempdir().unwrap(), api: TcpListener::bind("127.0.0.1:0").unwrap() };
+        let node =
+            Self { root: tempfile::tempdir().unwrap(), api: TcpListener::bind("127.0.0.1:0").unwrap() };
         for directory in ["bin", "etc/systemd/system", "var/log"] {
             fs::create_dir_all(node.root.path().join(directory)).unwrap();
         }
         for tool in TOOLS {
-            let found =
-                ["/usr/bin", "/bin"].into_iter().map(|directory| format!("{directory}/{tool}")).find(|path| fs::exists(path).unwrap());
+            let found = ["/usr/bin", "/bin"]
+                .into_iter()
+                .map(|directory| format!("{directory}/{tool}"))
+                .find(|path| fs::exists(path).unwrap());
             std::os::unix::fs::symlink(found.unwrap(), node.root.path().join("bin").join(tool)).unwrap();
         }
         for program in ["systemctl", "hostnamectl", "iptables"].iter().chain(programs) {
@@ -42,7 +46,11 @@ impl Node {
 
     fn stub(&self, program: &str, body: &str) {
         let path = self.root.path().join("bin").join(program);
-        fs::write(&path, format!("#!/bin/sh\necho \"{program} $*\" >>{}/calls\n{body}\n", self.root.path().display())).unwrap();
+        fs::write(
+            &path,
+            format!("#!/bin/sh\necho \"{program} $*\" >>{}/calls\n{body}\n", self.root.path().display()),
+        )
+        .unwrap();
         fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
     }
 
@@ -53,26 +61,46 @@ impl Node {
     /// Runs the script as cloud-init would, and returns the signal that Heat receives.
     fn boot(&self, parts: &[&str], prefix: &str, files: &str) -> String {
         let root = self.root.path().display();
-        let unset = "OUTSIDE VOLUME BALANCER BALANCER_OUTSIDE PODS PROXY PROXY_TLS PROXY_NOT ".replace(' ', "=\n");
+        let unset =
+            "OUTSIDE VOLUME BALANCER BALANCER_OUTSIDE PODS PROXY PROXY_TLS PROXY_NOT ".replace(' ', "=\n");
         let settings = format!(
             "take <<'END'\n{unset}PREFIX={prefix}\nNUMBER=2\nADDRESS=10.0.0.5\nMASTERS=10.0.0.4\nCLUSTER=c1\nAPI_PORT={}\nTRUST={{}}\n\
              SIGNAL_URL=http://heat.invalid/signal\nSIGNAL_TOKEN=t\nEND\n",
             self.port()
         );
-        let script = parts.concat().replace("/etc/", &format!("{root}/etc/")).replace("/var/log/", &format!("{root}/var/log/"));
+        let script = parts
+            .concat()
+            .replace("/etc/", &format!("{root}/etc/"))
+            .replace("/var/log/", &format!("{root}/var/log/"));
         let path = self.root.path().join("user-data");
         fs::write(&path, format!("{script}{settings}{files}{SLEEP}up \"$@\"\n")).unwrap();
-        let output = Command::new("/bin/bash").arg(path).env_clear().env("PATH", format!("{root}/bin")).output().unwrap();
+        let output = Command::new("/bin/bash")
+            .arg(path)
+            .env_clear()
+            .env("PATH", format!("{root}/bin"))
+            .output()
+            .unwrap();
         let calls = self.read("calls");
         let signal = calls.lines().find(|call| call.ends_with("heat.invalid/signal"));
-        signal.unwrap_or_else(|| panic!("no signal: {output:?}\n{calls}\n{}", self.read("var/log/jeroboam.log"))).to_owned()
+        signal
+            .unwrap_or_else(|| {
+                panic!("no signal: {output:?}\n{calls}\n{}", self.read("var/log/jeroboam.log"))
+            })
+            .to_owned()
     }
 
     /// Runs commands after these parts of a script, and returns whether they succeeded.
     fn call(&self, parts: &[&str], commands: &str) -> bool {
         let root = self.root.path().display();
-        let script = parts.concat().replace("/etc/", &format!("{root}/etc/")) + "set -euo pipefail\n" + commands;
-        Command::new("/bin/bash").args(["-c", &script]).env_clear().env("PATH", format!("{root}/bin")).status().unwrap().success()
+        let script =
+            parts.concat().replace("/etc/", &format!("{root}/etc/")) + "set -euo pipefail\n" + commands;
+        Command::new("/bin/bash")
+            .args(["-c", &script])
+            .env_clear()
+            .env("PATH", format!("{root}/bin"))
+            .status()
+            .unwrap()
+            .success()
     }
 
     fn read(&self, path: &str) -> String {
@@ -82,13 +110,21 @@ impl Node {
     /// Returns the last `ExecStart` of a unit, with the program's name instead of its path.
     fn command_of(&self, unit: &str) -> String {
         let text = self.read(&format!("etc/systemd/system/{unit}"));
-        let command = text.lines().rev().find_map(|line| line.strip_prefix("ExecStart=")).unwrap_or_else(|| panic!("{unit}: {text}"));
+        let command = text
+            .lines()
+            .rev()
+            .find_map(|line| line.strip_prefix("ExecStart="))
+            .unwrap_or_else(|| panic!("{unit}: {text}"));
         command.replace(&format!("{}/bin/", self.root.path().display()), "").trim().to_owned()
     }
 
     #[track_caller]
     fn assert_called(&self, call: &str) {
-        assert!(self.read("calls").lines().any(|line| line == call), "{call} is not in:\n{}", self.read("calls"));
+        assert!(
+            self.read("calls").lines().any(|line| line == call),
+            "{call} is not in:\n{}",
+            self.read("calls")
+        );
     }
 }
 
@@ -103,8 +139,14 @@ fn a_mesos_master_starts_zookeeper_mesos_and_marathon() {
     assert_signal(&node.boot(MESOS.master, "master", ""), "SUCCESS", "master-000002 is up");
     node.assert_called("systemctl enable -q --now zookeeper");
     node.assert_called(&format!("curl -sSf --noproxy * http://10.0.0.5:{}/v2/info", node.port()));
-    assert!(node.command_of("jeroboam-mesos.service").starts_with("mesos-master --zk=zk://10.0.0.5:2181/mesos --quorum=1 "));
-    assert!(node.command_of("jeroboam-marathon.service").ends_with(&format!("--hostname 10.0.0.5 --http_port {}", node.port())));
+    assert!(
+        node.command_of("jeroboam-mesos.service")
+            .starts_with("mesos-master --zk=zk://10.0.0.5:2181/mesos --quorum=1 ")
+    );
+    assert!(
+        node.command_of("jeroboam-marathon.service")
+            .ends_with(&format!("--hostname 10.0.0.5 --http_port {}", node.port()))
+    );
 }
 
 #[test]
@@ -113,7 +155,10 @@ fn a_mesos_agent_registers_with_its_master_under_either_name() {
         let node = Node::with(&["docker", agent]);
         assert_signal(&node.boot(MESOS.minion, "minion", ""), "SUCCESS", "minion-000002 is up");
         node.assert_called("systemctl enable -q --now docker");
-        assert!(node.command_of("jeroboam-mesos.service").starts_with(&format!("{agent} --master=zk://10.0.0.4:2181/mesos ")));
+        assert!(
+            node.command_of("jeroboam-mesos.service")
+                .starts_with(&format!("{agent} --master=zk://10.0.0.4:2181/mesos "))
+        );
     }
 }
 
@@ -126,10 +171,17 @@ fn an_agent_that_its_master_does_not_list_is_not_up() {
 
 #[test]
 fn a_missing_program_or_a_failed_command_is_reported_to_heat() {
-    let lacking =
-        [(MESOS.master, "mesos-master", "marathon"), (MESOS.minion, "docker", "mesos-agent"), (SWARM.master, "docker", "dockerd")];
+    let lacking = [
+        (MESOS.master, "mesos-master", "marathon"),
+        (MESOS.minion, "docker", "mesos-agent"),
+        (SWARM.master, "docker", "dockerd"),
+    ];
     for (parts, present, missing) in lacking {
-        assert_signal(&Node::with(&[present]).boot(parts, "n", ""), "FAILURE", &format!("n-000002: the image lacks the program {missing}"));
+        assert_signal(
+            &Node::with(&[present]).boot(parts, "n", ""),
+            "FAILURE",
+            &format!("n-000002: the image lacks the program {missing}"),
+        );
     }
     let node = Node::with(&["dockerd", "docker"]);
     node.stub("systemctl", r#"[ "$*" != "restart docker" ]"#);
@@ -148,13 +200,21 @@ fn an_engine_without_a_ca_listens_on_the_api_port() {
 fn an_engine_with_a_ca_is_reached_only_through_the_tls_proxy() {
     let node = Node::with(&["dockerd", "docker"]);
     let ca = CertificateAuthority::new("cluster", 1_800_000_000_000).unwrap();
-    let files = format!("hold ca.crt <<'END'\n{}\nEND\nhold ca.key <<'END'\n{}\nEND\n", ca.certificate_pem(), ca.key().pem());
+    let files = format!(
+        "hold ca.crt <<'END'\n{}\nEND\nhold ca.key <<'END'\n{}\nEND\n",
+        ca.certificate_pem(),
+        ca.key().pem()
+    );
     assert_signal(&node.boot(SWARM.master, "master", &files), "SUCCESS", "master-000002 is up");
     assert_eq!(node.command_of("docker.service.d/jeroboam.conf"), "dockerd -H unix:///var/run/docker.sock");
     assert!(node.command_of("jeroboam-door.service").ends_with(&format!("/etc/jeroboam {}", node.port())));
     node.assert_called("systemctl restart jeroboam-authorities");
     let verify = ["verify", "-no_check_time", "-verify_ip", "10.0.0.5", "-CAfile", "ca.crt", "engine.pem"];
-    let verified = Command::new("openssl").args(verify).current_dir(node.root.path().join("etc/jeroboam")).output().unwrap();
+    let verified = Command::new("openssl")
+        .args(verify)
+        .current_dir(node.root.path().join("etc/jeroboam"))
+        .output()
+        .unwrap();
     assert!(verified.status.success(), "{verified:?}");
 }
 
@@ -164,15 +224,20 @@ fn a_booting_node_reports_its_step_until_its_boot_ends() {
         let node = Node::with(&[]);
         let root = node.root.path().display();
         let test = format!(
-            "sleep() {{ /bin/sleep 0.01; }}\nprepare() {{ :; }}\necho 'echo \"$*\" >>{root}/calls; exit 1' >\"$folder/join\"\n\
-             boot() {{ start_heartbeat; await 60 'the API server' awk '/API/ && ++n == 2 {{ f = 1 }} END {{ exit !f }}' {root}/calls; {last}; }}\nonce\n"
+            "sleep() {{ /bin/sleep 0.01; }}\nprepare() {{ :; }}\necho 'echo \"$*\" >>{root}/calls; exit 1' \
+             >\"$folder/join\"\nboot() {{ start_heartbeat; await 60 'the API server' awk '/API/ && ++n == 2 \
+             {{ f = 1 }} END {{ exit !f }}' {root}/calls; {last}; }}\nonce\n"
         );
         let script = [COMMON, JOINED_NODE].concat().replace("/etc/", &format!("{root}/etc/")) + &test;
         // A heartbeat that went on would keep the pipes open.
         let output = Command::new("/bin/bash").args(["-c", &script]).output().unwrap();
         assert_eq!(output.status.code(), Some(code), "{output:?}");
         node.assert_called("POLL the API server");
-        assert_eq!(node.read("etc/jeroboam/reason").starts_with("failed: false"), code == 1, "a failed heartbeat is no failed boot");
+        assert_eq!(
+            node.read("etc/jeroboam/reason").starts_with("failed: false"),
+            code == 1,
+            "a failed heartbeat is no failed boot"
+        );
     }
 }
 
@@ -194,8 +259,18 @@ fn containerd_is_restarted_only_for_a_setting_that_it_reads_at_its_start() {
         ("INSECURE_REGISTRY=r:5000", false, "etc/containerd/certs.d/r:5000/hosts.toml", "http://r:5000"),
         ("REGISTRY=mirror.example", true, "etc/containerd/config.toml", "\"mirror.example/pause:3"),
         ("VOLUME=v; keep() { echo \"$1\" >$folder/kept; }", true, "etc/jeroboam/kept", "/data"),
-        ("echo A=b >$folder/proxy", true, "etc/systemd/system/containerd.service.d/jeroboam.conf", "[Service]\nEnvironmentFile="),
-        ("echo ca >$folder/cloud.crt", true, "etc/systemd/system/containerd.service.d/jeroboam.conf", "\nEnvironment=SSL_CERT_FILE="),
+        (
+            "echo A=b >$folder/proxy",
+            true,
+            "etc/systemd/system/containerd.service.d/jeroboam.conf",
+            "[Service]\nEnvironmentFile=",
+        ),
+        (
+            "echo ca >$folder/cloud.crt",
+            true,
+            "etc/systemd/system/containerd.service.d/jeroboam.conf",
+            "\nEnvironment=SSL_CERT_FILE=",
+        ),
     ];
     for (setting, restarts, file, expected) in cases {
         let node = Node::with(&["ctr"]);
@@ -216,25 +291,44 @@ fn a_node_with_a_long_name_can_request_a_certificate() {
     let directory = tempfile::tempdir().unwrap();
     let name = "n".repeat(63);
     let script = format!(
-        "{}\nfolder=.\nname() {{ echo {name}; }}\nopenssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out kubelet.key\n\
-         signing_request | openssl req -noout -subject -nameopt RFC2253",
+        "{}\nfolder=.\nname() {{ echo {name}; }}\nopenssl genpkey -algorithm EC -pkeyopt \
+         ec_paramgen_curve:P-256 -out kubelet.key\nsigning_request | openssl req -noout -subject -nameopt \
+         RFC2253",
         include_str!("kubeadm.sh")
     );
     let output = Command::new("/bin/bash").args(["-c", &script]).current_dir(&directory).output().unwrap();
-    assert_eq!(String::from_utf8_lossy(&output.stdout), format!("subject=CN=system:node:{name},O=system:nodes\n"), "{output:?}");
+    assert_eq!(
+        String::from_utf8_lossy(&output.stdout),
+        format!("subject=CN=system:node:{name},O=system:nodes\n"),
+        "{output:?}"
+    );
 }
 
 #[test]
 fn a_joining_master_rewrites_the_voters_of_an_etcd_that_may_have_stale_learners() {
-    let member =
-        |id: u32, rest: &str| format!(r#"{{"ID":"{id}","name":"m{id}","peerURLs":["https://m{id}:2380"],"clientURLs":["c"]{rest}}}"#);
-    let members = format!(r#"{{"members":[{},{},{}]}}"#, member(1, ""), member(2, r#","isLearner":true"#), member(3, ""));
+    let member = |id: u32, rest: &str| {
+        format!(
+            r#"{{"ID":"{id}","name":"m{id}","peerURLs":["https://m{id}:2380"],"clientURLs":["c"]{rest}}}"#
+        )
+    };
+    let members = format!(
+        r#"{{"members":[{},{},{}]}}"#,
+        member(1, ""),
+        member(2, r#","isLearner":true"#),
+        member(3, "")
+    );
     for (version, rewritten) in [("3.5.21", &[1, 3][..]), ("3.5.24", &[]), ("3.6.4", &[])] {
         let node = Node::with(&[]);
         node.stub("curl", &format!(r#"case "$*" in */version) echo '{{"etcdserver":"{version}"}}' ;; */list*) echo '{members}' ;; esac"#));
         assert!(node.call(&[COMMON, include_str!("joined-master.sh")], "pki=pki rewrite_etcd_voters peer"));
         let calls = node.read("calls");
-        let bodies = Vec::from_iter(calls.lines().filter_map(|call| Some(call.split_once("/member/update -d ")?.1)));
-        assert_eq!(bodies, Vec::from_iter(rewritten.iter().map(|id| format!(r#"{{"ID": "{id}", "peerURLs":["https://m{id}:2380"]}}"#))));
+        let bodies =
+            Vec::from_iter(calls.lines().filter_map(|call| Some(call.split_once("/member/update -d ")?.1)));
+        assert_eq!(
+            bodies,
+            Vec::from_iter(
+                rewritten.iter().map(|id| format!(r#"{{"ID": "{id}", "peerURLs":["https://m{id}:2380"]}}"#))
+            )
+        );
     }
 }

@@ -18,7 +18,9 @@ const LONGEST: usize = 65_535 / 4 * 3;
 
 #[test]
 fn boot_scripts_are_valid_and_fit_in_user_data() {
-    for (coe, scripts) in [("kubernetes", KUBERNETES), ("mesos", MESOS), ("swarm", SWARM), ("swarm-mode", SWARM_MODE)] {
+    for (coe, scripts) in
+        [("kubernetes", KUBERNETES), ("mesos", MESOS), ("swarm", SWARM), ("swarm-mode", SWARM_MODE)]
+    {
         for (name, text) in [("master", scripts.master.concat()), ("minion", scripts.minion.concat())] {
             assert!(text.starts_with("#!/bin/bash\n") && text.contains("\nboot() {"), "{coe} {name}");
             // Heat replaces this placeholder with the node's index wherever it occurs.
@@ -59,10 +61,16 @@ fn a_signal_that_heat_refuses_is_given_up_early() {
     let etc = std::env::temp_dir().join(format!("jeroboam-signal-{}", std::process::id()));
     for (status, attempts) in [("404", 6), ("503", 120)] {
         let stand_ins = format!(
-            "curl() {{ echo >>$folder/{status}; echo {status}; return 22; }}\nsleep() {{ :; }}\nsignal SUCCESS up\n\
-             [ $(wc -l <$folder/{status}) = {attempts} ]\n"
+            "curl() {{ echo >>$folder/{status}; echo {status}; return 22; }}\nsleep() {{ :; }}\nsignal \
+             SUCCESS up\n[ $(wc -l <$folder/{status}) = {attempts} ]\n"
         );
-        assert!(runs(Command::new("bash").arg("-s"), &(COMMON.replace("/etc/", &format!("{}/", etc.display())) + &stand_ins)), "{status}");
+        assert!(
+            runs(
+                Command::new("bash").arg("-s"),
+                &(COMMON.replace("/etc/", &format!("{}/", etc.display())) + &stand_ins)
+            ),
+            "{status}"
+        );
     }
     fs::remove_dir_all(&etc).unwrap();
 }
@@ -70,7 +78,9 @@ fn a_signal_that_heat_refuses_is_given_up_early() {
 #[test]
 fn a_node_with_a_login_signals_with_a_new_token() {
     let etc = std::env::temp_dir().join(format!("jeroboam-login-{}", std::process::id()));
-    let login = json!({"user_id": "u", "password": "p&%^", "project_id": "j", "alarm_url": "http://heat/signal"}).to_string();
+    let login =
+        json!({"user_id": "u", "password": "p&%^", "project_id": "j", "alarm_url": "http://heat/signal"})
+            .to_string();
     let stand_ins = r#"
         curl() {
             [ "${!#}" = http://keystone/v3/auth/tokens ] || { echo "$*" >"$folder/signal"; return; }
@@ -85,7 +95,11 @@ fn a_node_with_a_login_signals_with_a_new_token() {
     let auth = &serde_json::from_str::<serde_json::Value>(&sent("login")).unwrap()["auth"];
     assert_eq!(auth["identity"]["password"]["user"], json!({"id": "u", "password": "p&%^"}));
     assert_eq!(auth["scope"]["project"]["id"], "j");
-    assert!(sent("signal").contains("X-Auth-Token: fresh -d") && sent("signal").ends_with("http://heat/signal\n"), "{}", sent("signal"));
+    assert!(
+        sent("signal").contains("X-Auth-Token: fresh -d") && sent("signal").ends_with("http://heat/signal\n"),
+        "{}",
+        sent("signal")
+    );
     fs::remove_dir_all(&etc).unwrap();
 }
 
@@ -95,7 +109,8 @@ fn runs(bash: &mut Command, text: &str) -> bool {
     bash.wait().unwrap().success()
 }
 
-/// Returns the trust file of a node that booted with one trust and polled its metadata once. An empty response simulates an outage.
+/// Returns the trust file of a node that booted with one trust and polled its metadata once. An empty
+/// response simulates an outage.
 fn followed(etc: &Path, birth: &str, response: &str) -> String {
     let stand_ins = "curl() { [ -n \"$ANSWER\" ] && echo \"$ANSWER\"; }\nsleep() { exit; }\nfollow\n";
     let text = COMMON.replace("/etc/", &format!("{}/", etc.display())) + stand_ins;
@@ -114,9 +129,16 @@ fn node_picks_up_a_new_trust() {
     assert_eq!(followed(&etc, &told(""), &told("")), "", "it was lent none");
     assert!(followed(&etc, &told("first"), "").contains("\ntrust-id=first\n"));
     assert!(followed(&etc, &told("first"), &told("second")).contains("\npassword=second\ntrust-id=second\n"));
-    assert!(followed(&etc, &told("first"), "").contains("\ntrust-id=second\n"), "what a machine knows it does not forget");
+    assert!(
+        followed(&etc, &told("first"), "").contains("\ntrust-id=second\n"),
+        "what a machine knows it does not forget"
+    );
     for file in ["cloud.conf", "clouds.yaml"] {
-        assert_eq!(fs::metadata(etc.join("openstack").join(file)).unwrap().permissions().mode() & 0o777, 0o600, "{file}");
+        assert_eq!(
+            fs::metadata(etc.join("openstack").join(file)).unwrap().permissions().mode() & 0o777,
+            0o600,
+            "{file}"
+        );
     }
     fs::remove_dir_all(&etc).unwrap();
 }
@@ -131,28 +153,50 @@ fn node_adopts_each_ca_and_signals_once() {
         sleep() { exit; }
         follow_authorities
     "#;
-    let text = [COMMON, AUTHORITIES, DOOR].concat().replace("/etc/", &format!("{}/", etc.display())) + stand_ins;
-    let known = [("PREFIX", "minion"), ("NUMBER", "0"), ("ADDRESS", "10.0.0.1"), ("SIGNAL_URL", "http://h/resources/signal/signal")];
+    let text =
+        [COMMON, AUTHORITIES, DOOR].concat().replace("/etc/", &format!("{}/", etc.display())) + stand_ins;
+    let known = [
+        ("PREFIX", "minion"),
+        ("NUMBER", "0"),
+        ("ADDRESS", "10.0.0.1"),
+        ("SIGNAL_URL", "http://h/resources/signal/signal"),
+    ];
     let nothing = ["OUTSIDE", "BALANCER", "BALANCER_OUTSIDE", "PROXY"].map(|name| (name, ""));
     let answers = ["both", "new"].map(|phase| {
         let created = CertificateAuthority::new("cluster", 1_800_000_000_000).unwrap();
         let trusted = created.certificate_pem();
         let key = created.key();
-        let told = json!({"jeroboam.ca.0": trusted, "jeroboam.ca.1": "", "jeroboam.ca.key": key.pem(), "jeroboam.rotation": phase,
-            "jeroboam.signal_token": phase});
+        let told = json!({
+            "jeroboam.ca.0": trusted,
+            "jeroboam.ca.1": "",
+            "jeroboam.ca.key": key.pem(),
+            "jeroboam.rotation": phase,
+            "jeroboam.signal_token": phase,
+        });
         (json!({"uuid": "x", "meta": told}).to_string(), trusted.to_owned())
     });
     for (response, times) in [(0, 1), (0, 1), (1, 2)] {
         let (response, trusted) = &answers[response];
-        assert!(runs(Command::new("bash").arg("-s").envs(known).envs(nothing).env("ANSWER", response), &text));
+        assert!(runs(
+            Command::new("bash").arg("-s").envs(known).envs(nothing).env("ANSWER", response),
+            &text
+        ));
         assert_eq!(fs::read_to_string(directory.join("ca.crt")).unwrap().trim(), trusted.trim());
         let reported = fs::read_to_string(directory.join("said")).unwrap();
         assert_eq!(reported.matches("SUCCESS").count(), times, "{reported}");
         let verify = ["verify", "-no_check_time", "-CAfile"];
-        let shown = Command::new("openssl").args(verify).args(["ca.crt", "engine.pem"]).current_dir(&directory).output().unwrap();
+        let shown = Command::new("openssl")
+            .args(verify)
+            .args(["ca.crt", "engine.pem"])
+            .current_dir(&directory)
+            .output()
+            .unwrap();
         assert!(shown.status.success(), "{shown:?}");
     }
     let reported = fs::read_to_string(directory.join("said")).unwrap();
-    assert!(["both", "new"].iter().all(|phase| reported.contains(&format!("http://h/resources/{phase}/signal"))), "{reported}");
+    assert!(
+        ["both", "new"].iter().all(|phase| reported.contains(&format!("http://h/resources/{phase}/signal"))),
+        "{reported}"
+    );
     fs::remove_dir_all(&etc).unwrap();
 }

@@ -1,10 +1,11 @@
 //! Validates the addresses of a cluster before a member connects to them.
 //!
-//! A tenant chooses its subnets, and can edit a stack in its project. Only IP addresses are accepted, because a name could resolve
-//! differently at connection time, and none that leads to the member itself or to a metadata service.
+//! A tenant chooses its subnets, and can edit a stack in its project. Only IP addresses are accepted, because
+//! a name could resolve differently at connection time, and none that leads to the member itself or to a
+//! metadata service.
 //!
-//! Scheme and port are not compared with the template: an upgrade changes the template but not the stack's port, and the tenant chooses
-//! both.
+//! Scheme and port are not compared with the template: an upgrade changes the template but not the stack's
+//! port, and the tenant chooses both.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -14,12 +15,16 @@ use manifest::AddressPolicy;
 /// The longest part of an address that an error repeats, in characters.
 const MAX_EXCERPT: usize = 100;
 
-/// Checks all addresses of a `source`, such as a stack. `api_cidr` is the members' network; if it is a loopback range, the whole cloud is a test setup on this
-/// host, and its addresses are allowed.
+/// Checks all addresses of a `source`, such as a stack. `api_cidr` is the members' network; if it is a
+/// loopback range, the whole cloud is a test setup on this host, and its addresses are allowed.
 pub fn check(source: &str, provisioned: &Provisioned, api_cidr: &str) -> Result<(), Error> {
     provisioned.api_address.iter().try_for_each(|address| check_api(source, address, api_cidr))?;
     // A server that has no port yet has an empty address.
-    let mut nodes = provisioned.master_addresses.iter().chain(&provisioned.node_addresses).filter(|address| !address.is_empty());
+    let mut nodes = provisioned
+        .master_addresses
+        .iter()
+        .chain(&provisioned.node_addresses)
+        .filter(|address| !address.is_empty());
     match nodes.find(|address| !address.parse().is_ok_and(|ip| is_allowed(ip, api_cidr))) {
         Some(address) => Err(invalid(source, "node address", address, "an IP address")),
         None => Ok(()),
@@ -35,17 +40,26 @@ pub fn check_api(source: &str, address: &str, api_cidr: &str) -> Result<(), Erro
 }
 
 fn is_allowed(ip: IpAddr, api_cidr: &str) -> bool {
-    let loopback = api_cidr.split('/').next().and_then(|first| first.parse::<IpAddr>().ok()).is_some_and(|first| first.is_loopback());
+    let loopback = api_cidr
+        .split('/')
+        .next()
+        .and_then(|first| first.parse::<IpAddr>().ok())
+        .is_some_and(|first| first.is_loopback());
     AddressPolicy::default().allows(ip) || (loopback && ip.is_loopback())
 }
 
 fn socket(address: &str) -> Option<SocketAddr> {
-    ["tcp://", "http://", "https://"].into_iter().find_map(|scheme| address.strip_prefix(scheme))?.parse().ok()
+    ["tcp://", "http://", "https://"]
+        .into_iter()
+        .find_map(|scheme| address.strip_prefix(scheme))?
+        .parse()
+        .ok()
 }
 
 fn invalid(source: &str, output: &str, address: &str, expected: &str) -> Error {
     let shown: String = address.chars().take(MAX_EXCERPT).collect();
     Error::Refused(format!(
-        "the {source}'s {output} {shown:?} is invalid: expected {expected}, and no loopback, link-local or metadata address"
+        "the {source}'s {output} {shown:?} is invalid: expected {expected}, and no loopback, link-local or \
+         metadata address"
     ))
 }

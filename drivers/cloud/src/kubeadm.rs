@@ -30,16 +30,20 @@ impl Options {
     /// Reads a cluster's labels. Fails on an invalid value.
     pub fn of(desired: &DesiredCluster) -> Result<Self, Error> {
         let labels = &desired.spec.labels;
-        let ClusterRanges { pods: (_, pods), services: (_, services), .. } = ranges(labels, desired.template.network_driver.as_deref())?;
+        let ClusterRanges { pods: (_, pods), services: (_, services), .. } =
+            ranges(labels, desired.template.network_driver.as_deref())?;
         let registry = labels::CONTAINER_INFRA_PREFIX.text(labels)?.unwrap_or_default().trim_end_matches('/');
-        let admission_plugins = labels::ADMISSION_CONTROL_LIST.text(labels)?.map(|list| list.replace(' ', ""));
+        let admission_plugins =
+            labels::ADMISSION_CONTROL_LIST.text(labels)?.map(|list| list.replace(' ', ""));
         addons::check(desired)?;
         Ok(Self {
             pods: pods.to_string(),
             services: services.to_string(),
             version: version(labels)?,
             registry: registry.to_owned(),
-            insecure_registry: insecure_registry(desired.template.insecure_registry.as_deref().unwrap_or_default())?,
+            insecure_registry: insecure_registry(
+                desired.template.insecure_registry.as_deref().unwrap_or_default(),
+            )?,
             admission_plugins,
             kubelet: flags(labels, labels::KUBELET_OPTIONS)?,
             api_server: flags(labels, labels::KUBEAPI_OPTIONS)?,
@@ -56,7 +60,10 @@ impl Options {
             self.controller_manager.push(flag("cloud-provider", "external"));
         }
         if plan.keystone_auth {
-            self.api_server.push(flag("authentication-token-webhook-config-file", "/etc/kubernetes/pki/keystone-webhook.yaml"));
+            self.api_server.push(flag(
+                "authentication-token-webhook-config-file",
+                "/etc/kubernetes/pki/keystone-webhook.yaml",
+            ));
         }
         if let Some(plugins) = &self.admission_plugins {
             self.api_server.push(flag("enable-admission-plugins", &format!("NodeRestriction,{plugins}")));
@@ -86,27 +93,40 @@ pub fn ranges(labels: &Labels, network_driver: Option<&str>) -> Result<ClusterRa
     let pods = pod_label.cidr(labels)?;
     let services = service_label.cidr(labels)?;
     if network::overlap(pods, services) {
-        return Err(Error::Refused(format!("label {} overlaps the service range {services}: the pod range is {pods}", pod_label.name)));
+        return Err(Error::Refused(format!(
+            "label {} overlaps the service range {services}: the pod range is {pods}",
+            pod_label.name
+        )));
     }
     let options = flags(labels, labels::KUBECONTROLLER_OPTIONS)?;
-    let mask = options.iter().rfind(|(name, _)| ["node-cidr-mask-size", "node-cidr-mask-size-ipv4"].contains(&name.as_str()));
+    let mask = options
+        .iter()
+        .rfind(|(name, _)| ["node-cidr-mask-size", "node-cidr-mask-size-ipv4"].contains(&name.as_str()));
     // Calico assigns smaller blocks itself.
-    let node_prefix = mask.map_or(Some(24), |(_, size)| size.parse().ok()).filter(|_| network_driver != Some("calico"));
+    let node_prefix =
+        mask.map_or(Some(24), |(_, size)| size.parse().ok()).filter(|_| network_driver != Some("calico"));
     Ok(ClusterRanges { pods: (pod_label.name, pods), services: (service_label.name, services), node_prefix })
 }
 
 /// Returns the version in the label `kube_tag`, without a distributor's suffix, or an empty string.
 pub fn version(labels: &Labels) -> Result<String, Error> {
-    Ok(labels::KUBE_TAG.text(labels)?.and_then(KubeVersion::parse).map(|version| version.to_string()).unwrap_or_default())
+    Ok(labels::KUBE_TAG
+        .text(labels)?
+        .and_then(KubeVersion::parse)
+        .map(|version| version.to_string())
+        .unwrap_or_default())
 }
 
 /// Returns the host and port of the field `insecure_registry`, which may be a URL.
 fn insecure_registry(text: &str) -> Result<String, Error> {
     let host = text.trim().trim_start_matches("http://").trim_start_matches("https://").trim_end_matches('/');
-    if host.chars().all(|char| char.is_ascii_alphanumeric() || ".:-".contains(char)) && !host.starts_with('.') {
+    if host.chars().all(|char| char.is_ascii_alphanumeric() || ".:-".contains(char)) && !host.starts_with('.')
+    {
         return Ok(host.to_owned());
     }
-    Err(Error::Refused("insecure_registry must be a host and an optional port, such as registry.example.org:5000".to_owned()))
+    Err(Error::Refused(
+        "insecure_registry must be a host and an optional port, such as registry.example.org:5000".to_owned(),
+    ))
 }
 
 fn flags(labels: &Labels, label: Label) -> Result<Vec<Flag>, Error> {
@@ -121,13 +141,25 @@ mod tests {
     use super::*;
 
     fn options(pairs: &[(&str, &str)]) -> Result<Options, Error> {
-        Options::of(&DesiredCluster { spec: ClusterSpec { labels: labels(pairs), ..ClusterSpec::default() }, ..DesiredCluster::default() })
+        Options::of(&DesiredCluster {
+            spec: ClusterSpec { labels: labels(pairs), ..ClusterSpec::default() },
+            ..DesiredCluster::default()
+        })
     }
 
     #[test]
     fn options_are_read_in_every_spelling() {
-        let parsed = options(&[("kubelet_options", "--max-pods=50  --v 2 --fail-swap-on --eviction-hard='memory.available<5%'")]).unwrap();
-        let expected = [("max-pods", "50"), ("v", "2"), ("fail-swap-on", "true"), ("eviction-hard", "memory.available<5%")];
+        let parsed = options(&[(
+            "kubelet_options",
+            "--max-pods=50  --v 2 --fail-swap-on --eviction-hard='memory.available<5%'",
+        )])
+        .unwrap();
+        let expected = [
+            ("max-pods", "50"),
+            ("v", "2"),
+            ("fail-swap-on", "true"),
+            ("eviction-hard", "memory.available<5%"),
+        ];
         assert_eq!(parsed.kubelet, expected.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }
 
@@ -153,7 +185,8 @@ mod tests {
     #[test]
     fn the_capacity_of_the_pod_range_follows_the_mask_of_the_nodes() {
         let fits = |options: &str, nodes| {
-            let labels = labels(&[("flannel_network_cidr", "10.100.0.0/23"), ("kubecontroller_options", options)]);
+            let labels =
+                labels(&[("flannel_network_cidr", "10.100.0.0/23"), ("kubecontroller_options", options)]);
             ranges(&labels, None).unwrap().check_capacity(nodes).is_ok()
         };
         assert_eq!([fits("", 2), fits("", 3)], [true, false]);
@@ -163,8 +196,15 @@ mod tests {
 
     #[test]
     fn magnum_spellings_are_accepted() {
-        let parsed = options(&[("kube_tag", "v1.34.3-rancher1"), ("container_infra_prefix", "registry.example.org/k8s/")]).unwrap();
-        assert_eq!((parsed.version.as_str(), parsed.registry.as_str()), ("v1.34.3", "registry.example.org/k8s"));
+        let parsed = options(&[
+            ("kube_tag", "v1.34.3-rancher1"),
+            ("container_infra_prefix", "registry.example.org/k8s/"),
+        ])
+        .unwrap();
+        assert_eq!(
+            (parsed.version.as_str(), parsed.registry.as_str()),
+            ("v1.34.3", "registry.example.org/k8s")
+        );
         assert_eq!(insecure_registry("http://192.0.2.1:5000/").unwrap(), "192.0.2.1:5000");
     }
 }

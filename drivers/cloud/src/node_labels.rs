@@ -1,7 +1,7 @@
 //! The labels and taints with which a kubelet registers its node.
 //!
-//! Besides those of its node group, each node gets Magnum's two labels for group and role. They are validated here, because a node with an
-//! invalid one would report the failure only after half an hour.
+//! Besides those of its node group, each node gets Magnum's two labels for group and role. They are validated
+//! here, because a node with an invalid one would report the failure only after half an hour.
 
 use drivers_core::Error;
 use model::nodegroup::{NodeGroup, Taint};
@@ -14,9 +14,12 @@ pub const ROLE: &str = "magnum.openstack.org/role";
 /// Formats a group's node labels for the kubelet.
 pub fn labels(group: &NodeGroup) -> Result<String, Error> {
     // A name or role that is not a valid label value gets no label.
-    let magnums = [(GROUP, &group.name), (ROLE, &group.role)].into_iter().filter(|(_, text)| is_valid_name(text));
+    let magnums =
+        [(GROUP, &group.name), (ROLE, &group.role)].into_iter().filter(|(_, text)| is_valid_name(text));
     let own = group.node_labels.iter().map(|(key, text)| (key.as_str(), text));
-    let label = |(key, text): (&str, &String)| is_valid(key, text).then(|| format!("{key}={text}")).ok_or_else(|| refused("label", key));
+    let label = |(key, text): (&str, &String)| {
+        is_valid(key, text).then(|| format!("{key}={text}")).ok_or_else(|| refused("label", key))
+    };
     Ok(magnums.chain(own).map(label).collect::<Result<Vec<_>, _>>()?.join(","))
 }
 
@@ -24,21 +27,25 @@ pub fn labels(group: &NodeGroup) -> Result<String, Error> {
 pub fn taints(group: &NodeGroup) -> Result<String, Error> {
     let taint = |taint: &Taint| {
         let value = taint.value.as_deref().unwrap_or_default();
-        is_valid(&taint.key, value).then(|| format!("{}={value}:{}", taint.key, taint.effect)).ok_or_else(|| refused("taint", &taint.key))
+        is_valid(&taint.key, value)
+            .then(|| format!("{}={value}:{}", taint.key, taint.effect))
+            .ok_or_else(|| refused("taint", &taint.key))
     };
     Ok(group.node_taints.iter().map(taint).collect::<Result<Vec<_>, _>>()?.join(","))
 }
 
 fn refused(what: &str, key: &str) -> Error {
-    let message =
-        "keys and values are at most 63 letters, digits, '-', '_' and '.'; a key may have a 'domain/' prefix, a value may be empty";
+    let message = "keys and values are at most 63 letters, digits, '-', '_' and '.'; a key may have a \
+                   'domain/' prefix, a value may be empty";
     Error::Refused(format!("invalid Kubernetes {what} {key:?}: {message}"))
 }
 
 fn is_valid(key: &str, value: &str) -> bool {
     let (domain, word) = key.rsplit_once('/').unwrap_or(("x", key));
     let is_domain = domain.len() <= 253
-        && domain.split('.').all(|part| is_valid_name(part) && part.bytes().all(|byte| !byte.is_ascii_uppercase() && byte != b'_'));
+        && domain.split('.').all(|part| {
+            is_valid_name(part) && part.bytes().all(|byte| !byte.is_ascii_uppercase() && byte != b'_')
+        });
     is_domain && is_valid_name(word) && (value.is_empty() || is_valid_name(value))
 }
 
@@ -60,7 +67,11 @@ mod tests {
             name: text(name),
             role: text("gpu"),
             node_labels: [(text(label.0), text(label.1))].into(),
-            node_taints: vec![Taint { key: text(taint.0), value: taint.1.map(text), effect: text("NoSchedule") }],
+            node_taints: vec![Taint {
+                key: text(taint.0),
+                value: taint.1.map(text),
+                effect: text("NoSchedule"),
+            }],
             ..NodeGroup::default()
         }
     }
@@ -69,7 +80,10 @@ mod tests {
     fn nodes_are_labelled_with_their_group() {
         let pool = group("pool", ("example.com/tier", ""), ("only", Some("gpu")));
         let message = "magnum.openstack.org/nodegroup=pool,magnum.openstack.org/role=gpu,example.com/tier=";
-        assert_eq!((labels(&pool).unwrap().as_str(), taints(&pool).unwrap().as_str()), (message, "only=gpu:NoSchedule"));
+        assert_eq!(
+            (labels(&pool).unwrap().as_str(), taints(&pool).unwrap().as_str()),
+            (message, "only=gpu:NoSchedule")
+        );
         let named = group("die große", ("a", "b"), ("only", None));
         assert_eq!(
             (labels(&named).unwrap().as_str(), taints(&named).unwrap().as_str()),
@@ -79,9 +93,15 @@ mod tests {
 
     #[test]
     fn invalid_labels_and_taints_are_refused() {
-        for (key, value) in
-            [("a", "b,c=d"), ("a", "b\nPREFIX=x"), ("a b", ""), ("-a", ""), ("/a", ""), ("Example.com/a", ""), ("a/b/c", "")]
-        {
+        for (key, value) in [
+            ("a", "b,c=d"),
+            ("a", "b\nPREFIX=x"),
+            ("a b", ""),
+            ("-a", ""),
+            ("/a", ""),
+            ("Example.com/a", ""),
+            ("a/b/c", ""),
+        ] {
             assert!(labels(&group("pool", (key, value), ("only", None))).is_err(), "{key}={value}");
             assert!(taints(&group("pool", ("a", "b"), (key, Some(value)))).is_err(), "{key}={value}");
         }

@@ -26,10 +26,14 @@ pub struct Placement<'a> {
 impl<'a> Placement<'a> {
     /// Reads a group's labels.
     pub fn of(labels: &'a Labels, several_masters: bool) -> Result<Self, Error> {
-        // Nova allows ten server groups per project, with ten members each. So by default only several masters get one.
+        // Nova allows ten server groups per project, with ten members each. So by default only several
+        // masters get one.
         let default_policy = several_masters.then_some("soft-anti-affinity");
         Ok(Self {
-            policy: labels::SERVER_GROUP_POLICIES.text(labels)?.or(default_policy).filter(|policy| *policy != "none"),
+            policy: labels::SERVER_GROUP_POLICIES
+                .text(labels)?
+                .or(default_policy)
+                .filter(|policy| *policy != "none"),
             zone: labels::AVAILABILITY_ZONE.given(labels),
             boot_volume_size: Some(labels::BOOT_VOLUME_SIZE.number(labels)?).filter(|size| *size > 0),
             boot_volume_type: labels::BOOT_VOLUME_TYPE.given(labels),
@@ -41,7 +45,9 @@ impl<'a> Placement<'a> {
 pub fn etcd_volume(labels: &Labels, bare_metal: bool) -> Result<Option<(u32, Option<&str>)>, Error> {
     match labels::ETCD_VOLUME_SIZE.number(labels)? {
         0 => Ok(None),
-        _ if bare_metal => Err(Error::Refused("bare metal nodes cannot have volumes; omit the label etcd_volume_size".to_owned())),
+        _ if bare_metal => Err(Error::Refused(
+            "bare metal nodes cannot have volumes; omit the label etcd_volume_size".to_owned(),
+        )),
         size => Ok(Some((size, labels::ETCD_VOLUME_TYPE.given(labels)))),
     }
 }
@@ -50,7 +56,9 @@ pub fn etcd_volume(labels: &Labels, bare_metal: bool) -> Result<Option<(u32, Opt
 pub fn docker_volume(desired: &DesiredCluster, own: Option<u32>) -> Result<u32, Error> {
     let size = own.or(desired.spec.docker_volume_size).unwrap_or(0);
     if desired.template.server_type == BARE_METAL && size > 0 {
-        return Err(Error::Refused("bare metal nodes cannot have volumes; omit docker_volume_size".to_owned()));
+        return Err(Error::Refused(
+            "bare metal nodes cannot have volumes; omit docker_volume_size".to_owned(),
+        ));
     }
     Ok(size)
 }
@@ -82,7 +90,11 @@ impl<'a> LoadBalancer<'a> {
         let provider = labels::OCTAVIA_PROVIDER.given(labels);
         let algorithm = match (provider, labels::OCTAVIA_LB_ALGORITHM.text(labels)?) {
             (Some("ovn"), None | Some(OVN_ALGORITHM)) => Some(OVN_ALGORITHM),
-            (Some("ovn"), Some(_)) => return Err(labels::OCTAVIA_LB_ALGORITHM.invalid("SOURCE_IP_PORT with the provider ovn").into()),
+            (Some("ovn"), Some(_)) => {
+                return Err(labels::OCTAVIA_LB_ALGORITHM
+                    .invalid("SOURCE_IP_PORT with the provider ovn")
+                    .into());
+            }
             (_, algorithm) => algorithm,
         };
         Ok(Self {
@@ -102,7 +114,10 @@ mod tests {
 
     #[test]
     fn allowed_cidrs_are_merged_and_validated() {
-        let both = labels(&[("master_lb_allowed_cidrs", "192.0.2.0/24, 10.0.0.0/8"), ("api_master_lb_allowed_cidrs", "10.0.0.0/8")]);
+        let both = labels(&[
+            ("master_lb_allowed_cidrs", "192.0.2.0/24, 10.0.0.0/8"),
+            ("api_master_lb_allowed_cidrs", "10.0.0.0/8"),
+        ]);
         assert_eq!(allowed_cidrs(&both).unwrap(), ["10.0.0.0/8", "192.0.2.0/24"]);
         // A list that is empty by mistake must not open the API.
         for text in [",", "192.0.2.1", "192.0.2.0/33", "2001:db8::/32", "10.0.0.0/8,all"] {

@@ -21,7 +21,8 @@ pub struct Settings {
     pub interface: Interface,
     /// The driver's credentials.
     pub credentials: Credentials,
-    /// Creates each cluster in its own project, where the driver's user needs a role, instead of in the credentials' project.
+    /// Creates each cluster in its own project, where the driver's user needs a role, instead of in the
+    /// credentials' project.
     pub tenant_projects: bool,
     /// The nodes of a new cluster that get its trust.
     pub trust_nodes: Recipients,
@@ -45,8 +46,9 @@ impl Settings {
     pub fn check_node_authorities(&self, driver: &str) -> Result<(), String> {
         match self.node_authorities.as_ref().map(Vec::len) {
             Some(size) if size > MAX_NODE_CA_BYTES => Err(format!(
-                "the CA certificates for nodes (drivers.{driver}.node_ca_file, by default drivers.{driver}.ca_file) have {size} bytes, but a \
-                 node's user data has room for {MAX_NODE_CA_BYTES}, so no cluster can be created"
+                "the CA certificates for nodes (drivers.{driver}.node_ca_file, by default \
+                 drivers.{driver}.ca_file) have {size} bytes, but a node's user data has room for \
+                 {MAX_NODE_CA_BYTES}, so no cluster can be created"
             )),
             _ => Ok(()),
         }
@@ -58,7 +60,10 @@ impl Settings {
             auth_url: "https://internal.example/v3".to_owned(),
             region: None,
             interface: Interface::Public,
-            credentials: Credentials::Application { id: "a".to_owned(), secret: openstack_client::Secret::new("b") },
+            credentials: Credentials::Application {
+                id: "a".to_owned(),
+                secret: openstack_client::Secret::new("b"),
+            },
             tenant_projects: false,
             trust_nodes: Recipients::AsNeeded,
             authorities: None,

@@ -1,7 +1,8 @@
 //! Lists something in every tenant project, over as many calls as that takes.
 //!
-//! Only an administrator can list the resources of all projects at once. The driver needs a login and several requests for each, so
-//! hundreds of projects fit neither into one call's timeout nor into a fair share of Keystone.
+//! Only an administrator can list the resources of all projects at once. The driver needs a login and several
+//! requests for each, so hundreds of projects fit neither into one call's timeout nor into a fair share of
+//! Keystone.
 
 use std::{
     collections::BTreeMap,
@@ -14,7 +15,8 @@ use drivers_core::{Error, limit};
 use futures::{StreamExt as _, stream};
 use tokio::time::{Instant, timeout_at};
 
-/// The time in which one call lists projects. It ends before the call's timeout, so that the progress is kept.
+/// The time in which one call lists projects. It ends before the call's timeout, so that the progress is
+/// kept.
 pub const SWEEP_TIME: Duration = limit::LOOK.saturating_sub(Duration::from_secs(2));
 /// Projects that are listed concurrently.
 const CONCURRENCY: usize = 8;
@@ -36,9 +38,15 @@ impl<T> Default for Sweep<T> {
 }
 
 impl<T> Sweep<T> {
-    /// Lists further projects until `deadline`. Returns everything once all are listed, and [`Error::Busy`] before; a partial list would
-    /// pass for a complete one. The call after a complete sweep starts a new one.
-    pub async fn advance<F>(&self, projects: Vec<String>, deadline: Instant, list: impl Fn(&str) -> F) -> Result<Vec<T>, Error>
+    /// Lists further projects until `deadline`. Returns everything once all are listed, and [`Error::Busy`]
+    /// before; a partial list would pass for a complete one. The call after a complete sweep starts a new
+    /// one.
+    pub async fn advance<F>(
+        &self,
+        projects: Vec<String>,
+        deadline: Instant,
+        list: impl Fn(&str) -> F,
+    ) -> Result<Vec<T>, Error>
     where
         F: Future<Output = Result<Vec<T>, Error>>,
     {
@@ -59,7 +67,10 @@ impl<T> Sweep<T> {
         let mut lists = self.lists();
         let done = projects.iter().filter(|id| lists.contains_key(*id)).count();
         if done < projects.len() {
-            let reason = format!("listed {done} of {} projects so far; repeat the request to continue", projects.len());
+            let reason = format!(
+                "listed {done} of {} projects so far; repeat the request to continue",
+                projects.len()
+            );
             return Err(Error::Busy { reason, retry_after: Duration::from_secs(1) });
         }
         let mut lists = std::mem::take(&mut *lists);
@@ -83,8 +94,14 @@ mod tests {
         (0..count).map(|number| format!("p{number}")).collect()
     }
 
-    /// Makes one call in which each project takes `delay` and has one item, its ID. Also returns the number of logins.
-    async fn call(sweep: &Sweep<String>, count: usize, delay: Duration, broken: &str) -> (Result<Vec<String>, Error>, usize) {
+    /// Makes one call in which each project takes `delay` and has one item, its ID. Also returns the number
+    /// of logins.
+    async fn call(
+        sweep: &Sweep<String>,
+        count: usize,
+        delay: Duration,
+        broken: &str,
+    ) -> (Result<Vec<String>, Error>, usize) {
         let logins = Cell::new(0);
         let list = |id: &str| {
             let id = id.to_owned();
@@ -115,9 +132,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn logins_are_limited_and_old_lists_are_discarded() {
         let sweep = Sweep::default();
-        assert!(matches!(call(&sweep, 150, Duration::ZERO, "").await, (Err(Error::Busy { .. }), MAX_PER_CALL)));
+        assert!(matches!(
+            call(&sweep, 150, Duration::ZERO, "").await,
+            (Err(Error::Busy { .. }), MAX_PER_CALL)
+        ));
         tokio::time::sleep(MAX_AGE).await;
-        assert!(matches!(call(&sweep, 150, Duration::ZERO, "").await, (Err(Error::Busy { .. }), MAX_PER_CALL)));
+        assert!(matches!(
+            call(&sweep, 150, Duration::ZERO, "").await,
+            (Err(Error::Busy { .. }), MAX_PER_CALL)
+        ));
         assert_eq!(call(&sweep, 150, Duration::ZERO, "").await, (Ok(projects(150)), 50));
     }
 

@@ -1,4 +1,5 @@
-//! The sessions with which a driver's user acts in its tenants' projects. Clusters thus outlive their creator's account.
+//! The sessions with which a driver's user acts in its tenants' projects. Clusters thus outlive their
+//! creator's account.
 
 use std::sync::Arc;
 
@@ -19,8 +20,14 @@ impl<T> Default for Tenants<T> {
 }
 
 impl<T> Tenants<T> {
-    /// Returns a project's session, which `open` creates from `own` with that scope. `None` if `own` is bound to its project.
-    pub fn get(&self, own: &Credentials, project: &str, open: impl FnOnce(Credentials) -> T) -> Option<Arc<T>> {
+    /// Returns a project's session, which `open` creates from `own` with that scope. `None` if `own` is bound
+    /// to its project.
+    pub fn get(
+        &self,
+        own: &Credentials,
+        project: &str,
+        open: impl FnOnce(Credentials) -> T,
+    ) -> Option<Arc<T>> {
         self.0.get(project.to_owned(), |_| true, || own.in_project(project).map(open).ok_or(())).ok()
     }
 }

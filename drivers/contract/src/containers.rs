@@ -12,15 +12,23 @@ use crate::{CheckResult, Fixture, LONG_RUNNING, ensure, fails, succeeds, until};
 pub async fn adoption(fixture: &Fixture) -> CheckResult {
     let engine = &fixture.engine;
     let desired = fixture.desired(1, LONG_RUNNING);
-    ensure(succeeds("look before", engine.container(desired.id).await)?.is_none(), "what was not made is not there")?;
+    ensure(
+        succeeds("look before", engine.container(desired.id).await)?.is_none(),
+        "what was not made is not there",
+    )?;
     let created = succeeds("create", engine.create(&fixture.mark(7), &desired).await)?;
     shows(fixture, &created, &desired)?;
-    ensure(created.epoch == 7 && created.operation == Some(fixture.mark(7).operation), "it carries epoch and operation")?;
+    ensure(
+        created.epoch == 7 && created.operation == Some(fixture.mark(7).operation),
+        "it carries epoch and operation",
+    )?;
     ensure(created.status == ContainerStatus::Stopped, "create does not start")?;
 
-    let adopted = succeeds("create again, under a newer epoch", engine.create(&fixture.mark(8), &desired).await)?;
+    let adopted =
+        succeeds("create again, under a newer epoch", engine.create(&fixture.mark(8), &desired).await)?;
     ensure(adopted.external_id == created.external_id, "a second create adopts what is there")?;
-    let late = succeeds("create again, under an older epoch", engine.create(&fixture.mark(6), &desired).await)?;
+    let late =
+        succeeds("create again, under an older epoch", engine.create(&fixture.mark(6), &desired).await)?;
     ensure(late.external_id == created.external_id, "a late create adopts what is there")?;
 
     let racers: Vec<Mark> = (1..=8).map(|epoch| fixture.mark(epoch)).collect();
@@ -44,7 +52,10 @@ pub async fn adoption(fixture: &Fixture) -> CheckResult {
     ensure(listed.first() == single.as_ref(), "list and look show the same")?;
     fixture.end(1).await?;
     fixture.end(2).await?;
-    ensure(succeeds("list", engine.containers(fixture.cluster).await)?.is_empty(), "what was removed is not listed")
+    ensure(
+        succeeds("list", engine.containers(fixture.cluster).await)?.is_empty(),
+        "what was removed is not listed",
+    )
 }
 
 fn shows(fixture: &Fixture, observed: &ObservedContainer, desired: &DesiredContainer) -> CheckResult {
@@ -53,7 +64,8 @@ fn shows(fixture: &Fixture, observed: &ObservedContainer, desired: &DesiredConta
     ensure(!observed.external_id.is_empty(), "it has an id of the engine's")
 }
 
-/// Checks that a call which is cancelled at any point, and repeated by a new owner, leaves one container, and finally none.
+/// Checks that a call which is cancelled at any point, and repeated by a new owner, leaves one container, and
+/// finally none.
 pub async fn interruption(fixture: &Fixture) -> CheckResult {
     let engine = &fixture.engine;
     let desired = fixture.desired(71, LONG_RUNNING);
@@ -65,7 +77,10 @@ pub async fn interruption(fixture: &Fixture) -> CheckResult {
         drop(tokio::time::timeout(cancel_after, engine.create(&former, &desired)).await);
         let created = succeeds("create after a death", engine.create(&successor, &desired).await)?;
         let listed = succeeds("list", engine.containers(fixture.cluster).await)?;
-        ensure(listed.len() == 1 && listed.first() == Some(&created), "a create that was cut short leaves one container")?;
+        ensure(
+            listed.len() == 1 && listed.first() == Some(&created),
+            "a create that was cut short leaves one container",
+        )?;
         drop(tokio::time::timeout(5 * cancel_after, engine.start(&former, desired.id)).await);
         let observed = succeeds("start after a death", engine.start(&successor, desired.id).await)?;
         ensure(observed.status == ContainerStatus::Running, "a start that was cut short is completed")?;
@@ -89,25 +104,36 @@ pub async fn lifecycle(fixture: &Fixture) -> CheckResult {
     let status = |observed: ObservedContainer| observed.status;
     succeeds("create", engine.create(&mark, &desired).await)?;
     ensure(
-        succeeds("stop before start", engine.stop(&mark, desired.id).await).map(status)? == ContainerStatus::Stopped,
+        succeeds("stop before start", engine.stop(&mark, desired.id).await).map(status)?
+            == ContainerStatus::Stopped,
         "stopped is stopped",
     )?;
     for round in ["first", "second"] {
         let observed = succeeds("start", engine.start(&mark, desired.id).await)?;
         ensure(observed.status == ContainerStatus::Running, "start leads to running")?;
         ensure(observed.reason.is_none() && observed.exit_code.is_none(), "what runs has no reason not to")?;
-        ensure(succeeds("start", engine.start(&mark, desired.id).await)? == observed, "start of what runs changes nothing")?;
+        ensure(
+            succeeds("start", engine.start(&mark, desired.id).await)? == observed,
+            "start of what runs changes nothing",
+        )?;
         if round == "first" {
             ensure(
-                succeeds("reboot", engine.reboot(&mark, desired.id).await).map(status)? == ContainerStatus::Running,
+                succeeds("reboot", engine.reboot(&mark, desired.id).await).map(status)?
+                    == ContainerStatus::Running,
                 "reboot leads to running",
             )?;
         }
         let listed = succeeds("list", engine.containers(fixture.cluster).await)?;
-        ensure(listed.iter().any(|one| one.id == desired.id && one.status == ContainerStatus::Running), "the list shows it running")?;
+        ensure(
+            listed.iter().any(|one| one.id == desired.id && one.status == ContainerStatus::Running),
+            "the list shows it running",
+        )?;
         let observed = succeeds("stop", engine.stop(&mark, desired.id).await)?;
         ensure(observed.status == ContainerStatus::Stopped, "stop leads to stopped")?;
-        ensure(succeeds("stop", engine.stop(&mark, desired.id).await)? == observed, "stop of what is stopped changes nothing")?;
+        ensure(
+            succeeds("stop", engine.stop(&mark, desired.id).await)? == observed,
+            "stop of what is stopped changes nothing",
+        )?;
         let listed = succeeds("list", engine.containers(fixture.cluster).await)?;
         ensure(listed.contains(&observed), "the list shows it stopped, with all there is to see")?;
     }
@@ -118,7 +144,9 @@ pub async fn lifecycle(fixture: &Fixture) -> CheckResult {
     fixture.run(12, "sh -c 'exit 3'").await?;
     until(10, "a process that ended leaves its status", || async {
         let observed = succeeds("look", engine.container(fixture.id(12)).await)?.ok_or("it vanished")?;
-        Ok(observed.status == ContainerStatus::Stopped && observed.exit_code == Some(3) && observed.reason.is_some())
+        Ok(observed.status == ContainerStatus::Stopped
+            && observed.exit_code == Some(3)
+            && observed.reason.is_some())
     })
     .await?;
     fixture.end(12).await
@@ -162,27 +190,49 @@ pub async fn ownership(fixture: &Fixture) -> CheckResult {
 
     let stranger = Mark { cluster: uuid::Uuid::from_u128(fixture.seed.wrapping_add(98)).into(), ..mark };
     let refused = |error: drivers_core::Error| error.class() == Class::Refused;
-    ensure(refused(fails("a stranger's create", engine.create(&stranger, &first).await)?), "no stranger adopts")?;
-    ensure(refused(fails("a stranger's stop", engine.stop(&stranger, first.id).await)?), "no stranger stops")?;
-    ensure(refused(fails("a stranger's execute", engine.execute(&stranger, first.id, "true").await)?), "no stranger executes")?;
-    ensure(refused(fails("a stranger's remove", engine.remove(&stranger, first.id).await)?), "no stranger removes")?;
-    ensure(succeeds("list", engine.containers(stranger.cluster).await)?.is_empty(), "a stranger's list is its own")?;
-    let observed = succeeds("look", engine.container(first.id).await)?.ok_or("does not hold: it is still there")?;
+    ensure(
+        refused(fails("a stranger's create", engine.create(&stranger, &first).await)?),
+        "no stranger adopts",
+    )?;
+    ensure(
+        refused(fails("a stranger's stop", engine.stop(&stranger, first.id).await)?),
+        "no stranger stops",
+    )?;
+    ensure(
+        refused(fails("a stranger's execute", engine.execute(&stranger, first.id, "true").await)?),
+        "no stranger executes",
+    )?;
+    ensure(
+        refused(fails("a stranger's remove", engine.remove(&stranger, first.id).await)?),
+        "no stranger removes",
+    )?;
+    ensure(
+        succeeds("list", engine.containers(stranger.cluster).await)?.is_empty(),
+        "a stranger's list is its own",
+    )?;
+    let observed =
+        succeeds("look", engine.container(first.id).await)?.ok_or("does not hold: it is still there")?;
     ensure(observed.status == ContainerStatus::Running, "it still runs")?;
 
     fixture.end(31).await?;
-    ensure(succeeds("look", engine.container(second.id).await)?.is_some(), "removing one leaves the other of the same name")?;
+    ensure(
+        succeeds("look", engine.container(second.id).await)?.is_some(),
+        "removing one leaves the other of the same name",
+    )?;
     fixture.end(32).await
 }
 
-/// Checks that a missing container is reported as gone, and that an invalid create is rejected without leftovers.
+/// Checks that a missing container is reported as gone, and that an invalid create is rejected without
+/// leftovers.
 pub async fn refusals(fixture: &Fixture) -> CheckResult {
     let engine = &fixture.engine;
     let mark = fixture.mark(1);
     let id = fixture.id(41);
-    for (what, response) in
-        [("start", engine.start(&mark, id).await), ("stop", engine.stop(&mark, id).await), ("reboot", engine.reboot(&mark, id).await)]
-    {
+    for (what, response) in [
+        ("start", engine.start(&mark, id).await),
+        ("stop", engine.stop(&mark, id).await),
+        ("reboot", engine.reboot(&mark, id).await),
+    ] {
         ensure(fails(what, response)?.class() == Class::Gone, "a change of what is not there is gone")?;
     }
     fixture.end(41).await?;
@@ -208,10 +258,17 @@ pub async fn refusals(fixture: &Fixture) -> CheckResult {
     succeeds("create", engine.create(&mark, &fixture.desired(44, "/no/such/program")).await)?;
     let error = fails("a start of a program that is not there", engine.start(&mark, fixture.id(44)).await)?;
     ensure(error.class() == Class::Refused, "a start of a program that is not there is refused")?;
-    let observed = succeeds("look", engine.container(fixture.id(44)).await)?.ok_or("does not hold: it is there after a failed start")?;
-    ensure(observed.status == ContainerStatus::Error && observed.reason.is_some(), "a failed start shows as an error with a reason")?;
+    let observed = succeeds("look", engine.container(fixture.id(44)).await)?
+        .ok_or("does not hold: it is there after a failed start")?;
+    ensure(
+        observed.status == ContainerStatus::Error && observed.reason.is_some(),
+        "a failed start shows as an error with a reason",
+    )?;
     fixture.end(44).await?;
-    ensure(succeeds("list", engine.containers(fixture.cluster).await)?.is_empty(), "refused creates leave nothing behind")
+    ensure(
+        succeeds("list", engine.containers(fixture.cluster).await)?.is_empty(),
+        "refused creates leave nothing behind",
+    )
 }
 
 /// Checks that the create, the start or the later status names a missing image.
@@ -227,7 +284,8 @@ async fn missing_image(fixture: &Fixture, desired: &DesiredContainer) -> CheckRe
     } else {
         until(20, "what cannot run for want of its image is an error that names it", || async {
             let observed = succeeds("look", engine.container(desired.id).await)?.ok_or("it vanished")?;
-            Ok(observed.status == ContainerStatus::Error && observed.reason.is_some_and(|reason| reason.contains(&desired.spec.image)))
+            Ok(observed.status == ContainerStatus::Error
+                && observed.reason.is_some_and(|reason| reason.contains(&desired.spec.image)))
         })
         .await?;
     }

@@ -13,13 +13,26 @@ pub fn turning(cluster: ClusterId) -> (ClusterSecrets, Keyring) {
     let keyring = Keyring::read(Keyring::generate().unwrap().text().unwrap()).unwrap();
     let (key, wrapped) = keyring.new_data_key("", *cluster.bytes()).unwrap();
     let authority = || {
-        let made = CertificateAuthority::new(&format!("kubernetes authority {cluster}"), 1_800_000_000_000).unwrap();
+        let made =
+            CertificateAuthority::new(&format!("kubernetes authority {cluster}"), 1_800_000_000_000).unwrap();
         cluster_secrets::CertificateAuthority {
             purpose: Purpose::Cluster.into(),
             certificate: made.certificate_pem().to_owned(),
-            key: Encrypted { bytes: key.encrypt(&Purpose::Cluster.field(), &made.key().pem().to_owned().into()).unwrap() },
+            key: Encrypted {
+                bytes: key.encrypt(&Purpose::Cluster.field(), &made.key().pem().to_owned().into()).unwrap(),
+            },
         }
     };
-    let data_key = cluster_secrets::DataKey { wrapped_by: wrapped.by, key: Encrypted { bytes: wrapped.bytes } };
-    (ClusterSecrets { cluster, data_key, authorities: vec![authority()], coming: vec![authority()], ..ClusterSecrets::default() }, keyring)
+    let data_key =
+        cluster_secrets::DataKey { wrapped_by: wrapped.by, key: Encrypted { bytes: wrapped.bytes } };
+    (
+        ClusterSecrets {
+            cluster,
+            data_key,
+            authorities: vec![authority()],
+            coming: vec![authority()],
+            ..ClusterSecrets::default()
+        },
+        keyring,
+    )
 }

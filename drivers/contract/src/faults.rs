@@ -25,24 +25,39 @@ pub enum InjectedFault {
     Lost,
 }
 
-/// Checks that an engine tells timeouts, failures and lost responses apart, and adopts a resource whose create response was lost.
+/// Checks that an engine tells timeouts, failures and lost responses apart, and adopts a resource whose
+/// create response was lost.
 pub async fn engine_faults(fixture: &Fixture, inject: impl Fn(InjectedFault)) -> CheckResult {
     let look = async || fixture.engine.look().await.map(drop);
-    check_faults(&inject, look, async |epoch: u64| fixture.run_sample(epoch).await, async || fixture.count_samples().await).await?;
+    check_faults(
+        &inject,
+        look,
+        async |epoch: u64| fixture.run_sample(epoch).await,
+        async || fixture.count_samples().await,
+    )
+    .await?;
     fixture.remove_sample().await
 }
 
 /// As [`engine_faults`], for a provisioner. `desired` must not exist yet.
-pub async fn provisioner_faults(registry: &Registry, desired: &DesiredCluster, seed: u128, inject: impl Fn(InjectedFault)) -> CheckResult {
+pub async fn provisioner_faults(
+    registry: &Registry,
+    desired: &DesiredCluster,
+    seed: u128,
+    inject: impl Fn(InjectedFault),
+) -> CheckResult {
     let provisioner = succeeds("finding the driver", registry.provisioner(desired))?;
-    let mark = |epoch: u64| Mark { cluster: desired.id, epoch, operation: OperationId::new(Uuid::from_u128(seed)) };
+    let mark =
+        |epoch: u64| Mark { cluster: desired.id, epoch, operation: OperationId::new(Uuid::from_u128(seed)) };
     let look = async || provisioner.look(desired).await.map(drop);
-    let make = async |epoch: u64| ready(&provisioner, &mark(epoch), desired).await.map(|created| created.backend_id);
+    let make =
+        async |epoch: u64| ready(&provisioner, &mark(epoch), desired).await.map(|created| created.backend_id);
     check_faults(&inject, look, make, async || tagged(&provisioner, desired).await).await?;
     succeeds("delete", gone(&provisioner, &mark(9), desired).await)
 }
 
-/// `make` creates or adopts a resource under an epoch and returns its external ID; `count` counts such resources.
+/// `make` creates or adopts a resource under an epoch and returns its external ID; `count` counts such
+/// resources.
 async fn check_faults(
     inject: &impl Fn(InjectedFault),
     look: impl AsyncFn() -> Result<(), Error>,
@@ -51,7 +66,10 @@ async fn check_faults(
 ) -> CheckResult {
     inject(InjectedFault::Slow);
     let slow = fails("a look that is not answered", look().await)?;
-    ensure(slow.class() == Class::Timeout, "a look that is not answered ends in time, as one without an answer")?;
+    ensure(
+        slow.class() == Class::Timeout,
+        "a look that is not answered ends in time, as one without an answer",
+    )?;
     inject(InjectedFault::Broken);
     let broken = fails("a create that fails", make(1).await)?;
     inject(InjectedFault::None);
@@ -62,6 +80,12 @@ async fn check_faults(
     inject(InjectedFault::None);
     ensure(lost.class() == Class::Timeout, "of a create whose answer is lost nobody says that it failed")?;
     let adopted = succeeds("create by the next owner", make(3).await)?;
-    ensure(succeeds("create by the one after it", make(4).await)? == adopted, "each owner adopts what the one before it had")?;
-    ensure(succeeds("count", count().await)? == 1, "what was made without an answer is adopted, and nothing is made beside it")
+    ensure(
+        succeeds("create by the one after it", make(4).await)? == adopted,
+        "each owner adopts what the one before it had",
+    )?;
+    ensure(
+        succeeds("count", count().await)? == 1,
+        "what was made without an answer is adopted, and nothing is made beside it",
+    )
 }

@@ -1,7 +1,8 @@
 //! The conformance suite that every driver must pass.
 //!
-//! It uses only the traits, so a driver's tests start a backend and call these functions; mock backends must pass them too. Each returns
-//! the first violated expectation. A driver that does not support a feature, such as pausing in swarm mode, skips that check.
+//! It uses only the traits, so a driver's tests start a backend and call these functions; mock backends must
+//! pass them too. Each returns the first violated expectation. A driver that does not support a feature, such
+//! as pausing in swarm mode, skips that check.
 //!
 //! IDs are derived from the caller's seed, so the suite is deterministic. They must be new to the backend.
 
@@ -48,7 +49,10 @@ pub struct Fixture {
 
 impl std::fmt::Debug for Fixture {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Place").field("image", &self.image).field("cluster", &self.cluster).finish_non_exhaustive()
+        f.debug_struct("Place")
+            .field("image", &self.image)
+            .field("cluster", &self.cluster)
+            .finish_non_exhaustive()
     }
 }
 
@@ -93,7 +97,9 @@ impl Fixture {
         let end = Instant::now() + Duration::from_secs(20);
         loop {
             match self.engine.remove(&self.mark(LAST_EPOCH), self.id(number)).await {
-                Err(Error::Busy { retry_after, .. }) if Instant::now() < end => tokio::time::sleep(retry_after).await,
+                Err(Error::Busy { retry_after, .. }) if Instant::now() < end => {
+                    tokio::time::sleep(retry_after).await
+                }
                 response => return succeeds("remove", response),
             }
         }
@@ -106,9 +112,14 @@ pub type CheckResult = Result<(), String>;
 /// Checks the engine's report of its version and nodes.
 pub async fn observation(fixture: &Fixture) -> CheckResult {
     let first = succeeds("look", fixture.engine.look().await)?;
-    ensure(first.coe_version.as_ref().is_some_and(|version| !version.is_empty()), "an engine knows its version")?;
+    ensure(
+        first.coe_version.as_ref().is_some_and(|version| !version.is_empty()),
+        "an engine knows its version",
+    )?;
     ensure(!first.nodes.is_empty(), "a cluster has a node")?;
-    let nodes = |observed: &drivers_core::ObservedEngine| observed.nodes.iter().map(|node| node.external_id.clone()).collect::<Vec<_>>();
+    let nodes = |observed: &drivers_core::ObservedEngine| {
+        observed.nodes.iter().map(|node| node.external_id.clone()).collect::<Vec<_>>()
+    };
     let mut ids = nodes(&first);
     ensure(ids.iter().all(|id| !id.is_empty()), "a node has an id of the engine's")?;
     ensure(first.nodes.is_sorted_by(|a, b| a.name <= b.name), "nodes come in the order of their names")?;
@@ -136,7 +147,11 @@ fn fails<T: std::fmt::Debug>(what: &str, result: Result<T, Error>) -> Result<Err
 }
 
 /// Polls `look` until it returns true, for at most `seconds`.
-async fn until<F: Future<Output = Result<bool, String>>>(seconds: u64, sentence: &str, mut look: impl FnMut() -> F) -> CheckResult {
+async fn until<F: Future<Output = Result<bool, String>>>(
+    seconds: u64,
+    sentence: &str,
+    mut look: impl FnMut() -> F,
+) -> CheckResult {
     let end = Instant::now() + Duration::from_secs(seconds);
     while !look().await? {
         ensure(Instant::now() < end, sentence)?;

@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use drivers_core::{Class, DesiredCluster, Error, Mark, NodeEdit, ObservedNode, Progress, Provisioner, Registry};
+use drivers_core::{
+    Class, DesiredCluster, Error, Mark, NodeEdit, ObservedNode, Progress, Provisioner, Registry,
+};
 use model::{
     cluster::Status,
     id::OperationId,
@@ -46,8 +48,10 @@ impl TestCluster {
 
     /// Sets the desired sizes of the default groups.
     fn sized(&mut self, masters: u32, workers: u32) {
-        self.desired.groups =
-            vec![self.group(1, DEFAULT_MASTER, ROLE_MASTER, masters), self.group(2, DEFAULT_WORKER, ROLE_WORKER, workers)];
+        self.desired.groups = vec![
+            self.group(1, DEFAULT_MASTER, ROLE_MASTER, masters),
+            self.group(2, DEFAULT_WORKER, ROLE_WORKER, workers),
+        ];
     }
 
     /// Sets the desired additional group.
@@ -81,31 +85,48 @@ impl TestCluster {
 
     async fn removed(&self, epoch: u64, nodes: &[String]) -> CheckResult {
         let mark = self.mark(epoch);
-        until_done("remove nodes", || self.provisioner.edit_nodes(&mark, &self.desired, NodeEdit::Remove(nodes))).await
+        until_done("remove nodes", || {
+            self.provisioner.edit_nodes(&mark, &self.desired, NodeEdit::Remove(nodes))
+        })
+        .await
     }
 
     async fn replaced(&self, epoch: u64, node: &str) -> CheckResult {
         let mark = self.mark(epoch);
-        until_done("replace a node", || self.provisioner.edit_nodes(&mark, &self.desired, NodeEdit::Replace(node))).await
+        until_done("replace a node", || {
+            self.provisioner.edit_nodes(&mark, &self.desired, NodeEdit::Replace(node))
+        })
+        .await
     }
 
     async fn upgraded(&self, epoch: u64, to: &TemplateSpec, nodes: &[String]) -> CheckResult {
         let mark = self.mark(epoch);
-        until_done("upgrade", || self.provisioner.edit_nodes(&mark, &self.desired, NodeEdit::Upgrade(to, nodes))).await
+        until_done("upgrade", || {
+            self.provisioner.edit_nodes(&mark, &self.desired, NodeEdit::Upgrade(to, nodes))
+        })
+        .await
     }
 }
 
-/// Checks that groups get their sizes, and that exactly the named nodes are removed, replaced or upgraded, even if calls are interrupted.
+/// Checks that groups get their sizes, and that exactly the named nodes are removed, replaced or upgraded,
+/// even if calls are interrupted.
 ///
 /// `desired` must be a cluster that does not exist yet, with a template. The suite sets its groups.
 pub async fn nodes(registry: &Registry, desired: &DesiredCluster, seed: u128) -> CheckResult {
     let provisioner = succeeds("finding the driver", registry.provisioner(desired))?;
-    let mut cluster = TestCluster { provisioner, desired: desired.clone(), operation: OperationId::new(Uuid::from_u128(seed)) };
+    let mut cluster = TestCluster {
+        provisioner,
+        desired: desired.clone(),
+        operation: OperationId::new(Uuid::from_u128(seed)),
+    };
     cluster.sized(1, 3);
     let mark = cluster.mark(1);
     until_done("create", || cluster.provisioner.create(&mark, &cluster.desired)).await?;
     let first = cluster.nodes().await?;
-    ensure(first.len() == 4 && first.iter().filter(|node| node.master).count() == 1, "there are as many machines as were asked for")?;
+    ensure(
+        first.len() == 4 && first.iter().filter(|node| node.master).count() == 1,
+        "there are as many machines as were asked for",
+    )?;
     ensure(
         first.iter().all(|node| node.group.is_some() && !node.external_id.is_empty() && node.ready),
         "each has a group and an id, and is ready",
@@ -121,7 +142,10 @@ pub async fn nodes(registry: &Registry, desired: &DesiredCluster, seed: u128) ->
     until_done("delete", || cluster.provisioner.delete(&mark, &cluster.desired)).await?;
     let error = fails(
         "removing a machine of what is gone",
-        cluster.provisioner.edit_nodes(&cluster.mark(32), &cluster.desired, NodeEdit::Remove(&["x".to_owned()])).await,
+        cluster
+            .provisioner
+            .edit_nodes(&cluster.mark(32), &cluster.desired, NodeEdit::Remove(&["x".to_owned()]))
+            .await,
     )?;
     ensure(error.class() == Class::Gone, "a machine of what is gone is gone")
 }
@@ -165,15 +189,20 @@ async fn batches(cluster: &mut TestCluster) -> CheckResult {
 
 /// Checks rolling upgrades, or that the driver rejects them with an explanation.
 async fn upgrades(cluster: &mut TestCluster) -> CheckResult {
-    if let Err(error) =
-        cluster.provisioner.edit_nodes(&cluster.mark(8), &cluster.desired, NodeEdit::Upgrade(&cluster.desired.template, &[])).await
+    if let Err(error) = cluster
+        .provisioner
+        .edit_nodes(&cluster.mark(8), &cluster.desired, NodeEdit::Upgrade(&cluster.desired.template, &[]))
+        .await
         && error.class() == Class::Refused
     {
         cluster.sized(1, 3);
         cluster.resized(11).await?;
         return ensure(error.to_string().len() > 20, "what cannot be done is refused in plain words");
     }
-    let to = TemplateSpec { image_id: format!("{}-next", cluster.desired.template.image_id), ..cluster.desired.template.clone() };
+    let to = TemplateSpec {
+        image_id: format!("{}-next", cluster.desired.template.image_id),
+        ..cluster.desired.template.clone()
+    };
     let new = |node: &ObservedNode| node.image.as_deref() == Some(to.image_id.as_str());
     let before = cluster.nodes().await?;
     ensure(!before.iter().any(new), "nothing is upgraded by itself")?;
@@ -184,8 +213,12 @@ async fn upgrades(cluster: &mut TestCluster) -> CheckResult {
         }
         done.insert(node.name.clone());
         let now = cluster.nodes().await?;
-        let existing: BTreeSet<String> = now.iter().filter(|node| new(node)).map(|node| node.name.clone()).collect();
-        ensure(existing == done && now.len() == before.len(), "exactly those machines are upgraded whose turn it was")?;
+        let existing: BTreeSet<String> =
+            now.iter().filter(|node| new(node)).map(|node| node.name.clone()).collect();
+        ensure(
+            existing == done && now.len() == before.len(),
+            "exactly those machines are upgraded whose turn it was",
+        )?;
     }
     cluster.upgraded(10, &to, &[]).await?;
     cluster.sized(1, 3);
@@ -193,8 +226,8 @@ async fn upgrades(cluster: &mut TestCluster) -> CheckResult {
     ensure(cluster.nodes().await?.iter().all(new), "machines to come are of the new template")
 }
 
-/// Checks that a rotation is idempotent and keeps the nodes, or is rejected with an explanation. The traits do not expose credentials, so
-/// this cannot check that they changed.
+/// Checks that a rotation is idempotent and keeps the nodes, or is rejected with an explanation. The traits
+/// do not expose credentials, so this cannot check that they changed.
 async fn credentials(cluster: &TestCluster) -> CheckResult {
     let before = ids(&cluster.nodes().await?);
     let Some(credentials) = cluster.provisioner.credentials() else { return Ok(()) };
@@ -214,31 +247,43 @@ async fn credentials(cluster: &TestCluster) -> CheckResult {
 async fn interrupted(cluster: &mut TestCluster) -> CheckResult {
     for moment in 0..6 {
         let before = cluster.workers().await?;
-        let Some(old) = before.first().map(|node| node.external_id.clone()) else { return ensure(false, "there are machines") };
+        let Some(old) = before.first().map(|node| node.external_id.clone()) else {
+            return ensure(false, "there are machines");
+        };
         let cancel_after = Duration::from_millis(4 * moment);
         drop(
             tokio::time::timeout(
                 cancel_after,
-                cluster.provisioner.edit_nodes(&cluster.mark(12 + moment), &cluster.desired, NodeEdit::Replace(&old)),
+                cluster.provisioner.edit_nodes(
+                    &cluster.mark(12 + moment),
+                    &cluster.desired,
+                    NodeEdit::Replace(&old),
+                ),
             )
             .await,
         );
         cluster.replaced(13 + moment, &old).await?;
         let after = cluster.workers().await?;
         ensure(
-            after.len() == before.len() && ids(&after).intersection(&ids(&before)).count() == before.len() - 1,
+            after.len() == before.len()
+                && ids(&after).intersection(&ids(&before)).count() == before.len() - 1,
             "a replacement that was cut short replaces one machine",
         )?;
     }
     Ok(())
 }
 
-/// Checks that an additional group is created once despite interruptions, changes independently, and is deleted with its cluster.
+/// Checks that an additional group is created once despite interruptions, changes independently, and is
+/// deleted with its cluster.
 ///
 /// `desired` is as for [`nodes`].
 pub async fn groups(registry: &Registry, desired: &DesiredCluster, seed: u128) -> CheckResult {
     let provisioner = succeeds("finding the driver", registry.provisioner(desired))?;
-    let mut cluster = TestCluster { provisioner, desired: desired.clone(), operation: OperationId::new(Uuid::from_u128(seed)) };
+    let mut cluster = TestCluster {
+        provisioner,
+        desired: desired.clone(),
+        operation: OperationId::new(Uuid::from_u128(seed)),
+    };
     cluster.sized(1, 2);
     let mark = cluster.mark(1);
     until_done("create", || cluster.provisioner.create(&mark, &cluster.desired)).await?;
@@ -263,7 +308,10 @@ pub async fn groups(registry: &Registry, desired: &DesiredCluster, seed: u128) -
         let left: BTreeSet<String> = pool.into_iter().filter(|id| !named.contains(id)).collect();
         ensure(cluster.pool().await? == left, "exactly that machine of it is gone that was named")?;
 
-        cluster.pooled(NodeGroup { status: Status::DeleteInProgress.into(), ..cluster.group(serial, POOL, ROLE_WORKER, 0) });
+        cluster.pooled(NodeGroup {
+            status: Status::DeleteInProgress.into(),
+            ..cluster.group(serial, POOL, ROLE_WORKER, 0)
+        });
         cluster.removed(10 * moment + 4, &left.into_iter().collect::<Vec<_>>()).await?;
         cluster.resized(10 * moment + 5).await?;
         ensure(ids(&cluster.nodes().await?) == first, "a group that is to go goes, and nothing else does")?;
@@ -272,21 +320,34 @@ pub async fn groups(registry: &Registry, desired: &DesiredCluster, seed: u128) -
     cluster.resized(100).await?;
     let mark = cluster.mark(101);
     until_done("delete", || cluster.provisioner.delete(&mark, &cluster.desired)).await?;
-    ensure(succeeds("look", cluster.provisioner.look(&cluster.desired).await)?.is_none(), "all groups go with their cluster")
+    ensure(
+        succeeds("look", cluster.provisioner.look(&cluster.desired).await)?.is_none(),
+        "all groups go with their cluster",
+    )
 }
 
-/// Checks that a provisioner without groups reports that, and rejects node operations with an explanation. The cluster need not exist.
+/// Checks that a provisioner without groups reports that, and rejects node operations with an explanation.
+/// The cluster need not exist.
 pub async fn without_nodes(registry: &Registry, desired: &DesiredCluster, seed: u128) -> CheckResult {
     let provisioner = succeeds("finding the driver", registry.provisioner(desired))?;
     let mark = Mark { cluster: desired.id, epoch: 1, operation: OperationId::new(Uuid::from_u128(seed)) };
-    ensure(succeeds("nodes", provisioner.list_nodes(desired).await)?.is_none(), "it says that it keeps no machines in groups")?;
+    ensure(
+        succeeds("nodes", provisioner.list_nodes(desired).await)?.is_none(),
+        "it says that it keeps no machines in groups",
+    )?;
     let names = ["x".to_owned()];
     let answers = [
         fails("remove nodes", provisioner.edit_nodes(&mark, desired, NodeEdit::Remove(&names)).await)?,
         fails("replace a node", provisioner.edit_nodes(&mark, desired, NodeEdit::Replace("x")).await)?,
-        fails("upgrade", provisioner.edit_nodes(&mark, desired, NodeEdit::Upgrade(&desired.template, &[])).await)?,
+        fails(
+            "upgrade",
+            provisioner.edit_nodes(&mark, desired, NodeEdit::Upgrade(&desired.template, &[])).await,
+        )?,
     ];
-    ensure(answers.iter().all(|error| error.class() == Class::Refused && error.to_string().len() > 20), "it refuses in plain words")
+    ensure(
+        answers.iter().all(|error| error.class() == Class::Refused && error.to_string().len() > 20),
+        "it refuses in plain words",
+    )
 }
 
 fn ids(nodes: &[ObservedNode]) -> BTreeSet<String> {
@@ -294,11 +355,16 @@ fn ids(nodes: &[ObservedNode]) -> BTreeSet<String> {
 }
 
 /// Repeats a call until it is done.
-async fn until_done<T, F: Future<Output = Result<Progress<T>, Error>>>(what: &str, mut call: impl FnMut() -> F) -> CheckResult {
+async fn until_done<T, F: Future<Output = Result<Progress<T>, Error>>>(
+    what: &str,
+    mut call: impl FnMut() -> F,
+) -> CheckResult {
     for _ in 0..PATIENCE {
         match call().await {
             Ok(Progress::Done(_)) => return Ok(()),
-            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => tokio::time::sleep(wait).await,
+            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => {
+                tokio::time::sleep(wait).await
+            }
             Err(error) => return Err(format!("{what} must succeed, but: {error:?}")),
         }
     }

@@ -9,8 +9,12 @@ use crate::{CheckResult, Fixture, LONG_RUNNING, ensure, fails, succeeds, until};
 /// Checks demultiplexing, filtering, following and truncation of logs.
 pub async fn logs(fixture: &Fixture) -> CheckResult {
     let nothing = fixture.engine.logs(fixture.id(52), &LogOptions::default()).await.map(|_| "a stream");
-    ensure(fails("logs of what is not there", nothing)?.class() == Class::Gone, "logs of what is not there are gone")?;
-    let line = "sh -c 'echo \"to out $WORD\"; echo to err >&2; trap \"exit 0\" TERM; while true; do sleep 0.1; done'";
+    ensure(
+        fails("logs of what is not there", nothing)?.class() == Class::Gone,
+        "logs of what is not there are gone",
+    )?;
+    let line = "sh -c 'echo \"to out $WORD\"; echo to err >&2; trap \"exit 0\" TERM; while true; do sleep \
+                0.1; done'";
     let mut desired = fixture.desired(51, line);
     desired.spec.environment.insert("WORD".to_owned(), "a  b".to_owned());
     succeeds("create", fixture.engine.create(&fixture.mark(1), &desired).await)?;
@@ -18,7 +22,9 @@ pub async fn logs(fixture: &Fixture) -> CheckResult {
     let all = LogOptions::default();
     until(10, "logs show both streams, with the environment in them", || async {
         let text = text(fixture, &all).await?;
-        Ok(text.contains("to out a  b\n") && text.contains("to err\n") && text.len() == "to out a  b\nto err\n".len())
+        Ok(text.contains("to out a  b\n")
+            && text.contains("to err\n")
+            && text.len() == "to out a  b\nto err\n".len())
     })
     .await?;
     let out = text(fixture, &LogOptions { stderr: false, ..all.clone() }).await?;
@@ -28,7 +34,10 @@ pub async fn logs(fixture: &Fixture) -> CheckResult {
     let tail = text(fixture, &LogOptions { tail: Some(1), ..all.clone() }).await?;
     ensure(tail.lines().count() == 1, "the last line can be had alone")?;
     let timed = text(fixture, &LogOptions { timestamps: true, ..all.clone() }).await?;
-    ensure(timed.lines().count() == 2 && timed.lines().all(|line| line.starts_with("20")), "lines can be had with their times")?;
+    ensure(
+        timed.lines().count() == 2 && timed.lines().all(|line| line.starts_with("20")),
+        "lines can be had with their times",
+    )?;
     let cut = text(fixture, &LogOptions { bytes_max: 3, ..all.clone() }).await?;
     ensure(cut.contains("was cut") && cut.len() < 64, "logs beyond their bound are cut, with a note")?;
 
@@ -46,7 +55,10 @@ pub async fn logs(fixture: &Fixture) -> CheckResult {
 /// Checks exec output, exit codes, truncation and invalid requests.
 pub async fn executions(fixture: &Fixture) -> CheckResult {
     let nothing = fixture.engine.execute(&fixture.mark(1), fixture.id(62), "true").await;
-    ensure(fails("an execution in what is not there", nothing)?.class() == Class::Gone, "an execution in what is not there is gone")?;
+    ensure(
+        fails("an execution in what is not there", nothing)?.class() == Class::Gone,
+        "an execution in what is not there is gone",
+    )?;
     fixture.run(61, LONG_RUNNING).await?;
     let (output, exit) = run(fixture, "sh -c 'echo \"one  two\"; echo three >&2; exit 3'").await?;
     ensure(output.contains("one  two\n") && output.contains("three\n"), "an execution shows both streams")?;
@@ -65,7 +77,10 @@ pub async fn executions(fixture: &Fixture) -> CheckResult {
 
     for invalid in ["", "  ", "echo 'open"] {
         let response = fixture.engine.execute(&fixture.mark(1), fixture.id(61), invalid).await;
-        ensure(fails("a senseless command", response)?.class() == Class::Refused, "a senseless command is refused")?;
+        ensure(
+            fails("a senseless command", response)?.class() == Class::Refused,
+            "a senseless command is refused",
+        )?;
     }
     succeeds("stop", fixture.engine.stop(&fixture.mark(1), fixture.id(61)).await)?;
     let response = fixture.engine.execute(&fixture.mark(1), fixture.id(61), "true").await;
@@ -77,7 +92,8 @@ pub async fn executions(fixture: &Fixture) -> CheckResult {
 }
 
 async fn run(fixture: &Fixture, command: &str) -> Result<(String, Option<i64>), String> {
-    let execution = succeeds("execute", fixture.engine.execute(&fixture.mark(1), fixture.id(61), command).await)?;
+    let execution =
+        succeeds("execute", fixture.engine.execute(&fixture.mark(1), fixture.id(61), command).await)?;
     let (output, _) = read(execution.output).await?;
     Ok((output, succeeds("exit status", execution.exit.await)?))
 }
@@ -95,5 +111,7 @@ async fn read(mut stream: BoxStream<'static, Result<Bytes, Error>>) -> Result<(S
         bytes.extend_from_slice(&succeeds("reading on", chunk)?);
         chunks += 1;
     }
-    String::from_utf8(bytes).map(|text| (text, chunks)).map_err(|error| format!("output must be free of framing: {error}"))
+    String::from_utf8(bytes)
+        .map(|text| (text, chunks))
+        .map_err(|error| format!("output must be free of framing: {error}"))
 }

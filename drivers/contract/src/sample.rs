@@ -1,4 +1,5 @@
-//! A sample resource for checks that work on any engine: a container, or a pod if the engine has no containers.
+//! A sample resource for checks that work on any engine: a container, or a pod if the engine has no
+//! containers.
 
 use drivers_core::{DesiredWorkload, Error};
 use model::workload::WorkloadKind;
@@ -36,6 +37,10 @@ impl Fixture {
     }
 
     pub(super) async fn remove_sample(&self) -> CheckResult {
-        if self.has_containers().await { self.end(NUMBER).await } else { self.withdrawn(&self.mark(LAST_EPOCH), &self.pod()).await }
+        if self.has_containers().await {
+            self.end(NUMBER).await
+        } else {
+            self.withdrawn(&self.mark(LAST_EPOCH), &self.pod()).await
+        }
     }
 }

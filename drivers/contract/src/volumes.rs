@@ -18,7 +18,8 @@ pub async fn volumes(fixture: &Fixture) -> CheckResult {
     ends(fixture, &fixture.mark(1), &desired, 3, "a new volume is empty").await?;
     ends(fixture, &fixture.mark(2), &desired, 7, "the next owner's start finds what was written").await?;
     fixture.end(81).await?;
-    ends(fixture, &fixture.mark(3), &desired, 3, "a volume that was made for a container goes with it").await?;
+    ends(fixture, &fixture.mark(3), &desired, 3, "a volume that was made for a container goes with it")
+        .await?;
     fixture.end(81).await?;
 
     let mut reader = fixture.desired(82, TRIES);
@@ -28,7 +29,13 @@ pub async fn volumes(fixture: &Fixture) -> CheckResult {
 }
 
 /// Creates or adopts the container, starts it, and waits for this exit code.
-async fn ends(fixture: &Fixture, mark: &Mark, desired: &DesiredContainer, code: i64, sentence: &str) -> CheckResult {
+async fn ends(
+    fixture: &Fixture,
+    mark: &Mark,
+    desired: &DesiredContainer,
+    code: i64,
+    sentence: &str,
+) -> CheckResult {
     succeeds("create", fixture.engine.create(mark, desired).await)?;
     succeeds("start", fixture.engine.start(mark, desired.id).await)?;
     until(20, sentence, || async {

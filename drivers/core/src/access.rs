@@ -69,7 +69,10 @@ impl Drop for Identity {
 
 impl fmt::Debug for Access {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Access").field("authority", &self.authority.is_some()).field("identity", &self.identity).finish()
+        f.debug_struct("Access")
+            .field("authority", &self.authority.is_some())
+            .field("identity", &self.identity)
+            .finish()
     }
 }
 
@@ -86,7 +89,8 @@ mod tests {
     #[test]
     fn nothing_secret_is_shown() {
         let password = Identity::Password { user: "planted".to_owned(), password: "planted".to_owned() };
-        let certificate = Identity::Certificate { certificate: "planted".to_owned(), key: "planted".to_owned() };
+        let certificate =
+            Identity::Certificate { certificate: "planted".to_owned(), key: "planted".to_owned() };
         for identity in [Identity::Anonymous, Identity::Token("planted".to_owned()), password, certificate] {
             let shown = format!("{:?}", Access { authority: Some("planted".to_owned()), identity });
             assert!(!shown.contains("planted"), "{shown}");
@@ -95,10 +99,14 @@ mod tests {
 
     #[test]
     fn address_scheme_decides_tls() {
-        for secured in ["https://10.0.0.5:6443", "https://host:1", "tcp://10.0.0.5:2376", "tcp://[fd00::1]:2376"] {
+        for secured in
+            ["https://10.0.0.5:6443", "https://host:1", "tcp://10.0.0.5:2376", "tcp://[fd00::1]:2376"]
+        {
             assert!(uses_tls(secured), "{secured}");
         }
-        for plain in ["http://10.0.0.5:8080", "http://host:2376", "tcp://10.0.0.5:2375", "unix:///run/docker.sock", ""] {
+        for plain in
+            ["http://10.0.0.5:8080", "http://host:2376", "tcp://10.0.0.5:2375", "unix:///run/docker.sock", ""]
+        {
             assert!(!uses_tls(plain), "{plain}");
         }
     }

@@ -7,8 +7,8 @@ use std::{
 
 /// After each `SPARE` new keys, it drops the values that are not in use.
 ///
-/// A value in use, such as the client of a watched cluster, always stays: dropping it would free nothing, and the next call would open a
-/// second connection.
+/// A value in use, such as the client of a watched cluster, always stays: dropping it would free nothing, and
+/// the next call would open a second connection.
 #[derive(Debug)]
 pub struct Cache<K, V, const SPARE: usize = 1024>(Mutex<Entries<K, V>>);
 
@@ -27,7 +27,12 @@ impl<K, V, const SPARE: usize> Default for Cache<K, V, SPARE> {
 
 impl<K: Ord, V, const SPARE: usize> Cache<K, V, SPARE> {
     /// Returns the value of `key` if it `is_current`, or else replaces it with a new one.
-    pub fn get<E>(&self, key: K, is_current: impl FnOnce(&V) -> bool, create: impl FnOnce() -> Result<V, E>) -> Result<Arc<V>, E> {
+    pub fn get<E>(
+        &self,
+        key: K,
+        is_current: impl FnOnce(&V) -> bool,
+        create: impl FnOnce() -> Result<V, E>,
+    ) -> Result<Arc<V>, E> {
         let entries = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(value) = entries.values.get(&key).filter(|value| is_current(value)) {
             return Ok(Arc::clone(value));

@@ -1,12 +1,13 @@
 //! Identifies the member, cluster and operation behind each request, polls included.
 //!
-//! A [`Mark`](crate::Mark) is on resources; a [`Caller`] is on requests, as the HTTP headers below. Docker, Heat and Kubernetes ignore
-//! them, but an access log can attribute each request with them. A proxy can also fence: it remembers each cluster's highest epoch and
-//! rejects changes with a lower one.
+//! A [`Mark`](crate::Mark) is on resources; a [`Caller`] is on requests, as the HTTP headers below. Docker,
+//! Heat and Kubernetes ignore them, but an access log can attribute each request with them. A proxy can also
+//! fence: it remembers each cluster's highest epoch and rejects changes with a lower one.
 //!
-//! The caller is task-local, like a tracing span, because no decision of a driver may depend on it. It is captured when a call begins, so a
-//! stream keeps its caller when another task reads it. A watch serves all clusters at an endpoint and has no caller. A member's periodic
-//! query for the ID of its Docker Engine names the nil cluster.
+//! The caller is task-local, like a tracing span, because no decision of a driver may depend on it. It is
+//! captured when a call begins, so a stream keeps its caller when another task reads it. A watch serves all
+//! clusters at an endpoint and has no caller. A member's periodic query for the ID of its Docker Engine names
+//! the nil cluster.
 
 use std::{fmt::Display, future::Future};
 
@@ -99,7 +100,8 @@ pub fn current_headers() -> HeaderMap {
     headers
 }
 
-/// Sends a request to `service` with the [`current_headers`], in a span of its own. `status` reads the status of the response.
+/// Sends a request to `service` with the [`current_headers`], in a span of its own. `status` reads the status
+/// of the response.
 pub async fn send<B, T, E: Display, F: Future<Output = Result<T, E>>>(
     service: &str,
     mut request: Request<B>,
@@ -132,7 +134,11 @@ pub struct CallerTransport<T = HttpTransport>(pub T);
 
 #[async_trait]
 impl<T: Transport> Transport for CallerTransport<T> {
-    async fn send(&self, service: &str, request: Request<Bytes>) -> Result<HttpResponse, openstack_client::Error> {
+    async fn send(
+        &self,
+        service: &str,
+        request: Request<Bytes>,
+    ) -> Result<HttpResponse, openstack_client::Error> {
         send(service, request, |request| self.0.send(service, request), |response| response.status).await
     }
 }

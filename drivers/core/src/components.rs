@@ -8,14 +8,18 @@ use crate::{engine::Connector, provision::Provisioner};
 pub struct Components {
     /// The provisioner, if the driver is enabled.
     pub provisioner: Option<Arc<dyn Provisioner>>,
-    /// Connectors by COE. They are registered even if the driver is disabled, because other drivers' clusters use them too.
+    /// Connectors by COE. They are registered even if the driver is disabled, because other drivers' clusters
+    /// use them too.
     pub(crate) connectors: Vec<(&'static str, Arc<dyn Connector>)>,
 }
 
 impl Components {
     /// Starts without connectors.
     pub fn new(provisioner: Option<impl Provisioner + 'static>) -> Self {
-        Self { provisioner: provisioner.map(|provisioner| -> Arc<dyn Provisioner> { Arc::new(provisioner) }), connectors: Vec::new() }
+        Self {
+            provisioner: provisioner.map(|provisioner| -> Arc<dyn Provisioner> { Arc::new(provisioner) }),
+            connectors: Vec::new(),
+        }
     }
 
     /// Adds the connector for a COE.

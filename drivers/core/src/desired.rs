@@ -13,7 +13,8 @@ use model::{
 };
 
 use crate::{
-    access::Access, authorities::CertificateAuthorities, engine_id, error::Error, ledger::LedgerHandle, trust::Trust, tunnel::Tunnel,
+    access::Access, authorities::CertificateAuthorities, engine_id, error::Error, ledger::LedgerHandle,
+    trust::Trust, tunnel::Tunnel,
 };
 
 /// The desired state of a cluster. It refers to cloud resources by ID wherever one is recorded.
@@ -61,13 +62,17 @@ impl DesiredCluster {
 
     /// Returns the range of the network that the engine must create for its containers, if any.
     pub fn container_network(&self) -> Option<Cidr> {
-        let is_wanted = labels::CONTAINER_NETWORK.applies(self.subject()) && labels::CONTAINER_NETWORK.is_on(&self.spec.labels);
+        let is_wanted = labels::CONTAINER_NETWORK.applies(self.subject())
+            && labels::CONTAINER_NETWORK.is_on(&self.spec.labels);
         labels::CONTAINER_NETWORK_CIDR.cidr(&self.spec.labels).ok().filter(|_| is_wanted)
     }
 
     /// Whether Cluster API may have given this name to a node, before the cluster was adopted.
     pub fn has_inherited_name(&self, node: &str) -> bool {
-        self.adoption.as_ref().and_then(|adoption| node.strip_prefix(&adoption.backend_name)).is_some_and(|rest| rest.starts_with('-'))
+        self.adoption
+            .as_ref()
+            .and_then(|adoption| node.strip_prefix(&adoption.backend_name))
+            .is_some_and(|rest| rest.starts_with('-'))
     }
 
     /// Returns the error for an action that the cluster's driver lacks.
@@ -127,6 +132,12 @@ impl From<&Container> for DesiredContainer {
     fn from(container: &Container) -> Self {
         let id = container.id;
         let has_existed = container.engine_id.is_some();
-        Self { id, has_existed, spec: container.spec.clone(), project_id: container.project_id.clone(), ..Self::default() }
+        Self {
+            id,
+            has_existed,
+            spec: container.spec.clone(),
+            project_id: container.project_id.clone(),
+            ..Self::default()
+        }
     }
 }

@@ -1,7 +1,8 @@
 //! Notation for things that exist on one Docker Engine only: `NAME@ENGINE`.
 //!
-//! Members can have different engines behind the same driver. A member announces `local@ENGINE` beside `local`, and a cluster's backend id
-//! is stored as `NETWORK@ENGINE`. Both are text fields that members of version 0.1.0 carry along unread, so no cluster version is needed.
+//! Members can have different engines behind the same driver. A member announces `local@ENGINE` beside
+//! `local`, and a cluster's backend id is stored as `NETWORK@ENGINE`. Both are text fields that members of
+//! version 0.1.0 carry along unread, so no cluster version is needed.
 
 const SEPARATOR: char = '@';
 
@@ -17,6 +18,8 @@ pub fn split(text: &str) -> (&str, Option<&str>) {
 
 /// The backend id and the engine ID that are recorded for a cluster.
 pub fn recorded(cluster: &model::cluster::Cluster) -> (Option<&str>, Option<&str>) {
-    let (backend_id, engine) = split(cluster.observed.as_ref().and_then(|observed| observed.backend_id.as_deref()).unwrap_or_default());
+    let (backend_id, engine) = split(
+        cluster.observed.as_ref().and_then(|observed| observed.backend_id.as_deref()).unwrap_or_default(),
+    );
     (Some(backend_id).filter(|id| !id.is_empty()), engine)
 }

@@ -1,6 +1,7 @@
 //! Driver errors, classified by how the conductor must react.
 //!
-//! The messages end up in status reasons. No code matches on them. They may quote a tenant's API, so `Display` cuts them.
+//! The messages end up in status reasons. No code matches on them. They may quote a tenant's API, so
+//! `Display` cuts them.
 
 use std::time::Duration;
 
@@ -21,7 +22,8 @@ pub enum Error {
         /// The delay before a retry.
         retry_after: Duration,
     },
-    /// The resource is in the wrong state for the call, as when pausing a stopped container. Nothing was changed.
+    /// The resource is in the wrong state for the call, as when pausing a stopped container. Nothing was
+    /// changed.
     #[error("{0:.4000}")]
     State(String),
     /// A permanent rejection. Nothing was changed.
@@ -97,7 +99,8 @@ impl Error {
     pub fn is_final(&self) -> bool {
         matches!(self, Self::Gone(_) | Self::State(_) | Self::Refused(_))
     }
-    /// Returns whether the effect may have happened, or may still. An at-most-once step then ends as "outcome unknown".
+    /// Returns whether the effect may have happened, or may still. An at-most-once step then ends as "outcome
+    /// unknown".
     pub fn outcome_unknown(&self) -> bool {
         matches!(self, Self::Timeout(_))
     }

@@ -33,9 +33,15 @@ pub trait LedgerStore: Send + Sync {
         false
     }
 
-    /// Changes rows and, if given, replaces the provisioner's secret. Returns the rows' new revision. After an error, the changes may
-    /// have been made or not.
-    async fn write(&self, cluster: ClusterId, epoch: u64, changes: Vec<RowChange>, secret: Option<Secret>) -> Result<u64, Error>;
+    /// Changes rows and, if given, replaces the provisioner's secret. Returns the rows' new revision. After
+    /// an error, the changes may have been made or not.
+    async fn write(
+        &self,
+        cluster: ClusterId,
+        epoch: u64,
+        changes: Vec<RowChange>,
+        secret: Option<Secret>,
+    ) -> Result<u64, Error>;
 
     /// Decrypts the provisioner's secret.
     async fn secret(&self, cluster: ClusterId) -> Result<Secret, Error>;
@@ -62,7 +68,9 @@ impl LedgerHandle {
 
     /// Returns the store.
     pub fn store(&self) -> Result<&dyn LedgerStore, Error> {
-        self.0.as_deref().ok_or_else(|| Error::Refused("the cluster has no ledger, because its template disables TLS".to_owned()))
+        self.0.as_deref().ok_or_else(|| {
+            Error::Refused("the cluster has no ledger, because its template disables TLS".to_owned())
+        })
     }
 }
 

@@ -1,21 +1,26 @@
 //! The traits of drivers, which create, observe and change clusters in external systems.
 //!
-//! A [`Provisioner`] creates a cluster's endpoint, such as servers in a cloud or a share of an existing Docker Engine. An [`Engine`] is the
-//! client for that endpoint.
-//! The [`Registry`] selects the provisioner by the cluster's driver name, and the engine by its COE (container orchestration engine).
+//! A [`Provisioner`] creates a cluster's endpoint, such as servers in a cloud or a share of an existing
+//! Docker Engine. An [`Engine`] is the client for that endpoint. The [`Registry`] selects the provisioner by
+//! the cluster's driver name, and the engine by its COE (container orchestration engine).
 //!
 //! # Invariants
-//! * **Effects are idempotent.** An owner can crash at any point, and its successor repeats the step. A create first looks up the
-//!   deterministic name and adopts an existing resource. Starting a running container or removing a missing one succeeds. The exceptions
-//!   are [`Engine::reboot`] and [`Engine::execute`], which the conductor runs at most once.
-//! * **Resources carry a [`Mark`]** (cluster, epoch and operation) as labels or tags, and **requests carry a [`Caller`]**, polls included.
-//!   [`Engine::watch`] has no caller, because it serves all clusters at an endpoint.
+//! * **Effects are idempotent.** An owner can crash at any point, and its successor repeats the step. A
+//!   create first looks up the deterministic name and adopts an existing resource. Starting a running
+//!   container or removing a missing one succeeds. The exceptions are [`Engine::reboot`] and
+//!   [`Engine::execute`], which the conductor runs at most once.
+//! * **Resources carry a [`Mark`]** (cluster, epoch and operation) as labels or tags, and **requests carry a
+//!   [`Caller`]**, polls included. [`Engine::watch`] has no caller, because it serves all clusters at an
+//!   endpoint.
 //! * **Every call has a timeout** from [`limit`], and its [`Error`] says whether the effect may still happen.
-//! * Drivers keep no state in memory. A backend that cannot hold it needs a [`ledger`]. Members that share an endpoint need no coordination here.
+//! * Drivers keep no state in memory. A backend that cannot hold it needs a [`ledger`]. Members that share an
+//!   endpoint need no coordination here.
 //!
-//! There is no randomness except for keys and tokens. Besides `tokio::time`, clocks and the Raft log are reached only through a ledger.
+//! There is no randomness except for keys and tokens. Besides `tokio::time`, clocks and the Raft log are
+//! reached only through a ledger.
 //!
-//! Start with the traits in [`engine`] and [`provision`], then [`registry`]. The crate `drivers-contract` is their conformance suite.
+//! Start with the traits in [`engine`] and [`provision`], then [`registry`]. The crate `drivers-contract` is
+//! their conformance suite.
 
 pub mod access;
 pub mod authorities;
@@ -48,7 +53,9 @@ pub use engine::{About, Bytes, Connector, Engine, Execution, Hint, LogOptions, W
 pub use error::{Class, Error};
 pub use mark::Mark;
 pub use observed::{ObservedContainer, ObservedEngine, ObservedNode, Phase, Provisioned, TaggedResource};
-pub use provision::{Credentials, NodeEdit, Nodes, Pending, Progress, Provisioner, Snapshots, Upkeep, Volumes};
+pub use provision::{
+    Credentials, NodeEdit, Nodes, Pending, Progress, Provisioner, Snapshots, Upkeep, Volumes,
+};
 pub use registry::Registry;
 pub use trust::{Trust, Trusts};
 pub use workload::{DesiredWorkload, ObservedWorkload, WorkloadName};

@@ -1,7 +1,8 @@
 //! Timeouts and size limits of driver calls.
 //!
-//! A call that exceeds its timeout fails with [`Error::Timeout`]. That cancels nothing in the backend, so a step's
-//! intent declares the longer [`effect`] duration. Dropping a call early also leaves its outcome unknown.
+//! A call that exceeds its timeout fails with [`Error::Timeout`]. That cancels nothing in the backend, so a
+//! step's intent declares the longer [`effect`] duration. Dropping a call early also leaves its outcome
+//! unknown.
 
 use std::time::Duration;
 
@@ -17,7 +18,8 @@ pub const GRACE: Duration = Duration::from_secs(10);
 pub const PULL: Duration = Duration::from_secs(300);
 /// Timeout for creating a container, including the pull.
 pub const CREATE: Duration = Duration::from_secs(30 + PULL.as_secs());
-/// Timeout for starting, pausing or unpausing a container, for applying a workload, and for one round of a drain.
+/// Timeout for starting, pausing or unpausing a container, for applying a workload, and for one round of a
+/// drain.
 pub const CHANGE: Duration = Duration::from_secs(30);
 /// Timeout for stopping or restarting a container, including the grace period.
 pub const STOP: Duration = Duration::from_secs(20 + GRACE.as_secs());
@@ -80,7 +82,11 @@ pub const fn effect(kind: Kind) -> Duration {
 }
 
 /// Runs calls to the cloud with a timeout. `what` names the action in the error.
-pub async fn with_timeout<T>(limit: Duration, what: &str, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+pub async fn with_timeout<T>(
+    limit: Duration,
+    what: &str,
+    call: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
     match tokio::time::timeout(limit, call).await {
         Ok(result) => result,
         Err(_) => Err(Error::Timeout(format!("the cloud did not {what} within {} s", limit.as_secs()))),

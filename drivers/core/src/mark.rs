@@ -1,7 +1,8 @@
 //! The labels that identify our resources in a backend.
 //!
-//! With them a new owner finds its predecessor's resources, the orphan sweep tells ours from foreign ones, and an operator traces a
-//! resource to its cluster and operation. Backends with compare-and-swap (Kubernetes, swarm mode) also use the epoch as a fencing token.
+//! With them a new owner finds its predecessor's resources, the orphan sweep tells ours from foreign ones,
+//! and an operator traces a resource to its cluster and operation. Backends with compare-and-swap
+//! (Kubernetes, swarm mode) also use the epoch as a fencing token.
 
 use model::id::{ClusterId, OperationId};
 
@@ -40,6 +41,10 @@ pub struct Mark {
 impl Mark {
     /// Returns the mark as labels.
     pub fn labels(&self) -> [(&'static str, String); 3] {
-        [(CLUSTER, self.cluster.to_string()), (EPOCH, self.epoch.to_string()), (OPERATION, self.operation.to_string())]
+        [
+            (CLUSTER, self.cluster.to_string()),
+            (EPOCH, self.epoch.to_string()),
+            (OPERATION, self.operation.to_string()),
+        ]
     }
 }

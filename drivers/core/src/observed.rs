@@ -13,11 +13,13 @@ use model::{
 pub struct Provisioned {
     /// The backend's ID of the cluster (Magnum's `stack_id`).
     pub backend_id: String,
-    /// The backend's IDs of the node groups that are resources of their own (a node group's `stack_id`), by name.
+    /// The backend's IDs of the node groups that are resources of their own (a node group's `stack_id`), by
+    /// name.
     pub group_backend_ids: BTreeMap<String, String>,
     /// The provisioning phase.
     pub phase: Phase,
-    /// The engine's address, such as `unix:///var/run/docker.sock` or `https://10.0.0.5:6443`. Known once the cluster is ready.
+    /// The engine's address, such as `unix:///var/run/docker.sock` or `https://10.0.0.5:6443`. Known once the
+    /// cluster is ready.
     pub api_address: Option<String>,
     /// The backend's ID or unique name of the cluster's network.
     pub network: Option<String>,
@@ -120,7 +122,8 @@ pub struct ObservedContainer {
     pub image: String,
     /// The address in the cluster's network, while it is running.
     pub address: Option<String>,
-    /// The state of its replicas, health checks and ports, if it [serves](model::container::ContainerSpec::serves).
+    /// The state of its replicas, health checks and ports, if it
+    /// [serves](model::container::ContainerSpec::serves).
     pub serving: Option<Serving>,
     /// The number of replicas that exist, if the engine does not know how many there should be.
     pub replicas: Option<u32>,
@@ -138,10 +141,15 @@ impl ObservedContainer {
         if !self.lacks(count) {
             return self;
         }
-        let serving =
-            self.serving.get_or_insert(Serving { running: (self.status == ContainerStatus::Running).into(), ..Serving::default() });
+        let serving = self.serving.get_or_insert(Serving {
+            running: (self.status == ContainerStatus::Running).into(),
+            ..Serving::default()
+        });
         serving.health = serving.health.map(|_| ContainerHealth::Unhealthy.into());
-        self.reason = Some(format!("{} of {count} replicas are running; a replica no longer exists on the engine", serving.running));
+        self.reason = Some(format!(
+            "{} of {count} replicas are running; a replica no longer exists on the engine",
+            serving.running
+        ));
         if self.status == ContainerStatus::Stopped {
             self.status = ContainerStatus::Error;
         }

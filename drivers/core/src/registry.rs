@@ -1,7 +1,7 @@
 //! Finds a cluster's provisioner and engine.
 //!
-//! Driver and COE names are strings, not an enum of the model. A member announces its drivers and is assigned only clusters that it can
-//! serve, so a rolling upgrade can introduce a driver.
+//! Driver and COE names are strings, not an enum of the model. A member announces its drivers and is assigned
+//! only clusters that it can serve, so a rolling upgrade can introduce a driver.
 
 use std::{
     collections::BTreeMap,
@@ -87,18 +87,24 @@ impl Registry {
 
     /// Returns the trust service. Fails if this member has none configured.
     pub fn trusts(&self) -> Result<Arc<dyn Trusts>, Error> {
-        let none = "this member cannot create or revoke Keystone trusts; set keystone.trustee_domain_name as on the other members";
+        let none = "this member cannot create or revoke Keystone trusts; set keystone.trustee_domain_name \
+                    as on the other members";
         self.trusts.clone().ok_or_else(|| Error::Broken(none.to_owned()))
     }
 
-    /// The drivers that a member announces: the names of its provisioners, and `NAME@ENGINE` for each whose engine ID is known.
+    /// The drivers that a member announces: the names of its provisioners, and `NAME@ENGINE` for each whose
+    /// engine ID is known.
     pub fn names(&self) -> Vec<String> {
         let ids = self.engine_ids();
-        let engines = ids.iter().filter(|(_, id)| id.is_some()).map(|(driver, id)| engine_id::join(driver, id.as_deref()));
+        let engines = ids
+            .iter()
+            .filter(|(_, id)| id.is_some())
+            .map(|(driver, id)| engine_id::join(driver, id.as_deref()));
         self.provisioners.keys().cloned().chain(engines).collect()
     }
 
-    /// The ID of the Docker Engine behind a driver, if it has one. Queries the engine only if it has never responded before.
+    /// The ID of the Docker Engine behind a driver, if it has one. Queries the engine only if it has never
+    /// responded before.
     pub async fn engine_id(&self, driver: &str) -> Result<Option<String>, Error> {
         let cached = self.engine_ids().get(driver).cloned();
         match cached {
@@ -140,29 +146,44 @@ impl Registry {
 
     /// Returns whether this member has both the driver, with support for `coe`, and a connector for `coe`.
     pub fn serves(&self, driver: &str, coe: &str) -> bool {
-        self.provisioners.get(driver).is_some_and(|provisioner| provisioner.coes().contains(&coe)) && self.connectors.contains_key(coe)
+        self.provisioners.get(driver).is_some_and(|provisioner| provisioner.coes().contains(&coe))
+            && self.connectors.contains_key(coe)
     }
 
     /// Returns whether this cluster's endpoint trusts the cluster's CAs.
     pub fn secures(&self, cluster: &DesiredCluster) -> bool {
         !cluster.template.tls_disabled
-            && self.provisioners.get(&cluster.driver).is_some_and(|provisioner| provisioner.secures(&cluster.coe))
+            && self
+                .provisioners
+                .get(&cluster.driver)
+                .is_some_and(|provisioner| provisioner.secures(&cluster.coe))
     }
 
     /// Returns the cluster's provisioner.
     pub fn provisioner(&self, cluster: &DesiredCluster) -> Result<Arc<dyn Provisioner>, Error> {
         let found = self.provisioners.get(&cluster.driver);
-        let found = found.ok_or_else(|| Error::Refused(format!("the driver {:?} is not enabled on this member", cluster.driver)))?;
+        let found = found.ok_or_else(|| {
+            Error::Refused(format!("the driver {:?} is not enabled on this member", cluster.driver))
+        })?;
         if !found.coes().contains(&cluster.coe.as_str()) {
-            return Err(Error::Refused(format!("the driver {:?} does not support the COE {:?}", cluster.driver, cluster.coe)));
+            return Err(Error::Refused(format!(
+                "the driver {:?} does not support the COE {:?}",
+                cluster.driver, cluster.coe
+            )));
         }
         Ok(Arc::clone(found))
     }
 
     /// Validates the cluster's addresses and returns an engine for its endpoint.
-    pub fn connect(&self, cluster: &DesiredCluster, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+    pub fn connect(
+        &self,
+        cluster: &DesiredCluster,
+        provisioned: &Provisioned,
+    ) -> Result<Arc<dyn Engine>, Error> {
         let found = self.connectors.get(&cluster.coe);
-        let found = found.ok_or_else(|| Error::Refused(format!("this member does not support the COE {:?}", cluster.coe)))?;
+        let found = found.ok_or_else(|| {
+            Error::Refused(format!("this member does not support the COE {:?}", cluster.coe))
+        })?;
         if let Some(provisioner) = self.provisioners.get(&cluster.driver) {
             provisioner.check_addresses(provisioned)?;
         }
@@ -172,6 +193,9 @@ impl Registry {
 
 impl fmt::Debug for Registry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Registry").field("provisioners", &self.names()).field("coes", &self.connectors.keys()).finish()
+        f.debug_struct("Registry")
+            .field("provisioners", &self.names())
+            .field("coes", &self.connectors.keys())
+            .finish()
     }
 }

@@ -1,14 +1,16 @@
 //! Keystone trusts, with which a cluster's nodes call OpenStack on behalf of its user.
 //!
-//! Each cluster has its own trustee user, which the administrator of a dedicated domain creates and deletes. The trust is created with the
-//! requesting user's token, or with that of a driver's user. Both steps can be repeated: a trustee is looked up by name, and takes all its
-//! trusts with it when it is deleted.
+//! Each cluster has its own trustee user, which the administrator of a dedicated domain creates and deletes.
+//! The trust is created with the requesting user's token, or with that of a driver's user. Both steps can be
+//! repeated: a trustee is looked up by name, and takes all its trusts with it when it is deleted.
 
 use std::{future::Future, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use model::command::DelegatedTrust;
-use openstack_client::{Credentials, Error as Cause, HttpTransport, Limits, Scope, Secret, Session, Transport, User, trust};
+use openstack_client::{
+    Credentials, Error as Cause, HttpTransport, Limits, Scope, Secret, Session, Transport, User, trust,
+};
 
 use crate::{caller::CallerTransport, error::Error, limit};
 
@@ -16,7 +18,8 @@ use crate::{caller::CallerTransport, error::Error, limit};
 pub type Token = Secret;
 
 /// Limits of one request.
-const LIMITS: Limits = Limits { whole: Duration::from_secs(10), connect: Duration::from_secs(5), bytes: 4 << 20 };
+const LIMITS: Limits =
+    Limits { whole: Duration::from_secs(10), connect: Duration::from_secs(5), bytes: 4 << 20 };
 
 /// The credentials with which a cluster's nodes use its trust.
 #[derive(Clone, PartialEq, Eq, derive_more::Debug)]
@@ -72,9 +75,16 @@ pub trait Trusts: Send + Sync {
     /// Returns Keystone's URL as nodes reach it.
     async fn public_url(&self) -> Result<String, Error>;
 
-    /// Creates the trustee, or adopts it and sets its password, and delegates to it roles of the user who holds `token`. With
-    /// `trustor`, the token of a driver's user, that user delegates them instead, provided that the first one could.
-    async fn delegate(&self, trustee: &str, password: &str, token: &str, trustor: Option<&Token>) -> Result<DelegatedTrust, Error>;
+    /// Creates the trustee, or adopts it and sets its password, and delegates to it roles of the user who
+    /// holds `token`. With `trustor`, the token of a driver's user, that user delegates them instead,
+    /// provided that the first one could.
+    async fn delegate(
+        &self,
+        trustee: &str,
+        password: &str,
+        token: &str,
+        trustor: Option<&Token>,
+    ) -> Result<DelegatedTrust, Error>;
 
     /// Deletes the trustee, and with it its trusts. A missing trustee is not an error.
     async fn revoke(&self, trustee: &str) -> Result<(), Error>;
@@ -106,16 +116,20 @@ pub struct Keystone {
 impl Keystone {
     /// Creates the client without connecting. Fails if the settings are invalid.
     pub fn new(settings: Settings) -> Result<Self, Error> {
-        let wire = HttpTransport::new(LIMITS, settings.authorities.as_deref()).map_err(|error| Error::Refused(error.to_string()))?;
+        let wire = HttpTransport::new(LIMITS, settings.authorities.as_deref())
+            .map_err(|error| Error::Refused(error.to_string()))?;
         Ok(Self::with_transport(settings, wire))
     }
 
     /// Creates the client on another transport, for simulations.
     pub fn with_transport(mut settings: Settings, wire: impl Transport) -> Self {
         // Programs on the nodes use this URL verbatim.
-        settings.public_url = settings.public_url.map(|url| format!("{}/v3", url.trim_end_matches('/').trim_end_matches("/v3")));
+        settings.public_url = settings
+            .public_url
+            .map(|url| format!("{}/v3", url.trim_end_matches('/').trim_end_matches("/v3")));
         let transport: Arc<dyn Transport> = Arc::new(CallerTransport(wire));
-        let administrator = Session::new(&settings.auth_url, settings.administrator.clone(), Arc::clone(&transport));
+        let administrator =
+            Session::new(&settings.auth_url, settings.administrator.clone(), Arc::clone(&transport));
         Self { settings, transport, administrator }
     }
 
@@ -123,7 +137,9 @@ impl Keystone {
     async fn domain(&self) -> Result<String, Cause> {
         let granted = self.administrator.granted().await?;
         let domain = granted.token.domain.as_ref().map(|domain| domain.id.clone());
-        domain.ok_or_else(|| Cause::Settings("the token of the trustee domain's administrator is not domain-scoped".to_owned()))
+        domain.ok_or_else(|| {
+            Cause::Settings("the token of the trustee domain's administrator is not domain-scoped".to_owned())
+        })
     }
 
     async fn trustee(&self, name: &str, password: &str) -> Result<String, Cause> {
@@ -145,23 +161,39 @@ impl Trusts for Keystone {
             return Ok(url.clone());
         }
         let listed = self.administrator.public_auth_url().await;
-        let listed = listed.map_err(|error| Error::from_openstack("failed to find Keystone's public endpoint", &error))?;
+        let listed = listed
+            .map_err(|error| Error::from_openstack("failed to find Keystone's public endpoint", &error))?;
         Ok(listed.unwrap_or_else(|| self.administrator.auth_url().to_owned()))
     }
 
-    async fn delegate(&self, trustee: &str, password: &str, token: &str, trustor: Option<&Token>) -> Result<DelegatedTrust, Error> {
+    async fn delegate(
+        &self,
+        trustee: &str,
+        password: &str,
+        token: &str,
+        trustor: Option<&Token>,
+    ) -> Result<DelegatedTrust, Error> {
         with_timeout(async {
             let created = self.trustee(trustee, password).await;
-            let trustee_user_id = created.map_err(|error| Error::from_openstack("failed to create the cluster's trustee user", &error))?;
-            let session = |token: Secret| Session::guest(&self.settings.auth_url, token, None, Arc::clone(&self.transport));
+            let trustee_user_id = created.map_err(|error| {
+                Error::from_openstack("failed to create the cluster's trustee user", &error)
+            })?;
+            let session = |token: Secret| {
+                Session::guest(&self.settings.auth_url, token, None, Arc::clone(&self.transport))
+            };
             let roles: Vec<&str> = self.settings.roles.iter().map(String::as_str).collect();
             let requester = session(Secret::new(token));
             let spec = trust::Spec { trustee: &trustee_user_id, roles: &roles };
             let (delegated, user) = match trustor {
-                Some(trustor) => (trust::delegate_for(&session(trustor.clone()), &requester, spec).await, "from the driver's user"),
+                Some(trustor) => (
+                    trust::delegate_for(&session(trustor.clone()), &requester, spec).await,
+                    "from the driver's user",
+                ),
                 None => (trust::delegate(&requester, spec).await, "with the requesting user's token"),
             };
-            let trust_id = delegated.map_err(|error| Error::from_openstack(&format!("failed to create a trust {user}"), &error))?;
+            let trust_id = delegated.map_err(|error| {
+                Error::from_openstack(&format!("failed to create a trust {user}"), &error)
+            })?;
             Ok(DelegatedTrust { trustee_user_id, trust_id })
         })
         .await
@@ -169,7 +201,9 @@ impl Trusts for Keystone {
 
     async fn revoke(&self, trustee: &str) -> Result<(), Error> {
         with_timeout(async {
-            self.remove(trustee).await.map_err(|error| Error::from_openstack("failed to delete the cluster's trustee user", &error))
+            self.remove(trustee)
+                .await
+                .map_err(|error| Error::from_openstack("failed to delete the cluster's trustee user", &error))
         })
         .await
     }
@@ -177,7 +211,12 @@ impl Trusts for Keystone {
 
 /// Runs `call` with a timeout.
 async fn with_timeout<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-    let silent = || Error::Timeout(format!("Keystone did not create or revoke the trust within {} s", limit::PROVISION.as_secs()));
+    let silent = || {
+        Error::Timeout(format!(
+            "Keystone did not create or revoke the trust within {} s",
+            limit::PROVISION.as_secs()
+        ))
+    };
     tokio::time::timeout(limit::PROVISION, call).await.unwrap_or_else(|_| Err(silent()))
 }
 
@@ -188,9 +227,11 @@ mod tests {
 
     #[test]
     fn transient_errors_are_distinguished_from_permanent_ones() {
-        let refused = |status| Cause::Refused { service: "Keystone".to_owned(), status, message: "no".to_owned() };
+        let refused =
+            |status| Cause::Refused { service: "Keystone".to_owned(), status, message: "no".to_owned() };
         let lost = Cause::Lost { service: "Keystone".to_owned(), reason: "reset".to_owned() };
-        let classes = [refused(403), refused(404), refused(503), Cause::Credentials("it has ended".to_owned()), lost];
+        let classes =
+            [refused(403), refused(404), refused(503), Cause::Credentials("it has ended".to_owned()), lost];
         let classes = classes.map(|error| Error::from_openstack("it did not work", &error).class());
         assert_eq!(classes, [Class::Refused, Class::Refused, Class::Broken, Class::Refused, Class::Timeout]);
     }

@@ -1,4 +1,5 @@
-//! The way to a private cluster's API: a connection that one of its masters has opened to a member. TLS runs through it end to end.
+//! The way to a private cluster's API: a connection that one of its masters has opened to a member. TLS runs
+//! through it end to end.
 
 use std::{io, sync::Arc};
 

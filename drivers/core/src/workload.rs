@@ -1,7 +1,7 @@
 //! The desired and observed state of pods, services and replication controllers.
 //!
-//! Manifests are Kubernetes objects for every engine, and were validated when they were accepted. An engine must reject a field that it
-//! does not support if the field affects what runs; it never drops one silently.
+//! Manifests are Kubernetes objects for every engine, and were validated when they were accepted. An engine
+//! must reject a field that it does not support if the field affects what runs; it never drops one silently.
 
 use model::{
     id::{ClusterId, OperationId, WorkloadId},
@@ -43,8 +43,13 @@ pub struct DesiredWorkload {
 impl DesiredWorkload {
     /// Parses the manifest of a stored workload.
     pub fn read(workload: &Workload) -> Result<Self, Error> {
-        let manifest = manifest::object(&workload.spec.manifest).map_err(|error| Error::Refused(error.to_string()))?;
-        Ok(Self { id: workload.id, name: WorkloadName::from(&workload.spec), manifest: Value::Object(manifest) })
+        let manifest =
+            manifest::object(&workload.spec.manifest).map_err(|error| Error::Refused(error.to_string()))?;
+        Ok(Self {
+            id: workload.id,
+            name: WorkloadName::from(&workload.spec),
+            manifest: Value::Object(manifest),
+        })
     }
 }
 

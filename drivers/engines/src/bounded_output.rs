@@ -69,7 +69,8 @@ impl BoundedOutput {
         }
     }
 
-    /// Cuts an oversized chunk and appends the truncation notice. Returns `None` if the notice has been yielded before.
+    /// Cuts an oversized chunk and appends the truncation notice. Returns `None` if the notice has been
+    /// yielded before.
     fn truncate(&mut self, bytes: &Bytes) -> Option<Bytes> {
         if std::mem::replace(&mut self.truncated, true) {
             return None;
@@ -90,7 +91,14 @@ mod tests {
 
     fn bounded(remaining: u64, drain: u64, chunks: &[&'static str]) -> BoundedOutput {
         let chunks: Vec<_> = chunks.iter().map(|chunk| Ok(Bytes::from_static(chunk.as_bytes()))).collect();
-        BoundedOutput { remaining, drain, idle_timeout: None, deadline: None, truncated: false, inner: Some(stream::iter(chunks).boxed()) }
+        BoundedOutput {
+            remaining,
+            drain,
+            idle_timeout: None,
+            deadline: None,
+            truncated: false,
+            inner: Some(stream::iter(chunks).boxed()),
+        }
     }
 
     async fn text(bounded: BoundedOutput) -> String {
@@ -106,18 +114,32 @@ mod tests {
     #[tokio::test]
     async fn output_beyond_its_bound_is_cut_once_with_a_note() {
         for drain in [0, 3, 100] {
-            assert_eq!(text(bounded(5, drain, &["abc", "def", "ghi", "jkl"])).await, "abcde\n[the rest of the output was cut]\n");
+            assert_eq!(
+                text(bounded(5, drain, &["abc", "def", "ghi", "jkl"])).await,
+                "abcde\n[the rest of the output was cut]\n"
+            );
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn silence_and_length_end_a_stream_with_an_error() {
         let never = || Some(stream::pending().boxed());
-        let silent = BoundedOutput { idle_timeout: Some(Duration::from_secs(3)), inner: never(), ..bounded(1, 0, &[]) };
-        let long = BoundedOutput { deadline: Some(Instant::now() + Duration::from_secs(9)), inner: never(), ..bounded(1, 0, &[]) };
+        let silent = BoundedOutput {
+            idle_timeout: Some(Duration::from_secs(3)),
+            inner: never(),
+            ..bounded(1, 0, &[])
+        };
+        let long = BoundedOutput {
+            deadline: Some(Instant::now() + Duration::from_secs(9)),
+            inner: never(),
+            ..bounded(1, 0, &[])
+        };
         for bounded in [silent, long] {
             let chunks: Vec<_> = bounded.stream().collect().await;
-            assert_eq!(chunks.into_iter().map(|chunk| chunk.unwrap_err().class()).collect::<Vec<_>>(), [Class::Timeout]);
+            assert_eq!(
+                chunks.into_iter().map(|chunk| chunk.unwrap_err().class()).collect::<Vec<_>>(),
+                [Class::Timeout]
+            );
         }
     }
 }

@@ -49,8 +49,13 @@ impl Capabilities for HeatCapabilities {
 
     fn honours(&self, subject: Subject<'_>, setting: Setting<'_>) -> bool {
         match setting {
-            Setting::Label(name) if [labels::MASTER_LB_ALLOWED_CIDRS.name, labels::API_MASTER_LB_ALLOWED_CIDRS.name].contains(&name) => {
-                Coe::of(&subject.template.coe).and_then(|coe| coe.api(subject.template)).is_ok_and(|api| api.secured)
+            Setting::Label(name)
+                if [labels::MASTER_LB_ALLOWED_CIDRS.name, labels::API_MASTER_LB_ALLOWED_CIDRS.name]
+                    .contains(&name) =>
+            {
+                Coe::of(&subject.template.coe)
+                    .and_then(|coe| coe.api(subject.template))
+                    .is_ok_and(|api| api.secured)
             }
             _ => capabilities::honours(NAME, subject, setting),
         }
@@ -71,7 +76,10 @@ impl Capabilities for HeatCapabilities {
 
     fn check_new_group(&self, subject: Subject<'_>, group: &NodeGroup) -> Result<(), String> {
         let volume = resources::docker_volume(&desired(subject), group.docker_volume_size);
-        volume.and_then(|_| placement(&group.labels, ServerGroup::of(group), group.node_count)).map(drop).map_err(|error| error.to_string())
+        volume
+            .and_then(|_| placement(&group.labels, ServerGroup::of(group), group.node_count))
+            .map(drop)
+            .map_err(|error| error.to_string())
     }
 
     fn check_node_labels(&self, subject: Subject<'_>, group: &NodeGroup) -> Result<(), String> {
@@ -83,7 +91,11 @@ impl Capabilities for HeatCapabilities {
 
     fn check_upgrade(&self, subject: Subject<'_>, masters: u32) -> Result<(), String> {
         let is_stateful = Coe::of(&subject.template.coe).is_ok_and(|coe| coe.stateful);
-        if is_stateful { capabilities::check_state_survives(subject, masters, "create a new cluster instead") } else { Ok(()) }
+        if is_stateful {
+            capabilities::check_state_survives(subject, masters, "create a new cluster instead")
+        } else {
+            Ok(())
+        }
     }
 
     fn check_master_replacement(&self, subject: Subject<'_>) -> Result<(), String> {

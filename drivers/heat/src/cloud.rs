@@ -1,7 +1,8 @@
 //! The Heat client, and the mapping of its failures to [`Error`].
 //!
-//! All requests carry the caller, token requests included, so that a proxy in front of the cloud can fence or log them. Errors are
-//! classified by status code, Heat's error type and transport failure, never by message text.
+//! All requests carry the caller, token requests included, so that a proxy in front of the cloud can fence or
+//! log them. Errors are classified by status code, Heat's error type and transport failure, never by message
+//! text.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,7 +16,8 @@ use serde_json::Value;
 use crate::Settings;
 
 /// Limits of one request; Heat is slow.
-const LIMITS: Limits = Limits { whole: Duration::from_secs(20), connect: Duration::from_secs(5), bytes: 8 << 20 };
+const LIMITS: Limits =
+    Limits { whole: Duration::from_secs(20), connect: Duration::from_secs(5), bytes: 8 << 20 };
 /// Backoff after an overload response without `Retry-After`.
 pub(super) const OVERLOAD_BACKOFF: Duration = Duration::from_secs(5);
 
@@ -30,22 +32,31 @@ impl Cloud {
     /// Creates the session without connecting. Fails if the settings are invalid.
     pub(super) fn new(settings: &Settings) -> Result<Self, Error> {
         let wire = HttpTransport::new(LIMITS, settings.authorities.as_deref()).map_err(transport_error)?;
-        let session = Session::new(&settings.auth_url, settings.credentials.clone(), Arc::new(CallerTransport(wire)));
+        let session =
+            Session::new(&settings.auth_url, settings.credentials.clone(), Arc::new(CallerTransport(wire)));
         Ok(Self { session: session.at(settings.interface, settings.region.clone()) })
     }
 
-    /// Sends a request to Heat. `path` is percent-encoded and relative to the project. Any status but 401 is `Ok`.
-    pub(super) async fn ask(&self, method: Method, path: &str, body: Option<&Value>) -> Result<HttpResponse, Error> {
+    /// Sends a request to Heat. `path` is percent-encoded and relative to the project. Any status but 401 is
+    /// `Ok`.
+    pub(super) async fn ask(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<HttpResponse, Error> {
         self.session.ask(Target::HEAT, method, path, body, &[]).await.map_err(transport_error)
     }
 
-    /// Fetches the public key of the cluster's key pair. Key pairs belong to a user, so this needs the trust, and returns `None` without
-    /// one.
+    /// Fetches the public key of the cluster's key pair. Key pairs belong to a user, so this needs the trust,
+    /// and returns `None` without one.
     pub(super) async fn public_key(&self, desired: &DesiredCluster) -> Result<Option<String>, Error> {
         let (Some(name), Some(trust)) = (&desired.spec.keypair, &desired.trust) else { return Ok(None) };
         match nova::public_key(&self.session.with_credentials(trust.credentials()), name).await {
             Err(openstack_client::Error::NoEndpoint { .. }) => Ok(None),
-            key => key.map_err(|error| Error::from_openstack("failed to read the cluster's key pair with its trust", &error)),
+            key => key.map_err(|error| {
+                Error::from_openstack("failed to read the cluster's key pair with its trust", &error)
+            }),
         }
     }
 
@@ -59,14 +70,22 @@ impl Cloud {
         Ok(if_accessible(cinder::zones(&self.session).await)?.unwrap_or_default())
     }
 
-    /// Returns the API's load balancer if it has failed or is being deleted. `template/cluster.yaml` sets its description.
-    pub(super) async fn failed_api_load_balancer(&self, cluster: ClusterId) -> Result<Option<octavia::Balancer>, Error> {
-        let found = if_accessible(octavia::described(&self.session, &format!("API of the cluster {cluster}")).await)?;
-        Ok(found.into_iter().flatten().find(|balancer| matches!(balancer.provisioning_status.as_str(), "ERROR" | "PENDING_DELETE")))
+    /// Returns the API's load balancer if it has failed or is being deleted. `template/cluster.yaml` sets its
+    /// description.
+    pub(super) async fn failed_api_load_balancer(
+        &self,
+        cluster: ClusterId,
+    ) -> Result<Option<octavia::Balancer>, Error> {
+        let found =
+            if_accessible(octavia::described(&self.session, &format!("API of the cluster {cluster}")).await)?;
+        Ok(found
+            .into_iter()
+            .flatten()
+            .find(|balancer| matches!(balancer.provisioning_status.as_str(), "ERROR" | "PENDING_DELETE")))
     }
 
-    /// Starts deleting it with its parts, and returns whether there is none. Heat deletes the parts one by one, which Octavia refuses
-    /// while the load balancer is in `ERROR`.
+    /// Starts deleting it with its parts, and returns whether there is none. Heat deletes the parts one by
+    /// one, which Octavia refuses while the load balancer is in `ERROR`.
     pub(super) async fn delete_failed_api_load_balancer(&self, cluster: ClusterId) -> Result<bool, Error> {
         let Some(balancer) = self.failed_api_load_balancer(cluster).await? else { return Ok(true) };
         if balancer.provisioning_status == "ERROR" {
@@ -75,9 +94,13 @@ impl Cloud {
         Ok(false)
     }
 
-    /// Lists the load balancers that Kubernetes created for services and ingresses. They are outside the stack and block the deletion of its
-    /// network. Without access to Octavia there seem to be none, and the deletion names their ports.
-    pub(super) async fn service_load_balancers(&self, cluster: ClusterId) -> Result<Vec<octavia::Balancer>, Error> {
+    /// Lists the load balancers that Kubernetes created for services and ingresses. They are outside the
+    /// stack and block the deletion of its network. Without access to Octavia there seem to be none, and the
+    /// deletion names their ports.
+    pub(super) async fn service_load_balancers(
+        &self,
+        cluster: ClusterId,
+    ) -> Result<Vec<octavia::Balancer>, Error> {
         Ok(if_accessible(octavia::of_cluster(&self.session, &cluster.to_string()).await)?.unwrap_or_default())
     }
 
@@ -87,12 +110,14 @@ impl Cloud {
     }
 }
 
-/// Returns the result of a read, or `None` if the cloud lacks the service or the driver's user may not use it.
+/// Returns the result of a read, or `None` if the cloud lacks the service or the driver's user may not use
+/// it.
 pub(super) fn if_accessible<T>(result: Result<T, openstack_client::Error>) -> Result<Option<T>, Error> {
     services::optional(result).map_err(transport_error)
 }
 
-/// As [`if_accessible`], and also `None` if there is no route to the service. Heat may have one, and changes then work without the check.
+/// As [`if_accessible`], and also `None` if there is no route to the service. Heat may have one, and changes
+/// then work without the check.
 pub(super) fn if_reachable<T>(result: Result<T, openstack_client::Error>) -> Result<Option<T>, Error> {
     match result {
         Err(error @ openstack_client::Error::Unreachable { .. }) => {
@@ -108,7 +133,9 @@ pub(super) fn refused(response: &HttpResponse) -> Error {
     let message = response.message();
     match response.status.as_u16() {
         404 => Error::Gone(message),
-        409 if is_action_in_progress(response) => Error::Busy { reason: message, retry_after: retry_after(response) },
+        409 if is_action_in_progress(response) => {
+            Error::Busy { reason: message, retry_after: retry_after(response) }
+        }
         413 | 429 | 503 => Error::Busy { reason: message, retry_after: retry_after(response) },
         502 | 504 => Error::Timeout(message),
         500..=599 => Error::Broken(message),
@@ -123,7 +150,8 @@ fn is_action_in_progress(response: &HttpResponse) -> bool {
 }
 
 fn retry_after(response: &HttpResponse) -> Duration {
-    let seconds = response.headers.get(http::header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+    let seconds =
+        response.headers.get(http::header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
     seconds.map_or(OVERLOAD_BACKOFF, |seconds: u64| Duration::from_secs(seconds.clamp(1, 300)))
 }
 
@@ -134,8 +162,11 @@ pub(super) fn transport_error(error: openstack_client::Error) -> Error {
     match error {
         Cause::TimedOut { .. } | Cause::Lost { .. } => Error::Timeout(message),
         Cause::Unreachable { .. } | Cause::InvalidResponse { .. } => Error::Broken(message),
-        // These come from Keystone. Heat was never called, so the stack is not gone, and nothing can happen later.
-        Cause::Refused { status: 413 | 429 | 503, .. } => Error::Busy { reason: message, retry_after: OVERLOAD_BACKOFF },
+        // These come from Keystone. Heat was never called, so the stack is not gone, and nothing can happen
+        // later.
+        Cause::Refused { status: 413 | 429 | 503, .. } => {
+            Error::Busy { reason: message, retry_after: OVERLOAD_BACKOFF }
+        }
         Cause::Refused { status: 500..=599, .. } => Error::Broken(message),
         Cause::Credentials(_) => Error::Refused(format!("drivers.heat: {message}")),
         Cause::Refused { .. } | Cause::NoEndpoint { .. } | Cause::Settings(_) => Error::Refused(message),
@@ -154,17 +185,27 @@ mod tests {
 
     fn class(status: u16, body: &'static str) -> Class {
         let status = StatusCode::from_u16(status).unwrap();
-        refused(&HttpResponse { status, headers: HeaderMap::new(), body: Bytes::from_static(body.as_bytes()) }).class()
+        refused(&HttpResponse {
+            status,
+            headers: HeaderMap::new(),
+            body: Bytes::from_static(body.as_bytes()),
+        })
+        .class()
     }
 
     #[tokio::test]
     async fn heat_is_called_at_the_configured_interface() {
         let backend = Backend::start_cloud().await.unwrap();
-        let credentials = Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new(fake::SECRET) };
-        let settings = Settings { auth_url: backend.identity(), credentials, region: None, ..Settings::example() };
+        let credentials = Credentials::Application {
+            id: "conductor-credential".to_owned(),
+            secret: Secret::new(fake::SECRET),
+        };
+        let settings =
+            Settings { auth_url: backend.identity(), credentials, region: None, ..Settings::example() };
         for interface in [Interface::Public, Interface::Internal] {
             let public = fake::Endpoint::public(fake::Service::Heat);
-            let endpoint = |name| fake::Endpoint { interface: name, reachable: name == interface.as_str(), ..public };
+            let endpoint =
+                |name| fake::Endpoint { interface: name, reachable: name == interface.as_str(), ..public };
             backend.cloud(|cloud| cloud.catalog = ["public", "internal"].map(endpoint).to_vec());
             let cloud = Cloud::new(&Settings { interface, ..settings.clone() }).unwrap();
             assert_eq!(cloud.ask(Method::GET, "/stacks", None).await.unwrap().status, StatusCode::OK);
@@ -175,13 +216,23 @@ mod tests {
     fn response_is_classified_by_status() {
         let classes = [400, 404, 409, 429, 500, 502, 503].map(|status| class(status, "{}"));
         let busy = Class::Busy;
-        assert_eq!(classes, [Class::Refused, Class::Gone, Class::Refused, busy, Class::Broken, Class::Timeout, busy]);
-        assert_eq!(class(409, r#"{"error": {"type": "ActionInProgress", "message": "it is at something"}}"#), busy);
+        assert_eq!(
+            classes,
+            [Class::Refused, Class::Gone, Class::Refused, busy, Class::Broken, Class::Timeout, busy]
+        );
+        assert_eq!(
+            class(409, r#"{"error": {"type": "ActionInProgress", "message": "it is at something"}}"#),
+            busy
+        );
     }
 
     #[test]
     fn keystone_failure_does_not_mean_the_stack_is_gone() {
-        let keystone = |status| openstack_client::Error::Refused { service: "Keystone".to_owned(), status, message: "no".to_owned() };
+        let keystone = |status| openstack_client::Error::Refused {
+            service: "Keystone".to_owned(),
+            status,
+            message: "no".to_owned(),
+        };
         let classes = [404, 500, 503, 504].map(|status| transport_error(keystone(status)).class());
         assert_eq!(classes, [Class::Refused, Class::Broken, Class::Busy, Class::Broken]);
     }

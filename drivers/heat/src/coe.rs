@@ -1,4 +1,5 @@
-//! The differences between COEs: API port, support for multiple masters, and boot scripts. All share the templates in `template/`.
+//! The differences between COEs: API port, support for multiple masters, and boot scripts. All share the
+//! templates in `template/`.
 
 use std::collections::BTreeMap;
 
@@ -33,9 +34,30 @@ pub(super) struct Coe {
 
 /// In the order of [`NAMES`].
 static ALL: [Coe; 4] = [
-    Coe { name: "kubernetes", plain: None, secured: Some(6443), multi_master: true, stateful: true, scripts: boot::KUBERNETES },
-    Coe { name: "mesos", plain: Some(("http", 8080)), secured: None, multi_master: false, stateful: true, scripts: boot::MESOS },
-    Coe { name: "swarm", plain: Some(("tcp", 2375)), secured: Some(2376), multi_master: false, stateful: false, scripts: boot::SWARM },
+    Coe {
+        name: "kubernetes",
+        plain: None,
+        secured: Some(6443),
+        multi_master: true,
+        stateful: true,
+        scripts: boot::KUBERNETES,
+    },
+    Coe {
+        name: "mesos",
+        plain: Some(("http", 8080)),
+        secured: None,
+        multi_master: false,
+        stateful: true,
+        scripts: boot::MESOS,
+    },
+    Coe {
+        name: "swarm",
+        plain: Some(("tcp", 2375)),
+        secured: Some(2376),
+        multi_master: false,
+        stateful: false,
+        scripts: boot::SWARM,
+    },
     Coe {
         name: "swarm-mode",
         // A node fetches the join token from a master, which must authenticate it.
@@ -59,7 +81,9 @@ pub(super) struct Api {
 impl Coe {
     /// Looks up a COE by name.
     pub(super) fn of(name: &str) -> Result<&'static Self, Error> {
-        ALL.iter().find(|coe| coe.name == name).ok_or_else(|| Error::Refused(format!("driver heat does not support the COE {name:?}")))
+        ALL.iter()
+            .find(|coe| coe.name == name)
+            .ok_or_else(|| Error::Refused(format!("driver heat does not support the COE {name:?}")))
     }
 
     /// Returns the API scheme and port for clusters of this template.
@@ -68,18 +92,29 @@ impl Coe {
             (Some(port), _) => ("https", port, true),
             (None, Some((scheme, port))) => (scheme, port, false),
             (None, None) => {
-                return Err(Error::Refused(format!("the COE {} requires TLS; use a template without tls_disabled", self.name)));
+                return Err(Error::Refused(format!(
+                    "the COE {} requires TLS; use a template without tls_disabled",
+                    self.name
+                )));
             }
         };
         Ok(Api { scheme, port: template.apiserver_port.unwrap_or(port), secured })
     }
 
-    /// Returns the files that the Heat template refers to. Only the nodes of a `nested` stack can boot with kubeadm.
+    /// Returns the files that the Heat template refers to. Only the nodes of a `nested` stack can boot with
+    /// kubeadm.
     pub(super) fn files(&self, nested: bool) -> Result<BTreeMap<&'static str, String>, Error> {
-        let [master, minion] =
-            if nested { boot::kubeadm_or_host_programs() } else { [self.scripts.master, self.scripts.minion].map(<[_]>::concat) };
-        let templates = [("node.yaml", NODE), ("place.yaml", PLACE), ("workers.yaml", WORKERS)].map(|(name, text)| (name, text.to_owned()));
-        Ok(templates.into_iter().chain([("master.sh", boot::compressed(&master)?), ("minion.sh", boot::compressed(&minion)?)]).collect())
+        let [master, minion] = if nested {
+            boot::kubeadm_or_host_programs()
+        } else {
+            [self.scripts.master, self.scripts.minion].map(<[_]>::concat)
+        };
+        let templates = [("node.yaml", NODE), ("place.yaml", PLACE), ("workers.yaml", WORKERS)]
+            .map(|(name, text)| (name, text.to_owned()));
+        Ok(templates
+            .into_iter()
+            .chain([("master.sh", boot::compressed(&master)?), ("minion.sh", boot::compressed(&minion)?)])
+            .collect())
     }
 }
 
@@ -96,12 +131,19 @@ mod tests {
     #[test]
     fn engine_uses_tls_unless_unsupported_or_disabled() {
         let api = |name: &str, tls_disabled: bool, apiserver_port: Option<u32>| {
-            let api = Coe::of(name).unwrap().api(&TemplateSpec { tls_disabled, apiserver_port, ..TemplateSpec::default() });
+            let api = Coe::of(name).unwrap().api(&TemplateSpec {
+                tls_disabled,
+                apiserver_port,
+                ..TemplateSpec::default()
+            });
             api.map(|api| format!("{}:{}", api.scheme, api.port)).ok()
         };
         let secured = NAMES.map(|name| api(name, false, None).unwrap());
         assert_eq!(secured, ["https:6443", "http:8080", "https:2376", "https:2376"]);
-        assert_eq!(NAMES.map(|name| api(name, true, None)), [None, Some("http:8080".to_owned()), Some("tcp:2375".to_owned()), None]);
+        assert_eq!(
+            NAMES.map(|name| api(name, true, None)),
+            [None, Some("http:8080".to_owned()), Some("tcp:2375".to_owned()), None]
+        );
         assert_eq!(api("kubernetes", false, Some(8443)).as_deref(), Some("https:8443"));
     }
 }

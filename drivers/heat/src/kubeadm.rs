@@ -22,28 +22,44 @@ pub(super) fn parameters(
     let plan = settings.addons.plan(desired, settings, &options.pods, volume_zones)?;
     let options = options.with_addons(&plan);
     let key = || PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()));
-    // These two CAs are private to the stack. A certificate of the front proxy's CA can impersonate every user, and would outlast a
-    // rotation if tenants could request one.
-    let files = [hold("etcd.key", key()?.pem()), hold("front-proxy.key", key()?.pem()), hold("addons", &plan.manifest)].concat();
+    // These two CAs are private to the stack. A certificate of the front proxy's CA can impersonate every
+    // user, and would outlast a rotation if tenants could request one.
+    let files = [
+        hold("etcd.key", key()?.pem()),
+        hold("front-proxy.key", key()?.pem()),
+        hold("addons", &plan.manifest),
+    ]
+    .concat();
     Ok(Map::from_iter([
         ("accounts_key".to_owned(), json!(key()?.pem())),
         ("master_files".to_owned(), json!(files)),
         ("flannel_network_cidr".to_owned(), json!(options.pods)),
         (KUBE_TAG.to_owned(), json!(options.version)),
-        ("node_settings".to_owned(), json!(node_settings(&options, &plan, settings.region.as_deref().unwrap_or_default()))),
+        (
+            "node_settings".to_owned(),
+            json!(node_settings(&options, &plan, settings.region.as_deref().unwrap_or_default())),
+        ),
     ]))
 }
 
 fn node_settings(options: &Options, plan: &Plan, region: &str) -> String {
     let own = [
         // A node of a host-program image must not ignore a restriction.
-        ("NEEDS_KUBEADM", if options.admission_plugins.is_some() { "the label admission_control_list" } else { "" }.to_owned()),
+        (
+            "NEEDS_KUBEADM",
+            if options.admission_plugins.is_some() { "the label admission_control_list" } else { "" }
+                .to_owned(),
+        ),
         ("KUBELET_ARGS", extra_args(&options.kubelet)),
         ("API_ARGS", extra_args(&options.api_server)),
         ("CONTROLLER_ARGS", extra_args(&options.controller_manager)),
         ("SCHEDULER_ARGS", extra_args(&options.scheduler)),
     ];
-    let lines = options.script_settings(plan, region).into_iter().chain(own).map(|(name, value)| format!("{name}={value}"));
+    let lines = options
+        .script_settings(plan, region)
+        .into_iter()
+        .chain(own)
+        .map(|(name, value)| format!("{name}={value}"));
     lines.collect::<Vec<_>>().join("\n")
 }
 
@@ -56,6 +72,9 @@ fn extra_args(flags: &[Flag]) -> String {
 mod tests {
     #[test]
     fn options_become_items_of_a_list() {
-        assert_eq!(super::extra_args(&[("max-pods".to_owned(), "50".to_owned())]), r#"{"name":"max-pods","value":"50"},"#);
+        assert_eq!(
+            super::extra_args(&[("max-pods".to_owned(), "50".to_owned())]),
+            r#"{"name":"max-pods","value":"50"},"#
+        );
     }
 }

@@ -8,7 +8,11 @@ use serde_json::{Map, Value, json};
 use super::server_group::ServerGroup;
 
 /// Returns the parameters for the zone, boot volume and server group of a group of `count` nodes.
-pub(super) fn placement(labels: &Labels, server_group: ServerGroup, count: u32) -> Result<Map<String, Value>, Error> {
+pub(super) fn placement(
+    labels: &Labels,
+    server_group: ServerGroup,
+    count: u32,
+) -> Result<Map<String, Value>, Error> {
     let placement = Placement::of(labels, server_group == ServerGroup::Masters && count > 1)?;
     let all = [
         ("availability_zone", placement.zone.map(Value::from)),
@@ -32,7 +36,10 @@ pub(super) fn load_balancer(labels: &Labels) -> Result<Map<String, Value>, Error
     let all = [
         ("octavia_provider", balancer.provider.map(Value::from)),
         ("octavia_lb_algorithm", balancer.algorithm.map(Value::from)),
-        ("octavia_lb_healthcheck", labels::OCTAVIA_LB_HEALTHCHECK.given(labels).map(|_| balancer.monitor.into())),
+        (
+            "octavia_lb_healthcheck",
+            labels::OCTAVIA_LB_HEALTHCHECK.given(labels).map(|_| balancer.monitor.into()),
+        ),
         ("master_lb_floating_ip", balancer.floating_ip.map(|on| on.to_string().into())),
     ];
     Ok(all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect())
@@ -50,9 +57,15 @@ mod tests {
             placement(&labels(pairs), group, count).unwrap().remove(&group.key("server_group_policy"))
         };
         assert_eq!(policy(&[], ServerGroup::Masters, 3), Some(json!("soft-anti-affinity")));
-        assert_eq!((policy(&[], ServerGroup::Masters, 1), policy(&[], ServerGroup::Minions, 3)), (None, None));
+        assert_eq!(
+            (policy(&[], ServerGroup::Masters, 1), policy(&[], ServerGroup::Minions, 3)),
+            (None, None)
+        );
         assert_eq!(policy(&[("server_group_policies", "none")], ServerGroup::Masters, 3), None);
-        assert_eq!(policy(&[("server_group_policies", "anti-affinity")], ServerGroup::Additional(4), 1), Some(json!("anti-affinity")));
+        assert_eq!(
+            policy(&[("server_group_policies", "anti-affinity")], ServerGroup::Additional(4), 1),
+            Some(json!("anti-affinity"))
+        );
         assert!(placement(&labels(&[("server_group_policies", "apart")]), ServerGroup::Masters, 1).is_err());
     }
 

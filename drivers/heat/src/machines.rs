@@ -15,12 +15,15 @@ use super::{kubeadm::KUBE_TAG, protection::GENERATIONS, server_group::ServerGrou
 /// The parameter with the IDs of the servers to remove.
 pub(super) const REMOVED: &str = "minions_to_remove";
 
-/// Returns the IDs of failed resources and of their siblings: a server whose boot or volume failed is unusable.
+/// Returns the IDs of failed resources and of their siblings: a server whose boot or volume failed is
+/// unusable.
 pub(super) fn broken(resources: &[Value]) -> BTreeSet<String> {
     let failed = |row: &Value| text(row, "resource_status").is_some_and(|status| status.ends_with("_FAILED"));
-    let failed_stacks: BTreeSet<&str> = resources.iter().filter(|row| failed(row)).filter_map(nested_stack).collect();
-    let broken =
-        resources.iter().filter(|row| failed(row) || nested_stack(row).is_some_and(|nested_stack| failed_stacks.contains(nested_stack)));
+    let failed_stacks: BTreeSet<&str> =
+        resources.iter().filter(|row| failed(row)).filter_map(nested_stack).collect();
+    let broken = resources.iter().filter(|row| {
+        failed(row) || nested_stack(row).is_some_and(|nested_stack| failed_stacks.contains(nested_stack))
+    });
     broken.filter_map(|row| text(row, "physical_resource_id")).map(str::to_owned).collect()
 }
 
@@ -34,8 +37,14 @@ pub(super) fn text<'r>(row: &'r Value, key: &str) -> Option<&'r str> {
     row.get(key).and_then(Value::as_str)
 }
 
-/// Returns a group's nodes. A group that the cluster no longer has yields none, because the next update removes it.
-pub(super) fn nodes(desired: &DesiredCluster, stack: &Stack, server_group: ServerGroup, broken: &BTreeSet<String>) -> Vec<ObservedNode> {
+/// Returns a group's nodes. A group that the cluster no longer has yields none, because the next update
+/// removes it.
+pub(super) fn nodes(
+    desired: &DesiredCluster,
+    stack: &Stack,
+    server_group: ServerGroup,
+    broken: &BTreeSet<String>,
+) -> Vec<ObservedNode> {
     let Some(group) = server_group.group(desired) else { return Vec::new() };
     let addresses = stack.by_number(&server_group.key("addresses"));
     let own = stack.map(&server_group.key("images"));
@@ -55,39 +64,65 @@ pub(super) fn nodes(desired: &DesiredCluster, stack: &Stack, server_group: Serve
 
 /// Returns the image of the node with this index.
 pub(super) fn image(stack: &Stack, server_group: ServerGroup, index: u64) -> Option<String> {
-    stack.map(&server_group.key("images")).remove(&index.to_string()).or_else(|| stack.parameter(&server_group.key("image")))
+    stack
+        .map(&server_group.key("images"))
+        .remove(&index.to_string())
+        .or_else(|| stack.parameter(&server_group.key("image")))
 }
 
-/// Returns the parameters that give a group's new nodes the image `new`, while its existing nodes keep theirs.
+/// Returns the parameters that give a group's new nodes the image `new`, while its existing nodes keep
+/// theirs.
 pub(super) fn default_image(stack: &Stack, server_group: ServerGroup, new: &str) -> Map<String, Value> {
     let existing = server_group.ids(stack);
     // If a failed stack does not list its nodes, a new default would rebuild them.
     if existing.is_empty() && stack.number(&server_group.count()) > 0 {
         return Map::new();
     }
-    let own = existing.into_keys().filter_map(|index| Some((index.to_string(), image(stack, server_group, index)?)));
+    let own = existing
+        .into_keys()
+        .filter_map(|index| Some((index.to_string(), image(stack, server_group, index)?)));
     let own: BTreeMap<String, String> = own.filter(|(_, image)| image != new).collect();
     Map::from_iter([(server_group.key("image"), json!(new)), (server_group.key("images"), json!(own))])
 }
 
-/// Returns the parameters that undo the default image of a failed upgrade, for an update that may add nodes to a group.
-pub(super) fn restore_default_image(desired: &DesiredCluster, stack: &Stack, server_group: ServerGroup) -> Map<String, Value> {
-    if server_group.is_replaced(stack) { default_image(stack, server_group, server_group.image(desired)) } else { Map::new() }
+/// Returns the parameters that undo the default image of a failed upgrade, for an update that may add nodes
+/// to a group.
+pub(super) fn restore_default_image(
+    desired: &DesiredCluster,
+    stack: &Stack,
+    server_group: ServerGroup,
+) -> Map<String, Value> {
+    if server_group.is_replaced(stack) {
+        default_image(stack, server_group, server_group.image(desired))
+    } else {
+        Map::new()
+    }
 }
 
-/// The parameters that remove `nodes`. A group shrinks no further than to its requested size; Heat replaces the rest in the same update.
+/// The parameters that remove `nodes`. A group shrinks no further than to its requested size; Heat replaces
+/// the rest in the same update.
 pub(super) fn removal(desired: &DesiredCluster, stack: &Stack, nodes: &[String]) -> Map<String, Value> {
     let mut changes = Map::new();
     let mut removed = Vec::new();
-    for server_group in ServerGroup::all(stack).into_iter().filter(|server_group| *server_group != ServerGroup::Masters) {
+    for server_group in
+        ServerGroup::all(stack).into_iter().filter(|server_group| *server_group != ServerGroup::Masters)
+    {
         let existing = server_group.ids(stack);
         // The autoscaler names a node that has no server by its index.
-        let own = |(group, _): &(_, _)| server_group.is_replaced(stack) && server_group.group(desired) == Some(*group);
-        let named = nodes.iter().filter_map(|node| Machine::unobserved_index(node)).filter(own).map(|(_, index)| index);
+        let own = |(group, _): &(_, _)| {
+            server_group.is_replaced(stack) && server_group.group(desired) == Some(*group)
+        };
+        let named = nodes
+            .iter()
+            .filter_map(|node| Machine::unobserved_index(node))
+            .filter(own)
+            .map(|(_, index)| index);
         let indexes: BTreeSet<u64> = named.filter(|index| existing.contains_key(index)).collect();
-        let left = existing.iter().filter(|(index, id)| !nodes.contains(id) && !indexes.contains(index)).count();
+        let left =
+            existing.iter().filter(|(index, id)| !nodes.contains(id) && !indexes.contains(index)).count();
         if left < existing.len() {
-            changes.insert(server_group.count(), json!(server_group.size(desired).clamp(left, existing.len())));
+            changes
+                .insert(server_group.count(), json!(server_group.size(desired).clamp(left, existing.len())));
             changes.extend(restore_default_image(desired, stack, server_group));
             if left == 0 && server_group.record(desired).is_some_and(NodeGroup::leaves) {
                 changes.extend(neutral_references(stack, server_group));
@@ -95,7 +130,8 @@ pub(super) fn removal(desired: &DesiredCluster, stack: &Stack, nodes: &[String])
             removed.extend(existing.into_values().filter(|id| nodes.contains(id)));
         }
         if !indexes.is_empty() {
-            changes.insert(server_group.key("indexes_to_remove"), indexes.iter().map(u64::to_string).collect());
+            changes
+                .insert(server_group.key("indexes_to_remove"), indexes.iter().map(u64::to_string).collect());
         }
     }
     if !removed.is_empty() {
@@ -104,22 +140,37 @@ pub(super) fn removal(desired: &DesiredCluster, stack: &Stack, nodes: &[String])
     changes
 }
 
-/// Returns the parameters that give an emptied group the masters' flavor and image. Heat validates those of an empty group too, and the
-/// group may be deleted because its own are gone.
+/// Returns the parameters that give an emptied group the masters' flavor and image. Heat validates those of
+/// an empty group too, and the group may be deleted because its own are gone.
 fn neutral_references(stack: &Stack, server_group: ServerGroup) -> Map<String, Value> {
-    let of_masters = |name: &str| Some((server_group.key(name), json!(stack.parameter(&ServerGroup::Masters.key(name))?)));
-    ["flavor", "image"].into_iter().filter_map(of_masters).chain([(server_group.key("images"), json!({}))]).collect()
+    let of_masters =
+        |name: &str| Some((server_group.key(name), json!(stack.parameter(&ServerGroup::Masters.key(name))?)));
+    ["flavor", "image"]
+        .into_iter()
+        .filter_map(of_masters)
+        .chain([(server_group.key("images"), json!({}))])
+        .collect()
 }
 
-/// Returns the parameters that replace a node. A worker is removed while its group keeps its size; a master gets a new server at its port.
-pub(super) fn replacement(desired: &DesiredCluster, stack: &Stack, node: &str) -> Result<Map<String, Value>, Error> {
+/// Returns the parameters that replace a node. A worker is removed while its group keeps its size; a master
+/// gets a new server at its port.
+pub(super) fn replacement(
+    desired: &DesiredCluster,
+    stack: &Stack,
+    node: &str,
+) -> Result<Map<String, Value>, Error> {
     let find = |server_group: ServerGroup| {
-        server_group.ids(stack).into_iter().find(|(_, id)| id == node).map(|(index, _)| (server_group, index.to_string()))
+        server_group
+            .ids(stack)
+            .into_iter()
+            .find(|(_, id)| id == node)
+            .map(|(index, _)| (server_group, index.to_string()))
     };
     match ServerGroup::all(stack).into_iter().find_map(find) {
-        Some((ServerGroup::Masters, _)) if !stack.masters_can_rejoin() => {
-            Err(Error::Refused("cannot replace a master: that needs at least three masters that have booted with kubeadm".to_owned()))
-        }
+        Some((ServerGroup::Masters, _)) if !stack.masters_can_rejoin() => Err(Error::Refused(
+            "cannot replace a master: that needs at least three masters that have booted with kubeadm"
+                .to_owned(),
+        )),
         Some((masters @ ServerGroup::Masters, index)) => {
             let mut generations = stack.map(GENERATIONS);
             let mut images = stack.map(&masters.key("images"));
@@ -134,13 +185,16 @@ pub(super) fn replacement(desired: &DesiredCluster, stack: &Stack, node: &str) -
             ]))
         }
         // A surplus node of a failed upgrade gets no successor.
-        Some((server_group, _)) if server_group.is_replaced(stack) => Ok(removal(desired, stack, &[node.to_owned()])),
+        Some((server_group, _)) if server_group.is_replaced(stack) => {
+            Ok(removal(desired, stack, &[node.to_owned()]))
+        }
         Some(_) => Ok(Map::from_iter([(REMOVED.to_owned(), json!([node]))])),
         None => Ok(Map::new()),
     }
 }
 
-/// Returns the IDs of a group's workers that `has_failed` selects, the newest first, as far as the group is complete without them.
+/// Returns the IDs of a group's workers that `has_failed` selects, the newest first, as far as the group is
+/// complete without them.
 pub(super) fn failed_surplus(
     desired: &DesiredCluster,
     stack: &Stack,
@@ -152,7 +206,8 @@ pub(super) fn failed_surplus(
     existing.into_values().rev().filter(|id| has_failed(id)).take(surplus).collect()
 }
 
-/// Adds to an update's `parameters` the removal of workers that a failed change added and that did not boot. They would fail every update.
+/// Adds to an update's `parameters` the removal of workers that a failed change added and that did not boot.
+/// They would fail every update.
 pub(super) fn remove_failed_surplus(
     desired: &DesiredCluster,
     stack: &Stack,
@@ -161,7 +216,9 @@ pub(super) fn remove_failed_surplus(
 ) {
     let mut removed: BTreeSet<String> =
         parameters.get(REMOVED).and_then(|ids| serde_json::from_value(ids.clone()).ok()).unwrap_or_default();
-    let kept = ServerGroup::all(stack).into_iter().filter(|group| *group != ServerGroup::Masters && group.record(desired).is_some());
+    let kept = ServerGroup::all(stack)
+        .into_iter()
+        .filter(|group| *group != ServerGroup::Masters && group.record(desired).is_some());
     for server_group in kept {
         let existing = server_group.ids(stack);
         let failed = failed_surplus(desired, stack, server_group, |id| broken.contains(id));
@@ -185,11 +242,25 @@ mod tests {
 
     #[test]
     fn the_next_update_drops_the_failed_nodes_of_a_resize_and_keeps_those_that_booted() {
-        let ids = json!([{"output_key": "minion_ids", "output_value": {"0": "old", "1": "failed", "2": null, "3": "booted"}}]);
-        let stack = json!({"id": "1", "stack_name": "n", "stack_status": "UPDATE_FAILED", "parameters": {"number_of_minions": "4"}, "outputs": ids});
+        let ids = json!([
+            {
+                "output_key": "minion_ids",
+                "output_value": {"0": "old", "1": "failed", "2": null, "3": "booted"},
+            },
+        ]);
+        let stack = json!({
+            "id": "1",
+            "stack_name": "n",
+            "stack_status": "UPDATE_FAILED",
+            "parameters": {"number_of_minions": "4"},
+            "outputs": ids,
+        });
         let stack: Stack = serde_json::from_value(stack).unwrap();
-        for (node_count, expected) in [(2, json!({"number_of_minions": 2, REMOVED: ["failed"]})), (4, json!({}))] {
-            let groups = vec![NodeGroup { name: DEFAULT_WORKER.to_owned(), node_count, ..NodeGroup::default() }];
+        for (node_count, expected) in
+            [(2, json!({"number_of_minions": 2, REMOVED: ["failed"]})), (4, json!({}))]
+        {
+            let groups =
+                vec![NodeGroup { name: DEFAULT_WORKER.to_owned(), node_count, ..NodeGroup::default() }];
             let mut parameters = Map::new();
             remove_failed_surplus(
                 &DesiredCluster { groups, ..DesiredCluster::default() },

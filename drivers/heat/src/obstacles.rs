@@ -1,7 +1,8 @@
 //! Finds the states of the cloud in which Heat cannot update a stack, or would rebuild its servers.
 //!
-//! Every update resolves the image and the flavor of every server again, so one that is gone stops the changes of all groups. And Nova
-//! refuses new metadata for a server that is not running or stopped, which stops the updates that pass something to that server.
+//! Every update resolves the image and the flavor of every server again, so one that is gone stops the
+//! changes of all groups. And Nova refuses new metadata for a server that is not running or stopped, which
+//! stops the updates that pass something to that server.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +24,11 @@ use super::{
 };
 
 /// Returns the obstacles of a stack that has no action in progress.
-pub(super) async fn find(cloud: &Cloud, desired: &DesiredCluster, stack: &Stack) -> Result<Vec<Obstacle>, Error> {
+pub(super) async fn find(
+    cloud: &Cloud,
+    desired: &DesiredCluster,
+    stack: &Stack,
+) -> Result<Vec<Obstacle>, Error> {
     let servers = cloud.servers(desired.id, servers::ids(stack)).await?;
     let mut images = BTreeMap::new();
     let mut flavors = BTreeMap::new();
@@ -33,10 +38,16 @@ pub(super) async fn find(cloud: &Cloud, desired: &DesiredCluster, stack: &Stack)
         let image = server_group.image(desired);
         if !images.contains_key(image) {
             let found = if_reachable(glance::images(&cloud.session, image).await)?;
-            images.insert(image, found.map(|found| found.into_iter().map(|image| image.id).collect::<Vec<_>>()));
+            images.insert(
+                image,
+                found.map(|found| found.into_iter().map(|image| image.id).collect::<Vec<_>>()),
+            );
         }
         if let Some(Some(found)) = images.get(image) {
-            obstacles.extend(of_image(stack, server_group, &servers, image, found).map(|reason| of_group(desired, group, &reason)));
+            obstacles.extend(
+                of_image(stack, server_group, &servers, image, found)
+                    .map(|reason| of_group(desired, group, &reason)),
+            );
         }
         let Some(flavor) = stack.parameter(&server_group.key("flavor")) else { continue };
         if !flavors.contains_key(&flavor) {
@@ -44,7 +55,8 @@ pub(super) async fn find(cloud: &Cloud, desired: &DesiredCluster, stack: &Stack)
         }
         if flavors.get(&flavor) == Some(&Some(false)) {
             let reason = format!(
-                "its flavor {flavor} no longer exists; have the operator create it again with its former ID (`openstack flavor create --id`)"
+                "its flavor {flavor} no longer exists; have the operator create it again with its former ID \
+                 (`openstack flavor create --id`)"
             );
             obstacles.push(of_group(desired, group, &reason));
         }
@@ -55,13 +67,23 @@ pub(super) async fn find(cloud: &Cloud, desired: &DesiredCluster, stack: &Stack)
 
 fn of_group(desired: &DesiredCluster, group: &NodeGroup, reason: &str) -> Obstacle {
     let name = &group.name;
-    let or = if group.is_default { String::new() } else { format!(", or run `openstack coe nodegroup delete {} {name}`", desired.id) };
+    let or = if group.is_default {
+        String::new()
+    } else {
+        format!(", or run `openstack coe nodegroup delete {} {name}`", desired.id)
+    };
     let reason = format!("Heat cannot update the cluster because of node group {name}: {reason}{or}");
     Obstacle { reason, reach: Reach::Workers.into(), group: Some(name.clone()), node: None }
 }
 
 /// Checks a group's image, which Glance resolves to the IDs `found`.
-fn of_image(stack: &Stack, server_group: ServerGroup, servers: &Servers, image: &str, found: &[String]) -> Option<String> {
+fn of_image(
+    stack: &Stack,
+    server_group: ServerGroup,
+    servers: &Servers,
+    image: &str,
+    found: &[String],
+) -> Option<String> {
     let mut ids = server_group.ids(stack);
     let was_empty = ids.is_empty();
     ids.retain(|index, _| machines::image(stack, server_group, *index).as_deref() == Some(image));
@@ -73,14 +95,15 @@ fn of_image(stack: &Stack, server_group: ServerGroup, servers: &Servers, image: 
     let others: Vec<&str> = found.iter().map(String::as_str).filter(|id| Some(*id) != running).collect();
     match (found, running) {
         ([], _) => Some(format!(
-            "its image {image} no longer exists; if it was renamed, restore the name (`openstack image set --name`), and otherwise have the \
-             operator upload it again with its former ID (`openstack image create --id`)"
+            "its image {image} no longer exists; if it was renamed, restore the name (`openstack image set \
+             --name`), and otherwise have the operator upload it again with its former ID (`openstack image \
+             create --id`)"
         )),
         ([_], None) => None,
         ([only], Some(running)) => (only != running).then(|| {
             format!(
-                "the name {image} now belongs to the image {only}, with which Heat would rebuild the servers; give the name back to the \
-                 image {running} (`openstack image set --name`)"
+                "the name {image} now belongs to the image {only}, with which Heat would rebuild the \
+                 servers; give the name back to the image {running} (`openstack image set --name`)"
             )
         }),
         _ => Some(format!(
@@ -100,16 +123,22 @@ fn of_servers(desired: &DesiredCluster, stack: &Stack, servers: &Servers) -> Vec
     for server_group in ServerGroup::all(stack) {
         let Some(group) = server_group.record(desired) else { continue };
         let master = server_group == ServerGroup::Masters;
-        let surplus = machines::failed_surplus(desired, stack, server_group, |id| stack.status == "UPDATE_FAILED" && servers.is_frozen(id));
+        let surplus = machines::failed_surplus(desired, stack, server_group, |id| {
+            stack.status == "UPDATE_FAILED" && servers.is_frozen(id)
+        });
         for (index, id) in server_group.ids(stack) {
             // The next update removes or replaces these servers anyway.
-            if !servers.is_frozen(&id) || surplus.contains(&id) || (master && retried.contains(&index.to_string())) {
+            if !servers.is_frozen(&id)
+                || surplus.contains(&id)
+                || (master && retried.contains(&index.to_string()))
+            {
                 continue;
             }
             let server = servers.get(&id);
             // Heat repeats a change of metadata that has failed.
-            let outdated =
-                server.is_some_and(|server| server.metadata.get(&format!("jeroboam.{SERIAL}")) != stack.parameter(SERIAL).as_ref());
+            let outdated = server.is_some_and(|server| {
+                server.metadata.get(&format!("jeroboam.{SERIAL}")) != stack.parameter(SERIAL).as_ref()
+            });
             let reach = match (master && stack.is_nested(), rotated) {
                 (_, true) => Reach::Workers,
                 (true, false) if outdated || !has_token => Reach::Workers,
@@ -120,13 +149,31 @@ fn of_servers(desired: &DesiredCluster, stack: &Stack, servers: &Servers) -> Vec
                 let cluster = desired.id;
                 let name = &group.name;
                 let size = group.node_count;
-                format!("replace it with `openstack coe cluster resize {cluster} {size} --nodegroup {name} --nodes-to-remove {id}`")
+                format!(
+                    "replace it with `openstack coe cluster resize {cluster} {size} --nodegroup {name} \
+                     --nodes-to-remove {id}`"
+                )
             });
             let remedies: Vec<String> = server.map(remedy).into_iter().chain(replace).collect();
-            let remedies = if remedies.is_empty() { "the cluster has to be created again".to_owned() } else { remedies.join(", or ") };
-            let state = server.map_or_else(|| "has been deleted".to_owned(), |server| format!("is in the state {}", state(server)));
-            let reason = format!("Heat cannot update node {}, whose server {id} {state}; {remedies}", server_group.machine(index));
-            obstacles.push(Obstacle { reason, reach: reach.into(), group: Some(group.name.clone()), node: Some(id) });
+            let remedies = if remedies.is_empty() {
+                "the cluster has to be created again".to_owned()
+            } else {
+                remedies.join(", or ")
+            };
+            let state = server.map_or_else(
+                || "has been deleted".to_owned(),
+                |server| format!("is in the state {}", state(server)),
+            );
+            let reason = format!(
+                "Heat cannot update node {}, whose server {id} {state}; {remedies}",
+                server_group.machine(index)
+            );
+            obstacles.push(Obstacle {
+                reason,
+                reach: reach.into(),
+                group: Some(group.name.clone()),
+                node: Some(id),
+            });
         }
     }
     obstacles
@@ -158,16 +205,26 @@ mod tests {
     fn stack(mut parameters: Value) -> Stack {
         parameters["layout"] = json!("nested");
         parameters["minion_image"] = json!("ubuntu");
-        let outputs = [("master_ids", "m"), ("minion_ids", "w")].map(|(key, id)| json!({"output_key": key, "output_value": {"0": id}}));
-        let stack = json!({"id": "1", "stack_name": "n", "stack_status": "UPDATE_COMPLETE", "parameters": parameters, "outputs": outputs});
+        let outputs = [("master_ids", "m"), ("minion_ids", "w")]
+            .map(|(key, id)| json!({"output_key": key, "output_value": {"0": id}}));
+        let stack = json!({
+            "id": "1",
+            "stack_name": "n",
+            "stack_status": "UPDATE_COMPLETE",
+            "parameters": parameters,
+            "outputs": outputs,
+        });
         serde_json::from_value(stack).unwrap()
     }
 
     fn servers(master: Option<&str>, worker: Option<&str>) -> Servers {
         let server = |id: &str, status: Option<&str>| {
-            let of_master = json!({"jeroboam.update_serial": "7", "jeroboam.bootstrap_token": "a".repeat(22)});
+            let of_master =
+                json!({"jeroboam.update_serial": "7", "jeroboam.bootstrap_token": "a".repeat(22)});
             let metadata = if id == "m" { of_master } else { json!({}) };
-            let server = status.map(|status| json!({"id": id, "status": status, "metadata": metadata, "image": {"id": "old"}}));
+            let server = status.map(
+                |status| json!({"id": id, "status": status, "metadata": metadata, "image": {"id": "old"}}),
+            );
             (id.to_owned(), server.map(|server| serde_json::from_value(server).unwrap()))
         };
         Servers([server("m", master), server("w", worker)].into())
@@ -175,8 +232,11 @@ mod tests {
 
     #[test]
     fn a_server_that_takes_no_metadata_stops_only_the_updates_that_reach_it() {
-        let groups =
-            [DEFAULT_MASTER, DEFAULT_WORKER].map(|name| NodeGroup { name: name.to_owned(), node_count: 1, ..NodeGroup::default() });
+        let groups = [DEFAULT_MASTER, DEFAULT_WORKER].map(|name| NodeGroup {
+            name: name.to_owned(),
+            node_count: 1,
+            ..NodeGroup::default()
+        });
         let desired = DesiredCluster { groups: groups.into(), ..DesiredCluster::default() };
         let active = Some("ACTIVE");
         let current = json!({SERIAL: "7"});
@@ -186,10 +246,19 @@ mod tests {
             (&json!({SERIAL: "8"}), Some("SHELVED"), active, Reach::Workers, "`openstack server unshelve m`"),
             (&current, None, active, Reach::Workers, "created again"),
             (&current, active, None, Reach::AllNodes, "1 --nodegroup default-worker --nodes-to-remove w`"),
-            (&json!({SERIAL: "7", PHASE: "new"}), active, Some("RESCUE"), Reach::Workers, "unrescue w`, or replace it"),
+            (
+                &json!({SERIAL: "7", PHASE: "new"}),
+                active,
+                Some("RESCUE"),
+                Reach::Workers,
+                "unrescue w`, or replace it",
+            ),
         ] {
             let found = of_servers(&desired, &stack(parameters.clone()), &servers(master, worker));
-            assert!(found.len() == 1 && found[0].reach() == reach && found[0].reason.contains(remedy), "{found:?}");
+            assert!(
+                found.len() == 1 && found[0].reach() == reach && found[0].reason.contains(remedy),
+                "{found:?}"
+            );
         }
     }
 
@@ -216,6 +285,10 @@ mod tests {
         assert!(check(&plain, &[]).unwrap().contains("no longer exists"));
         assert!(check(&plain, &["new"]).unwrap().contains("would rebuild"));
         assert!(check(&plain, &["new", "old"]).unwrap().ends_with("--name NAME new`)"));
-        assert_eq!(check(&stack(json!({"minion_images": {"0": "next"}})), &[]), None, "no node has it any more");
+        assert_eq!(
+            check(&stack(json!({"minion_images": {"0": "next"}})), &[]),
+            None,
+            "no node has it any more"
+        );
     }
 }

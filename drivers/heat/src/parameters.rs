@@ -1,9 +1,10 @@
 //! Computes the Heat template's parameters from a cluster.
 //!
-//! Unset values use the template's defaults. Group sizes are sent with every update, but an image only when its group is created: later
-//! images come from rolling upgrades.
+//! Unset values use the template's defaults. Group sizes are sent with every update, but an image only when
+//! its group is created: later images come from rolling upgrades.
 //!
-//! A stack keeps its template until an update needs the current one. So any change to the templates must leave existing nodes in service.
+//! A stack keeps its template until an update needs the current one. So any change to the templates must
+//! leave existing nodes in service.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,17 +45,29 @@ const MAX_BOOT_TIMEOUT_S: u64 = 43_200;
 /// The default lifetime of a Keystone token, in minutes.
 const TOKEN_LIFETIME_MIN: u64 = 60;
 
-/// Returns the desired server groups with their node groups. The two default groups always exist; groups being deleted are omitted.
+/// Returns the desired server groups with their node groups. The two default groups always exist; groups
+/// being deleted are omitted.
 fn groups(desired: &DesiredCluster) -> BTreeMap<ServerGroup, Option<&NodeGroup>> {
-    let own = desired.groups.iter().filter(|group| !group.leaves()).map(|group| (ServerGroup::of(group), Some(group)));
+    let own = desired
+        .groups
+        .iter()
+        .filter(|group| !group.leaves())
+        .map(|group| (ServerGroup::of(group), Some(group)));
     [(ServerGroup::Masters, None), (ServerGroup::Minions, None)].into_iter().chain(own).collect()
 }
 
-/// Returns the group parameters that every update sends: the size (at least one master), and the labels and taints of new nodes.
-fn present(desired: &DesiredCluster, server_group: ServerGroup, group: Option<&NodeGroup>) -> Result<Map<String, Value>, Error> {
+/// Returns the group parameters that every update sends: the size (at least one master), and the labels and
+/// taints of new nodes.
+fn present(
+    desired: &DesiredCluster,
+    server_group: ServerGroup,
+    group: Option<&NodeGroup>,
+) -> Result<Map<String, Value>, Error> {
     let wanted = group.map_or(1, |group| group.node_count);
-    let mut present =
-        Map::from_iter([(server_group.count(), json!(if server_group == ServerGroup::Masters { wanted.max(1) } else { wanted }))]);
+    let mut present = Map::from_iter([(
+        server_group.count(),
+        json!(if server_group == ServerGroup::Masters { wanted.max(1) } else { wanted }),
+    )]);
     if let Some(group) = group.filter(|_| desired.coe == KUBERNETES && server_group != ServerGroup::Masters) {
         present.insert(server_group.key("labels"), node_labels::labels(group)?.into());
         present.insert(server_group.key("taints"), node_labels::taints(group)?.into());
@@ -62,17 +75,31 @@ fn present(desired: &DesiredCluster, server_group: ServerGroup, group: Option<&N
     Ok(present)
 }
 
-/// Returns the group parameters that are sent only on creation. The default groups use the cluster's flavor and volume size.
-fn first(desired: &DesiredCluster, server_group: ServerGroup, group: Option<&NodeGroup>) -> Result<Map<String, Value>, Error> {
+/// Returns the group parameters that are sent only on creation. The default groups use the cluster's flavor
+/// and volume size.
+fn first(
+    desired: &DesiredCluster,
+    server_group: ServerGroup,
+    group: Option<&NodeGroup>,
+) -> Result<Map<String, Value>, Error> {
     let additional = group.filter(|_| matches!(server_group, ServerGroup::Additional(_)));
     let labels = additional.map_or(&desired.spec.labels, |group| &group.labels);
     let mut first = placement(labels, server_group, group.map_or(1, |group| group.node_count))?;
     first.insert(server_group.key("image"), server_group.image(desired).into());
     if let Some(group) = additional {
-        first.insert(server_group.key("volume_size"), resources::docker_volume(desired, group.docker_volume_size)?.into());
-        let kind = group.labels.get(labels::DOCKER_VOLUME_TYPE.name).map(|kind| (server_group.key("volume_type"), kind.clone().into()));
-        let flavor =
-            group.flavor_id.as_ref().or(desired.spec.flavor_id.as_ref()).map(|flavor| (server_group.key("flavor"), flavor.clone().into()));
+        first.insert(
+            server_group.key("volume_size"),
+            resources::docker_volume(desired, group.docker_volume_size)?.into(),
+        );
+        let kind = group
+            .labels
+            .get(labels::DOCKER_VOLUME_TYPE.name)
+            .map(|kind| (server_group.key("volume_type"), kind.clone().into()));
+        let flavor = group
+            .flavor_id
+            .as_ref()
+            .or(desired.spec.flavor_id.as_ref())
+            .map(|flavor| (server_group.key("flavor"), flavor.clone().into()));
         first.extend(kind.into_iter().chain(flavor));
     }
     Ok(first)
@@ -95,8 +122,9 @@ pub(super) fn group_changes(desired: &DesiredCluster, stack: &Stack) -> Result<M
     change(&desired.coe, stack, &groups.into_keys().collect(), wanted)
 }
 
-/// Returns the update request for these groups and parameters, empty if nothing changes. It includes the template if the groups differ, or
-/// if the stack's older template lacks a parameter, which Heat would ignore.
+/// Returns the update request for these groups and parameters, empty if nothing changes. It includes the
+/// template if the groups differ, or if the stack's older template lacks a parameter, which Heat would
+/// ignore.
 pub(super) fn change(
     coe: &str,
     stack: &Stack,
@@ -108,7 +136,9 @@ pub(super) fn change(
     if stack.parameter(PHASE).is_some_and(|phase| !phase.is_empty()) {
         parameters.insert(PHASE.to_owned(), "".into());
     }
-    if *server_groups != ServerGroup::all(stack) || parameters.keys().any(|name| stack.parameter(name).is_none()) {
+    if *server_groups != ServerGroup::all(stack)
+        || parameters.keys().any(|name| stack.parameter(name).is_none())
+    {
         change.insert("template".to_owned(), server_group::template(server_groups).into());
         change.insert("files".to_owned(), json!(Coe::of(coe)?.files(stack.is_nested())?));
     }
@@ -144,11 +174,17 @@ fn all(desired: &DesiredCluster, secured: Map<String, Value>) -> Result<Map<Stri
         ("master_flavor", spec.master_flavor_id.clone()),
         ("minion_flavor", spec.flavor_id.clone()),
         ("ssh_key_name", spec.keypair.clone()),
-        ("external_network", Some(template.external_network_id.clone().unwrap_or_else(|| "public".to_owned()))),
+        (
+            "external_network",
+            Some(template.external_network_id.clone().unwrap_or_else(|| "public".to_owned())),
+        ),
         ("fixed_network", spec.fixed_network.clone()),
         ("fixed_subnet", spec.fixed_subnet.clone()),
         // Heat splits at the commas, and keeps the spaces.
-        ("dns_nameserver", template.dns_nameserver.as_ref().map(|servers| servers.split_whitespace().collect())),
+        (
+            "dns_nameserver",
+            template.dns_nameserver.as_ref().map(|servers| servers.split_whitespace().collect()),
+        ),
         ("docker_volume_type", label(labels::DOCKER_VOLUME_TYPE)),
         ("network_driver", Some(template.network_driver.clone().unwrap_or_else(network_driver))),
         ("fixed_network_cidr", label(labels::FIXED_SUBNET_CIDR)),
@@ -172,7 +208,8 @@ pub(super) struct CloudInputs {
     pub(super) volume_zones: Vec<String>,
 }
 
-/// Whether a cluster may create volumes for servers in a certain zone. A Kubernetes cluster may get such a node group or claim later.
+/// Whether a cluster may create volumes for servers in a certain zone. A Kubernetes cluster may get such a
+/// node group or claim later.
 pub(super) fn needs_volume_zones(desired: &DesiredCluster) -> bool {
     desired.coe == KUBERNETES || labels::AVAILABILITY_ZONE.given(&desired.spec.labels).is_some()
 }
@@ -192,7 +229,11 @@ pub(super) async fn creation(
     if nested {
         parameters.extend(kubernetes(desired, settings, &inputs.volume_zones)?);
     }
-    parameters.extend(trust::initial(desired.trust.as_ref(), settings.trust_nodes, settings.addons.calls_cloud(desired, settings)?));
+    parameters.extend(trust::initial(
+        desired.trust.as_ref(),
+        settings.trust_nodes,
+        settings.addons.calls_cloud(desired, settings)?,
+    ));
     parameters.insert(VOLUME_ZONES.to_owned(), json!(inputs.volume_zones));
     parameters.extend(inputs.public_key.map(|key| ("ssh_public_key".to_owned(), key.into())));
     // Heat issues a node's signal token once. Only a node that may outlast it has to reach Keystone.
@@ -219,13 +260,18 @@ fn check_user_data(script_bytes: usize, parameters: &Map<String, Value>) -> Resu
         return Ok(());
     }
     Err(Error::Refused(
-        "the nodes' settings exceed Nova's limit for user data; shorten the *_options labels, no_proxy or drivers.heat.node_ca_file"
+        "the nodes' settings exceed Nova's limit for user data; shorten the *_options labels, no_proxy or \
+         drivers.heat.node_ca_file"
             .to_owned(),
     ))
 }
 
 /// Returns the parameters that only a Kubernetes stack has.
-fn kubernetes(desired: &DesiredCluster, settings: &Settings, volume_zones: &[String]) -> Result<Map<String, Value>, Error> {
+fn kubernetes(
+    desired: &DesiredCluster,
+    settings: &Settings,
+    volume_zones: &[String],
+) -> Result<Map<String, Value>, Error> {
     let mut all = kubeadm::parameters(Options::of(desired)?, desired, settings, volume_zones)?;
     all.extend(etcd_volume(&desired.spec.labels, desired.template.server_type == BARE_METAL)?);
     let generations: BTreeMap<String, &str> =
@@ -236,13 +282,20 @@ fn kubernetes(desired: &DesiredCluster, settings: &Settings, volume_zones: &[Str
 }
 
 /// Returns the parameters for the API's port, allowed CIDR, CA and keys.
-async fn secured(desired: &DesiredCluster, coe: &Coe, settings: &Settings) -> Result<Map<String, Value>, Error> {
+async fn secured(
+    desired: &DesiredCluster,
+    coe: &Coe,
+    settings: &Settings,
+) -> Result<Map<String, Value>, Error> {
     let api = coe.api(&desired.template)?;
     let allowed = if api.secured { resources::allowed_cidrs(&desired.spec.labels)? } else { Vec::new() };
     let mut all = Map::from_iter([
         ("api_scheme".to_owned(), json!(api.scheme)),
         ("api_port".to_owned(), json!(api.port)),
-        ("api_cidr".to_owned(), json!(if api.secured && allowed.is_empty() { ANYWHERE } else { settings.api_cidr.as_str() })),
+        (
+            "api_cidr".to_owned(),
+            json!(if api.secured && allowed.is_empty() { ANYWHERE } else { settings.api_cidr.as_str() }),
+        ),
         ("allowed_cidrs".to_owned(), json!(allowed)),
     ]);
     if api.secured {
@@ -279,7 +332,10 @@ fn validate(desired: &DesiredCluster, coe: &Coe) -> Result<(), Error> {
     let spec = &desired.spec;
     let refused = |message: String| Err(Error::Refused(message));
     if spec.master_lb_enabled && !coe.multi_master {
-        return refused(format!("the COE {} supports only one master and no load balancer; omit master_lb_enabled", desired.coe));
+        return refused(format!(
+            "the COE {} supports only one master and no load balancer; omit master_lb_enabled",
+            desired.coe
+        ));
     }
     if spec.master_lb_enabled && spec.fixed_network.is_some() && spec.fixed_subnet.is_none() {
         return refused("a load balancer on a fixed_network needs a subnet; set fixed_subnet".to_owned());

@@ -21,11 +21,20 @@ const MAX_NAMED: usize = 3;
 impl Project {
     pub(super) async fn pending(&self, desired: &DesiredCluster, kind: Kind) -> Result<Pending, Error> {
         let stack = self.find_unless_busy(desired).await?;
-        let Some(stack) = stack.filter(|stack| matches!(stack.phase(), Some(Phase::Working | Phase::Deleting))) else {
-            return Ok(Pending { description: self.outside_the_stack(desired, kind).await?, join_token: None });
+        let Some(stack) =
+            stack.filter(|stack| matches!(stack.phase(), Some(Phase::Working | Phase::Deleting)))
+        else {
+            return Ok(Pending {
+                description: self.outside_the_stack(desired, kind).await?,
+                join_token: None,
+            });
         };
         let resources = self.resources(&stack).await?;
-        let blocked = if stack.phase() == Some(Phase::Deleting) { self.blocking_ports(&resources).await? } else { None };
+        let blocked = if stack.phase() == Some(Phase::Deleting) {
+            self.blocking_ports(&resources).await?
+        } else {
+            None
+        };
         let join_token = match stack.reuses_join_token() {
             true => protection::join_token(&stack, &self.cloud.servers(desired.id, Vec::new()).await?),
             false => None,
@@ -36,19 +45,30 @@ impl Project {
     /// Describes the deletions that precede an action of the stack.
     async fn outside_the_stack(&self, desired: &DesiredCluster, kind: Kind) -> Result<Option<String>, Error> {
         let servers = self.cloud.named_servers(desired.id).await?.unwrap_or_default();
-        let deleting: Vec<_> =
-            servers.into_iter().filter(|server| server.task.as_deref() == Some("deleting")).map(|server| server.id).collect();
+        let deleting: Vec<_> = servers
+            .into_iter()
+            .filter(|server| server.task.as_deref() == Some("deleting"))
+            .map(|server| server.id)
+            .collect();
         if !deleting.is_empty() {
             return Ok(Some(format!("waiting for Nova to delete {}", named("server", &deleting))));
         }
         if kind != Kind::ClusterDelete {
-            let replacing = "waiting for Nova to delete the old server; if its hypervisor is dead, Nova must mark that as down first";
+            let replacing = "waiting for Nova to delete the old server; if its hypervisor is dead, Nova \
+                             must mark that as down first";
             return Ok((kind == Kind::ClusterHeal).then(|| replacing.to_owned()));
         }
-        let api = if desired.spec.master_lb_enabled { self.cloud.failed_api_load_balancer(desired.id).await? } else { None };
+        let api = if desired.spec.master_lb_enabled {
+            self.cloud.failed_api_load_balancer(desired.id).await?
+        } else {
+            None
+        };
         let balancers = self.cloud.service_load_balancers(desired.id).await?.into_iter().chain(api);
-        let balancers: Vec<_> = balancers.map(|balancer| format!("{} in {}", balancer.id, balancer.provisioning_status)).collect();
-        Ok((!balancers.is_empty()).then(|| format!("waiting for Octavia to delete {}", named("load balancer", &balancers))))
+        let balancers: Vec<_> = balancers
+            .map(|balancer| format!("{} in {}", balancer.id, balancer.provisioning_status))
+            .collect();
+        Ok((!balancers.is_empty())
+            .then(|| format!("waiting for Octavia to delete {}", named("load balancer", &balancers))))
     }
 
     /// Returns the reason of a failed deletion, led by the ports that caused it.
@@ -59,12 +79,16 @@ impl Project {
         }
     }
 
-    /// Names the ports that use the stack's network or security groups after its own are gone. They may be the tenant's, so they stay.
+    /// Names the ports that use the stack's network or security groups after its own are gone. They may be
+    /// the tenant's, so they stay.
     async fn blocking_ports(&self, resources: &[Value]) -> Result<Option<String>, Error> {
         let left = |kind: &'static str| {
             let rows = resources.iter().filter(move |row| text(row, "resource_type") == Some(kind));
             let rows = rows.filter(|row| text(row, "resource_status") != Some("DELETE_COMPLETE"));
-            rows.filter_map(|row| text(row, "physical_resource_id")).filter(|id| !id.is_empty()).map(str::to_owned).collect::<Vec<_>>()
+            rows.filter_map(|row| text(row, "physical_resource_id"))
+                .filter(|id| !id.is_empty())
+                .map(str::to_owned)
+                .collect::<Vec<_>>()
         };
         if !left("OS::Neutron::Port").is_empty() || !left("OS::Octavia::LoadBalancer").is_empty() {
             return Ok(None);
@@ -72,10 +96,14 @@ impl Project {
         let session = &self.cloud.session;
         let mut ports = Vec::new();
         for network in left("OS::Neutron::Net") {
-            ports.extend(if_reachable(neutron::ports_of_network(session, &network).await)?.unwrap_or_default());
+            ports.extend(
+                if_reachable(neutron::ports_of_network(session, &network).await)?.unwrap_or_default(),
+            );
         }
         for group in left("OS::Neutron::SecurityGroup") {
-            ports.extend(if_reachable(neutron::ports_of_security_group(session, &group).await)?.unwrap_or_default());
+            ports.extend(
+                if_reachable(neutron::ports_of_security_group(session, &group).await)?.unwrap_or_default(),
+            );
         }
         Ok(blocked_by(ports, &left("OS::Neutron::Router")))
     }
@@ -84,12 +112,15 @@ impl Project {
 fn blocked_by(mut ports: Vec<Port>, own_routers: &[String]) -> Option<String> {
     // Neutron deletes its DHCP and metadata ports with the network.
     ports.retain(|port| {
-        !["network:dhcp", "network:distributed"].contains(&port.device_owner.as_str()) && !own_routers.contains(&port.device_id)
+        !["network:dhcp", "network:distributed"].contains(&port.device_owner.as_str())
+            && !own_routers.contains(&port.device_id)
     });
     let Port { id, device_owner, device_id, .. } = ports.first()?;
     let command = match device_owner.split(':').next() {
         Some("network") => format!("openstack router remove port {device_id} {id}"),
-        Some("Octavia") => format!("openstack loadbalancer delete --cascade {}", device_id.trim_start_matches("lb-")),
+        Some("Octavia") => {
+            format!("openstack loadbalancer delete --cascade {}", device_id.trim_start_matches("lb-"))
+        }
         Some("compute") => format!("openstack server remove port {device_id} {id}"),
         _ => format!("openstack port delete {id}"),
     };
@@ -103,9 +134,14 @@ fn describe(resources: &[Value]) -> Option<String> {
     let mut counts: BTreeMap<(String, String), usize> = BTreeMap::new();
     let mut silent = Vec::new();
     let servers = resources.iter().filter(|row| text(row, "resource_type") == Some("OS::Nova::Server"));
-    let servers: BTreeMap<_, _> = servers.filter_map(|row| Some((nested_stack(row), text(row, "physical_resource_id")?))).collect();
+    let servers: BTreeMap<_, _> =
+        servers.filter_map(|row| Some((nested_stack(row), text(row, "physical_resource_id")?))).collect();
     for row in resources {
-        let Some(action) = text(row, "resource_status").and_then(|status| status.strip_suffix("_IN_PROGRESS")) else { continue };
+        let Some(action) =
+            text(row, "resource_status").and_then(|status| status.strip_suffix("_IN_PROGRESS"))
+        else {
+            continue;
+        };
         match text(row, "resource_type").unwrap_or_default() {
             "OS::Heat::WaitCondition" if action == "CREATE" => {
                 silent.extend(servers.get(&nested_stack(row)).map(|id| (*id).to_owned()));
@@ -116,7 +152,8 @@ fn describe(resources: &[Value]) -> Option<String> {
         }
     }
     silent.sort();
-    let work: Vec<String> = counts.into_iter().map(|((action, kind), count)| format!("{action} {count} {kind}")).collect();
+    let work: Vec<String> =
+        counts.into_iter().map(|((action, kind), count)| format!("{action} {count} {kind}")).collect();
     let parts = [
         (!work.is_empty()).then(|| format!("Heat to {}", work.join(", "))),
         (!silent.is_empty()).then(|| format!("the signal to Heat from {}", named("server", &silent))),
@@ -144,7 +181,12 @@ mod tests {
     fn progress_counts_cloud_resources_and_names_the_servers_that_are_booting() {
         let row = |stack: &str, kind: &str, status: &str| {
             let links = json!([{"rel": "stack", "href": stack}]);
-            json!({"resource_type": kind, "resource_status": status, "physical_resource_id": format!("id-{stack}"), "links": links})
+            json!({
+                "resource_type": kind,
+                "resource_status": status,
+                "physical_resource_id": format!("id-{stack}"),
+                "links": links,
+            })
         };
         let resources = [
             row("top", "OS::Heat::ResourceGroup", "CREATE_IN_PROGRESS"),
@@ -163,7 +205,8 @@ mod tests {
     #[test]
     fn only_foreign_ports_block_a_deletion() {
         let port = |id: &str, owner: &str, device: &str| {
-            serde_json::from_value::<Port>(json!({"id": id, "device_owner": owner, "device_id": device})).unwrap()
+            serde_json::from_value::<Port>(json!({"id": id, "device_owner": owner, "device_id": device}))
+                .unwrap()
         };
         let own = vec![port("p1", "network:dhcp", "agent"), port("p2", "network:router_interface", "ours")];
         let blocked = |foreign: &[Port]| blocked_by([&own, foreign].concat(), &["ours".to_owned()]);
@@ -174,7 +217,10 @@ mod tests {
             ("Octavia", "lb-7", "loadbalancer delete --cascade 7"),
         ] {
             let twice = [port("p3", owner, device), port("p3", owner, device)];
-            assert!(blocked(&twice).unwrap().ends_with(&format!("used by port p3; run `openstack {command}`")), "{owner}");
+            assert!(
+                blocked(&twice).unwrap().ends_with(&format!("used by port p3; run `openstack {command}`")),
+                "{owner}"
+            );
         }
     }
 }

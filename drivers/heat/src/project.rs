@@ -63,7 +63,10 @@ impl Project {
         // Heat asks other services to resolve outputs, which is too much for a poll.
         if outputs == Outputs::UnlessBusy {
             let stack = self.get(&format!("/stacks/{name}/{id}?resolve_outputs=false")).await?;
-            if stack.as_ref().is_none_or(|stack| matches!(stack.phase(), Some(Phase::Working | Phase::Deleting))) {
+            if stack
+                .as_ref()
+                .is_none_or(|stack| matches!(stack.phase(), Some(Phase::Working | Phase::Deleting)))
+            {
                 return Ok(stack);
             }
         }
@@ -103,7 +106,11 @@ impl Project {
     }
 
     pub(super) async fn obstacles(&self, desired: &DesiredCluster) -> Result<Vec<Obstacle>, Error> {
-        match self.find_unless_busy(desired).await?.filter(|stack| matches!(stack.phase(), Some(Phase::Ready | Phase::Failed(_)))) {
+        match self
+            .find_unless_busy(desired)
+            .await?
+            .filter(|stack| matches!(stack.phase(), Some(Phase::Ready | Phase::Failed(_))))
+        {
             Some(stack) => obstacles::find(&self.cloud, desired, &stack).await,
             None => Ok(Vec::new()),
         }
@@ -140,27 +147,48 @@ impl Project {
         self.find(desired).await?.ok_or_else(|| gone(desired))
     }
 
-    pub(super) async fn create_or_adopt(&self, mark: &Mark, desired: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
-        let Some(stack) = self.find_unless_busy(desired).await? else { return self.create_stack(mark, desired).await };
+    pub(super) async fn create_or_adopt(
+        &self,
+        mark: &Mark,
+        desired: &DesiredCluster,
+    ) -> Result<Progress<Provisioned>, Error> {
+        let Some(stack) = self.find_unless_busy(desired).await? else {
+            return self.create_stack(mark, desired).await;
+        };
         if let (Some(Phase::Failed(reason)), true) = (stack.phase(), stack.is_of(mark)) {
-            return Ok(Progress::Done(Provisioned { phase: Phase::Failed(reason), ..provisioned(desired, &stack) }));
+            return Ok(Progress::Done(Provisioned {
+                phase: Phase::Failed(reason),
+                ..provisioned(desired, &stack)
+            }));
         }
         match stack.phase() {
             Some(Phase::Working) => Ok(self.working()),
             Some(Phase::Ready) => Ok(Progress::Done(provisioned(desired, &stack))),
-            // It failed in another operation. An update retries it, and may replace masters, which have no data yet.
-            Some(Phase::Failed(_)) => self.patch(stack::tags(mark), &stack, Map::new()).await.map(|()| self.working()),
+            // It failed in another operation. An update retries it, and may replace masters, which have no
+            // data yet.
+            Some(Phase::Failed(_)) => {
+                self.patch(stack::tags(mark), &stack, Map::new()).await.map(|()| self.working())
+            }
             Some(Phase::Deleting) | None => Err(being_deleted(&stack)),
         }
     }
 
-    /// Creates the stack. A 409 means a concurrent create, a stack that is being deleted, or a foreign stack of that name.
-    async fn create_stack(&self, mark: &Mark, desired: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
+    /// Creates the stack. A 409 means a concurrent create, a stack that is being deleted, or a foreign stack
+    /// of that name.
+    async fn create_stack(
+        &self,
+        mark: &Mark,
+        desired: &DesiredCluster,
+    ) -> Result<Progress<Provisioned>, Error> {
         let name = name(desired);
         let inputs = CloudInputs {
             public_key: self.cloud.public_key(desired).await?,
             auth_url: self.cloud.public_auth_url().await?,
-            volume_zones: if parameters::needs_volume_zones(desired) { self.cloud.volume_zones().await? } else { Vec::new() },
+            volume_zones: if parameters::needs_volume_zones(desired) {
+                self.cloud.volume_zones().await?
+            } else {
+                Vec::new()
+            },
         };
         let body = parameters::creation(&name, &stack::tags(mark), desired, inputs, &self.settings).await?;
         let response = self.cloud.ask(Method::POST, "/stacks", Some(&body)).await?;
@@ -168,9 +196,9 @@ impl Project {
             200..=202 => Ok(self.working()),
             409 if self.find(desired).await?.is_some() => Ok(self.working()),
             409 => match self.list(&format!("name={name}")).await?.first() {
-                Some(foreign) if foreign.phase() != Some(Phase::Deleting) => {
-                    Err(Error::Refused(format!("stack {name} already exists without this cluster's tag; it is left alone")))
-                }
+                Some(foreign) if foreign.phase() != Some(Phase::Deleting) => Err(Error::Refused(format!(
+                    "stack {name} already exists without this cluster's tag; it is left alone"
+                ))),
                 _ => Err(self.busy(response.message())),
             },
             _ => Err(refused(&response)),
@@ -216,10 +244,12 @@ impl Project {
         self.patch(tags, &stack, change).await.map(|()| Outcome::Working)
     }
 
-    /// Marks the resources that a stack check has failed as healthy, so that the next update does not replace them.
+    /// Marks the resources that a stack check has failed as healthy, so that the next update does not replace
+    /// them.
     async fn clear_failed_checks(&self, resources: &[Value]) -> Result<(), Error> {
         for path in protection::failed_checks(resources) {
-            let response = self.cloud.ask(Method::PATCH, &path, Some(&json!({"mark_unhealthy": false}))).await?;
+            let response =
+                self.cloud.ask(Method::PATCH, &path, Some(&json!({"mark_unhealthy": false}))).await?;
             if !response.status.is_success() {
                 return Err(refused(&response));
             }
@@ -230,7 +260,10 @@ impl Project {
     /// Starts an update of the stack.
     async fn patch(&self, tags: String, stack: &Stack, mut change: Map<String, Value>) -> Result<(), Error> {
         change.extend([("tags".to_owned(), tags.into()), ("disable_rollback".to_owned(), true.into())]);
-        let response = self.cloud.ask(Method::PATCH, &format!("/stacks/{}/{}", stack.name, stack.id), Some(&change.into())).await?;
+        let response = self
+            .cloud
+            .ask(Method::PATCH, &format!("/stacks/{}/{}", stack.name, stack.id), Some(&change.into()))
+            .await?;
         match response.status.as_u16() {
             200..=202 => Ok(()),
             409 => Err(self.busy(response.message())),
@@ -245,7 +278,8 @@ impl Project {
         desired: &DesiredCluster,
         wanted: impl FnOnce(&Stack) -> Result<Map<String, Value>, Error>,
     ) -> Result<Progress<()>, Error> {
-        let change = |stack: &Stack| parameters::change(&desired.coe, stack, &ServerGroup::all(stack), wanted(stack)?);
+        let change =
+            |stack: &Stack| parameters::change(&desired.coe, stack, &ServerGroup::all(stack), wanted(stack)?);
         Ok(match self.reconcile(mark, desired, change).await? {
             Outcome::Ready(_) => Progress::Done(()),
             Outcome::Working => self.working(),
@@ -260,8 +294,10 @@ impl Project {
         if !self.delete_ahead(desired, &stack).await? || stack.phase() == Some(Phase::Deleting) {
             return Ok(self.working());
         }
-        let failure = if stack.status == "DELETE_FAILED" { Some(self.deletion_failure(&stack).await) } else { None };
-        let response = self.cloud.ask(Method::DELETE, &format!("/stacks/{}/{}", stack.name, stack.id), None).await?;
+        let failure =
+            if stack.status == "DELETE_FAILED" { Some(self.deletion_failure(&stack).await) } else { None };
+        let response =
+            self.cloud.ask(Method::DELETE, &format!("/stacks/{}/{}", stack.name, stack.id), None).await?;
         match response.status.as_u16() {
             // The deletion is being retried; report why the previous attempt failed.
             200..=204 => failure.map_or_else(|| Ok(self.working()), |reason| Err(Error::Broken(reason))),
@@ -271,14 +307,23 @@ impl Project {
         }
     }
 
-    /// Starts deleting the resources at which the stack's deletion could stall, and returns whether they are gone. Load balancers count only
-    /// after the servers, because a running cloud controller would create them again.
+    /// Starts deleting the resources at which the stack's deletion could stall, and returns whether they are
+    /// gone. Load balancers count only after the servers, because a running cloud controller would create
+    /// them again.
     async fn delete_ahead(&self, desired: &DesiredCluster, stack: &Stack) -> Result<bool, Error> {
-        // A running action would create more servers. The stack's deletion cancels it, and they are deleted beside that.
-        let servers = if stack.phase() == Some(Phase::Working) { None } else { self.cloud.named_servers(desired.id).await? };
+        // A running action would create more servers. The stack's deletion cancels it, and they are deleted
+        // beside that.
+        let servers = if stack.phase() == Some(Phase::Working) {
+            None
+        } else {
+            self.cloud.named_servers(desired.id).await?
+        };
         let servers_gone = self.cloud.delete_servers(desired.id, servers.iter().flatten().collect()).await?;
-        let api_is_deletable = !desired.spec.master_lb_enabled || self.cloud.delete_failed_api_load_balancer(desired.id).await?;
-        Ok((desired.coe != "kubernetes" || self.cloud.delete_service_load_balancers(desired.id).await?) && servers_gone && api_is_deletable)
+        let api_is_deletable =
+            !desired.spec.master_lb_enabled || self.cloud.delete_failed_api_load_balancer(desired.id).await?;
+        Ok((desired.coe != "kubernetes" || self.cloud.delete_service_load_balancers(desired.id).await?)
+            && servers_gone
+            && api_is_deletable)
     }
 
     pub(super) async fn machines(&self, desired: &DesiredCluster) -> Result<Vec<ObservedNode>, Error> {
@@ -288,13 +333,18 @@ impl Project {
             return Err(self.busy(stack.reason()));
         }
         let broken = broken(&self.resources(&stack).await?);
-        let mut nodes: Vec<ObservedNode> =
-            ServerGroup::all(&stack).into_iter().flat_map(|server_group| nodes(desired, &stack, server_group, &broken)).collect();
-        // The engines of the other COEs notice a deleted server themselves, but not before a failed removal is recorded.
+        let mut nodes: Vec<ObservedNode> = ServerGroup::all(&stack)
+            .into_iter()
+            .flat_map(|server_group| nodes(desired, &stack, server_group, &broken))
+            .collect();
+        // The engines of the other COEs notice a deleted server themselves, but not before a failed removal
+        // is recorded.
         if stack.status == "UPDATE_FAILED" || ["swarm", "mesos"].contains(&desired.coe.as_str()) {
             let servers = self.cloud.servers(desired.id, servers::ids(&stack)).await?;
             let removed = stack.list(REMOVED);
-            nodes.retain(|node| !(servers.is_missing(&node.external_id) && removed.contains(&node.external_id)));
+            nodes.retain(|node| {
+                !(servers.is_missing(&node.external_id) && removed.contains(&node.external_id))
+            });
             nodes.iter_mut().for_each(|node| node.ready &= !servers.is_missing(&node.external_id));
         }
         nodes.sort_by(|a, b| a.name.cmp(&b.name));
@@ -303,8 +353,15 @@ impl Project {
 
     /// Lists the stack's resources down to those of its nodes.
     pub(super) async fn resources(&self, stack: &Stack) -> Result<Vec<Value>, Error> {
-        let response = self.cloud.ask(Method::GET, &format!("/stacks/{}/{}/resources?nested_depth=3", stack.name, stack.id), None).await?;
-        if response.status.as_u16() == 200 { read_at(&response, "/resources") } else { Err(refused(&response)) }
+        let response = self
+            .cloud
+            .ask(Method::GET, &format!("/stacks/{}/{}/resources?nested_depth=3", stack.name, stack.id), None)
+            .await?;
+        if response.status.as_u16() == 200 {
+            read_at(&response, "/resources")
+        } else {
+            Err(refused(&response))
+        }
     }
 }
 
@@ -330,14 +387,19 @@ fn is_id(id: &str) -> bool {
 fn read_at<T: serde::de::DeserializeOwned>(response: &HttpResponse, pointer: &str) -> Result<T, Error> {
     let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     let value = body.pointer(pointer).cloned().unwrap_or_default();
-    serde_json::from_value(value).map_err(|error| Error::Broken(format!("invalid response from Heat at {pointer}: {error}")))
+    serde_json::from_value(value)
+        .map_err(|error| Error::Broken(format!("invalid response from Heat at {pointer}: {error}")))
 }
 
 /// Converts a stack to the cluster's observed state.
 pub(super) fn provisioned(desired: &DesiredCluster, stack: &Stack) -> Provisioned {
     let addresses = |masters: bool| {
-        let server_groups = ServerGroup::all(stack).into_iter().filter(|server_group| (*server_group == ServerGroup::Masters) == masters);
-        server_groups.flat_map(|server_group| stack.by_number(&server_group.key("addresses")).into_values()).collect::<Vec<_>>()
+        let server_groups = ServerGroup::all(stack)
+            .into_iter()
+            .filter(|server_group| (*server_group == ServerGroup::Masters) == masters);
+        server_groups
+            .flat_map(|server_group| stack.by_number(&server_group.key("addresses")).into_values())
+            .collect::<Vec<_>>()
     };
     let group_stack = |server_group: ServerGroup| {
         let id = stack.output(&server_group.key("stack"))?.as_str().filter(|id| is_id(id))?;

@@ -28,7 +28,8 @@ impl Projects {
     /// Creates the sessions without connecting. Fails if the settings are invalid.
     pub(super) fn new(settings: Settings) -> Result<Self, Error> {
         if settings.tenant_projects && !matches!(settings.credentials, Credentials::Password { .. }) {
-            let message = "tenant_projects needs a user with a password: an application credential is for one project only";
+            let message = "tenant_projects needs a user with a password: an application credential is for \
+                           one project only";
             return Err(Error::Refused(message.to_owned()));
         }
         // Not an error: existing clusters must still be served.
@@ -44,10 +45,12 @@ impl Projects {
         self.for_tenant(&cluster.project_id)
     }
 
-    /// Lists the tagged stacks and volumes of all projects. With many tenant projects it takes several calls, and all but the last
-    /// return [`Error::Busy`].
+    /// Lists the tagged stacks and volumes of all projects. With many tenant projects it takes several calls,
+    /// and all but the last return [`Error::Busy`].
     pub(super) async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
-        let list = |project: Arc<Project>| async move { Ok([project.all().await?, project.tagged_volumes().await?].concat()) };
+        let list = |project: Arc<Project>| async move {
+            Ok([project.all().await?, project.tagged_volumes().await?].concat())
+        };
         if !self.own.settings.tenant_projects {
             return list(Arc::clone(&self.own)).await;
         }
@@ -58,9 +61,12 @@ impl Projects {
 
     fn for_tenant(&self, id: &str) -> Arc<Project> {
         let Project { cloud, settings } = &*self.own;
-        let open =
-            |credentials| Project { cloud: Cloud { session: cloud.session.with_credentials(credentials) }, settings: Arc::clone(settings) };
-        let tenant = settings.tenant_projects.then(|| self.tenants.get(&settings.credentials, id, open)).flatten();
+        let open = |credentials| Project {
+            cloud: Cloud { session: cloud.session.with_credentials(credentials) },
+            settings: Arc::clone(settings),
+        };
+        let tenant =
+            settings.tenant_projects.then(|| self.tenants.get(&settings.credentials, id, open)).flatten();
         tenant.unwrap_or_else(|| Arc::clone(&self.own))
     }
 }

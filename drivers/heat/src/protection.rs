@@ -1,8 +1,9 @@
 //! Keeps Heat from replacing a master, or any node that is only switched off, during an unrelated update.
 //!
-//! Heat replaces every resource that a stack check has failed, and a check fails any server that is not `ACTIVE`. So the driver clears those
-//! results before an update. It also sends `restricted_actions`, with which Heat fails the update rather than replace a master's server,
-//! volume or port for any other reason. The restriction is lifted only for a server that the update is meant to change.
+//! Heat replaces every resource that a stack check has failed, and a check fails any server that is not
+//! `ACTIVE`. So the driver clears those results before an update. It also sends `restricted_actions`, with
+//! which Heat fails the update rather than replace a master's server, volume or port for any other reason.
+//! The restriction is lifted only for a server that the update is meant to change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,8 @@ use super::{server_group::ServerGroup, servers::Servers, stack::Stack};
 pub(super) const GENERATIONS: &str = "master_generations";
 /// The parameter that remembers the lifted restrictions, so that a failed replacement can be retried.
 const REPLACEABLE: &str = "replaceable_masters";
-/// The parameter whose change makes Heat generate a new join token. Masters also learn from it that the cluster exists.
+/// The parameter whose change makes Heat generate a new join token. Masters also learn from it that the
+/// cluster exists.
 pub(super) const SERIAL: &str = "update_serial";
 
 /// Returns whether a stack check has failed a resource.
@@ -26,7 +28,11 @@ pub(super) fn has_failed_check(resource: &Value) -> bool {
 /// Returns the paths of the resources that a check has failed, relative to the project.
 pub(super) fn failed_checks(resources: &[Value]) -> Vec<String> {
     let path = |row: &Value| {
-        let own = row.get("links")?.as_array()?.iter().find(|link| link.get("rel").is_some_and(|rel| rel == "self"))?;
+        let own = row
+            .get("links")?
+            .as_array()?
+            .iter()
+            .find(|link| link.get("rel").is_some_and(|rel| rel == "self"))?;
         Some(format!("/stacks/{}", own.get("href")?.as_str()?.split_once("/stacks/")?.1))
     };
     resources.iter().filter(|row| has_failed_check(row)).filter_map(path).collect()
@@ -40,17 +46,23 @@ pub(super) fn retried(stack: &Stack) -> BTreeSet<String> {
 /// Returns the stack's current join token, from a master that has got it.
 pub(super) fn join_token(stack: &Stack, servers: &Servers) -> Option<JoinToken> {
     let serial = stack.parameter(SERIAL)?;
-    let mut current = servers.0.values().flatten().filter(|server| server.metadata.get(&format!("jeroboam.{SERIAL}")) == Some(&serial));
+    let mut current = servers
+        .0
+        .values()
+        .flatten()
+        .filter(|server| server.metadata.get(&format!("jeroboam.{SERIAL}")) == Some(&serial));
     current.find_map(|server| JoinToken::parse(server.metadata.get("jeroboam.bootstrap_token")?))
 }
 
-/// Completes the request that updates the stack of an existing cluster. Returns whether it reuses the join token.
+/// Completes the request that updates the stack of an existing cluster. Returns whether it reuses the join
+/// token.
 ///
-/// A new token reaches the masters through their metadata, so it would fail the update while one of them takes none. The last token is then
-/// used again, and the conductor extends its lifetime.
+/// A new token reaches the masters through their metadata, so it would fail the update while one of them
+/// takes none. The last token is then used again, and the conductor extends its lifetime.
 pub(super) fn protect(stack: &Stack, servers: &Servers, request: &mut Map<String, Value>) -> bool {
     let mut parameters = request.get("parameters").and_then(Value::as_object).cloned().unwrap_or_default();
-    let mut replaceable: BTreeSet<String> = masters(stack).filter(|index| is_changed(stack, &parameters, index)).collect();
+    let mut replaceable: BTreeSet<String> =
+        masters(stack).filter(|index| is_changed(stack, &parameters, index)).collect();
     if stack.parameter(REPLACEABLE).is_some() {
         replaceable.extend(retried(stack));
         parameters.insert(REPLACEABLE.to_owned(), json!(replaceable));
@@ -74,12 +86,16 @@ fn masters(stack: &Stack) -> impl Iterator<Item = String> {
 /// Returns whether `parameters` give a master another image or generation.
 fn is_changed(stack: &Stack, parameters: &Map<String, Value>, index: &str) -> bool {
     let after = |name: &str| -> BTreeMap<String, String> {
-        parameters.get(name).map_or_else(|| stack.map(name), |map| serde_json::from_value(map.clone()).unwrap_or_default())
+        parameters
+            .get(name)
+            .map_or_else(|| stack.map(name), |map| serde_json::from_value(map.clone()).unwrap_or_default())
     };
     let images = ServerGroup::Masters.key("images");
     let image = ServerGroup::Masters.key("image");
-    let default_image = parameters.get(&image).and_then(Value::as_str).map(str::to_owned).or_else(|| stack.parameter(&image));
-    after(&images).remove(index).or(default_image) != stack.map(&images).remove(index).or_else(|| stack.parameter(&image))
+    let default_image =
+        parameters.get(&image).and_then(Value::as_str).map(str::to_owned).or_else(|| stack.parameter(&image));
+    after(&images).remove(index).or(default_image)
+        != stack.map(&images).remove(index).or_else(|| stack.parameter(&image))
         || after(GENERATIONS).get(index) != stack.map(GENERATIONS).get(index)
 }
 
@@ -87,12 +103,28 @@ fn is_changed(stack: &Stack, parameters: &Map<String, Value>, index: &str) -> bo
 fn environment(stack: &Stack, replaceable: &BTreeSet<String>) -> Value {
     let keep = json!({"restricted_actions": ["replace"]});
     let master = |index: String| {
-        let server = if replaceable.contains(&index) { json!({"restricted_actions": []}) } else { keep.clone() };
-        (index, json!({"restricted_actions": ["replace"], "server": server, "volume": keep, "usual_volume": keep}))
+        let server =
+            if replaceable.contains(&index) { json!({"restricted_actions": []}) } else { keep.clone() };
+        (
+            index,
+            json!({
+                "restricted_actions": ["replace"],
+                "server": server,
+                "volume": keep,
+                "usual_volume": keep,
+            }),
+        )
     };
     let mut masters: Map<String, Value> = masters(stack).map(master).collect();
     masters.insert("restricted_actions".to_owned(), json!(["replace"]));
-    json!({"resource_registry": {"resources": {"masters": masters, "places": {"restricted_actions": ["replace"], "*": {"port": keep}}}}})
+    json!({
+        "resource_registry": {
+            "resources": {
+                "masters": masters,
+                "places": {"restricted_actions": ["replace"], "*": {"port": keep}},
+            },
+        },
+    })
 }
 
 #[cfg(test)]
@@ -101,14 +133,28 @@ mod tests {
 
     /// Returns the masters that Heat may replace in an update with `parameters`.
     fn replaceable(status: &str, previous: &str, parameters: &Value) -> Vec<&'static str> {
-        let shown = json!({"number_of_masters": "3", "master_image": "old", "master_images": r#"{"0": "new"}"#, REPLACEABLE: previous});
-        let stack = serde_json::from_value(json!({"id": "1", "stack_name": "n", "stack_status": status, "parameters": shown})).unwrap();
+        let shown = json!({
+            "number_of_masters": "3",
+            "master_image": "old",
+            "master_images": r#"{"0": "new"}"#,
+            REPLACEABLE: previous,
+        });
+        let stack = serde_json::from_value(
+            json!({"id": "1", "stack_name": "n", "stack_status": status, "parameters": shown}),
+        )
+        .unwrap();
         let mut request = Map::from_iter([("parameters".to_owned(), parameters.clone())]);
         protect(&stack, &Servers::default(), &mut request);
         let masters = &request["environment"]["resource_registry"]["resources"]["masters"];
-        assert!(["0", "1", "2"].iter().all(|index| masters[index]["usual_volume"]["restricted_actions"] == json!(["replace"])));
-        let lifted: Vec<_> =
-            ["0", "1", "2"].into_iter().filter(|index| masters[index]["server"]["restricted_actions"] == json!([])).collect();
+        assert!(
+            ["0", "1", "2"]
+                .iter()
+                .all(|index| masters[index]["usual_volume"]["restricted_actions"] == json!(["replace"]))
+        );
+        let lifted: Vec<_> = ["0", "1", "2"]
+            .into_iter()
+            .filter(|index| masters[index]["server"]["restricted_actions"] == json!([]))
+            .collect();
         assert_eq!(request["parameters"][REPLACEABLE], json!(lifted));
         lifted
     }
@@ -116,7 +162,10 @@ mod tests {
     #[test]
     fn only_the_master_that_an_update_changes_may_be_replaced() {
         assert!(replaceable("CHECK_FAILED", "1", &json!({"number_of_minions": 5})).is_empty());
-        assert_eq!(replaceable("UPDATE_COMPLETE", "0", &json!({"master_images": {"0": "new", "1": "new"}})), ["1"]);
+        assert_eq!(
+            replaceable("UPDATE_COMPLETE", "0", &json!({"master_images": {"0": "new", "1": "new"}})),
+            ["1"]
+        );
         assert_eq!(replaceable("UPDATE_COMPLETE", "", &json!({GENERATIONS: {"2": "1"}})), ["2"]);
         assert_eq!(replaceable("UPDATE_FAILED", "2", &json!({})), ["2"], "a failed replacement is retried");
     }

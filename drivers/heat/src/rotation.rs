@@ -1,9 +1,11 @@
 //! Two-phase CA rotation, with one stack update per phase.
 //!
-//! Nodes read each phase ([`rotation`]) from their server's metadata, and signal success or failure. Heat waits up to 15 minutes for that.
+//! Nodes read each phase ([`rotation`]) from their server's metadata, and signal success or failure. Heat
+//! waits up to 15 minutes for that.
 //!
-//! The stack records the progress, as the phase parameter and the operation tag, so a new owner resumes. A new operation starts over. After
-//! a stuck rotation it first clears the phase, because only a change of phase gives the nodes new signal tokens.
+//! The stack records the progress, as the phase parameter and the operation tag, so a new owner resumes. A
+//! new operation starts over. After a stuck rotation it first clears the phase, because only a change of
+//! phase gives the nodes new signal tokens.
 
 use certificates::CertificateAuthority;
 use drivers_boot::rotation::{self, BOTH, NEW};
@@ -27,7 +29,10 @@ impl Rotation {
     pub(super) async fn of(desired: &DesiredCluster) -> Result<Option<Self>, Error> {
         let refused = |message: &str| Err(Error::Refused(message.to_owned()));
         let Some(new) = desired.authorities.coming(Purpose::Cluster).await? else {
-            return refused("cannot rotate credentials: driver heat rotates only the Keystone trust, and trusts are not configured");
+            return refused(
+                "cannot rotate credentials: driver heat rotates only the Keystone trust, and trusts are not \
+                 configured",
+            );
         };
         if !Coe::of(&desired.coe)?.api(&desired.template)?.secured {
             return Ok(None);
@@ -39,7 +44,8 @@ impl Rotation {
     /// Returns the next update request, which is empty once this operation has finished the rotation.
     pub(super) fn next(&self, mark: &Mark, stack: &Stack) -> Result<Map<String, Value>, Error> {
         let Some(phase) = stack.parameter(PHASE) else {
-            let message = "cannot rotate the CA: the cluster's nodes predate support for CA rotation; create a new cluster";
+            let message = "cannot rotate the CA: the cluster's nodes predate support for CA rotation; \
+                           create a new cluster";
             return Err(Error::Refused(message.to_owned()));
         };
         let parameters = match (phase.as_str(), stack.is_of(mark)) {
@@ -56,5 +62,10 @@ impl Rotation {
 fn new_only(new: &CertificateAuthority) -> Result<Value, Error> {
     let certificate = new.certificate_pem();
     let key = new.key();
-    Ok(json!({ PHASE: NEW, "authority": rotation::new_only(new)?, "ca_certificate": certificate, "ca_key": key.pem() }))
+    Ok(json!({
+        PHASE: NEW,
+        "authority": rotation::new_only(new)?,
+        "ca_certificate": certificate,
+        "ca_key": key.pem(),
+    }))
 }

@@ -1,11 +1,12 @@
 //! A stack's groups of servers, and the names of their parameters and outputs.
 //!
-//! Every stack has masters and minions (workers). Each additional node group adds a copy of `group.yaml` to the template, with the group's
-//! serial number as a suffix on all names.
+//! Every stack has masters and minions (workers). Each additional node group adds a copy of `group.yaml` to
+//! the template, with the group's serial number as a suffix on all names.
 //!
-//! Magnum uses a top-level stack per node group. That would require passing the join token and other settings between stacks, preventing
-//! duplicates, and ordering deletions. With one stack Heat does all that. It runs one action at a time, but so does a cluster. Groups of
-//! Kubernetes workers are nested stacks, because the cluster autoscaler expects a stack per group.
+//! Magnum uses a top-level stack per node group. That would require passing the join token and other settings
+//! between stacks, preventing duplicates, and ordering deletions. With one stack Heat does all that. It runs
+//! one action at a time, but so does a cluster. Groups of Kubernetes workers are nested stacks, because the
+//! cluster autoscaler expects a stack per group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,8 +44,10 @@ impl ServerGroup {
 
     /// Returns a stack's groups. The stack must include its parameters, which lists omit.
     pub(super) fn all(stack: &Stack) -> BTreeSet<Self> {
-        let further =
-            stack.parameter_names().filter_map(|name| name.strip_prefix(ADDITIONAL_COUNT_PREFIX)?.parse().ok()).map(Self::Additional);
+        let further = stack
+            .parameter_names()
+            .filter_map(|name| name.strip_prefix(ADDITIONAL_COUNT_PREFIX)?.parse().ok())
+            .map(Self::Additional);
         [Self::Masters, Self::Minions].into_iter().chain(further).collect()
     }
 

@@ -74,8 +74,8 @@ impl Stack {
             "" => format!("the stack is {}", self.status),
             // A node that has booted and failed says why. Silence has other causes.
             _ if reason.contains("WaitConditionTimeout") => format!(
-                "{reason}; a node sent no signal: read its console log, and check that it can resolve, reach and trust the Heat endpoint \
-                 that heat.conf selects"
+                "{reason}; a node sent no signal: read its console log, and check that it can resolve, \
+                 reach and trust the Heat endpoint that heat.conf selects"
             ),
             _ => reason.to_owned(),
         }
@@ -120,7 +120,12 @@ impl Stack {
 
     /// Returns the entries of a list parameter.
     pub(super) fn list(&self, name: &str) -> BTreeSet<String> {
-        self.parameter(name).unwrap_or_default().split(',').filter(|entry| !entry.is_empty()).map(str::to_owned).collect()
+        self.parameter(name)
+            .unwrap_or_default()
+            .split(',')
+            .filter(|entry| !entry.is_empty())
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Returns a numeric parameter, or 0.
@@ -128,14 +133,17 @@ impl Stack {
         self.parameter(name).and_then(|text| text.parse().ok()).unwrap_or(0)
     }
 
-    /// Returns whether each group of workers is a nested stack. That holds for Kubernetes stacks that are newer than release 0.1.0.
+    /// Returns whether each group of workers is a nested stack. That holds for Kubernetes stacks that are
+    /// newer than release 0.1.0.
     pub(super) fn is_nested(&self) -> bool {
         self.parameter(LAYOUT).as_deref() == Some(NESTED)
     }
 
-    /// Returns whether a master without its data can rejoin the others: they have booted with kubeadm, and keep a quorum without it.
+    /// Returns whether a master without its data can rejoin the others: they have booted with kubeadm, and
+    /// keep a quorum without it.
     pub(super) fn masters_can_rejoin(&self) -> bool {
-        self.number("number_of_masters") >= 3 && self.output("master_signal_data").is_some_and(|data| data.to_string().contains("kubeadm"))
+        self.number("number_of_masters") >= 3
+            && self.output("master_signal_data").is_some_and(|data| data.to_string().contains("kubeadm"))
     }
 
     /// Returns a map parameter, such as the per-node images.
@@ -149,13 +157,18 @@ impl Stack {
 
     /// Returns an output, unless it is null.
     pub(super) fn output(&self, key: &str) -> Option<&Value> {
-        self.outputs.iter().find(|output| output.key == key).map(|output| &output.value).filter(|value| !value.is_null())
+        self.outputs
+            .iter()
+            .find(|output| output.key == key)
+            .map(|output| &output.value)
+            .filter(|value| !value.is_null())
     }
 
     /// Returns an output that maps node indexes to strings.
     pub(super) fn by_number(&self, key: &str) -> BTreeMap<u64, String> {
         let rows = self.output(key).and_then(Value::as_object);
-        let row = |(number, value): (&String, &Value)| Some((number.parse().ok()?, value.as_str()?.to_owned()));
+        let row =
+            |(number, value): (&String, &Value)| Some((number.parse().ok()?, value.as_str()?.to_owned()));
         rows.map(|rows| rows.iter().filter_map(row).collect()).unwrap_or_default()
     }
 }
@@ -167,7 +180,13 @@ mod tests {
     use super::*;
 
     fn stack(status: &str) -> Stack {
-        let reported = json!({"id": "1", "stack_name": "n", "stack_status": status, "stack_status_reason": "No valid host", "tags": null});
+        let reported = json!({
+            "id": "1",
+            "stack_name": "n",
+            "stack_status": status,
+            "stack_status_reason": "No valid host",
+            "tags": null,
+        });
         serde_json::from_value(reported).unwrap()
     }
 

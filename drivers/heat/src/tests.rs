@@ -118,7 +118,8 @@ fn shown(desired: &DesiredCluster, has: impl Fn(&str) -> bool) -> Stack {
     let body = creation(desired).unwrap();
     let mut parameters = body["parameters"].as_object().unwrap().clone();
     parameters.retain(|name, _| has(name));
-    let stack = json!({"id": "1", "stack_name": "n", "stack_status": "CREATE_COMPLETE", "parameters": parameters});
+    let stack =
+        json!({"id": "1", "stack_name": "n", "stack_status": "CREATE_COMPLETE", "parameters": parameters});
     serde_json::from_value(stack).unwrap()
 }
 
@@ -168,10 +169,16 @@ fn used<'v>(template: &'v Value, functions: &[&str]) -> BTreeSet<&'v str> {
 
 #[test]
 fn nodes_log_in_only_if_their_boot_may_outlast_a_token() {
-    for (create_timeout, url) in [(None, None), (Some(60), None), (Some(61), Some("http://k/v3")), (Some(0), Some("http://k/v3"))] {
+    for (create_timeout, url) in
+        [(None, None), (Some(60), None), (Some(61), Some("http://k/v3")), (Some(0), Some("http://k/v3"))]
+    {
         let mut desired = desired("kubernetes");
         desired.spec.create_timeout = create_timeout;
-        assert_eq!(creation(&desired).unwrap()["parameters"]["signal_auth_url"].as_str(), url, "{create_timeout:?}");
+        assert_eq!(
+            creation(&desired).unwrap()["parameters"]["signal_auth_url"].as_str(),
+            url,
+            "{create_timeout:?}"
+        );
     }
 }
 
@@ -203,8 +210,13 @@ fn node_templates_get_the_parameters_they_declare() {
         let told = keys(&of["properties"]);
         let template = parsed(&body["files"][of["type"].as_str().unwrap()]);
         assert!(told.is_subset(&keys(&template["parameters"])), "{group}: {told:?}");
-        let asked = template["parameters"].as_object().unwrap().iter().filter(|(_, parameter)| parameter.get("default").is_none());
-        let missing: Vec<_> = asked.map(|(name, _)| name.as_str()).filter(|name| !told.contains(name)).collect();
+        let asked = template["parameters"]
+            .as_object()
+            .unwrap()
+            .iter()
+            .filter(|(_, parameter)| parameter.get("default").is_none());
+        let missing: Vec<_> =
+            asked.map(|(name, _)| name.as_str()).filter(|name| !told.contains(name)).collect();
         assert!(missing.is_empty(), "{group}: {missing:?}");
     }
 }
@@ -216,7 +228,12 @@ fn template_declares_the_parameters_and_outputs_in_use() {
         let template = parsed(&body["template"]);
         let mut told = keys(&body["parameters"]);
         assert!(told.iter().all(|name| !body["parameters"][name].is_null()));
-        let server_groups = [ServerGroup::Masters, ServerGroup::Minions, ServerGroup::Additional(17), ServerGroup::Additional(4)];
+        let server_groups = [
+            ServerGroup::Masters,
+            ServerGroup::Minions,
+            ServerGroup::Additional(17),
+            ServerGroup::Additional(4),
+        ];
         let images = server_groups.map(|server_group| server_group.key("images"));
         told.extend(images.iter().map(String::as_str).chain([REMOVED]));
         let known = keys(&template["parameters"]);
@@ -233,7 +250,9 @@ fn template_declares_the_parameters_and_outputs_in_use() {
 
 #[test]
 fn template_has_the_desired_groups() {
-    let reconcile = |desired: &DesiredCluster, stack: &Stack| Value::Object(parameters::group_changes(desired, stack).unwrap());
+    let reconcile = |desired: &DesiredCluster, stack: &Stack| {
+        Value::Object(parameters::group_changes(desired, stack).unwrap())
+    };
     let mut desired = desired("kubernetes");
     let stack = shown(&desired, |_| true);
     assert_eq!(reconcile(&desired, &stack), json!({}), "nothing is different");
@@ -244,12 +263,14 @@ fn template_has_the_desired_groups() {
     desired.groups.push(pool(20));
     let change = reconcile(&desired, &stack);
     let template = parsed(&change["template"]);
-    let groups = ["minions", "minions_17", "minions_4", "minions_20"].map(|group| template["resources"].get(group).is_some());
+    let groups = ["minions", "minions_17", "minions_4", "minions_20"]
+        .map(|group| template["resources"].get(group).is_some());
     assert_eq!(groups, [true, false, true, true]);
     let told = keys(&change["parameters"]);
     assert!(told.contains("minion_image_20") && told.iter().all(|name| name.ends_with("_20")), "{told:?}");
     let asked = template["parameters"].as_object().unwrap().iter().filter(|(name, _)| name.ends_with("_20"));
-    let missing: Vec<_> = asked.filter(|(name, ask)| ask.get("default").is_none() && !told.contains(name.as_str())).collect();
+    let missing: Vec<_> =
+        asked.filter(|(name, ask)| ask.get("default").is_none() && !told.contains(name.as_str())).collect();
     assert!(missing.is_empty(), "{missing:?}");
 }
 
@@ -277,7 +298,8 @@ fn existing_nodes_are_updated_in_place() {
     let server = &node["resources"]["server"]["properties"];
     assert!(used(&server["metadata"], &["get_param"]).contains("trust"));
     // Sending it again in another form is harmless.
-    let told = ["trust", "labels", "taints"].map(|name| used(&server["user_data"], &["get_param"]).contains(name));
+    let told =
+        ["trust", "labels", "taints"].map(|name| used(&server["user_data"], &["get_param"]).contains(name));
     assert_eq!((told, &server["user_data_update_policy"]), ([true; 3], &json!("IGNORE")));
     let hidden = |template: &Value, name: &str| template["parameters"][name]["hidden"] == json!(true);
     assert!(hidden(&node, "trust") && hidden(&parsed(&body["template"]), "trustee_password"));
@@ -287,27 +309,49 @@ fn existing_nodes_are_updated_in_place() {
 fn turning(phase: Option<&str>, mark: &Mark) -> Stack {
     let tags: Vec<_> = stack::tags(mark).split(',').map(str::to_owned).collect();
     let parameters = phase.map_or(json!({}), |phase| json!({"rotation": phase}));
-    let shown = json!({"id": "1", "stack_name": "n", "stack_status": "UPDATE_COMPLETE", "tags": tags, "parameters": parameters});
+    let shown = json!({
+        "id": "1",
+        "stack_name": "n",
+        "stack_status": "UPDATE_COMPLETE",
+        "tags": tags,
+        "parameters": parameters,
+    });
     serde_json::from_value(shown).unwrap()
 }
 
 fn mark(operation: u128) -> Mark {
-    Mark { cluster: DesiredCluster::default().id, epoch: 1, operation: OperationId::new(uuid::Uuid::from_u128(operation)) }
+    Mark {
+        cluster: DesiredCluster::default().id,
+        epoch: 1,
+        operation: OperationId::new(uuid::Uuid::from_u128(operation)),
+    }
 }
 
 #[test]
 fn rotation_resumes_from_the_stack_state() {
     let desired = DesiredCluster { authorities: authorities(true), ..desired("swarm") };
     let rotation = rotation_of(&desired).unwrap().unwrap();
-    let next =
-        |phase: Option<&str>, operation: u128| Some(rotation.next(&mark(1), &turning(phase, &mark(operation))).ok()?.remove("parameters"));
-    let phase = |phase: &str, operation: u128| next(Some(phase), operation).unwrap().map(|parameters| parameters["rotation"].clone());
+    let next = |phase: Option<&str>, operation: u128| {
+        Some(rotation.next(&mark(1), &turning(phase, &mark(operation))).ok()?.remove("parameters"))
+    };
+    let phase = |phase: &str, operation: u128| {
+        next(Some(phase), operation).unwrap().map(|parameters| parameters["rotation"].clone())
+    };
     assert_eq!(["", "both", "new"].map(|it| phase(it, 1)), [Some(json!("both")), Some(json!("new")), None]);
-    assert_eq!(["", "both", "new"].map(|it| phase(it, 2)), ["both", "", "both"].map(|it| Some(json!(it))), "it begins anew");
+    assert_eq!(
+        ["", "both", "new"].map(|it| phase(it, 2)),
+        ["both", "", "both"].map(|it| Some(json!(it))),
+        "it begins anew"
+    );
     assert!(next(None, 2).is_none(), "machines of former times cannot follow");
     // Any later update clears the phase.
-    let change =
-        parameters::change(&desired.coe, &turning(Some("new"), &mark(1)), &ServerGroup::all(&turning(None, &mark(1))), Map::new()).unwrap();
+    let change = parameters::change(
+        &desired.coe,
+        &turning(Some("new"), &mark(1)),
+        &ServerGroup::all(&turning(None, &mark(1))),
+        Map::new(),
+    )
+    .unwrap();
     assert_eq!(Value::Object(change), json!({"parameters": {"rotation": ""}}));
 }
 
@@ -322,22 +366,29 @@ fn trusted_cas_fit_in_nova_metadata() {
         assert!(keys(parameters).is_subset(&keys(&known["parameters"])));
         let told = parameters["authority"].as_object().unwrap();
         assert!(told.len() == 9 && told.values().all(|text| text.as_str().unwrap().len() <= 255), "{phase}");
-        let text: String = (0..8).map(|number| told[&format!("jeroboam.ca.{number}")].as_str().unwrap()).collect();
+        let text: String =
+            (0..8).map(|number| told[&format!("jeroboam.ca.{number}")].as_str().unwrap()).collect();
         assert_eq!(text.matches("BEGIN CERTIFICATE").count(), trusted);
         // It signs with the first one.
         CertificateAuthority::from_pem(&text, told["jeroboam.ca.key"].as_str().unwrap()).unwrap();
     }
-    let refused =
-        |coe: &str, rotates: bool| rotation_of(&DesiredCluster { authorities: authorities(rotates), ..self::desired(coe) }).is_err();
+    let refused = |coe: &str, rotates: bool| {
+        rotation_of(&DesiredCluster { authorities: authorities(rotates), ..self::desired(coe) }).is_err()
+    };
     assert!(!refused("kubernetes", true) && refused("swarm", false));
-    assert!(rotation_of(&DesiredCluster { authorities: authorities(true), ..self::desired("mesos") }).unwrap().is_none());
+    assert!(
+        rotation_of(&DesiredCluster { authorities: authorities(true), ..self::desired("mesos") })
+            .unwrap()
+            .is_none()
+    );
 }
 
 #[test]
 fn volume_without_a_type_omits_the_property() {
     let body = creation(&desired("kubernetes")).unwrap();
     let node = parsed(&body["files"]["node.yaml"]);
-    let types = ["volume", "usual_volume"].map(|volume| node["resources"][volume]["properties"].get("volume_type"));
+    let types =
+        ["volume", "usual_volume"].map(|volume| node["resources"][volume]["properties"].get("volume_type"));
     assert_eq!(types, [Some(&json!({"get_param": "volume_type"})), None]);
     assert_eq!(node["resources"]["usual_volume"]["properties"]["size"], json!({"get_param": "volume_size"}));
 }
@@ -358,7 +409,12 @@ fn engine_without_tls_is_reachable_only_by_members() {
     let body = creation(&desired("swarm")).unwrap();
     let template = parsed(&body["template"]);
     let rules = &template["resources"]["machine_group"]["properties"]["rules"];
-    let engine = rules.as_array().unwrap().iter().find(|rule| rule["port_range_min"]["get_param"] == "api_port").unwrap();
+    let engine = rules
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|rule| rule["port_range_min"]["get_param"] == "api_port")
+        .unwrap();
     assert_eq!(engine["remote_ip_prefix"]["get_param"], "api_cidr");
 }
 
@@ -372,8 +428,14 @@ fn invalid_stack_specs_give_clear_errors() {
     for (words, with) in [
         (refused("swarm", |desired| desired.spec.master_lb_enabled = true), "master_lb_enabled"),
         (refused("swarm-mode", |desired| desired.template.tls_disabled = true), "tls_disabled"),
-        (refused("kubernetes", |desired| desired.template.server_type = "bm".to_owned()), "docker_volume_size"),
-        (refused("kubernetes", |desired| desired.authorities = CertificateAuthorities::default()), "has no CA"),
+        (
+            refused("kubernetes", |desired| desired.template.server_type = "bm".to_owned()),
+            "docker_volume_size",
+        ),
+        (
+            refused("kubernetes", |desired| desired.authorities = CertificateAuthorities::default()),
+            "has no CA",
+        ),
         (
             refused("kubernetes", |desired| {
                 desired.spec.master_lb_enabled = true;
@@ -389,7 +451,8 @@ fn invalid_stack_specs_give_clear_errors() {
 #[test]
 fn node_with_a_failed_boot_is_broken() {
     let row = |stack: &str, id: &str, status: &str| {
-        let links = json!([{"rel": "self", "href": format!("{stack}/{id}")}, {"rel": "stack", "href": stack}]);
+        let links =
+            json!([{"rel": "self", "href": format!("{stack}/{id}")}, {"rel": "stack", "href": stack}]);
         json!({"physical_resource_id": id, "resource_status": status, "links": links})
     };
     let rows = [
@@ -407,26 +470,45 @@ fn allowed_cidrs_close_the_api_to_all_others() {
     let mut desired = desired("kubernetes");
     desired.spec.labels.insert("master_lb_allowed_cidrs".to_owned(), "192.0.2.0/24".to_owned());
     let parameters = &creation(&desired).unwrap()["parameters"];
-    assert_eq!((&parameters["api_cidr"], &parameters["allowed_cidrs"]), (&json!("10.9.0.0/24"), &json!(["192.0.2.0/24"])));
+    assert_eq!(
+        (&parameters["api_cidr"], &parameters["allowed_cidrs"]),
+        (&json!("10.9.0.0/24"), &json!(["192.0.2.0/24"]))
+    );
 }
 
 /// A nested stack with one master, and workers of these IDs by index.
 fn nested(status: &str, workers: &[&str], extra: &Value) -> Stack {
-    let mut parameters = json!({"layout": "nested", "number_of_masters": "1", "number_of_minions": workers.len().to_string(),
-        "master_image": "old", "minion_image": "old"});
+    let mut parameters = json!({
+        "layout": "nested",
+        "number_of_masters": "1",
+        "number_of_minions": workers.len().to_string(),
+        "master_image": "old",
+        "minion_image": "old",
+    });
     parameters.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
-    let ids: BTreeMap<String, _> = workers.iter().enumerate().map(|(index, id)| (index.to_string(), id)).collect();
-    let outputs = json!([{"output_key": "minion_ids", "output_value": ids}, {"output_key": "master_ids", "output_value": {"0": "m"}},
-        {"output_key": "master_signal_data", "output_value": r#"{"boot": "kubeadm"}"#}]);
-    serde_json::from_value(json!({"id": "1", "stack_name": "n", "stack_status": status, "parameters": parameters, "outputs": outputs}))
-        .unwrap()
+    let ids: BTreeMap<String, _> =
+        workers.iter().enumerate().map(|(index, id)| (index.to_string(), id)).collect();
+    let outputs = json!([
+        {"output_key": "minion_ids", "output_value": ids},
+        {"output_key": "master_ids", "output_value": {"0": "m"}},
+        {"output_key": "master_signal_data", "output_value": r#"{"boot": "kubeadm"}"#},
+    ]);
+    serde_json::from_value(json!({
+        "id": "1",
+        "stack_name": "n",
+        "stack_status": status,
+        "parameters": parameters,
+        "outputs": outputs,
+    }))
+    .unwrap()
 }
 
 /// A cluster with two workers of the image `old`, and the template of an upgrade.
 fn before_upgrade() -> (DesiredCluster, TemplateSpec) {
     let mut desired = desired("kubernetes");
     desired.template.image_id = "old".to_owned();
-    desired.groups = vec![NodeGroup { name: "default-worker".to_owned(), node_count: 2, ..NodeGroup::default() }];
+    desired.groups =
+        vec![NodeGroup { name: "default-worker".to_owned(), node_count: 2, ..NodeGroup::default() }];
     (desired, TemplateSpec { image_id: "new".to_owned(), ..TemplateSpec::default() })
 }
 
@@ -435,25 +517,48 @@ fn an_upgrade_adds_a_worker_before_it_removes_one_and_rebuilds_none() {
     let (desired, to) = before_upgrade();
     let batch = ["a".to_owned()];
     let pins = json!({"0": "old", "1": "old"});
-    let surge = upgrade::surge(&desired, &nested("CREATE_COMPLETE", &["a", "b"], &json!({})), &to, &batch).unwrap();
-    assert_eq!(Value::Object(surge), json!({"number_of_minions": 3, "minion_image": "new", "minion_images": pins}));
-    let surged = nested("UPDATE_COMPLETE", &["a", "b", "c"], &json!({"minion_image": "new", "minion_images": pins}));
-    assert!(upgrade::surge(&desired, &surged, &to, &batch).unwrap().is_empty(), "a new owner adds no second node");
+    let surge =
+        upgrade::surge(&desired, &nested("CREATE_COMPLETE", &["a", "b"], &json!({})), &to, &batch).unwrap();
+    assert_eq!(
+        Value::Object(surge),
+        json!({"number_of_minions": 3, "minion_image": "new", "minion_images": pins})
+    );
+    let surged =
+        nested("UPDATE_COMPLETE", &["a", "b", "c"], &json!({"minion_image": "new", "minion_images": pins}));
+    assert!(
+        upgrade::surge(&desired, &surged, &to, &batch).unwrap().is_empty(),
+        "a new owner adds no second node"
+    );
     let removal = upgrade::images(&desired, &surged, &to, &batch).unwrap();
-    assert_eq!(Value::Object(removal), json!({"number_of_minions": 2, REMOVED: ["a"], "minion_image": "new", "minion_images": pins}));
+    assert_eq!(
+        Value::Object(removal),
+        json!({"number_of_minions": 2, REMOVED: ["a"], "minion_image": "new", "minion_images": pins})
+    );
     assert!(upgrade::images(&desired, &surged, &to, &["c".to_owned()]).unwrap().is_empty());
 }
 
 #[test]
 fn a_failed_upgrade_leaves_neither_its_image_nor_its_node_to_later_updates() {
     let (mut desired, _) = before_upgrade();
-    let failed = nested("UPDATE_FAILED", &["a", "b", "c"], &json!({"minion_image": "broken", "minion_images": {"0": "old", "1": "old"}}));
+    let failed = nested(
+        "UPDATE_FAILED",
+        &["a", "b", "c"],
+        &json!({"minion_image": "broken", "minion_images": {"0": "old", "1": "old"}}),
+    );
     let mut parameters = Map::new();
-    machines::remove_failed_surplus(&desired, &failed, &["b", "c"].map(str::to_owned).into(), &mut parameters);
+    machines::remove_failed_surplus(
+        &desired,
+        &failed,
+        &["b", "c"].map(str::to_owned).into(),
+        &mut parameters,
+    );
     assert_eq!(Value::Object(parameters), json!({"number_of_minions": 2, REMOVED: ["c"]}));
     desired.groups[0].node_count = 4;
     let resize = parameters::group_changes(&desired, &failed).unwrap();
-    assert_eq!((&resize["parameters"]["minion_image"], &resize["parameters"]["minion_images"]), (&json!("old"), &json!({"2": "broken"})));
+    assert_eq!(
+        (&resize["parameters"]["minion_image"], &resize["parameters"]["minion_images"]),
+        (&json!("old"), &json!({"2": "broken"}))
+    );
 }
 
 #[test]
@@ -462,9 +567,18 @@ fn a_master_is_replaced_only_if_the_others_keep_a_quorum() {
     let one = nested("CREATE_COMPLETE", &[], &json!({}));
     let three = nested("CREATE_COMPLETE", &[], &json!({"number_of_masters": "3"}));
     assert!(machines::replacement(&desired, &one, "m").is_err());
-    assert!(upgrade::surge(&desired, &one, &to, &["m".to_owned()]).is_err(), "the refusal comes before the drain");
-    assert_eq!(machines::replacement(&desired, &three, "m").unwrap()["master_generations"], json!({"0": "1"}));
-    assert_eq!(upgrade::images(&desired, &three, &to, &["m".to_owned()]).unwrap()["master_images"], json!({"0": "new"}));
+    assert!(
+        upgrade::surge(&desired, &one, &to, &["m".to_owned()]).is_err(),
+        "the refusal comes before the drain"
+    );
+    assert_eq!(
+        machines::replacement(&desired, &three, "m").unwrap()["master_generations"],
+        json!({"0": "1"})
+    );
+    assert_eq!(
+        upgrade::images(&desired, &three, &to, &["m".to_owned()]).unwrap()["master_images"],
+        json!({"0": "new"})
+    );
 }
 
 #[test]
@@ -473,8 +587,18 @@ fn a_node_without_a_server_is_removed_by_its_index() {
     desired.groups[0].node_count = 1;
     let stack = nested("UPDATE_FAILED", &["server", "b"], &json!({}));
     let removal = machines::removal(&desired, &stack, &["index:0:default-worker".to_owned()]);
-    assert_eq!((&removal["number_of_minions"], &removal["minion_indexes_to_remove"]), (&json!(1), &json!(["0"])));
-    assert!(machines::removal(&desired, &stack, &["index:7:default-worker".to_owned(), "index:0:pool".to_owned()]).is_empty());
+    assert_eq!(
+        (&removal["number_of_minions"], &removal["minion_indexes_to_remove"]),
+        (&json!(1), &json!(["0"]))
+    );
+    assert!(
+        machines::removal(
+            &desired,
+            &stack,
+            &["index:7:default-worker".to_owned(), "index:0:pool".to_owned()]
+        )
+        .is_empty()
+    );
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The stack parameters for a cluster's Keystone trust, named as in Magnum.
 //!
-//! A node gets the trust at boot, and later ones through its server's metadata, which Heat updates in place (`template/node.yaml`).
+//! A node gets the trust at boot, and later ones through its server's metadata, which Heat updates in place
+//! (`template/node.yaml`).
 
 use drivers_core::{Trust, trust::Recipients};
 use serde_json::{Map, Value};
@@ -21,7 +22,10 @@ pub(super) fn initial(trust: Option<&Trust>, recipients: Recipients, needed: boo
         Recipients::AsNeeded if !needed => NONE,
         Recipients::AsNeeded | Recipients::Masters => "masters",
     };
-    parameters(trust.filter(|_| nodes != NONE)).into_iter().chain([(NODES.to_owned(), nodes.into())]).collect()
+    parameters(trust.filter(|_| nodes != NONE))
+        .into_iter()
+        .chain([(NODES.to_owned(), nodes.into())])
+        .collect()
 }
 
 /// Returns the parameters for a trust.
@@ -50,11 +54,21 @@ mod tests {
 
     fn trust(id: &str) -> Trust {
         let text = |text: &str| text.to_owned();
-        Trust { auth_url: text("http://k"), trustee_user_id: text("u"), trustee_password: text("pw"), trust_id: text(id) }
+        Trust {
+            auth_url: text("http://k"),
+            trustee_user_id: text("u"),
+            trustee_password: text("pw"),
+            trust_id: text(id),
+        }
     }
 
     fn stack(parameters: &Value) -> Stack {
-        let reported = json!({"id": "1", "stack_name": "n", "stack_status": "CREATE_COMPLETE", "parameters": parameters});
+        let reported = json!({
+            "id": "1",
+            "stack_name": "n",
+            "stack_status": "CREATE_COMPLETE",
+            "parameters": parameters,
+        });
         serde_json::from_value(reported).unwrap()
     }
 
@@ -64,21 +78,34 @@ mod tests {
         let withheld = first(Recipients::AsNeeded, false);
         assert_eq!(withheld, json!({"trust_nodes": "none"}));
         assert!(if_changed(&stack(&withheld), parameters(Some(&trust("t2")))).is_empty());
-        for (recipients, needed, nodes) in
-            [(Recipients::AsNeeded, true, "masters"), (Recipients::Masters, false, "masters"), (Recipients::All, false, "all")]
-        {
-            assert_eq!((&first(recipients, needed)[NODES], &first(recipients, needed)[TRUST]), (&json!(nodes), &json!("t1")));
+        for (recipients, needed, nodes) in [
+            (Recipients::AsNeeded, true, "masters"),
+            (Recipients::Masters, false, "masters"),
+            (Recipients::All, false, "all"),
+        ] {
+            assert_eq!(
+                (&first(recipients, needed)[NODES], &first(recipients, needed)[TRUST]),
+                (&json!(nodes), &json!("t1"))
+            );
         }
     }
 
     #[test]
     fn stack_gets_each_trust_once() {
         let current = parameters(Some(&trust("t2")));
-        let all = json!({"auth_url": "http://k", "trustee_user_id": "u", "trustee_password": "pw", "trust_id": "t2"});
+        let all = json!({
+            "auth_url": "http://k",
+            "trustee_user_id": "u",
+            "trustee_password": "pw",
+            "trust_id": "t2",
+        });
         assert_eq!(Value::Object(current.clone()), all);
         let hidden = |id: &str| stack(&json!({"trustee_password": "******", "trust_id": id}));
         assert_eq!(if_changed(&hidden("t1"), current.clone()), current);
         assert!(if_changed(&hidden("t2"), current).is_empty());
-        assert!(parameters(None).is_empty() && if_changed(&hidden(""), Map::new()).is_empty(), "of no trust nothing is told");
+        assert!(
+            parameters(None).is_empty() && if_changed(&hidden(""), Map::new()).is_empty(),
+            "of no trust nothing is told"
+        );
     }
 }

@@ -1,7 +1,8 @@
 //! Pure functions that compute the parameters of a rolling upgrade.
 //!
-//! A group has a default image, and a map of the nodes that have another. Changing a node's image rebuilds it. Workers of a nested stack are
-//! replaced instead, because their join token has expired: [`surge`] adds their successors, and [`images`] removes them.
+//! A group has a default image, and a map of the nodes that have another. Changing a node's image rebuilds
+//! it. Workers of a nested stack are replaced instead, because their join token has expired: [`surge`] adds
+//! their successors, and [`images`] removes them.
 
 use std::collections::BTreeMap;
 
@@ -19,38 +20,54 @@ use super::{
     stack::Stack,
 };
 
-/// Fails if rebuilding one of `nodes` would erase the cluster's state: it is a master that has neither a volume nor peers to rejoin.
+/// Fails if rebuilding one of `nodes` would erase the cluster's state: it is a master that has neither a
+/// volume nor peers to rejoin.
 fn check_masters(desired: &DesiredCluster, stack: &Stack, nodes: &[String]) -> Result<(), Error> {
     let named = ServerGroup::Masters.ids(stack).values().any(|id| nodes.contains(id));
     let has_volume = stack.number(VOLUME) > 0 || stack.number("etcd_volume_size") > 0;
     if named && Coe::of(&desired.coe)?.stateful && !has_volume && !stack.masters_can_rejoin() {
-        let message =
-            "cannot upgrade: without docker_volume_size, rebuilding the masters would erase the cluster's state; create a new cluster";
+        let message = "cannot upgrade: without docker_volume_size, rebuilding the masters would erase the \
+                       cluster's state; create a new cluster";
         return Err(Error::Refused(message.to_owned()));
     }
     Ok(())
 }
 
 /// Returns the IDs of a group's nodes, by index, that are among `nodes` and lack the image `to`.
-fn outdated(stack: &Stack, server_group: ServerGroup, to: &TemplateSpec, nodes: &[String]) -> BTreeMap<u64, String> {
+fn outdated(
+    stack: &Stack,
+    server_group: ServerGroup,
+    to: &TemplateSpec,
+    nodes: &[String],
+) -> BTreeMap<u64, String> {
     let mut ids = server_group.ids(stack);
-    ids.retain(|index, id| nodes.contains(id) && machines::image(stack, server_group, *index).as_ref() != Some(&to.image_id));
+    ids.retain(|index, id| {
+        nodes.contains(id) && machines::image(stack, server_group, *index).as_ref() != Some(&to.image_id)
+    });
     ids
 }
 
 /// Returns the parameters that add a successor for each worker of `nodes` that will be replaced.
-pub(super) fn surge(desired: &DesiredCluster, stack: &Stack, to: &TemplateSpec, nodes: &[String]) -> Result<Map<String, Value>, Error> {
+pub(super) fn surge(
+    desired: &DesiredCluster,
+    stack: &Stack,
+    to: &TemplateSpec,
+    nodes: &[String],
+) -> Result<Map<String, Value>, Error> {
     // The refusals of `images` come here too, before any node is drained.
     check_masters(desired, stack, nodes)?;
     if stack.is_nested() {
         kubeadm::version(&to.labels)?;
     }
     let mut wanted = Map::new();
-    for server_group in ServerGroup::all(stack).into_iter().filter(|server_group| server_group.is_replaced(stack)) {
+    for server_group in
+        ServerGroup::all(stack).into_iter().filter(|server_group| server_group.is_replaced(stack))
+    {
         let size = server_group.size(desired);
         // Nodes beyond the group's size were added by an earlier upgrade, and need no successors.
         let surplus: Vec<String> = server_group.ids(stack).into_values().skip(size).collect();
-        let leaving = outdated(stack, server_group, to, nodes).into_values().filter(|id| !surplus.contains(id)).count();
+        let leaving =
+            outdated(stack, server_group, to, nodes).into_values().filter(|id| !surplus.contains(id)).count();
         if leaving == 0 {
             continue;
         }
@@ -64,8 +81,14 @@ pub(super) fn surge(desired: &DesiredCluster, stack: &Stack, to: &TemplateSpec, 
     Ok(wanted)
 }
 
-/// Returns the parameters that upgrade `nodes` or, if that is empty, set the default image of the groups being updated.
-pub(super) fn images(desired: &DesiredCluster, stack: &Stack, to: &TemplateSpec, nodes: &[String]) -> Result<Map<String, Value>, Error> {
+/// Returns the parameters that upgrade `nodes` or, if that is empty, set the default image of the groups
+/// being updated.
+pub(super) fn images(
+    desired: &DesiredCluster,
+    stack: &Stack,
+    to: &TemplateSpec,
+    nodes: &[String],
+) -> Result<Map<String, Value>, Error> {
     if nodes.is_empty() {
         return Ok(default_images(desired, stack, to));
     }
@@ -85,7 +108,10 @@ pub(super) fn images(desired: &DesiredCluster, stack: &Stack, to: &TemplateSpec,
         let existing = server_group.ids(stack);
         own.extend(outdated.keys().map(|index| (index.to_string(), to.image_id.clone())));
         // Entries of removed nodes would accumulate. A failed stack may not list all nodes.
-        own.retain(|index, _| stack.phase() != Some(Phase::Ready) || index.parse::<u64>().is_ok_and(|index| existing.contains_key(&index)));
+        own.retain(|index, _| {
+            stack.phase() != Some(Phase::Ready)
+                || index.parse::<u64>().is_ok_and(|index| existing.contains_key(&index))
+        });
         wanted.insert(server_group.key("images"), json!(own));
         if stack.is_nested() {
             wanted.insert(KUBE_TAG.to_owned(), kubeadm::version(&to.labels)?.into());
@@ -97,9 +123,16 @@ pub(super) fn images(desired: &DesiredCluster, stack: &Stack, to: &TemplateSpec,
 /// In a flat stack, the new default also rebuilds nodes that were added after the batches were planned.
 fn default_images(desired: &DesiredCluster, stack: &Stack, to: &TemplateSpec) -> Map<String, Value> {
     let mut wanted = Map::new();
-    for server_group in desired.groups.iter().filter(|group| group.status() == Status::UpdateInProgress).map(ServerGroup::of) {
-        let image = parameters::missing(stack, Map::from_iter([(server_group.key("image"), json!(to.image_id))]));
-        wanted.extend(if image.is_empty() || !stack.is_nested() { image } else { default_image(stack, server_group, &to.image_id) });
+    for server_group in
+        desired.groups.iter().filter(|group| group.status() == Status::UpdateInProgress).map(ServerGroup::of)
+    {
+        let image =
+            parameters::missing(stack, Map::from_iter([(server_group.key("image"), json!(to.image_id))]));
+        wanted.extend(if image.is_empty() || !stack.is_nested() {
+            image
+        } else {
+            default_image(stack, server_group, &to.image_id)
+        });
     }
     wanted
 }

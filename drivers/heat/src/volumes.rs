@@ -1,13 +1,15 @@
 //! Creates, attaches, detaches and deletes Cinder volumes for containers.
 //!
-//! A volume that we create has its Docker name, and is found by the cluster and container in its metadata. If a late call creates a
-//! duplicate, the older one is used, and both are deleted with the container. An existing volume that the user names by ID is never marked
-//! or deleted, only detached.
+//! A volume that we create has its Docker name, and is found by the cluster and container in its metadata. If
+//! a late call creates a duplicate, the older one is used, and both are deleted with the container. An
+//! existing volume that the user names by ID is never marked or deleted, only detached.
 //!
-//! Each call starts whatever it can and returns [`Progress::Working`] until nothing is left, so a new owner resumes without any history.
+//! Each call starts whatever it can and returns [`Progress::Working`] until nothing is left, so a new owner
+//! resumes without any history.
 //!
-//! The driver's credentials see all volumes in the stacks' project, or as an administrator in the whole cloud. So an existing volume is
-//! accepted only if it is in the container's project and has no mark, which excludes the nodes' own volumes.
+//! The driver's credentials see all volumes in the stacks' project, or as an administrator in the whole
+//! cloud. So an existing volume is accepted only if it is in the container's project and has no mark, which
+//! excludes the nodes' own volumes.
 
 use std::collections::BTreeMap;
 
@@ -31,8 +33,8 @@ use super::{
 type Machines = BTreeMap<String, String>;
 
 impl Project {
-    /// Creates or finds a container's volumes and attaches them to one node. Returns the container with the node and the volume IDs filled
-    /// in.
+    /// Creates or finds a container's volumes and attaches them to one node. Returns the container with the
+    /// node and the volume IDs filled in.
     pub(super) async fn attach(
         &self,
         mark: &Mark,
@@ -44,7 +46,10 @@ impl Project {
         let zone = zone(&stack, server(&stack, &machines, container).as_deref());
         let volumes = self.volumes(mark, container, zone.as_deref()).await?;
         // Once one volume is attached, the others follow it, whichever node would be chosen now.
-        let server = volumes.iter().find_map(|volume| holder(volume, &machines)).or_else(|| server(&stack, &machines, container));
+        let server = volumes
+            .iter()
+            .find_map(|volume| holder(volume, &machines))
+            .or_else(|| server(&stack, &machines, container));
         let server = server.ok_or_else(|| self.busy("the container's node is not in the stack's outputs"))?;
         let mut done = true;
         for volume in &volumes {
@@ -54,14 +59,19 @@ impl Project {
             return Ok(self.working());
         }
         let mut attached = DesiredContainer { machine: machines.get(&server).cloned(), ..container.clone() };
-        for (spec, volume) in attached.spec.volumes.iter_mut().filter(|spec| spec.is_attached()).zip(volumes) {
+        for (spec, volume) in attached.spec.volumes.iter_mut().filter(|spec| spec.is_attached()).zip(volumes)
+        {
             spec.id = Some(volume.id);
         }
         Ok(Progress::Done(attached))
     }
 
     /// Detaches a container's volumes, and deletes those that were created for it.
-    pub(super) async fn release(&self, desired: &DesiredCluster, container: &DesiredContainer) -> Result<Progress<()>, Error> {
+    pub(super) async fn release(
+        &self,
+        desired: &DesiredCluster,
+        container: &DesiredContainer,
+    ) -> Result<Progress<()>, Error> {
         let machines = self.find(desired).await?.as_ref().map(machines).unwrap_or_default();
         let mut volumes = self.marked(mark::CONTAINER, &container.id.to_string()).await?;
         for id in container.spec.volumes.iter().filter_map(|spec| spec.id.as_ref()) {
@@ -88,7 +98,12 @@ impl Project {
         let row = |volume: Volume| {
             volume.metadata.get(mark::CONTAINER)?;
             let cluster = volume.metadata.get(mark::CLUSTER)?.parse().ok()?;
-            Some(TaggedResource { cluster, what: "volume", name: volume.name.unwrap_or_default(), id: volume.id })
+            Some(TaggedResource {
+                cluster,
+                what: "volume",
+                name: volume.name.unwrap_or_default(),
+                id: volume.id,
+            })
         };
         Ok(listed(cinder::all(&self.cloud.session).await)?.into_iter().filter_map(row).collect())
     }
@@ -98,18 +113,29 @@ impl Project {
     }
 
     /// Finds or creates the volumes to attach, in the order of the container's spec.
-    async fn volumes(&self, mark: &Mark, container: &DesiredContainer, zone: Option<&str>) -> Result<Vec<Volume>, Error> {
+    async fn volumes(
+        &self,
+        mark: &Mark,
+        container: &DesiredContainer,
+        zone: Option<&str>,
+    ) -> Result<Vec<Volume>, Error> {
         let created = self.marked(mark::CONTAINER, &container.id.to_string()).await?;
         let mut volumes = Vec::new();
-        for (place, spec) in container.spec.volumes.iter().enumerate().filter(|(_, spec)| spec.is_attached()) {
+        for (place, spec) in container.spec.volumes.iter().enumerate().filter(|(_, spec)| spec.is_attached())
+        {
             if let Some(id) = &spec.id {
-                let missing =
-                    || Error::Refused(format!("volume {id} does not exist in the container's project, or is managed by Jeroboam"));
+                let missing = || {
+                    Error::Refused(format!(
+                        "volume {id} does not exist in the container's project, or is managed by Jeroboam"
+                    ))
+                };
                 volumes.push(self.existing_volume(container, id).await?.ok_or_else(missing)?);
                 continue;
             }
             let name = name::own_volume(container.id, place);
-            let existing = created.iter().filter(|volume| volume.name.as_ref() == Some(&name) && !volume.status.ends_with("deleting"));
+            let existing = created
+                .iter()
+                .filter(|volume| volume.name.as_ref() == Some(&name) && !volume.status.ends_with("deleting"));
             let oldest = existing.min_by(|a, b| (&a.created_at, &a.id).cmp(&(&b.created_at, &b.id)));
             volumes.push(match oldest {
                 Some(volume) => volume.clone(),
@@ -139,7 +165,9 @@ impl Project {
         match volume.status.as_str() {
             "available" => self.start_attach(volume, server).await.map(|()| false),
             "in-use" if has(server, volume) => Ok(true),
-            "in-use" => Err(Error::Refused(format!("the volume {} is attached to another server", volume.id))),
+            "in-use" => {
+                Err(Error::Refused(format!("the volume {} is attached to another server", volume.id)))
+            }
             status if status.starts_with("error") => {
                 let reported = cinder::error_message(&self.cloud.session, &volume.id).await.ok().flatten();
                 // Delete it, so that a retry creates a new one.
@@ -162,13 +190,16 @@ impl Project {
         if now.is_some_and(|now| now.status != volume.status) { Ok(()) } else { Err(volume_error(error)) }
     }
 
-    /// Detaches a volume from the cluster's nodes, and deletes it if we created it. Returns whether that is finished.
+    /// Detaches a volume from the cluster's nodes, and deletes it if we created it. Returns whether that is
+    /// finished.
     async fn release_volume(&self, volume: &Volume, machines: &Machines) -> Result<bool, Error> {
         match (volume.status.as_str(), holder(volume, machines)) {
-            ("in-use", Some(server)) => match nova::detach(&self.cloud.session, &server, &volume.id).await.map_err(volume_error)? {
-                Removal::Held(message) => Err(self.busy(message)),
-                Removal::Gone | Removal::Going => Ok(false),
-            },
+            ("in-use", Some(server)) => {
+                match nova::detach(&self.cloud.session, &server, &volume.id).await.map_err(volume_error)? {
+                    Removal::Held(message) => Err(self.busy(message)),
+                    Removal::Gone | Removal::Going => Ok(false),
+                }
+            }
             ("creating" | "reserved" | "attaching" | "detaching", _) => Ok(false),
             _ if volume.metadata.contains_key(mark::CONTAINER) => self.removed(volume).await,
             _ => Ok(true),
@@ -186,7 +217,9 @@ impl Project {
 }
 
 fn machines(stack: &Stack) -> Machines {
-    let of = |server_group: ServerGroup| server_group.ids(stack).into_iter().map(move |(number, id)| (id, server_group.machine(number)));
+    let of = |server_group: ServerGroup| {
+        server_group.ids(stack).into_iter().map(move |(number, id)| (id, server_group.machine(number)))
+    };
     ServerGroup::all(stack).into_iter().flat_map(of).collect()
 }
 
@@ -209,7 +242,9 @@ fn server(stack: &Stack, machines: &Machines, container: &DesiredContainer) -> O
 
 /// Returns the availability zone of a server, if Cinder has it too.
 fn zone(stack: &Stack, server: Option<&str>) -> Option<String> {
-    let group = ServerGroup::all(stack).into_iter().find(|group| group.ids(stack).values().any(|id| Some(id.as_str()) == server))?;
+    let group = ServerGroup::all(stack)
+        .into_iter()
+        .find(|group| group.ids(stack).values().any(|id| Some(id.as_str()) == server))?;
     stack.parameter(&group.key("availability_zone")).filter(|zone| stack.list(VOLUME_ZONES).contains(zone))
 }
 
@@ -224,7 +259,9 @@ fn volume_error(error: Cause) -> Error {
         // An exceeded quota is permanent.
         Cause::Refused { status: 413, .. } => Error::Refused(error.to_string()),
         // The server is busy with another task.
-        Cause::Refused { status: 409, .. } => Error::Busy { reason: error.to_string(), retry_after: OVERLOAD_BACKOFF },
+        Cause::Refused { status: 409, .. } => {
+            Error::Busy { reason: error.to_string(), retry_after: OVERLOAD_BACKOFF }
+        }
         error => transport_error(error),
     }
 }

@@ -43,15 +43,21 @@ impl Capabilities for LocalCapabilities {
 
     fn honours(&self, subject: Subject<'_>, setting: Setting<'_>) -> bool {
         match setting {
-            Setting::Field("volume_driver") => subject.template.volume_driver.as_deref() == Some(model::container::volume::REXRAY),
+            Setting::Field("volume_driver") => {
+                subject.template.volume_driver.as_deref() == Some(model::container::volume::REXRAY)
+            }
             _ => labels::honours(NAME, subject, setting),
         }
     }
 
     fn check_create(&self, subject: Subject<'_>, master_count: u32) -> Result<(), String> {
         match subject.template.coe.as_str() {
-            KUBERNETES if subject.template.tls_disabled => Err("Kubernetes requires TLS; use a template without tls_disabled".to_owned()),
-            KUBERNETES if master_count > 1 => Err("driver local supports one Kubernetes master; omit master_count".to_owned()),
+            KUBERNETES if subject.template.tls_disabled => {
+                Err("Kubernetes requires TLS; use a template without tls_disabled".to_owned())
+            }
+            KUBERNETES if master_count > 1 => {
+                Err("driver local supports one Kubernetes master; omit master_count".to_owned())
+            }
             _ => Ok(()),
         }
     }
@@ -60,7 +66,10 @@ impl Capabilities for LocalCapabilities {
         if !has_nodes(&subject.template.coe) {
             return Ok(());
         }
-        Err(format!("driver local supports only the two default node groups for the COE {}", subject.template.coe))
+        Err(format!(
+            "driver local supports only the two default node groups for the COE {}",
+            subject.template.coe
+        ))
     }
 
     fn check_ca_rotation(&self) -> Result<(), String> {

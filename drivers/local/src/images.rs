@@ -46,7 +46,10 @@ impl Pulls {
         match docker.inspect_image(&reference, None::<InspectImageOptions>).await.map_err(CallError::from) {
             Ok(reported) => {
                 self.lock().remove(image);
-                let is_kind = reported.config.and_then(|config| config.entrypoint).is_some_and(|entrypoint| entrypoint == KIND_ENTRYPOINT);
+                let is_kind = reported
+                    .config
+                    .and_then(|config| config.entrypoint)
+                    .is_some_and(|entrypoint| entrypoint == KIND_ENTRYPOINT);
                 return Ok(Some(if is_kind { Layout::Kind } else { Layout::HostPrograms }));
             }
             Err(CallError::Response(404, _)) => {}
@@ -54,8 +57,11 @@ impl Pulls {
         }
         let mut pulls = self.lock();
         if pulls.get(image).is_some_and(AbortOnDropHandle::is_finished) {
-            return match pulls.remove(image).and_then(|pull| tokio::task::unconstrained(pull).now_or_never()) {
-                Some(Ok(Err(error))) => Err(Error::Refused(format!("cannot create a node from the template's image: {error}"))),
+            return match pulls.remove(image).and_then(|pull| tokio::task::unconstrained(pull).now_or_never())
+            {
+                Some(Ok(Err(error))) => {
+                    Err(Error::Refused(format!("cannot create a node from the template's image: {error}")))
+                }
                 _ => Ok(None),
             };
         }
@@ -64,7 +70,9 @@ impl Pulls {
             pulls.retain(|_, pull| !pull.is_finished());
         }
         if pulls.len() < MAX_PULLS {
-            let pull = async move { with_timeout(PULL_TIMEOUT, "pull the image", images::pull(&docker, &reference, None)).await };
+            let pull = async move {
+                with_timeout(PULL_TIMEOUT, "pull the image", images::pull(&docker, &reference, None)).await
+            };
             pulls.entry(image.to_owned()).or_insert_with(|| AbortOnDropHandle::new(tokio::spawn(pull)));
         }
         Ok(None)

@@ -1,7 +1,8 @@
 //! Forms a Kubernetes cluster from node containers, with the same [`boot`] scripts as on Heat.
 //!
-//! A node gets its script in an environment variable, and is queried by executing the script's functions. The master comes first, and
-//! workers get its join token. Nodes store their progress in a rotation, so a new owner needs no state from here.
+//! A node gets its script in an environment variable, and is queried by executing the script's functions. The
+//! master comes first, and workers get its join token. Nodes store their progress in a rotation, so a new
+//! owner needs no state from here.
 //!
 //! There is only one master, because more on a single host would add no availability.
 
@@ -28,10 +29,18 @@ const SCRIPT: &str = "/etc/jeroboam/boot";
 /// The most chunks read from a reply, which is one line.
 const MAX_CHUNKS: usize = 8;
 /// Script settings that do not apply on a single host.
-const UNUSED_SETTINGS: [&str; 8] = ["BALANCER", "BALANCER_OUTSIDE", "OUTSIDE", "VOLUME", "DISCOVERY_URL", "LABELS", "TAINTS", "SIGNAL_URL"];
+const UNUSED_SETTINGS: [&str; 8] =
+    ["BALANCER", "BALANCER_OUTSIDE", "OUTSIDE", "VOLUME", "DISCOVERY_URL", "LABELS", "TAINTS", "SIGNAL_URL"];
 /// Those that only the scripts for kubeadm have.
-const UNUSED_KUBEADM_SETTINGS: [&str; 7] =
-    ["REGISTRY", "INSECURE_REGISTRY", "KEYSTONE_AUTH", "KUBELET_ARGS", "API_ARGS", "CONTROLLER_ARGS", "SCHEDULER_ARGS"];
+const UNUSED_KUBEADM_SETTINGS: [&str; 7] = [
+    "REGISTRY",
+    "INSECURE_REGISTRY",
+    "KEYSTONE_AUTH",
+    "KUBELET_ARGS",
+    "API_ARGS",
+    "CONTROLLER_ARGS",
+    "SCHEDULER_ARGS",
+];
 
 /// Returns the URL of a master's API server.
 pub(super) fn endpoint(address: &str) -> String {
@@ -41,10 +50,14 @@ pub(super) fn endpoint(address: &str) -> String {
 /// Rejects unsupported settings.
 fn validate(desired: &DesiredCluster) -> Result<(), Error> {
     if desired.template.tls_disabled {
-        return Err(Error::Refused("Kubernetes requires TLS; use a template without tls_disabled".to_owned()));
+        return Err(Error::Refused(
+            "Kubernetes requires TLS; use a template without tls_disabled".to_owned(),
+        ));
     }
     if Group::Master.size(desired)? > 1 {
-        return Err(Error::Refused("driver local supports one Kubernetes master; omit master_count".to_owned()));
+        return Err(Error::Refused(
+            "driver local supports one Kubernetes master; omit master_count".to_owned(),
+        ));
     }
     Ok(())
 }
@@ -74,7 +87,11 @@ async fn master_script(desired: &DesiredCluster, layout: Layout) -> Result<Strin
     let etcd = generate()?;
     let front_proxy = generate()?;
     let key = authority.key();
-    let mut files = vec![("ca.crt", authority.certificate_pem()), ("ca.key", key.pem()), ("accounts.key", accounts.pem())];
+    let mut files = vec![
+        ("ca.crt", authority.certificate_pem()),
+        ("ca.key", key.pem()),
+        ("accounts.key", accounts.pem()),
+    ];
     if layout == Layout::Kind {
         files.extend([("etcd.key", etcd.pem()), ("front-proxy.key", front_proxy.pem())]);
     }
@@ -82,7 +99,12 @@ async fn master_script(desired: &DesiredCluster, layout: Layout) -> Result<Strin
 }
 
 /// Assembles a boot script from a role's parts, the settings and the files.
-fn boot_script(desired: &DesiredCluster, (group, layout): (Group, Layout), token: &str, files: &[(&str, &str)]) -> String {
+fn boot_script(
+    desired: &DesiredCluster,
+    (group, layout): (Group, Layout),
+    token: &str,
+    files: &[(&str, &str)],
+) -> String {
     let cluster = desired.id;
     let master = Group::Master.machine(desired.id, 0);
     let mut others = UNUSED_SETTINGS.map(|name| format!("{name}=\n")).concat();
@@ -99,11 +121,13 @@ fn boot_script(desired: &DesiredCluster, (group, layout): (Group, Layout), token
         "take <<'END'\nCLUSTER={cluster}\nMASTER={master}\nAPI_PORT={PORT}\nJOIN_TOKEN={token}\nNUMBER=0\nNETWORK_DRIVER=flannel\n\
          PODS=10.100.0.0/16\nSIGNAL_TOKEN=boot\n{others}END\n"
     );
-    let files: Vec<String> = files.iter().map(|(name, text)| format!("hold {name} <<'END'\n{text}\nEND\n")).collect();
+    let files: Vec<String> =
+        files.iter().map(|(name, text)| format!("hold {name} <<'END'\n{text}\nEND\n")).collect();
     [functions.as_str(), &settings, &files.concat(), "up \"$@\"\n"].concat()
 }
 
-/// Returns whether all these nodes have booted and all others are removed from the cluster. A boot failure is an error.
+/// Returns whether all these nodes have booted and all others are removed from the cluster. A boot failure is
+/// an error.
 pub(super) async fn join(client: &Client, machines: &[Machine]) -> Result<bool, Error> {
     let mut up = true;
     for machine in machines {
@@ -115,15 +139,23 @@ pub(super) async fn join(client: &Client, machines: &[Machine]) -> Result<bool, 
 /// Deletes the Node objects of all but these nodes. Returns false if the master could not do that yet.
 pub(super) async fn delete_other_nodes(client: &Client, machines: &[Machine]) -> Result<bool, Error> {
     let Some(master) = master(machines) else { return Ok(false) };
-    let keep: Vec<&str> = ["keep_nodes"].into_iter().chain(machines.iter().map(|machine| machine.name.as_str())).collect();
+    let keep: Vec<&str> =
+        ["keep_nodes"].into_iter().chain(machines.iter().map(|machine| machine.name.as_str())).collect();
     Ok(call_script(client, master, &keep, "").await?.is_some())
 }
 
 /// Advances a CA rotation. Returns whether all nodes have only the new CA.
-pub(super) async fn rotate(client: &Client, mark: &Mark, desired: &DesiredCluster, machines: &[Machine]) -> Result<bool, Error> {
+pub(super) async fn rotate(
+    client: &Client,
+    mark: &Mark,
+    desired: &DesiredCluster,
+    machines: &[Machine],
+) -> Result<bool, Error> {
     let Some(new) = desired.authorities.coming(Purpose::Cluster).await? else { return Ok(true) };
     if let Some(Machine { name, .. }) = machines.iter().find(|machine| machine.address.is_none()) {
-        return Err(Error::Refused(format!("node {name} is not running and would miss the new CA; start it and retry")));
+        return Err(Error::Refused(format!(
+            "node {name} is not running and would miss the new CA; start it and retry"
+        )));
     }
     Ok(run_phase(client, mark, rotation::BOTH, rotation::both(&desired.authorities).await?, machines).await?
         && run_phase(client, mark, rotation::NEW, rotation::new_only(&new)?, machines).await?)
@@ -138,12 +170,17 @@ async fn run_phase(
     machines: &[Machine],
 ) -> Result<bool, Error> {
     let token = format!("{}-{phase}", mark.operation);
-    metadata.extend([("jeroboam.rotation".to_owned(), phase.into()), ("jeroboam.signal_token".to_owned(), token.as_str().into())]);
+    metadata.extend([
+        ("jeroboam.rotation".to_owned(), phase.into()),
+        ("jeroboam.signal_token".to_owned(), token.as_str().into()),
+    ]);
     let mut all = true;
     for machine in machines {
         let mut metadata = metadata.clone();
         metadata.retain(|name, _| machine.group == Group::Master || name != rotation::KEY);
-        all &= call_script(client, machine, &["said", &token], &Value::Object(metadata).to_string()).await?.is_some();
+        all &= call_script(client, machine, &["said", &token], &Value::Object(metadata).to_string())
+            .await?
+            .is_some();
     }
     Ok(all)
 }
@@ -152,13 +189,23 @@ fn master(machines: &[Machine]) -> Option<&Machine> {
     machines.iter().find(|machine| machine.group == Group::Master)
 }
 
-/// Calls a function of a node's script, and returns its reply if there is one yet. `metadata` goes into the environment, because Docker's
-/// events expose arguments.
-async fn call_script(client: &Client, machine: &Machine, call: &[&str], metadata: &str) -> Result<Option<String>, Error> {
+/// Calls a function of a node's script, and returns its reply if there is one yet. `metadata` goes into the
+/// environment, because Docker's events expose arguments.
+async fn call_script(
+    client: &Client,
+    machine: &Machine,
+    call: &[&str],
+    metadata: &str,
+) -> Result<Option<String>, Error> {
     let docker = client.docker()?;
     let metadata = format!("TOLD={metadata}");
     let cmd = Some([&["bash", SCRIPT], call].concat());
-    let options = CreateExecOptions { cmd, env: Some(vec![&metadata]), attach_stdout: Some(true), ..CreateExecOptions::default() };
+    let options = CreateExecOptions {
+        cmd,
+        env: Some(vec![&metadata]),
+        attach_stdout: Some(true),
+        ..CreateExecOptions::default()
+    };
     let id = match docker.create_exec(&machine.id, options).await.map_err(CallError::from) {
         // The container is missing or not running.
         Err(CallError::Response(404 | 409, _)) => return Ok(None),
@@ -166,7 +213,12 @@ async fn call_script(client: &Client, machine: &Machine, call: &[&str], metadata
     };
     let started = docker.start_exec(&id, Some(StartExecOptions::default())).await.map_err(CallError::from)?;
     let StartExecResults::Attached { output, input: _open } = started else { return Ok(None) };
-    let reported: String = output.take(MAX_CHUNKS).map_ok(|piece| piece.to_string()).try_collect().await.map_err(CallError::from)?;
+    let reported: String = output
+        .take(MAX_CHUNKS)
+        .map_ok(|piece| piece.to_string())
+        .try_collect()
+        .await
+        .map_err(CallError::from)?;
     parse_reply(&reported)
 }
 
@@ -186,6 +238,11 @@ mod tests {
     fn node_reply_is_success_failure_or_pending() {
         assert_eq!(parse_reply("SUCCESS token\nEND\nreboot").unwrap().as_deref(), Some("token"));
         assert_eq!([parse_reply("").unwrap(), parse_reply("no such file").unwrap()], [None, None]);
-        assert!(parse_reply("FAILURE the image lacks the program etcd\n").unwrap_err().to_string().contains("lacks the program etcd"));
+        assert!(
+            parse_reply("FAILURE the image lacks the program etcd\n")
+                .unwrap_err()
+                .to_string()
+                .contains("lacks the program etcd")
+        );
     }
 }

@@ -1,19 +1,22 @@
 //! The `local` provisioner: clusters on an existing Docker Engine.
 //!
-//! Each cluster gets a Docker network. Docker's default address pools hold about thirty; `default-address-pools` in its configuration adds
-//! more. Networks and labels separate clusters, which suits development and trials but does not isolate untrusted tenants.
+//! Each cluster gets a Docker network. Docker's default address pools hold about thirty;
+//! `default-address-pools` in its configuration adds more. Networks and labels separate clusters, which suits
+//! development and trials but does not isolate untrusted tenants.
 //!
-//! * With the COE `swarm`, the engine's host is the only node, whatever node counts were requested. A resize changes only the recorded
-//!   count, nodes cannot be removed, replaced or upgraded, and the engine does not use the cluster's CA.
-//! * With `swarm-mode`, nodes are containers that each run an engine (`machines`) and form a swarm (`swarm`). The template's image is the
-//!   node image, such as the one that `cargo xtask node-image swarm` builds. Groups can be resized, and workers removed or replaced. Masters are
-//!   not replaced and nothing is upgraded in place, because a swarm loses its state with its only manager. Members must run on the same
-//!   host to reach the network.
-//! * `kubernetes` works likewise (`kubernetes`), with kind's node images or those of `cargo xtask node-image kubernetes` (`images`). Its
-//!   nodes trust the cluster's CA and support rotation.
+//! * With the COE `swarm`, the engine's host is the only node, whatever node counts were requested. A resize
+//!   changes only the recorded count, nodes cannot be removed, replaced or upgraded, and the engine does not
+//!   use the cluster's CA.
+//! * With `swarm-mode`, nodes are containers that each run an engine (`machines`) and form a swarm (`swarm`).
+//!   The template's image is the node image, such as the one that `cargo xtask node-image swarm` builds.
+//!   Groups can be resized, and workers removed or replaced. Masters are not replaced and nothing is upgraded
+//!   in place, because a swarm loses its state with its only manager. Members must run on the same host to
+//!   reach the network.
+//! * `kubernetes` works likewise (`kubernetes`), with kind's node images or those of
+//!   `cargo xtask node-image kubernetes` (`images`). Its nodes trust the cluster's CA and support rotation.
 //!
-//! Deletion removes the cluster's containers, volumes and networks, then lists again, because a former owner's create may have landed
-//! meanwhile.
+//! Deletion removes the cluster's containers, volumes and networks, then lists again, because a former
+//! owner's create may have landed meanwhile.
 
 mod capabilities;
 mod images;
@@ -25,8 +28,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use drivers_core::{
-    Components, Credentials, DesiredCluster, Error, Mark, NodeEdit, Nodes, ObservedNode, Pending, Phase, Progress, Provisioned,
-    Provisioner, TaggedResource, limit,
+    Components, Credentials, DesiredCluster, Error, Mark, NodeEdit, Nodes, ObservedNode, Pending, Phase,
+    Progress, Provisioned, Provisioner, TaggedResource, limit,
 };
 use drivers_engines::{
     docker::{CallError, Client, DockerConnector, containers, networks, volumes, with_timeout},
@@ -57,7 +60,9 @@ const RETRY_AFTER: std::time::Duration = std::time::Duration::from_secs(1);
 pub fn build(endpoint: Option<String>) -> Result<Components, Error> {
     let client = endpoint.as_deref().map(Client::new).transpose()?.map(Arc::new);
     let components = Components::new(client.clone().map(Local::new));
-    Ok(components.with_connector(MODE, SwarmConnector::new(client.clone())).with_connector("swarm", DockerConnector::new(client)))
+    Ok(components
+        .with_connector(MODE, SwarmConnector::new(client.clone()))
+        .with_connector("swarm", DockerConnector::new(client)))
 }
 
 /// Provisions clusters on one Docker Engine.
@@ -90,7 +95,9 @@ impl Local {
     }
 
     async fn find(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
-        let Some(network) = networks::list(&self.client, cluster.id).await?.into_iter().next() else { return Ok(None) };
+        let Some(network) = networks::list(&self.client, cluster.id).await?.into_iter().next() else {
+            return Ok(None);
+        };
         if !has_machines(cluster) {
             return Ok(Some(self.provisioned(network)));
         }
@@ -98,7 +105,12 @@ impl Local {
     }
 
     /// Creates and removes nodes to match the group sizes, and joins them into one cluster.
-    async fn reconcile(&self, mark: &Mark, cluster: &DesiredCluster, network: networks::Found) -> Result<Progress<Provisioned>, Error> {
+    async fn reconcile(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        network: networks::Found,
+    ) -> Result<Progress<Provisioned>, Error> {
         for machine in machines::surplus(cluster, &machines::list(&self.client, cluster.id).await?)? {
             containers::remove(&self.client, &machine.id).await?;
         }
@@ -129,13 +141,20 @@ impl Local {
             return machines::make(&self.client, mark, place, (image, None), network).await;
         }
         let Some(layout) = self.pulls.layout(&self.client, image).await? else { return Ok(()) };
-        let Some(script) = kubernetes::script(&self.client, cluster, (place.0, layout), existing).await? else { return Ok(()) };
+        let Some(script) = kubernetes::script(&self.client, cluster, (place.0, layout), existing).await?
+        else {
+            return Ok(());
+        };
         machines::make(&self.client, mark, place, (image, Some((layout, &script))), network).await
     }
 
     /// Joins the nodes, and returns whether they form one cluster.
     async fn join(&self, cluster: &DesiredCluster, existing: &[Machine]) -> Result<bool, Error> {
-        if cluster.coe == KUBERNETES { kubernetes::join(&self.client, existing).await } else { swarm::join(&self.machines, existing).await }
+        if cluster.coe == KUBERNETES {
+            kubernetes::join(&self.client, existing).await
+        } else {
+            swarm::join(&self.machines, existing).await
+        }
     }
 
     /// Returns the cluster's network. Fails if it does not exist.
@@ -150,7 +169,9 @@ impl Local {
         let existing = machines::list(&self.client, cluster.id).await?;
         let named: Vec<&Machine> = existing.iter().filter(|machine| nodes.contains(&machine.id)).collect();
         if named.iter().any(|machine| machine.group == Group::Master) {
-            return Err(Error::Refused("cannot remove or replace a master: the cluster would lose its state".to_owned()));
+            return Err(Error::Refused(
+                "cannot remove or replace a master: the cluster would lose its state".to_owned(),
+            ));
         }
         for machine in named {
             containers::remove(&self.client, &machine.id).await?;
@@ -196,9 +217,15 @@ impl Local {
         Ok(Progress::Working { poll_after: RETRY_AFTER })
     }
 
-    async fn replace(&self, mark: &Mark, cluster: &DesiredCluster, node: &str) -> Result<Progress<()>, Error> {
+    async fn replace(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        node: &str,
+    ) -> Result<Progress<()>, Error> {
         self.remove_workers(cluster, &[node.to_owned()]).await?;
-        // The new container may get the old one's name, and has the host's boot ID. Only a new Node object tells them apart.
+        // The new container may get the old one's name, and has the host's boot ID. Only a new Node object
+        // tells them apart.
         let existing = machines::list(&self.client, cluster.id).await?;
         if cluster.coe == KUBERNETES && !kubernetes::delete_other_nodes(&self.client, &existing).await? {
             return Ok(Progress::Working { poll_after: RETRY_AFTER });
@@ -214,7 +241,9 @@ impl Provisioner for Local {
     }
 
     async fn engine_id(&self) -> Result<Option<String>, Error> {
-        let info = async { self.client.docker()?.info().await.map_err(|failure| Error::from(CallError::from(failure))) };
+        let info = async {
+            self.client.docker()?.info().await.map_err(|failure| Error::from(CallError::from(failure)))
+        };
         Ok(with_timeout(limit::LOOK, "report its ID", info).await?.id.filter(|id| !id.is_empty()))
     }
 
@@ -225,7 +254,11 @@ impl Provisioner for Local {
     async fn create(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         let create = async {
             let network = networks::create(&self.client, mark).await?;
-            if has_machines(cluster) { self.reconcile(mark, cluster, network).await } else { Ok(Progress::Done(self.provisioned(network))) }
+            if has_machines(cluster) {
+                self.reconcile(mark, cluster, network).await
+            } else {
+                Ok(Progress::Done(self.provisioned(network)))
+            }
         };
         with_timeout(limit::PROVISION, "create the cluster", create).await
     }
@@ -236,7 +269,9 @@ impl Provisioner for Local {
             return with_timeout(limit::PROVISION, "resize the cluster", update).await;
         }
         let found = self.look(cluster).await?;
-        found.map(Progress::Done).ok_or_else(|| Error::Gone(format!("the Docker network of cluster {} does not exist", cluster.id)))
+        found.map(Progress::Done).ok_or_else(|| {
+            Error::Gone(format!("the Docker network of cluster {} does not exist", cluster.id))
+        })
     }
 
     async fn delete(&self, _mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
@@ -248,7 +283,10 @@ impl Provisioner for Local {
     }
 
     async fn pending(&self, cluster: &DesiredCluster, _kind: Kind) -> Result<Pending, Error> {
-        let image = Group::ALL.into_iter().map(|group| group.image(cluster)).find(|image| self.pulls.is_running(image));
+        let image = Group::ALL
+            .into_iter()
+            .map(|group| group.image(cluster))
+            .find(|image| self.pulls.is_running(image));
         Ok(Pending { description: image.map(|image| format!("pulling the image {image}")), join_token: None })
     }
 
@@ -278,17 +316,30 @@ impl Nodes for Local {
         with_timeout(limit::LOOK, "list the nodes", self.observed(cluster)).await.map(Some)
     }
 
-    async fn edit(&self, mark: &Mark, cluster: &DesiredCluster, edit: NodeEdit<'_>) -> Result<Progress<()>, Error> {
+    async fn edit(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        edit: NodeEdit<'_>,
+    ) -> Result<Progress<()>, Error> {
         match edit {
             NodeEdit::Remove(nodes) if has_machines(cluster) => {
-                with_timeout(limit::PROVISION, "remove the nodes", self.remove_workers(cluster, nodes)).await.map(Progress::Done)
+                with_timeout(limit::PROVISION, "remove the nodes", self.remove_workers(cluster, nodes))
+                    .await
+                    .map(Progress::Done)
             }
             NodeEdit::Replace(node) if has_machines(cluster) => {
                 with_timeout(limit::PROVISION, "replace the node", self.replace(mark, cluster, node)).await
             }
-            NodeEdit::Remove(_) => Err(unsupported("the engine's host is the only node and cannot be removed")),
-            NodeEdit::Replace(_) => Err(unsupported("the engine's host is the only node and cannot be replaced; repair the host")),
-            NodeEdit::Surge(..) | NodeEdit::Upgrade(..) => Err(unsupported("upgrade the engine on its host, for all its clusters at once")),
+            NodeEdit::Remove(_) => {
+                Err(unsupported("the engine's host is the only node and cannot be removed"))
+            }
+            NodeEdit::Replace(_) => {
+                Err(unsupported("the engine's host is the only node and cannot be replaced; repair the host"))
+            }
+            NodeEdit::Surge(..) | NodeEdit::Upgrade(..) => {
+                Err(unsupported("upgrade the engine on its host, for all its clusters at once"))
+            }
             NodeEdit::AddSuccessors(_) => Ok(Progress::Done(())),
             NodeEdit::Retire(_) => Err(cluster.unsupported("change a running cluster")),
         }
@@ -298,9 +349,18 @@ impl Nodes for Local {
 #[async_trait]
 impl Credentials for Local {
     /// Docker Engines do not use the cluster's CAs, so only Kubernetes nodes need to change.
-    async fn rotate(&self, mark: &Mark, cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
-        let rotate = async { kubernetes::rotate(&self.client, mark, cluster, &machines::list(&self.client, cluster.id).await?).await };
-        let done = cluster.coe != KUBERNETES || with_timeout(limit::PROVISION, "rotate the CA", rotate).await?;
+    async fn rotate(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        _credentials: u64,
+    ) -> Result<Progress<()>, Error> {
+        let rotate = async {
+            kubernetes::rotate(&self.client, mark, cluster, &machines::list(&self.client, cluster.id).await?)
+                .await
+        };
+        let done =
+            cluster.coe != KUBERNETES || with_timeout(limit::PROVISION, "rotate the CA", rotate).await?;
         Ok(if done { Progress::Done(()) } else { Progress::Working { poll_after: RETRY_AFTER } })
     }
 }
@@ -311,8 +371,13 @@ fn has_machines(cluster: &DesiredCluster) -> bool {
 
 /// Returns the state of a cluster with node containers, which is ready when all of them run.
 fn of_machines(cluster: &DesiredCluster, network: networks::Found, machines: &[Machine]) -> Provisioned {
-    let addresses =
-        |group: Group| machines.iter().filter(|machine| machine.group == group).filter_map(|machine| machine.address.clone()).collect();
+    let addresses = |group: Group| {
+        machines
+            .iter()
+            .filter(|machine| machine.group == group)
+            .filter_map(|machine| machine.address.clone())
+            .collect()
+    };
     let master_addresses: Vec<String> = addresses(Group::Master);
     let endpoint = if cluster.coe == KUBERNETES { kubernetes::endpoint } else { swarm::endpoint };
     let ready = !master_addresses.is_empty() && machines.iter().all(|machine| machine.address.is_some());

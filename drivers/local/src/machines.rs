@@ -1,15 +1,17 @@
 //! Node containers, each of which runs its own container engine.
 //!
-//! A node is named after its cluster, group and index. Docker keeps that name unique, and it is also the host name by which the cluster
-//! knows the node. The inner engine's data is in an anonymous volume that is removed with the node.
+//! A node is named after its cluster, group and index. Docker keeps that name unique, and it is also the host
+//! name by which the cluster knows the node. The inner engine's data is in an anonymous volume that is
+//! removed with the node.
 //!
-//! A node container's user is effectively root on the host, so with Keystone the API reserves such clusters for administrators
-//! (`drivers.docker.tenant_machines`). Docker's privileged flag is not used, because it fails on a host that lacks a capability itself,
-//! such as a container or a small VM.
+//! A node container's user is effectively root on the host, so with Keystone the API reserves such clusters
+//! for administrators (`drivers.docker.tenant_machines`). Docker's privileged flag is not used, because it
+//! fails on a host that lacks a capability itself, such as a container or a small VM.
 
 use bollard::{
     models::{
-        ContainerCreateBody, ContainerSummary, ContainerSummaryStateEnum as State, HostConfig, HostConfigCgroupnsModeEnum, Mount, MountType,
+        ContainerCreateBody, ContainerSummary, ContainerSummaryStateEnum as State, HostConfig,
+        HostConfigCgroupnsModeEnum, Mount, MountType,
     },
     query_parameters::{CreateContainerOptionsBuilder, ListContainersOptionsBuilder},
 };
@@ -26,7 +28,8 @@ use super::images::{KIND_ENTRYPOINT, Layout};
 const MACHINE: &str = "jeroboam.machine";
 /// The data directory of the inner engines.
 const STORE: &str = "/var/lib";
-/// The start of the entrypoint for a boot script. It unsets the variable, so that child processes do not inherit the keys in it.
+/// The start of the entrypoint for a boot script. It unsets the variable, so that child processes do not
+/// inherit the keys in it.
 const BOOT: &str = r#"(umask 077; printf %s "$BOOT" >/run/boot); unset BOOT"#;
 /// The prefix of Docker's status for a container whose program is missing.
 const NO_PROGRAM: &str = "Exited (127)";
@@ -65,16 +68,23 @@ impl Group {
 
     /// Returns the desired size; there is at least one master.
     pub(super) fn size(self, desired: &DesiredCluster) -> Result<u32, Error> {
-        let wanted = desired.groups.iter().find(|group| group.name == self.name()).map_or(1, |group| group.node_count);
+        let wanted =
+            desired.groups.iter().find(|group| group.name == self.name()).map_or(1, |group| group.node_count);
         if wanted > MAX_GROUP_SIZE {
-            return Err(Error::Refused(format!("driver local supports at most {MAX_GROUP_SIZE} nodes per group, not {wanted}")));
+            return Err(Error::Refused(format!(
+                "driver local supports at most {MAX_GROUP_SIZE} nodes per group, not {wanted}"
+            )));
         }
         Ok(if self == Self::Master { wanted.max(1) } else { wanted })
     }
 
     /// Returns the image of the group's nodes.
     pub(super) fn image(self, desired: &DesiredCluster) -> &str {
-        let own = desired.groups.iter().find(|group| group.name == self.name()).and_then(|group| group.image_id.as_deref());
+        let own = desired
+            .groups
+            .iter()
+            .find(|group| group.name == self.name())
+            .and_then(|group| group.image_id.as_deref());
         own.unwrap_or(&desired.template.image_id)
     }
 }
@@ -98,7 +108,11 @@ pub(super) struct Machine {
 /// Lists a cluster's nodes, ordered by name.
 pub(super) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<Machine>, Error> {
     let options = ListContainersOptionsBuilder::new().all(true).filters(&name::of_cluster(cluster)).build();
-    let reported = client.docker()?.list_containers(Some(options)).await.map_err(|failure| Error::from(CallError::from(failure)))?;
+    let reported = client
+        .docker()?
+        .list_containers(Some(options))
+        .await
+        .map_err(|failure| Error::from(CallError::from(failure)))?;
     let mut machines: Vec<Machine> = reported.into_iter().filter_map(read).collect();
     machines.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(machines)
@@ -108,7 +122,8 @@ fn read(reported: ContainerSummary) -> Option<Machine> {
     let labels = reported.labels?;
     let (noun, number) = labels.get(MACHINE)?.split_once('/')?;
     let networks = reported.network_settings.and_then(|settings| settings.networks).unwrap_or_default();
-    let address = networks.into_values().find_map(|endpoint| endpoint.ip_address.filter(|address| !address.is_empty()));
+    let address =
+        networks.into_values().find_map(|endpoint| endpoint.ip_address.filter(|address| !address.is_empty()));
     Some(Machine {
         id: reported.id?,
         name: reported.names?.first()?.trim_start_matches('/').to_owned(),
@@ -124,9 +139,15 @@ fn read(reported: ContainerSummary) -> Option<Machine> {
 pub(super) fn missing(desired: &DesiredCluster, existing: &[Machine]) -> Result<Vec<(Group, u32)>, Error> {
     let mut missing = Vec::new();
     for group in Group::ALL {
-        let taken: Vec<u32> = existing.iter().filter(|machine| machine.group == group).map(|machine| machine.number).collect();
+        let taken: Vec<u32> =
+            existing.iter().filter(|machine| machine.group == group).map(|machine| machine.number).collect();
         let lacking = usize::try_from(group.size(desired)?).unwrap_or(0).saturating_sub(taken.len());
-        missing.extend((0..MAX_GROUP_SIZE).filter(|number| !taken.contains(number)).take(lacking).map(|number| (group, number)));
+        missing.extend(
+            (0..MAX_GROUP_SIZE)
+                .filter(|number| !taken.contains(number))
+                .take(lacking)
+                .map(|number| (group, number)),
+        );
     }
     Ok(missing)
 }
@@ -135,7 +156,10 @@ pub(super) fn missing(desired: &DesiredCluster, existing: &[Machine]) -> Result<
 pub(super) async fn start_stopped(client: &Client, existing: &[Machine]) -> Result<(), Error> {
     for machine in existing.iter().filter(|machine| machine.address.is_none()) {
         if machine.missing_program {
-            return Err(Error::Refused(format!("the image {} is not a node image: it lacks the program that nodes run", machine.image)));
+            return Err(Error::Refused(format!(
+                "the image {} is not a node image: it lacks the program that nodes run",
+                machine.image
+            )));
         }
         start(client, &machine.id).await?;
     }
@@ -143,7 +167,10 @@ pub(super) async fn start_stopped(client: &Client, existing: &[Machine]) -> Resu
 }
 
 /// Returns the nodes beyond each group's size, which are those with the highest indexes.
-pub(super) fn surplus<'a>(desired: &DesiredCluster, existing: &'a [Machine]) -> Result<Vec<&'a Machine>, Error> {
+pub(super) fn surplus<'a>(
+    desired: &DesiredCluster,
+    existing: &'a [Machine],
+) -> Result<Vec<&'a Machine>, Error> {
     let mut surplus = Vec::new();
     for group in Group::ALL {
         let mut own: Vec<&Machine> = existing.iter().filter(|machine| machine.group == group).collect();
@@ -201,7 +228,9 @@ pub(super) async fn make(
         Ok(created) => start(client, &created.id).await,
         // A concurrent call is creating it; the next poll will find it.
         Err(CallError::Response(409, _)) => Ok(()),
-        Err(CallError::Response(404, message)) => Err(Error::Refused(format!("cannot create a node from the template's image: {message}"))),
+        Err(CallError::Response(404, message)) => {
+            Err(Error::Refused(format!("cannot create a node from the template's image: {message}")))
+        }
         Err(failure) => Err(failure.into()),
     }
 }
@@ -223,25 +252,37 @@ mod tests {
 
     fn machine(noun: &str, number: u32, state: &str) -> Machine {
         let reported = json!({
-            "Id": format!("{noun}{number}"), "Names": [format!("/jeroboam-x-{noun}-{number:02}")], "Image": "i", "State": state,
-            "Labels": {MACHINE: format!("{noun}/{number}")}, "NetworkSettings": {"Networks": {"n": {"IPAddress": "10.0.0.7"}}},
+            "Id": format!("{noun}{number}"),
+            "Names": [format!("/jeroboam-x-{noun}-{number:02}")],
+            "Image": "i",
+            "State": state,
+            "Labels": {MACHINE: format!("{noun}/{number}")},
+            "NetworkSettings": {"Networks": {"n": {"IPAddress": "10.0.0.7"}}},
         });
         read(serde_json::from_value(reported).unwrap()).unwrap()
     }
 
     #[test]
     fn surplus_nodes_are_the_highest_numbered_and_one_master_stays() {
-        let group = |name: &str, node_count| NodeGroup { name: name.to_owned(), node_count, ..NodeGroup::default() };
-        let desired = DesiredCluster { groups: vec![group(DEFAULT_MASTER, 0), group(DEFAULT_WORKER, 1)], ..DesiredCluster::default() };
+        let group =
+            |name: &str, node_count| NodeGroup { name: name.to_owned(), node_count, ..NodeGroup::default() };
+        let desired = DesiredCluster {
+            groups: vec![group(DEFAULT_MASTER, 0), group(DEFAULT_WORKER, 1)],
+            ..DesiredCluster::default()
+        };
         let existing = [
             machine("master", 0, "running"),
             machine("minion", 2, "running"),
             machine("minion", 0, "exited"),
             machine("minion", 1, "running"),
         ];
-        let names: Vec<&str> = surplus(&desired, &existing).unwrap().into_iter().map(|machine| machine.id.as_str()).collect();
+        let names: Vec<&str> =
+            surplus(&desired, &existing).unwrap().into_iter().map(|machine| machine.id.as_str()).collect();
         assert_eq!(names, ["minion1", "minion2"]);
-        let many = DesiredCluster { groups: vec![group(DEFAULT_WORKER, MAX_GROUP_SIZE + 1)], ..DesiredCluster::default() };
+        let many = DesiredCluster {
+            groups: vec![group(DEFAULT_WORKER, MAX_GROUP_SIZE + 1)],
+            ..DesiredCluster::default()
+        };
         assert!(surplus(&many, &existing).is_err());
     }
 

@@ -1,7 +1,9 @@
-//! Forms a swarm from node containers: the first manager initializes it, the others join, and stale nodes are removed.
+//! Forms a swarm from node containers: the first manager initializes it, the others join, and stale nodes are
+//! removed.
 //!
-//! Each step reads the engines' state first, so any owner can repeat it. The first manager is the lowest-numbered master that is in a
-//! swarm, or else the lowest-numbered master. So two owners pick the same node, and an engine in a swarm refuses to initialize another.
+//! Each step reads the engines' state first, so any owner can repeat it. The first manager is the
+//! lowest-numbered master that is in a swarm, or else the lowest-numbered master. So two owners pick the same
+//! node, and an engine in a swarm refuses to initialize another.
 
 use std::sync::Arc;
 
@@ -38,7 +40,9 @@ impl Member<'_> {
     }
 
     fn manages(&self) -> bool {
-        self.machine.group == Group::Master && self.state() == State::ACTIVE && self.swarm.control_available == Some(true)
+        self.machine.group == Group::Master
+            && self.state() == State::ACTIVE
+            && self.swarm.control_available == Some(true)
     }
 }
 
@@ -49,7 +53,9 @@ pub(super) async fn join(clients: &DockerConnector, machines: &[Machine]) -> Res
         let Some(address) = machine.address.as_deref() else { return Ok(false) };
         let client = clients.client(&endpoint(address), None)?;
         match client.docker()?.info().await.map_err(CallError::from) {
-            Ok(reported) => members.push(Member { machine, address, client, swarm: reported.swarm.unwrap_or_default() }),
+            Ok(reported) => {
+                members.push(Member { machine, address, client, swarm: reported.swarm.unwrap_or_default() })
+            }
             // The node's engine has not started yet.
             Err(CallError::Error(Error::Broken(_) | Error::Timeout(_))) => return Ok(false),
             Err(failure) => return Err(failure.into()),
@@ -88,13 +94,26 @@ async fn join_member(first: &Member<'_>, member: &Member<'_>) -> Result<bool, Er
         State::PENDING => return Ok(false),
         State::ERROR | State::LOCKED => {
             let why = member.swarm.error.clone().unwrap_or_default();
-            return Err(Error::Broken(format!("node {} failed to join the swarm: {why}", member.machine.name)));
+            return Err(Error::Broken(format!(
+                "node {} failed to join the swarm: {why}",
+                member.machine.name
+            )));
         }
         State::EMPTY | State::INACTIVE => {}
     }
-    let tokens = first.client.docker()?.inspect_swarm().await.map_err(|failure| Error::from(CallError::from(failure)))?.join_tokens;
-    let token = tokens.and_then(|tokens| if member.machine.group == Group::Master { tokens.manager } else { tokens.worker });
-    let join_token = token.ok_or_else(|| Error::Broken("the swarm manager returned no join tokens".to_owned()))?;
+    let tokens = first
+        .client
+        .docker()?
+        .inspect_swarm()
+        .await
+        .map_err(|failure| Error::from(CallError::from(failure)))?
+        .join_tokens;
+    let token =
+        tokens.and_then(
+            |tokens| if member.machine.group == Group::Master { tokens.manager } else { tokens.worker },
+        );
+    let join_token =
+        token.ok_or_else(|| Error::Broken("the swarm manager returned no join tokens".to_owned()))?;
     let spec = SwarmJoinRequest {
         listen_addr: format!("0.0.0.0:{CLUSTER_PORT}"),
         advertise_addr: Some(member.address.to_owned()),
@@ -108,8 +127,8 @@ async fn join_member(first: &Member<'_>, member: &Member<'_>) -> Result<bool, Er
     }
 }
 
-/// Removes swarm nodes that are not in `known`; names do not help, because a replacement reuses them. The swarm needs some seconds to mark
-/// a node as down. Returns whether no stale node is left.
+/// Removes swarm nodes that are not in `known`; names do not help, because a replacement reuses them. The
+/// swarm needs some seconds to mark a node as down. Returns whether no stale node is left.
 async fn remove_stale_nodes(manager: &Client, known: &[&str]) -> Result<bool, Error> {
     let docker = manager.docker()?;
     let nodes = docker.list_nodes(None).await.map_err(|failure| Error::from(CallError::from(failure)))?;

@@ -102,10 +102,16 @@ impl App {
         if self.epoch() <= mark.epoch {
             return Ok(());
         }
-        Err(Error::Refused(format!("the app {} was changed under the epoch {}, which is newer than {}", self.id, self.epoch(), mark.epoch)))
+        Err(Error::Refused(format!(
+            "the app {} was changed under the epoch {}, which is newer than {}",
+            self.id,
+            self.epoch(),
+            mark.epoch
+        )))
     }
 
-    /// Returns whether this mark may override the app's deployment: one of a former owner or of a finished operation, but not its own.
+    /// Returns whether this mark may override the app's deployment: one of a former owner or of a finished
+    /// operation, but not its own.
     pub(super) fn yields_to(&self, mark: &Mark) -> bool {
         self.epoch() < mark.epoch || (self.epoch() == mark.epoch && !self.is_of(mark))
     }
@@ -118,21 +124,26 @@ impl App {
     /// Returns the last task failure since the app was last changed.
     pub(super) fn failure(&self) -> Option<String> {
         // Versions are timestamps in one format, so they compare as strings.
-        let failure = self.last_task_failure.as_ref().filter(|failure| failure.version >= self.version_info.last_config_change_at)?;
+        let failure = self
+            .last_task_failure
+            .as_ref()
+            .filter(|failure| failure.version >= self.version_info.last_config_change_at)?;
         Some(if failure.message.is_empty() { failure.state.clone() } else { failure.message.clone() })
     }
 
     /// Returns the container's status and reason.
     ///
-    /// Marathon restarts exited tasks, but our apps have such a long backoff (see `spec`) that they count as stopped. A task that never
-    /// started is an error, and its deployment continues.
+    /// Marathon restarts exited tasks, but our apps have such a long backoff (see `spec`) that they count as
+    /// stopped. A task that never started is an error, and its deployment continues.
     fn status(&self) -> (ContainerStatus, Option<String>) {
         match (self.tasks_running > 0, self.instances, self.failure()) {
             (true, ..) => (ContainerStatus::Running, None),
             (false, 0, _) => (ContainerStatus::Stopped, None),
             (false, _, Some(failure)) if self.is_locked() => (ContainerStatus::Error, Some(failure)),
             (false, _, Some(failure)) => (ContainerStatus::Stopped, Some(failure)),
-            (false, _, None) if self.is_locked() => (ContainerStatus::Stopped, Some("not scheduled on a node yet".to_owned())),
+            (false, _, None) if self.is_locked() => {
+                (ContainerStatus::Stopped, Some("not scheduled on a node yet".to_owned()))
+            }
             (false, _, None) => (ContainerStatus::Stopped, Some("the process has exited".to_owned())),
         }
     }
@@ -154,7 +165,11 @@ impl App {
             reason,
             exit_code,
             image: self.image().unwrap_or_default(),
-            address: self.tasks.first().filter(|_| status == ContainerStatus::Running).and_then(Task::address),
+            address: self
+                .tasks
+                .first()
+                .filter(|_| status == ContainerStatus::Running)
+                .and_then(Task::address),
         })
     }
 
@@ -185,12 +200,24 @@ mod tests {
     fn app(instances: u32, running: u32, locked: bool, failure: Option<&str>) -> App {
         let id = "00000000-0000-0000-0000-000000000001";
         let mut reported = json!({
-            "id": "/a", "instances": instances, "tasksRunning": running, "versionInfo": {"lastConfigChangeAt": "2026-01-01T00:00:00.002Z"},
-            "labels": {"jeroboam.container": id, "jeroboam.cluster": id, "jeroboam.epoch": "7", "jeroboam.operation": id},
+            "id": "/a",
+            "instances": instances,
+            "tasksRunning": running,
+            "versionInfo": {"lastConfigChangeAt": "2026-01-01T00:00:00.002Z"},
+            "labels": {
+                "jeroboam.container": id,
+                "jeroboam.cluster": id,
+                "jeroboam.epoch": "7",
+                "jeroboam.operation": id,
+            },
             "deployments": if locked { json!([{"id": "d"}]) } else { json!([]) },
         });
         if let Some(version) = failure {
-            reported["lastTaskFailure"] = json!({"message": "Container exited with status 3", "state": "TASK_FAILED", "version": version});
+            reported["lastTaskFailure"] = json!({
+                "message": "Container exited with status 3",
+                "state": "TASK_FAILED",
+                "version": version,
+            });
         }
         serde_json::from_value(reported).unwrap()
     }
@@ -211,16 +238,33 @@ mod tests {
             (1, 0, false, None, Stopped, None),
         ] {
             let observed = app(instances, running, locked, failure).container().unwrap();
-            assert_eq!((observed.status, observed.exit_code), (status, exit), "{instances} {running} {locked} {failure:?}");
+            assert_eq!(
+                (observed.status, observed.exit_code),
+                (status, exit),
+                "{instances} {running} {locked} {failure:?}"
+            );
             assert_eq!(observed.reason.is_some(), instances == 1 && running == 0);
         }
     }
 
     #[test]
     fn newer_epoch_wins_and_own_deployment_continues() {
-        let mark = |epoch, operation| Mark { cluster: Default::default(), epoch, operation: uuid::Uuid::from_u128(operation).into() };
+        let mark = |epoch, operation| Mark {
+            cluster: Default::default(),
+            epoch,
+            operation: uuid::Uuid::from_u128(operation).into(),
+        };
         let app = app(0, 0, true, None);
-        assert!(app.check_epoch(&mark(6, 1)).is_err() && app.check_epoch(&mark(7, 1)).is_ok() && app.check_epoch(&mark(8, 1)).is_ok());
-        assert!(!app.yields_to(&mark(6, 1)) && !app.yields_to(&mark(7, 1)) && app.yields_to(&mark(7, 2)) && app.yields_to(&mark(8, 1)));
+        assert!(
+            app.check_epoch(&mark(6, 1)).is_err()
+                && app.check_epoch(&mark(7, 1)).is_ok()
+                && app.check_epoch(&mark(8, 1)).is_ok()
+        );
+        assert!(
+            !app.yields_to(&mark(6, 1))
+                && !app.yields_to(&mark(7, 1))
+                && app.yields_to(&mark(7, 2))
+                && app.yields_to(&mark(8, 1))
+        );
     }
 }

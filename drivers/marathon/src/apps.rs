@@ -1,11 +1,11 @@
 //! Requests to Marathon's apps API, and the handling of deployment locks.
 //!
-//! A change starts a deployment that locks the app. Other changes get 409 until it ends, unless they use `force`. We force only if the
-//! app's labels show that the deployment belongs to a former owner or a finished operation. We wait for our own, and never touch a newer
-//! owner's.
+//! A change starts a deployment that locks the app. Other changes get 409 until it ends, unless they use
+//! `force`. We force only if the app's labels show that the deployment belongs to a former owner or a
+//! finished operation. We wait for our own, and never touch a newer owner's.
 //!
-//! Marathon has no compare-and-swap, so another change can slip in between the label check and the request. Leases keep two owners from
-//! acting at once, and the next poll detects a late change.
+//! Marathon has no compare-and-swap, so another change can slip in between the label check and the request.
+//! Leases keep two owners from acting at once, and the next poll detects a late change.
 
 use std::time::Duration;
 
@@ -63,7 +63,12 @@ pub(super) async fn change(client: &Client, app: &App, mark: &Mark, body: &Value
 }
 
 /// Replaces the definition of a freshly read app; omitted fields are reset.
-pub(super) async fn redefine(client: &Client, app: &App, mark: &Mark, definition: &Value) -> Result<Outcome, Error> {
+pub(super) async fn redefine(
+    client: &Client,
+    app: &App,
+    mark: &Mark,
+    definition: &Value,
+) -> Result<Outcome, Error> {
     request(client, app, mark, (Method::PUT, "partialUpdate=false"), Some(definition)).await
 }
 
@@ -72,7 +77,13 @@ pub(super) async fn remove(client: &Client, app: &App, mark: &Mark) -> Result<Ou
     request(client, app, mark, (Method::DELETE, ""), None).await
 }
 
-async fn request(client: &Client, app: &App, mark: &Mark, (method, query): (Method, &str), body: Option<&Value>) -> Result<Outcome, Error> {
+async fn request(
+    client: &Client,
+    app: &App,
+    mark: &Mark,
+    (method, query): (Method, &str),
+    body: Option<&Value>,
+) -> Result<Outcome, Error> {
     app.check_epoch(mark)?;
     let path = format!("/v2/apps{}?{query}", app.id);
     let mut response = client.request(method.clone(), &path, body).await?;
@@ -106,7 +117,10 @@ struct Deployment {
 }
 
 /// Lists the deployments that affect a matching app. A removal's deployment outlives the app.
-pub(super) async fn deployments(client: &Client, such: impl Fn(&str) -> bool) -> Result<Vec<Identified>, Error> {
+pub(super) async fn deployments(
+    client: &Client,
+    such: impl Fn(&str) -> bool,
+) -> Result<Vec<Identified>, Error> {
     let all: Vec<Deployment> = client.show("/v2/deployments").await?.unwrap_or_default();
     let of = |one: &Deployment| one.affected_apps.iter().any(|app| such(app));
     Ok(all.into_iter().filter(of).map(|one| Identified { id: one.id }).collect())
@@ -115,5 +129,8 @@ pub(super) async fn deployments(client: &Client, such: impl Fn(&str) -> bool) ->
 /// Returns the error for deployments that outlast a call.
 pub(super) fn still_deploying(deployments: &[Identified]) -> Error {
     let ids: Vec<&str> = deployments.iter().map(|one| one.id.as_str()).collect();
-    Error::Busy { reason: format!("Marathon deployment {} is still in progress", ids.join(", ")), retry_after: RETRY_AFTER }
+    Error::Busy {
+        reason: format!("Marathon deployment {} is still in progress", ids.join(", ")),
+        retry_after: RETRY_AFTER,
+    }
 }

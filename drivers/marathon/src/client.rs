@@ -1,6 +1,7 @@
 //! The HTTP client for Marathon and the Mesos masters, and the mapping of their failures to [`Error`].
 //!
-//! Errors are classified by status code and body structure, never by message text. A 409 that lists `deployments` means a locked app.
+//! Errors are classified by status code and body structure, never by message text. A 409 that lists
+//! `deployments` means a locked app.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 /// Limits of one request; a large cluster's `/state` is long.
-const LIMITS: Limits = Limits { whole: Duration::from_secs(8), connect: Duration::from_secs(3), bytes: 16 << 20 };
+const LIMITS: Limits =
+    Limits { whole: Duration::from_secs(8), connect: Duration::from_secs(3), bytes: 16 << 20 };
 /// The most memory of a response when it is parsed.
 const MAX_PARSED: usize = 128 << 20;
 /// The most bytes that are read of an error response.
@@ -55,10 +57,22 @@ impl Client {
         // By default, a master runs on Marathon's host.
         let beside = [host(&base)];
         let given: &[String] = if hosts.is_empty() { &beside } else { hosts };
-        let masters = given.iter().map(|address| base_url(address, scheme, MASTER_PORT)).collect::<Result<Vec<_>, _>>()?;
-        let wire = HttpTransport::new(LIMITS, access.authority.as_deref().map(str::as_bytes)).map_err(transport_error)?;
+        let masters = given
+            .iter()
+            .map(|address| base_url(address, scheme, MASTER_PORT))
+            .collect::<Result<Vec<_>, _>>()?;
+        let wire = HttpTransport::new(LIMITS, access.authority.as_deref().map(str::as_bytes))
+            .map_err(transport_error)?;
         let authorization = authorization(&access.identity)?;
-        Ok(Self { address: address.to_owned(), hosts: hosts.to_vec(), access, base, masters, authorization, wire: CallerTransport(wire) })
+        Ok(Self {
+            address: address.to_owned(),
+            hosts: hosts.to_vec(),
+            access,
+            base,
+            masters,
+            authorization,
+            wire: CallerTransport(wire),
+        })
     }
 
     /// Returns the address as configured.
@@ -77,7 +91,12 @@ impl Client {
     }
 
     /// Sends a request to Marathon; any status is `Ok`. `path` is percent-encoded and starts with a slash.
-    pub(super) async fn request(&self, method: Method, path: &str, body: Option<&Value>) -> Result<HttpResponse, Error> {
+    pub(super) async fn request(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<HttpResponse, Error> {
         self.send(MARATHON, method, &format!("{}{path}", self.base), body).await
     }
 
@@ -102,8 +121,15 @@ impl Client {
         if response.status.as_u16() == 200 { read(MASTER, &response) } else { Err(refused(&response)) }
     }
 
-    async fn send(&self, service: &str, method: Method, url: &str, body: Option<&Value>) -> Result<HttpResponse, Error> {
-        let mut request = Request::builder().method(method).uri(url).header(header::ACCEPT, "application/json");
+    async fn send(
+        &self,
+        service: &str,
+        method: Method,
+        url: &str,
+        body: Option<&Value>,
+    ) -> Result<HttpResponse, Error> {
+        let mut request =
+            Request::builder().method(method).uri(url).header(header::ACCEPT, "application/json");
         if body.is_some() {
             request = request.header(header::CONTENT_TYPE, "application/json");
         }
@@ -124,7 +150,11 @@ impl Client {
 }
 
 /// Runs `call` with a timeout. `what` names the action in the error.
-pub(super) async fn with_timeout<T>(limit: Duration, what: &str, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+pub(super) async fn with_timeout<T>(
+    limit: Duration,
+    what: &str,
+    call: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
     match tokio::time::timeout(limit, call).await {
         Ok(result) => result,
         Err(_) => Err(Error::Timeout(format!("Marathon did not {what} within {} s", limit.as_secs()))),
@@ -156,7 +186,8 @@ fn message(response: &HttpResponse) -> String {
     let mut message = response.message();
     for detail in body.get("details").and_then(Value::as_array).into_iter().flatten() {
         let path = detail.get("path").and_then(Value::as_str).unwrap_or_default();
-        let errors = detail.get("errors").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
+        let errors =
+            detail.get("errors").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
         message = format!("{message}; {path}: {}", errors.collect::<Vec<_>>().join(", "));
     }
     message.chars().take(MAX_MESSAGE).collect()
@@ -164,7 +195,8 @@ fn message(response: &HttpResponse) -> String {
 
 /// Deserializes a response body.
 fn read<T: DeserializeOwned>(service: &str, response: &HttpResponse) -> Result<T, Error> {
-    serde_json::from_slice(&response.body).map_err(|error| Error::Broken(format!("invalid response from {service}: {error}")))
+    serde_json::from_slice(&response.body)
+        .map_err(|error| Error::Broken(format!("invalid response from {service}: {error}")))
 }
 
 /// Classifies a request that got no response.
@@ -178,13 +210,19 @@ fn transport_error(error: openstack_client::Error) -> Error {
     }
 }
 
-/// Completes an address such as `host`, `host:5050` or `https://host/marathon` with the default scheme and port.
+/// Completes an address such as `host`, `host:5050` or `https://host/marathon` with the default scheme and
+/// port.
 fn base_url(address: &str, scheme: &str, port: u16) -> Result<String, Error> {
-    let refused =
-        || Error::Refused(format!("invalid Marathon or Mesos address {address:?}; expected http://host:8080 or https://host:8443"));
+    let refused = || {
+        Error::Refused(format!(
+            "invalid Marathon or Mesos address {address:?}; expected http://host:8080 or https://host:8443"
+        ))
+    };
     let whole = if address.contains("://") { address.to_owned() } else { format!("{scheme}://{address}") };
     let uri: Uri = whole.trim_end_matches('/').parse().map_err(|_| refused())?;
-    let (Some(scheme @ ("http" | "https")), Some(authority), None) = (uri.scheme_str(), uri.authority(), uri.query()) else {
+    let (Some(scheme @ ("http" | "https")), Some(authority), None) =
+        (uri.scheme_str(), uri.authority(), uri.query())
+    else {
         return Err(refused());
     };
     if authority.as_str().contains('@') {
@@ -204,14 +242,19 @@ fn host(address: &str) -> String {
 fn authorization(identity: &Identity) -> Result<Option<HeaderValue>, Error> {
     let text = match identity {
         Identity::Anonymous => return Ok(None),
-        Identity::Password { user, password } => format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))),
+        Identity::Password { user, password } => {
+            format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))
+        }
         Identity::Token(token) => format!("Bearer {token}"),
         Identity::Certificate { .. } => {
-            return Err(Error::Refused("Marathon supports a password or a token, but no client certificate".to_owned()));
+            return Err(Error::Refused(
+                "Marathon supports a password or a token, but no client certificate".to_owned(),
+            ));
         }
     };
-    let mut value =
-        HeaderValue::try_from(text).map_err(|_| Error::Refused("the cluster's credentials are not valid in an HTTP header".to_owned()))?;
+    let mut value = HeaderValue::try_from(text).map_err(|_| {
+        Error::Refused("the cluster's credentials are not valid in an HTTP header".to_owned())
+    })?;
     value.set_sensitive(true);
     Ok(Some(value))
 }
@@ -248,7 +291,10 @@ mod tests {
         assert!(given.is_for("https://host", &["10.0.0.7".to_owned()], &Access::default()));
         assert!(!given.is_for("https://host", &["10.0.0.8".to_owned()], &Access::default()));
         let broken = "-----BEGIN CERTIFICATE-----\n!\n-----END CERTIFICATE-----\n".to_owned();
-        assert!(Client::new("https://host", &[], Access { authority: Some(broken), ..Access::default() }).is_err());
+        assert!(
+            Client::new("https://host", &[], Access { authority: Some(broken), ..Access::default() })
+                .is_err()
+        );
     }
 
     #[test]
@@ -262,15 +308,29 @@ mod tests {
         let class = |status| refused(&response(status, "{}")).class();
         assert_eq!(
             [401, 404, 409, 422, 500, 503, 504].map(class),
-            [Class::Refused, Class::Gone, Class::Busy, Class::Refused, Class::Broken, Class::Busy, Class::Timeout]
+            [
+                Class::Refused,
+                Class::Gone,
+                Class::Busy,
+                Class::Refused,
+                Class::Broken,
+                Class::Busy,
+                Class::Timeout
+            ]
         );
         let invalid = r#"{"message": "Object is not valid", "details": [{"path": "/instances", "errors": ["is negative"]}]}"#;
-        assert_eq!(refused(&response(422, invalid)).to_string(), "Object is not valid; /instances: is negative");
+        assert_eq!(
+            refused(&response(422, invalid)).to_string(),
+            "Object is not valid; /instances: is negative"
+        );
     }
 
     #[test]
     fn a_password_is_sent_and_not_shown() {
-        let access = Access { authority: None, identity: Identity::Password { user: "me".to_owned(), password: "planted".to_owned() } };
+        let access = Access {
+            authority: None,
+            identity: Identity::Password { user: "me".to_owned(), password: "planted".to_owned() },
+        };
         let client = Client::new("http://host", &[], access).unwrap();
         assert_eq!(client.authorization.as_ref().unwrap(), "Basic bWU6cGxhbnRlZA==");
         assert!(!format!("{client:?}").contains("planted"));

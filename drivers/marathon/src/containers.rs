@@ -51,8 +51,8 @@ enum Next {
     Failed(String),
 }
 
-/// Decides the next action. The app's labels show whether this mark has already requested the change, so it is requested once. A new owner
-/// that resumes the operation does not repeat a restart either.
+/// Decides the next action. The app's labels show whether this mark has already requested the change, so it
+/// is requested once. A new owner that resumes the operation does not repeat a restart either.
 fn next(app: &App, mark: &Mark, change: Change) -> Next {
     let asked = if change == Change::Reboot { app.is_by(mark) } else { app.is_of(mark) };
     let own = asked && app.instances == change.instances();
@@ -76,16 +76,26 @@ fn next(app: &App, mark: &Mark, change: Change) -> Next {
 }
 
 /// Returns the container, if it exists. Fails if an app with its ID lacks our labels.
-pub(super) async fn find(client: &Client, cluster: ClusterId, id: ContainerId) -> Result<Option<ObservedContainer>, Error> {
+pub(super) async fn find(
+    client: &Client,
+    cluster: ClusterId,
+    id: ContainerId,
+) -> Result<Option<ObservedContainer>, Error> {
     Ok(inspect(client, cluster, id).await?.map(|(_, observed)| observed))
 }
 
-async fn inspect(client: &Client, cluster: ClusterId, id: ContainerId) -> Result<Option<(App, ObservedContainer)>, Error> {
+async fn inspect(
+    client: &Client,
+    cluster: ClusterId,
+    id: ContainerId,
+) -> Result<Option<(App, ObservedContainer)>, Error> {
     let app_id = name::container(cluster, id);
     let Some(app) = apps::find(client, &app_id).await? else { return Ok(None) };
     match app.container().filter(|observed| observed.id == id) {
         Some(observed) => Ok(Some((app, observed))),
-        None => Err(Error::Refused(format!("Marathon app {app_id} already exists and was not created by Jeroboam"))),
+        None => Err(Error::Refused(format!(
+            "Marathon app {app_id} already exists and was not created by Jeroboam"
+        ))),
     }
 }
 
@@ -95,7 +105,11 @@ pub(super) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<Obse
     let mut observed: Vec<ObservedContainer> =
         apps.iter().filter_map(App::container).filter(|observed| observed.cluster == cluster).collect();
     if observed.len() > limit::CONTAINERS {
-        return Err(Error::Broken(format!("cannot list the cluster's {} containers: the limit is {}", observed.len(), limit::CONTAINERS)));
+        return Err(Error::Broken(format!(
+            "cannot list the cluster's {} containers: the limit is {}",
+            observed.len(),
+            limit::CONTAINERS
+        )));
     }
     observed.sort_by_key(|observed| observed.id);
     Ok(observed)
@@ -108,7 +122,8 @@ fn check_owner(mark: &Mark, observed: &ObservedContainer) -> Result<(), Error> {
     Err(Error::Refused(format!("the container {} belongs to the cluster {}", observed.id, observed.cluster)))
 }
 
-/// Creates or adopts a container. The unique app ID decides races: after a conflict, the loser adopts the winner's app.
+/// Creates or adopts a container. The unique app ID decides races: after a conflict, the loser adopts the
+/// winner's app.
 pub(super) async fn create(
     client: &Client,
     cluster: ClusterId,
@@ -137,14 +152,17 @@ pub(super) async fn create(
         }
     }
     let taken = || Error::Busy {
-        reason: format!("the app ID of container {} is in use by an app that is being created or removed", desired.id),
+        reason: format!(
+            "the app ID of container {} is in use by an app that is being created or removed",
+            desired.id
+        ),
         retry_after: RETRY_AFTER,
     };
     created.ok_or_else(taken)
 }
 
-/// Applies a state change and returns the container afterwards. If the deployment outlasts the call, it fails as busy, and a retry keeps
-/// waiting.
+/// Applies a state change and returns the container afterwards. If the deployment outlasts the call, it fails
+/// as busy, and a retry keeps waiting.
 pub(super) async fn change(
     client: &Client,
     cluster: ClusterId,
@@ -163,7 +181,8 @@ pub(super) async fn change(
             Next::Failed(reason) => return Err(Error::Refused(reason)),
             Next::Wait => {}
             Next::Request => {
-                let body = json!({"instances": change.instances(), "labels": spec::marked(&app.labels, mark)});
+                let body =
+                    json!({"instances": change.instances(), "labels": spec::marked(&app.labels, mark)});
                 if apps::change(client, &app, mark, &body).await? == Outcome::Gone {
                     return Err(gone());
                 }
@@ -177,7 +196,12 @@ pub(super) async fn change(
 }
 
 /// Removes the app and waits for its deployments to finish. A missing app is not an error.
-pub(super) async fn remove(client: &Client, cluster: ClusterId, mark: &Mark, id: ContainerId) -> Result<(), Error> {
+pub(super) async fn remove(
+    client: &Client,
+    cluster: ClusterId,
+    mark: &Mark,
+    id: ContainerId,
+) -> Result<(), Error> {
     let end = Instant::now() + limit::REMOVE.saturating_sub(LAST_REQUEST_RESERVE);
     loop {
         let deployments = match inspect(client, cluster, id).await? {
@@ -188,7 +212,8 @@ pub(super) async fn remove(client: &Client, cluster: ClusterId, mark: &Mark, id:
             }
             // The app disappears when its removal starts, but its tasks end only with the deployment.
             None => {
-                let deployments = apps::deployments(client, |app| app == name::container(cluster, id)).await?;
+                let deployments =
+                    apps::deployments(client, |app| app == name::container(cluster, id)).await?;
                 if deployments.is_empty() {
                     return Ok(());
                 }
@@ -210,8 +235,13 @@ mod tests {
 
     fn app(instances: u32, running: u32, locked: bool, epoch: u64, operation: u128) -> App {
         let inspect = json!({
-            "instances": instances, "tasksRunning": running, "deployments": if locked { json!([{"id": "d"}]) } else { json!([]) },
-            "labels": {mark::EPOCH: epoch.to_string(), mark::OPERATION: uuid::Uuid::from_u128(operation).to_string()},
+            "instances": instances,
+            "tasksRunning": running,
+            "deployments": if locked { json!([{"id": "d"}]) } else { json!([]) },
+            "labels": {
+                mark::EPOCH: epoch.to_string(),
+                mark::OPERATION: uuid::Uuid::from_u128(operation).to_string(),
+            },
         });
         serde_json::from_value(inspect).unwrap()
     }
@@ -247,9 +277,11 @@ mod tests {
     fn app_that_never_starts_reports_why() {
         let mark = Mark { cluster: Default::default(), epoch: 7, operation: uuid::Uuid::from_u128(1).into() };
         let failure = json!({
-            "instances": 1, "deployments": [{"id": "d"}],
+            "instances": 1,
+            "deployments": [{"id": "d"}],
             "labels": {mark::EPOCH: "7", mark::OPERATION: mark.operation.to_string()},
-            "lastTaskFailure": {"message": "no such image", "version": "2026"}, "versionInfo": {"lastConfigChangeAt": "2025"},
+            "lastTaskFailure": {"message": "no such image", "version": "2026"},
+            "versionInfo": {"lastConfigChangeAt": "2025"},
         });
         let app: App = serde_json::from_value(failure).unwrap();
         assert_eq!(next(&app, &mark, Change::Start), Next::Failed("no such image".to_owned()));

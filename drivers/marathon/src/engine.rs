@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use drivers_core::{
-    Connector, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Error, Mark, ObservedContainer, ObservedEngine, ObservedWorkload,
-    Progress, Provisioned, WorkloadName, cache::Cache, limit,
+    Connector, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Error, Mark, ObservedContainer,
+    ObservedEngine, ObservedWorkload, Progress, Provisioned, WorkloadName, cache::Cache, limit,
 };
 use model::id::{ClusterId, ContainerId, WorkloadId};
 
@@ -31,7 +31,8 @@ impl MesosEngine {
             Change::Stop => "stop the container",
             Change::Reboot => "restart the container",
         };
-        with_timeout(change.limit(), what, containers::change(&self.client, self.cluster, mark, id, change)).await
+        with_timeout(change.limit(), what, containers::change(&self.client, self.cluster, mark, id, change))
+            .await
     }
 }
 
@@ -50,7 +51,12 @@ impl Engine for MesosEngine {
     }
 
     async fn create(&self, mark: &Mark, container: &DesiredContainer) -> Result<ObservedContainer, Error> {
-        with_timeout(limit::CREATE, "create the container", containers::create(&self.client, self.cluster, mark, container)).await
+        with_timeout(
+            limit::CREATE,
+            "create the container",
+            containers::create(&self.client, self.cluster, mark, container),
+        )
+        .await
     }
 
     async fn start(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
@@ -66,7 +72,12 @@ impl Engine for MesosEngine {
     }
 
     async fn remove(&self, mark: &Mark, id: ContainerId) -> Result<(), Error> {
-        with_timeout(limit::REMOVE, "remove the container", containers::remove(&self.client, self.cluster, mark, id)).await
+        with_timeout(
+            limit::REMOVE,
+            "remove the container",
+            containers::remove(&self.client, self.cluster, mark, id),
+        )
+        .await
     }
 
     async fn workloads(&self, cluster: ClusterId) -> Result<Vec<ObservedWorkload>, Error> {
@@ -74,15 +85,35 @@ impl Engine for MesosEngine {
     }
 
     async fn workload(&self, id: WorkloadId, name: &WorkloadName) -> Result<Option<ObservedWorkload>, Error> {
-        with_timeout(limit::LOOK, "return the app", workloads::find(&self.client, self.cluster, id, name)).await
+        with_timeout(limit::LOOK, "return the app", workloads::find(&self.client, self.cluster, id, name))
+            .await
     }
 
-    async fn apply(&self, mark: &Mark, workload: &DesiredWorkload) -> Result<Progress<ObservedWorkload>, Error> {
-        with_timeout(limit::CHANGE, "apply the manifest", workloads::apply(&self.client, self.cluster, mark, workload)).await
+    async fn apply(
+        &self,
+        mark: &Mark,
+        workload: &DesiredWorkload,
+    ) -> Result<Progress<ObservedWorkload>, Error> {
+        with_timeout(
+            limit::CHANGE,
+            "apply the manifest",
+            workloads::apply(&self.client, self.cluster, mark, workload),
+        )
+        .await
     }
 
-    async fn withdraw(&self, mark: &Mark, id: WorkloadId, name: &WorkloadName) -> Result<Progress<()>, Error> {
-        with_timeout(limit::REMOVE, "remove the app", workloads::withdraw(&self.client, self.cluster, mark, id, name)).await
+    async fn withdraw(
+        &self,
+        mark: &Mark,
+        id: WorkloadId,
+        name: &WorkloadName,
+    ) -> Result<Progress<()>, Error> {
+        with_timeout(
+            limit::REMOVE,
+            "remove the app",
+            workloads::withdraw(&self.client, self.cluster, mark, id, name),
+        )
+        .await
     }
 }
 
@@ -94,21 +125,31 @@ pub struct MesosConnector {
 }
 
 impl MesosConnector {
-    /// A connector that uses the operator's clients of these Marathons for the clusters of the driver `marathon`, and for no others.
+    /// A connector that uses the operator's clients of these Marathons for the clusters of the driver
+    /// `marathon`, and for no others.
     pub fn new(attached: Option<&Marathon>) -> Self {
         Self { known: attached.map(Marathon::clients).unwrap_or_default(), cached: Cache::default() }
     }
 
     fn client(&self, cluster: &DesiredCluster, provisioned: &Provisioned) -> Result<Arc<Client>, Error> {
         let address = provisioned.api_address.as_deref();
-        let address = address.ok_or_else(|| Error::Broken("the address of the cluster's Marathon is not known yet".to_owned()))?;
+        let address = address.ok_or_else(|| {
+            Error::Broken("the address of the cluster's Marathon is not known yet".to_owned())
+        })?;
         let hosts = &provisioned.master_addresses;
-        let known = self.known.iter().find(|client| client.address() == address && client.hosts() == hosts.as_slice());
+        let known = self
+            .known
+            .iter()
+            .find(|client| client.address() == address && client.hosts() == hosts.as_slice());
         if let Some(client) = known.filter(|_| cluster.driver == NAME) {
             return Ok(Arc::clone(client));
         }
         let access = cluster.access.clone().unwrap_or_default();
-        self.cached.get(cluster.id, |client| client.is_for(address, hosts, &access), || Client::new(address, hosts, access.clone()))
+        self.cached.get(
+            cluster.id,
+            |client| client.is_for(address, hosts, &access),
+            || Client::new(address, hosts, access.clone()),
+        )
     }
 }
 

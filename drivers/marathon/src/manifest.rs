@@ -1,7 +1,8 @@
 //! Converts a Kubernetes manifest to a Marathon app definition.
 //!
-//! Unsupported fields are rejected by name: multiple containers, volumes, `valueFrom`, and all probes but HTTP and TCP liveness probes.
-//! Metadata other than names and labels does not affect what runs, and is dropped.
+//! Unsupported fields are rejected by name: multiple containers, volumes, `valueFrom`, and all probes but
+//! HTTP and TCP liveness probes. Metadata other than names and labels does not affect what runs, and is
+//! dropped.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +33,11 @@ pub(super) fn read(desired: &DesiredWorkload) -> Result<Wanted, Error> {
     let inner = whole.object("spec")?;
     inner.only(&["replicas", "selector", "template"])?;
     let template = inner.object("template")?;
-    let wanted = pod(&template, inner.number("replicas")?.unwrap_or(1), json!({"minimumHealthCapacity": 0.5, "maximumOverCapacity": 0.5}))?;
+    let wanted = pod(
+        &template,
+        inner.number("replicas")?.unwrap_or(1),
+        json!({"minimumHealthCapacity": 0.5, "maximumOverCapacity": 0.5}),
+    )?;
     let selector = inner.map("selector")?;
     if selector.iter().any(|(key, value)| wanted.labels.get(key) != Some(value)) {
         return Err(inner.invalid("selector", "must select the pods of its own template"));
@@ -45,7 +50,9 @@ fn pod(object: &Object<'_>, instances: u64, upgrade: Value) -> Result<Wanted, Er
     let desired = object.object("spec")?;
     desired.only(&["containers", "restartPolicy", "nodeSelector", "terminationGracePeriodSeconds"])?;
     if desired.text("restartPolicy")?.is_some_and(|policy| policy != "Always") {
-        return Err(desired.invalid("restartPolicy", "must be Always: Marathon restarts every task that exits"));
+        return Err(
+            desired.invalid("restartPolicy", "must be Always: Marathon restarts every task that exits")
+        );
     }
     let containers = desired.objects("containers")?;
     let [container] = containers.as_slice() else {
@@ -65,7 +72,17 @@ fn pod(object: &Object<'_>, instances: u64, upgrade: Value) -> Result<Wanted, Er
 }
 
 fn container(object: &Object<'_>) -> Result<Map<String, Value>, Error> {
-    object.only(&["name", "image", "command", "args", "env", "ports", "resources", "imagePullPolicy", "livenessProbe"])?;
+    object.only(&[
+        "name",
+        "image",
+        "command",
+        "args",
+        "env",
+        "ports",
+        "resources",
+        "imagePullPolicy",
+        "livenessProbe",
+    ])?;
     let image = object.text("image")?.ok_or_else(|| object.invalid("image", "is missing"))?;
     let always = object.text("imagePullPolicy")? == Some("Always");
     let mut image = json!({"image": docker::image(image)?, "forcePullImage": always});
@@ -97,7 +114,14 @@ fn probe(object: &Object<'_>) -> Result<Option<Value>, Error> {
     if object.fields.is_none() {
         return Ok(None);
     }
-    object.only(&["httpGet", "tcpSocket", "initialDelaySeconds", "periodSeconds", "timeoutSeconds", "failureThreshold"])?;
+    object.only(&[
+        "httpGet",
+        "tcpSocket",
+        "initialDelaySeconds",
+        "periodSeconds",
+        "timeoutSeconds",
+        "failureThreshold",
+    ])?;
     let http = object.object("httpGet")?;
     let tcp = object.object("tcpSocket")?;
     http.only(&["path", "port", "scheme"])?;
@@ -138,8 +162,13 @@ fn environment(objects: &[Object<'_>]) -> Result<Map<String, Value>, Error> {
 
 fn port(object: &Object<'_>) -> Result<Value, Error> {
     object.only(&["name", "containerPort", "hostPort", "protocol"])?;
-    let number = object.port("containerPort")?.ok_or_else(|| object.invalid("containerPort", "is missing"))?;
-    let mut mapping = json!({"containerPort": number, "hostPort": object.port("hostPort")?.unwrap_or(0), "protocol": object.protocol()?});
+    let number =
+        object.port("containerPort")?.ok_or_else(|| object.invalid("containerPort", "is missing"))?;
+    let mut mapping = json!({
+        "containerPort": number,
+        "hostPort": object.port("hostPort")?.unwrap_or(0),
+        "protocol": object.protocol()?,
+    });
     if let Some(name) = object.text("name")? {
         mapping["name"] = name.into();
     }
@@ -244,7 +273,9 @@ impl<'a> Object<'a> {
     }
 
     fn texts(&self, key: &str) -> Result<Vec<String>, Error> {
-        let text = |value: &Value| value.as_str().map(str::to_owned).ok_or_else(|| self.invalid(key, "must be a list of strings"));
+        let text = |value: &Value| {
+            value.as_str().map(str::to_owned).ok_or_else(|| self.invalid(key, "must be a list of strings"))
+        };
         self.list(key)?.iter().map(text).collect()
     }
 
@@ -257,7 +288,8 @@ impl<'a> Object<'a> {
     /// Reads a port number.
     pub(super) fn port(&self, key: &str) -> Result<Option<u16>, Error> {
         let port = |number: u64| u16::try_from(number).ok().filter(|port| *port > 0);
-        let port = |number: u64| port(number).ok_or_else(|| self.invalid(key, "must be a port, from 1 to 65535"));
+        let port =
+            |number: u64| port(number).ok_or_else(|| self.invalid(key, "must be a port, from 1 to 65535"));
         self.number(key)?.map(port).transpose()
     }
 
@@ -285,7 +317,9 @@ impl<'a> Object<'a> {
             Value::Number(number) => quantity(&number.to_string()),
             value => quantity(value.as_str()?),
         };
-        let read = |value: &Value| read(value).ok_or_else(|| self.invalid(key, "must be an amount, such as 500m or 64Mi"));
+        let read = |value: &Value| {
+            read(value).ok_or_else(|| self.invalid(key, "must be an amount, such as 500m or 64Mi"))
+        };
         self.get(key).map(read).transpose()
     }
 }
@@ -302,33 +336,62 @@ mod tests {
     }
 
     fn pod_of(container: Value) -> Result<Wanted, Error> {
-        read(&desired(WorkloadKind::Pod, json!({"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [container]}})))
+        read(&desired(
+            WorkloadKind::Pod,
+            json!({"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [container]}}),
+        ))
     }
 
     #[test]
     fn a_pod_of_one_container_is_an_app() {
         let wanted = pod_of(json!({
-            "name": "web", "image": "nginx", "command": ["run", "a"], "args": ["b"], "env": [{"name": "K", "value": "v"}],
-            "ports": [{"name": "http", "containerPort": 80}], "resources": {"limits": {"cpu": "500m", "memory": "64Mi"}},
+            "name": "web",
+            "image": "nginx",
+            "command": ["run", "a"],
+            "args": ["b"],
+            "env": [{"name": "K", "value": "v"}],
+            "ports": [{"name": "http", "containerPort": 80}],
+            "resources": {"limits": {"cpu": "500m", "memory": "64Mi"}},
         }));
         let Wanted { instances, labels, body } = wanted.unwrap();
         assert_eq!((instances, labels), (1, [("app".to_owned(), "web".to_owned())].into()));
-        assert_eq!((&body["cpus"], &body["mem"], &body["args"]), (&json!(0.5), &json!(64), &json!(["a", "b"])));
+        assert_eq!(
+            (&body["cpus"], &body["mem"], &body["args"]),
+            (&json!(0.5), &json!(64), &json!(["a", "b"]))
+        );
         let mapping = json!({"containerPort": 80, "hostPort": 0, "protocol": "tcp", "name": "http"});
-        let docker = json!({"image": "nginx:latest", "forcePullImage": false, "parameters": [{"key": "entrypoint", "value": "run"}]});
+        let docker = json!({
+            "image": "nginx:latest",
+            "forcePullImage": false,
+            "parameters": [{"key": "entrypoint", "value": "run"}],
+        });
         assert_eq!(body["container"], json!({"type": "DOCKER", "docker": docker, "portMappings": [mapping]}));
     }
 
     #[test]
     fn liveness_probe_becomes_one_health_check() {
-        let of = |probe: Value| pod_of(json!({"image": "i", "livenessProbe": probe})).map(|wanted| wanted.body["healthChecks"][0].clone());
+        let of = |probe: Value| {
+            pod_of(json!({"image": "i", "livenessProbe": probe}))
+                .map(|wanted| wanted.body["healthChecks"][0].clone())
+        };
         let check = of(json!({"httpGet": {"path": "/well", "port": 80}, "periodSeconds": 5})).unwrap();
-        assert_eq!((&check["protocol"], &check["path"], &check["intervalSeconds"]), (&json!("MESOS_HTTP"), &json!("/well"), &json!(5)));
+        assert_eq!(
+            (&check["protocol"], &check["path"], &check["intervalSeconds"]),
+            (&json!("MESOS_HTTP"), &json!("/well"), &json!(5))
+        );
         assert_eq!(of(json!({"tcpSocket": {"port": 80}})).unwrap()["protocol"], "MESOS_TCP");
-        for bad in [json!({}), json!({"exec": {}}), json!({"httpGet": {"port": 80}, "tcpSocket": {"port": 80}}), json!({"tcpSocket": {}})] {
+        for bad in [
+            json!({}),
+            json!({"exec": {}}),
+            json!({"httpGet": {"port": 80}, "tcpSocket": {"port": 80}}),
+            json!({"tcpSocket": {}}),
+        ] {
             assert!(of(bad.clone()).is_err(), "{bad}");
         }
-        assert_eq!(pod_of(json!({"image": "i", "readinessProbe": null})).unwrap().body.get("healthChecks"), None);
+        assert_eq!(
+            pod_of(json!({"image": "i", "readinessProbe": null})).unwrap().body.get("healthChecks"),
+            None
+        );
     }
 
     #[test]
@@ -350,7 +413,8 @@ mod tests {
     #[test]
     fn a_controller_keeps_pods_of_its_own_template() {
         let of = |selector: Value| {
-            let template = json!({"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"image": "i"}]}});
+            let template =
+                json!({"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"image": "i"}]}});
             read(&desired(
                 WorkloadKind::ReplicationController,
                 json!({"spec": {"replicas": 20, "selector": selector, "template": template}}),

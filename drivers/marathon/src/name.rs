@@ -1,7 +1,7 @@
 //! App IDs, derived from our IDs and from manifest names.
 //!
-//! App IDs are unique, and allow lower case, digits, dashes and dots between slashes, so UUIDs and Kubernetes names fit unchanged. All apps
-//! of a cluster are in one Marathon group.
+//! App IDs are unique, and allow lower case, digits, dashes and dots between slashes, so UUIDs and Kubernetes
+//! names fit unchanged. All apps of a cluster are in one Marathon group.
 
 use drivers_core::WorkloadName;
 use model::{
@@ -64,7 +64,8 @@ fn read<'a>(mut parts: impl Iterator<Item = &'a str>, app: &str) -> Option<Workl
 /// Returns whether `part` is a valid segment of an app ID.
 pub(super) fn is_valid(part: &str) -> bool {
     let known = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-' || byte == b'.';
-    let edge = |byte: Option<&u8>| byte.is_some_and(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
+    let edge =
+        |byte: Option<&u8>| byte.is_some_and(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
     let bytes = part.as_bytes();
     part.len() <= 253 && bytes.iter().copied().all(known) && edge(bytes.first()) && edge(bytes.last())
 }
@@ -90,7 +91,11 @@ mod tests {
             assert_eq!((of_record(&record), of_work(&record)), (Some(name.clone()), None));
             assert_eq!((of_record(&work), of_work(&work)), (None, Some(name)));
         }
-        for foreign in [container(ClusterId::default(), ContainerId::default()), "/web".to_owned(), "/jeroboam/c/pod/a/b/c".to_owned()] {
+        for foreign in [
+            container(ClusterId::default(), ContainerId::default()),
+            "/web".to_owned(),
+            "/jeroboam/c/pod/a/b/c".to_owned(),
+        ] {
             assert_eq!((of_record(&foreign), of_work(&foreign)), (None, None), "{foreign}");
         }
     }

@@ -50,7 +50,9 @@ struct Resources {
 /// Returns the versions, the health and the nodes.
 pub(super) async fn look(client: &Client) -> Result<ObservedEngine, Error> {
     let info: Option<Info> = client.show("/v2/info").await?;
-    let info = info.ok_or_else(|| Error::Broken("the endpoint is not a Marathon server: /v2/info was not found".to_owned()))?;
+    let info = info.ok_or_else(|| {
+        Error::Broken("the endpoint is not a Marathon server: /v2/info was not found".to_owned())
+    })?;
     let state = leading(client).await?;
     observed(info.version, state).bounded()
 }
@@ -73,7 +75,8 @@ fn observed(version: Option<String>, state: State) -> ObservedEngine {
     let mut nodes: Vec<ObservedNode> = state.slaves.into_iter().chain(lost).map(node).collect();
     nodes.sort_by(|a, b| (&a.name, &a.external_id).cmp(&(&b.name, &b.external_id)));
     let word = |ready: bool| if ready { "True" } else { "False" }.to_owned();
-    let mut health_reason: BTreeMap<String, String> = nodes.iter().map(|node| (format!("{}.Ready", node.name), word(node.ready))).collect();
+    let mut health_reason: BTreeMap<String, String> =
+        nodes.iter().map(|node| (format!("{}.Ready", node.name), word(node.ready))).collect();
     health_reason.insert("api".to_owned(), "ok".to_owned());
     let healthy = !nodes.is_empty() && nodes.iter().all(|node| node.ready);
     ObservedEngine {
@@ -86,7 +89,8 @@ fn observed(version: Option<String>, state: State) -> ObservedEngine {
 }
 
 fn node(agent: Agent) -> ObservedNode {
-    let address = agent.pid.split_once('@').and_then(|(_, at)| at.rsplit_once(':')).map(|(host, _)| host.to_owned());
+    let address =
+        agent.pid.split_once('@').and_then(|(_, at)| at.rsplit_once(':')).map(|(host, _)| host.to_owned());
     ObservedNode {
         external_id: agent.id,
         name: agent.hostname,
@@ -115,8 +119,13 @@ mod tests {
     #[test]
     fn agents_map_to_nodes_and_lost_ones_are_unhealthy() {
         let agent = |id: &str, active: bool| {
-            json!({"id": id, "hostname": format!("host-{id}"), "pid": format!("slave(1)@10.0.0.{id}:5051"), "active": active,
-                "resources": {"cpus": 3.9, "mem": 1024.0, "ports": "[1-2]"}})
+            json!({
+                "id": id,
+                "hostname": format!("host-{id}"),
+                "pid": format!("slave(1)@10.0.0.{id}:5051"),
+                "active": active,
+                "resources": {"cpus": 3.9, "mem": 1024.0, "ports": "[1-2]"},
+            })
         };
         let state = json!({"version": "1.11.0", "pid": "master@a:5050", "leader": "master@a:5050",
             "slaves": [agent("2", true), agent("1", true)], "recovered_slaves": [agent("3", true)]});
@@ -124,7 +133,10 @@ mod tests {
         let nodes: Vec<_> = observed.nodes.iter().map(|node| (node.name.as_str(), node.ready)).collect();
         assert_eq!(nodes, [("host-1", true), ("host-2", true), ("host-3", false)]);
         let first = observed.nodes.first().unwrap();
-        assert_eq!((first.address.as_deref(), first.processors, first.memory_bytes), (Some("10.0.0.1"), 3, 1 << 30));
+        assert_eq!(
+            (first.address.as_deref(), first.processors, first.memory_bytes),
+            (Some("10.0.0.1"), 3, 1 << 30)
+        );
         assert_eq!(
             (observed.health, observed.health_reason.get("host-3.Ready").map(String::as_str)),
             (Some(Health::Unhealthy), Some("False"))

@@ -1,16 +1,20 @@
 //! The `marathon` provisioner: clusters on an existing, externally managed Marathon.
 //!
-//! A cluster is an app group named after its ID. Its nodes are the Mesos agents, whatever node counts were requested. The label `attach_to`
-//! on a template or cluster selects one of the configured servers, and is optional if there is only one. IDs and labels separate clusters,
-//! but do not isolate untrusted tenants.
+//! A cluster is an app group named after its ID. Its nodes are the Mesos agents, whatever node counts were
+//! requested. The label `attach_to` on a template or cluster selects one of the configured servers, and is
+//! optional if there is only one. IDs and labels separate clusters, but do not isolate untrusted tenants.
 //!
-//! Provisioning creates only the cluster's record, a labelled app without instances. It is deleted last, when no other app or deployment of
-//! the cluster is left. An app with that ID but without our labels is never adopted or deleted.
+//! Provisioning creates only the cluster's record, a labelled app without instances. It is deleted last, when
+//! no other app or deployment of the cluster is left. An app with that ID but without our labels is never
+//! adopted or deleted.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use drivers_core::{Access, DesiredCluster, Error, Mark, Phase, Progress, Provisioned, Provisioner, TaggedResource, limit, mark};
+use drivers_core::{
+    Access, DesiredCluster, Error, Mark, Phase, Progress, Provisioned, Provisioner, TaggedResource, limit,
+    mark,
+};
 use model::id::ClusterId;
 use serde_json::json;
 
@@ -94,10 +98,14 @@ impl Marathon {
         let mut all = self.servers.values();
         match (named, all.next(), all.next()) {
             (Some(name), ..) => self.servers.get(name).ok_or_else(|| {
-                Error::Refused(format!("label {LABEL} names the unknown server {name:?}; use one from drivers.marathon.servers"))
+                Error::Refused(format!(
+                    "label {LABEL} names the unknown server {name:?}; use one from drivers.marathon.servers"
+                ))
             }),
             (None, Some(only), None) => Ok(only),
-            (None, ..) => Err(Error::Refused(format!("set the label {LABEL} to one of the servers in drivers.marathon.servers"))),
+            (None, ..) => Err(Error::Refused(format!(
+                "set the label {LABEL} to one of the servers in drivers.marathon.servers"
+            ))),
         }
     }
 
@@ -111,14 +119,20 @@ impl Marathon {
         let client = self.server(cluster)?;
         let id = name::cluster(cluster.id);
         let record = json!({
-            "id": id, "instances": 0, "cmd": "true", "cpus": spec::PROCESSORS, "mem": spec::MIN_MEMORY_MIB, "labels": spec::labels(mark),
+            "id": id,
+            "instances": 0,
+            "cmd": "true",
+            "cpus": spec::PROCESSORS,
+            "mem": spec::MIN_MEMORY_MIB,
+            "labels": spec::labels(mark),
         });
         for _ in 0..MAX_ATTEMPTS {
             match apps::find(client, &id).await? {
                 Some(app) if is_of(&app, cluster.id) => return Ok(Progress::Done(provisioned(client, &app))),
                 Some(_) => {
                     return Err(Error::Refused(format!(
-                        "Marathon app {id} already exists and does not belong to this cluster; it is left alone"
+                        "Marathon app {id} already exists and does not belong to this cluster; it is left \
+                         alone"
                     )));
                 }
                 None => {}
@@ -198,7 +212,9 @@ impl Provisioner for Marathon {
 
     async fn update(&self, _mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         let found = self.look(cluster).await?;
-        found.map(Progress::Done).ok_or_else(|| Error::Gone(format!("Marathon has no record of the cluster {}", cluster.id)))
+        found
+            .map(Progress::Done)
+            .ok_or_else(|| Error::Gone(format!("Marathon has no record of the cluster {}", cluster.id)))
     }
 
     async fn delete(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
@@ -215,7 +231,9 @@ mod tests {
     use super::*;
 
     fn marathons(names: &[&str]) -> Marathon {
-        let server = |name: &&str| ((*name).to_owned(), Server { address: format!("http://{name}:8080"), ..Server::default() });
+        let server = |name: &&str| {
+            ((*name).to_owned(), Server { address: format!("http://{name}:8080"), ..Server::default() })
+        };
         Marathon::new(Settings { servers: names.iter().map(server).collect() }).unwrap()
     }
 
@@ -226,7 +244,8 @@ mod tests {
             desired.template.labels.extend(name.map(|name| (LABEL.to_owned(), name.to_owned())));
             desired
         };
-        let address = |all: &Marathon, name| all.server(&named(name)).map(|client| client.address().to_owned()).ok();
+        let address =
+            |all: &Marathon, name| all.server(&named(name)).map(|client| client.address().to_owned()).ok();
         assert_eq!(address(&marathons(&["a"]), None).as_deref(), Some("http://a:8080"));
         let two = marathons(&["a", "b"]);
         assert_eq!(address(&two, Some("b")).as_deref(), Some("http://b:8080"));

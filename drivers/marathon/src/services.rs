@@ -1,8 +1,8 @@
 //! Kubernetes services as Marathon service ports.
 //!
-//! Marathon has no services, only a `servicePort` by which load balancers find an app's port. So a service is just a record whose label
-//! holds its selector and ports. Each selected app gets these as port mappings, labelled with the service's name. Changing the mappings
-//! restarts the app's tasks.
+//! Marathon has no services, only a `servicePort` by which load balancers find an app's port. So a service is
+//! just a record whose label holds its selector and ports. Each selected app gets these as port mappings,
+//! labelled with the service's name. Changing the mappings restarts the app's tasks.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,8 @@ use serde_json::{Map, Value, json};
 
 use super::{app::App, manifest::Object, name};
 
-/// On a record, the label with the service's definition. On a port mapping, the label with the service's name.
+/// On a record, the label with the service's definition. On a port mapping, the label with the service's
+/// name.
 pub(super) const SERVICE: &str = "jeroboam.service";
 /// The label that holds an app's pod labels, for selectors.
 pub(super) const SELECTED: &str = "jeroboam.labels";
@@ -37,7 +38,10 @@ pub(super) fn read(desired: &DesiredWorkload) -> Result<Service, Error> {
     let inner = Object::of(Some(&desired.manifest), "the manifest")?.object("spec")?;
     inner.only(&["selector", "ports", "type"])?;
     if inner.text("type")?.is_some_and(|kind| kind != "ClusterIP") {
-        return Err(inner.invalid("type", "must be ClusterIP: Marathon provides only a service port for external load balancers"));
+        return Err(inner.invalid(
+            "type",
+            "must be ClusterIP: Marathon provides only a service port for external load balancers",
+        ));
     }
     let selector = inner.map("selector")?;
     let ports = inner.objects("ports")?.iter().map(port).collect::<Result<Vec<_>, _>>()?;
@@ -97,12 +101,15 @@ impl Service {
     /// Returns the service's port mappings for an app whose own mappings are `own`.
     fn mappings(&self, name: &str, own: &[Value]) -> Vec<Value> {
         let target = |port: &Port| match &port.target {
-            Value::String(name) => own.iter().find(|mapping| mapping["name"] == **name)?.get("containerPort").cloned(),
+            Value::String(name) => {
+                own.iter().find(|mapping| mapping["name"] == **name)?.get("containerPort").cloned()
+            }
             number => Some(number.clone()),
         };
         let mapping = |port: &Port| {
             let labels = json!({SERVICE: name});
-            let mapping = json!({"hostPort": 0, "servicePort": port.port, "protocol": port.protocol, "labels": labels});
+            let mapping =
+                json!({"hostPort": 0, "servicePort": port.port, "protocol": port.protocol, "labels": labels});
             let mut mapping = mapping.as_object().cloned().unwrap_or_default();
             mapping.insert("containerPort".to_owned(), target(port)?);
             Some(Value::Object(mapping))
@@ -112,7 +119,10 @@ impl Service {
 }
 
 /// Returns an app's own port mappings followed by those of `services`.
-pub(super) fn mappings<'a>(own: &[Value], services: impl Iterator<Item = (&'a String, &'a Service)>) -> Vec<Value> {
+pub(super) fn mappings<'a>(
+    own: &[Value],
+    services: impl Iterator<Item = (&'a String, &'a Service)>,
+) -> Vec<Value> {
     let mut all = own.to_vec();
     all.extend(services.flat_map(|(name, service)| service.mappings(name, own)));
     all
@@ -123,13 +133,17 @@ fn service_of(mapping: &Value) -> Option<&str> {
     mapping.get("labels")?.get(SERVICE)?.as_str()
 }
 
-/// Returns the update that gives an app exactly the ports of the services that select it, or `None` if it has them.
+/// Returns the update that gives an app exactly the ports of the services that select it, or `None` if it has
+/// them.
 pub(super) fn missing(app: &App, services: &BTreeMap<String, (&App, Service)>) -> Option<Value> {
     let labels = labels(app)?;
     let mut container = app.container.clone()?;
     let reported = ports(&container);
     let own: Vec<Value> = reported.iter().filter(|mapping| service_of(mapping).is_none()).cloned().collect();
-    let wanted = services.iter().filter(|(_, (_, service))| service.selects(&labels)).map(|(name, (_, service))| (name, service));
+    let wanted = services
+        .iter()
+        .filter(|(_, (_, service))| service.selects(&labels))
+        .map(|(name, (_, service))| (name, service));
     let wanted = mappings(&own, wanted);
     if same(&reported, &wanted) {
         return None;
@@ -147,7 +161,8 @@ pub(super) fn ports(container: &Value) -> Vec<Value> {
 pub(super) fn same(reported: &[Value], wanted: &[Value]) -> bool {
     let key = |mapping: &Value| {
         let of = |key: &str| mapping.get(key).cloned().unwrap_or_default();
-        service_of(mapping).map(|service| (service.to_owned(), of("containerPort"), of("servicePort"), of("protocol")))
+        service_of(mapping)
+            .map(|service| (service.to_owned(), of("containerPort"), of("servicePort"), of("protocol")))
     };
     let keys = |mappings: &[Value]| mappings.iter().filter_map(key).collect::<Vec<_>>();
     keys(reported) == keys(wanted)
@@ -179,26 +194,40 @@ mod tests {
     use super::*;
 
     fn service(desired: Value) -> Result<Service, Error> {
-        let name = WorkloadName { kind: WorkloadKind::Service, namespace: "default".to_owned(), name: "web".to_owned() };
+        let name = WorkloadName {
+            kind: WorkloadKind::Service,
+            namespace: "default".to_owned(),
+            name: "web".to_owned(),
+        };
         read(&DesiredWorkload { id: Default::default(), name, manifest: json!({ "spec": desired }) })
     }
 
     fn pod(mappings: Value) -> App {
         let labels = json!({SELECTED: r#"{"app":"web"}"#});
-        serde_json::from_value(json!({"id": "/x", "labels": labels, "container": {"portMappings": mappings}})).unwrap()
+        serde_json::from_value(json!({"id": "/x", "labels": labels, "container": {"portMappings": mappings}}))
+            .unwrap()
     }
 
     #[test]
     fn selected_apps_gain_and_lose_service_ports() {
-        let web = service(json!({"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": "http"}, {"port": 443}]})).unwrap();
+        let web = service(
+            json!({"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": "http"}, {"port": 443}]}),
+        )
+        .unwrap();
         let own = json!({"containerPort": 8080, "name": "http", "servicePort": 10001});
         let record = App::default();
         let app = pod(json!([own]));
         let services = |service: &Service| BTreeMap::from([("web".to_owned(), (&record, service.clone()))]);
         let change = missing(&app, &services(&web)).unwrap();
         let mappings = ports(&change["container"]);
-        let reported: Vec<_> = mappings.iter().map(|mapping| (mapping["containerPort"].clone(), mapping["servicePort"].clone())).collect();
-        assert_eq!(reported, [(json!(8080), json!(10001)), (json!(8080), json!(80)), (json!(443), json!(443))]);
+        let reported: Vec<_> = mappings
+            .iter()
+            .map(|mapping| (mapping["containerPort"].clone(), mapping["servicePort"].clone()))
+            .collect();
+        assert_eq!(
+            reported,
+            [(json!(8080), json!(10001)), (json!(8080), json!(80)), (json!(443), json!(443))]
+        );
         let given = pod(mappings.into());
         assert_eq!(missing(&given, &services(&web)), None);
         let back = missing(&given, &BTreeMap::new()).unwrap();

@@ -1,7 +1,8 @@
 //! Converts a container spec to a Marathon app definition.
 //!
-//! On every engine a container runs once per start, but Marathon restarts exited tasks. So the app has a backoff of [`RESTART_DELAY_S`]. An
-//! explicit start does not wait for it, because changing the app resets the backoff.
+//! On every engine a container runs once per start, but Marathon restarts exited tasks. So the app has a
+//! backoff of [`RESTART_DELAY_S`]. An explicit start does not wait for it, because changing the app resets
+//! the backoff.
 //!
 //! Mesos requires a memory limit, which defaults to [`MEMORY_MIB`].
 
@@ -25,7 +26,8 @@ pub(super) fn container(id: &str, mark: &Mark, desired: &DesiredContainer) -> Re
     let spec = &desired.spec;
     if !spec.volumes.is_empty() {
         return Err(Error::Refused(
-            "container volumes are not supported on Marathon; omit them, or use a cluster with the COE swarm".to_owned(),
+            "container volumes are not supported on Marathon; omit them, or use a cluster with the COE swarm"
+                .to_owned(),
         ));
     }
     let memory = spec.memory.as_deref().map(docker::bytes).transpose()?;
@@ -62,7 +64,8 @@ pub(super) fn labels(mark: &Mark) -> Map<String, Value> {
 
 /// Returns `labels` with the mark replaced.
 pub(super) fn marked(labels: &BTreeMap<String, String>, mark: &Mark) -> Map<String, Value> {
-    let mut marked: Map<String, Value> = labels.iter().map(|(key, value)| (key.clone(), Value::from(value.clone()))).collect();
+    let mut marked: Map<String, Value> =
+        labels.iter().map(|(key, value)| (key.clone(), Value::from(value.clone()))).collect();
     marked.extend(self::labels(mark));
     marked
 }
@@ -73,7 +76,9 @@ pub(super) fn mib(bytes: u64) -> u64 {
 }
 
 fn environment(spec: &BTreeMap<String, String>) -> Result<Map<String, Value>, Error> {
-    let variable = |(key, value): (&String, &String)| docker::variable(key, value).map(|()| (key.clone(), Value::from(value.clone())));
+    let variable = |(key, value): (&String, &String)| {
+        docker::variable(key, value).map(|()| (key.clone(), Value::from(value.clone())))
+    };
     spec.iter().map(variable).collect()
 }
 
@@ -95,13 +100,25 @@ mod tests {
             ..ContainerSpec::default()
         };
         let app = container("/x", &mark, &DesiredContainer { spec, ..DesiredContainer::default() }).unwrap();
-        assert_eq!((&app["instances"], &app["mem"], &app["args"]), (&json!(0), &json!(MIN_MEMORY_MIB), &json!(["sh", "-c", "a  b"])));
-        assert_eq!((&app["env"], &app["container"]["docker"]["image"]), (&json!({"K": "v=w"}), &json!("busybox:latest")));
-        assert_eq!((&app["labels"]["jeroboam.epoch"], &app["labels"]["jeroboam.name"]), (&json!("7"), &json!("my own")));
+        assert_eq!(
+            (&app["instances"], &app["mem"], &app["args"]),
+            (&json!(0), &json!(MIN_MEMORY_MIB), &json!(["sh", "-c", "a  b"]))
+        );
+        assert_eq!(
+            (&app["env"], &app["container"]["docker"]["image"]),
+            (&json!({"K": "v=w"}), &json!("busybox:latest"))
+        );
+        assert_eq!(
+            (&app["labels"]["jeroboam.epoch"], &app["labels"]["jeroboam.name"]),
+            (&json!("7"), &json!("my own"))
+        );
         let silent = container(
             "/x",
             &mark,
-            &DesiredContainer { spec: ContainerSpec { image: "i".to_owned(), ..Default::default() }, ..Default::default() },
+            &DesiredContainer {
+                spec: ContainerSpec { image: "i".to_owned(), ..Default::default() },
+                ..Default::default()
+            },
         );
         assert_eq!(silent.unwrap().get("args"), None, "the image's own program runs");
     }
@@ -111,7 +128,8 @@ mod tests {
         let mark = Mark { cluster: Default::default(), epoch: 7, operation: Default::default() };
         let volumes = vec![Volume { mount_path: "/data".to_owned(), ..Volume::default() }];
         let spec = ContainerSpec { image: "i".to_owned(), volumes, ..ContainerSpec::default() };
-        let refused = container("/x", &mark, &DesiredContainer { spec, ..DesiredContainer::default() }).unwrap_err();
+        let refused =
+            container("/x", &mark, &DesiredContainer { spec, ..DesiredContainer::default() }).unwrap_err();
         assert!(matches!(&refused, Error::Refused(words) if words.contains("swarm")), "{refused:?}");
     }
 }

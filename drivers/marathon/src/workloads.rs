@@ -1,8 +1,9 @@
 //! Lists, applies and deletes pods, replication controllers and services.
 //!
-//! A workload's record is an app without instances, labelled with its IDs and epoch. It is created first, updated first and deleted last,
-//! so that a partial workload is always found and a stale owner is rejected. A second app runs the pods. Its label holds a digest of its
-//! definition without the instance count and the service ports. Those are compared separately, because scaling restarts no tasks.
+//! A workload's record is an app without instances, labelled with its IDs and epoch. It is created first,
+//! updated first and deleted last, so that a partial workload is always found and a stale owner is rejected.
+//! A second app runs the pods. Its label holds a digest of its definition without the instance count and the
+//! service ports. Those are compared separately, because scaling restarts no tasks.
 
 use std::time::Duration;
 
@@ -39,10 +40,17 @@ fn working<T>() -> Progress<T> {
 /// Lists a cluster's workloads, ordered by ID.
 pub(super) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<ObservedWorkload>, Error> {
     let apps = apps::of_cluster(client, cluster).await?;
-    let mut observed: Vec<ObservedWorkload> =
-        apps.iter().filter_map(|app| observed(app, &apps)).filter(|observed| observed.cluster == cluster).collect();
+    let mut observed: Vec<ObservedWorkload> = apps
+        .iter()
+        .filter_map(|app| observed(app, &apps))
+        .filter(|observed| observed.cluster == cluster)
+        .collect();
     if observed.len() > limit::WORKLOADS {
-        return Err(Error::Broken(format!("cannot list the cluster's {} workloads: the limit is {}", observed.len(), limit::WORKLOADS)));
+        return Err(Error::Broken(format!(
+            "cannot list the cluster's {} workloads: the limit is {}",
+            observed.len(),
+            limit::WORKLOADS
+        )));
     }
     observed.sort_by_key(|observed| observed.id);
     Ok(observed)
@@ -67,7 +75,9 @@ pub(super) async fn apply(
 ) -> Result<Progress<ObservedWorkload>, Error> {
     for part in [&desired.name.namespace, &desired.name.name] {
         if !name::is_valid(part) {
-            return Err(Error::Refused(format!("{part:?} is not valid in a Marathon app ID; use lower-case letters, digits, '-' and '.'")));
+            return Err(Error::Refused(format!(
+                "{part:?} is not valid in a Marathon app ID; use lower-case letters, digits, '-' and '.'"
+            )));
         }
     }
     let wanted = match desired.name.kind {
@@ -77,15 +87,23 @@ pub(super) async fn apply(
     let labels = record(mark, desired, &wanted);
     let id = name::record(cluster, &desired.name);
     let Some(app) = apps::find(client, &id).await? else {
-        let definition =
-            json!({"id": id, "instances": 0, "cmd": "true", "cpus": spec::PROCESSORS, "mem": spec::MIN_MEMORY_MIB, "labels": labels});
+        let definition = json!({
+            "id": id,
+            "instances": 0,
+            "cmd": "true",
+            "cpus": spec::PROCESSORS,
+            "mem": spec::MIN_MEMORY_MIB,
+            "labels": labels,
+        });
         // After a conflict, the next call finds the existing record.
         apps::create(client, &definition).await?;
         return Ok(working());
     };
     check_owner(&app, mark, desired.id)?;
     app.check_epoch(mark)?;
-    if app.labels.len() != labels.len() || labels.iter().any(|(key, value)| app.labels.get(key).map(String::as_str) != value.as_str()) {
+    if app.labels.len() != labels.len()
+        || labels.iter().any(|(key, value)| app.labels.get(key).map(String::as_str) != value.as_str())
+    {
         apps::change(client, &app, mark, &json!({ "labels": labels })).await?;
         return Ok(working());
     }
@@ -97,7 +115,8 @@ pub(super) async fn apply(
     if in_progress || app.is_locked() {
         return Ok(working());
     }
-    let observed = observed(&app, &apps).ok_or_else(|| Error::Broken(format!("the labels of the app {id} cannot be read")))?;
+    let observed = observed(&app, &apps)
+        .ok_or_else(|| Error::Broken(format!("the labels of the app {id} cannot be read")))?;
     Ok(Progress::Done(observed))
 }
 
@@ -116,13 +135,25 @@ fn check_owner(app: &App, mark: &Mark, id: WorkloadId) -> Result<(), Error> {
     if app.label(mark::WORKLOAD) == Some(id) && app.label(mark::CLUSTER) == Some(mark.cluster) {
         return Ok(());
     }
-    Err(Error::Refused(format!("Marathon app {} already exists and does not belong to this workload; it is left alone", app.id)))
+    Err(Error::Refused(format!(
+        "Marathon app {} already exists and does not belong to this workload; it is left alone",
+        app.id
+    )))
 }
 
 /// Builds an app's definition, with its labels and service ports.
-fn definition(cluster: ClusterId, mark: &Mark, desired: &DesiredWorkload, wanted: &manifest::Wanted, apps: &[App]) -> Map<String, Value> {
+fn definition(
+    cluster: ClusterId,
+    mark: &Mark,
+    desired: &DesiredWorkload,
+    wanted: &manifest::Wanted,
+    apps: &[App],
+) -> Map<String, Value> {
     let all = services::of(apps, &desired.name.namespace);
-    let selecting = all.iter().filter(|(_, (_, service))| service.selects(&wanted.labels)).map(|(name, (_, service))| (name, service));
+    let selecting = all
+        .iter()
+        .filter(|(_, (_, service))| service.selects(&wanted.labels))
+        .map(|(name, (_, service))| (name, service));
     let own = wanted.body.get("container").map(services::ports).unwrap_or_default();
     let mut labels = spec::labels(mark);
     labels.insert(mark::WORKLOAD.to_owned(), desired.id.to_string().into());
@@ -140,8 +171,8 @@ fn digest(cluster: ClusterId, wanted: &manifest::Wanted) -> String {
     Uuid::new_v5(&cluster.uuid(), whole.as_bytes()).to_string()
 }
 
-/// Updates the app that runs the pods, and returns whether a change is in progress. A crash-looping deployment never ends, so it does not
-/// count; later polls report the failure.
+/// Updates the app that runs the pods, and returns whether a change is in progress. A crash-looping
+/// deployment never ends, so it does not count; later polls report the failure.
 async fn reconcile_pods(
     client: &Client,
     cluster: ClusterId,
@@ -164,7 +195,8 @@ async fn reconcile_pods(
     check_owner(app, mark, desired.id)?;
     let reported = app.container.as_ref().map(services::ports).unwrap_or_default();
     let ports = body.get("container").map(services::ports).unwrap_or_default();
-    let as_defined = app.labels.get(DIGEST) == Some(&digest(cluster, wanted)) && services::same(&reported, &ports);
+    let as_defined =
+        app.labels.get(DIGEST) == Some(&digest(cluster, wanted)) && services::same(&reported, &ports);
     if as_defined && u64::from(app.instances) == wanted.instances {
         return Ok(app.is_locked() && app.failure().is_none());
     }
@@ -176,12 +208,21 @@ async fn reconcile_pods(
     Ok(true)
 }
 
-/// Updates the ports of a namespace's apps to match its services, except `without`. Returns whether a change was requested.
-async fn reconcile_ports(client: &Client, mark: &Mark, namespace: &str, apps: &[App], without: Option<&str>) -> Result<bool, Error> {
+/// Updates the ports of a namespace's apps to match its services, except `without`. Returns whether a change
+/// was requested.
+async fn reconcile_ports(
+    client: &Client,
+    mark: &Mark,
+    namespace: &str,
+    apps: &[App],
+    without: Option<&str>,
+) -> Result<bool, Error> {
     let mut all = services::of(apps, namespace);
     all.retain(|name, _| without != Some(name.as_str()));
     let mut begun = false;
-    for app in apps.iter().filter(|app| name::of_work(&app.id).is_some_and(|name| name.namespace == namespace)) {
+    for app in
+        apps.iter().filter(|app| name::of_work(&app.id).is_some_and(|name| name.namespace == namespace))
+    {
         if let Some(mut body) = services::missing(app, &all) {
             body["labels"] = spec::marked(&app.labels, mark).into();
             begun |= apps::change(client, app, mark, &body).await? != Outcome::Gone;
@@ -213,7 +254,9 @@ pub(super) async fn withdraw(
         if reconcile_ports(client, mark, &name.namespace, &apps, Some(&name.name)).await? {
             return Ok(working());
         }
-    } else if let Some(app) = apps::find(client, &work).await?.filter(|app| check_owner(app, mark, id).is_ok()) {
+    } else if let Some(app) =
+        apps::find(client, &work).await?.filter(|app| check_owner(app, mark, id).is_ok())
+    {
         apps::remove(client, &app, mark).await?;
         return Ok(working());
     } else if !apps::deployments(client, |app| app == work).await?.is_empty() {
@@ -246,7 +289,10 @@ fn observed(record: &App, apps: &[App]) -> Option<ObservedWorkload> {
         return Some(observed);
     }
     let id = name::work(observed.cluster, &observed.name);
-    let Some(app) = apps.iter().find(|app| app.id == id && app.label(mark::WORKLOAD) == Some(observed.id)) else { return Some(observed) };
+    let Some(app) = apps.iter().find(|app| app.id == id && app.label(mark::WORKLOAD) == Some(observed.id))
+    else {
+        return Some(observed);
+    };
     let ready = if app.health_checks.is_empty() { app.tasks_running } else { app.tasks_healthy };
     observed.reason = app.failure().filter(|_| ready < app.instances);
     observed.status = match &observed.reason {

@@ -1,4 +1,5 @@
-//! The networks that may reach a cluster's API and its SSH port. Both follow the labels and the members' `api_cidr`, and replace no node.
+//! The networks that may reach a cluster's API and its SSH port. Both follow the labels and the members'
+//! `api_cidr`, and replace no node.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +22,8 @@ pub(super) struct RangeChange {
     pub operation: Option<String>,
     /// The user's ranges before it.
     original: Vec<String>,
-    /// The ranges that earlier labels may have put into the listener. All others there are the user's, and stay.
+    /// The ranges that earlier labels may have put into the listener. All others there are the user's, and
+    /// stay.
     former: BTreeSet<String>,
 }
 
@@ -33,10 +35,15 @@ pub(super) fn api_sources(settings: &Settings, desired: &DesiredCluster) -> Resu
 }
 
 pub(super) fn ssh_sources(desired: &DesiredCluster) -> Vec<String> {
-    match SSH_ALLOWED_CIDRS.given(&desired.spec.labels).filter(|_| !SSH_ALLOWED_CIDRS.is_dormant(&desired.spec)) {
+    match SSH_ALLOWED_CIDRS
+        .given(&desired.spec.labels)
+        .filter(|_| !SSH_ALLOWED_CIDRS.is_dormant(&desired.spec))
+    {
         Some(text) => labels::cidrs(text).iter().flatten().map(|range| range.trunc().to_string()).collect(),
         None if desired.adoption.is_some() => Vec::new(),
-        None => Vec::from_iter((desired.spec.keypair.is_some() || !control_plane::is_new(desired)).then(|| ANYWHERE.to_owned())),
+        None => Vec::from_iter(
+            (desired.spec.keypair.is_some() || !control_plane::is_new(desired)).then(|| ANYWHERE.to_owned()),
+        ),
     }
 }
 
@@ -47,17 +54,25 @@ fn normalized(range: &str) -> String {
 
 impl Config {
     /// Takes the API's ranges from the labels and the settings.
-    pub(super) fn follow_ranges(&mut self, settings: &Settings, desired: &DesiredCluster, operation: Option<&str>) -> Result<(), Error> {
+    pub(super) fn follow_ranges(
+        &mut self,
+        settings: &Settings,
+        desired: &DesiredCluster,
+        operation: Option<&str>,
+    ) -> Result<(), Error> {
         let former = std::mem::replace(&mut self.api_sources, api_sources(settings, desired)?);
         let of_user = |sources: &[String]| sources[..sources.len().saturating_sub(1)].to_vec();
         if let Some(balancer) = self.balancer.as_mut().filter(|_| former != self.api_sources) {
             balancer.allowed_cidrs.clone_from(&self.api_sources);
-            let change = self.range_change.get_or_insert_with(|| RangeChange { original: of_user(&former), ..RangeChange::default() });
+            let change = self
+                .range_change
+                .get_or_insert_with(|| RangeChange { original: of_user(&former), ..RangeChange::default() });
             change.former.extend(former.iter().map(|range| normalized(range)));
         }
         // No operation has asked for a new range of the members, or for a failed change to be taken back.
         if let Some(change) = &mut self.range_change {
-            change.operation = operation.filter(|_| of_user(&self.api_sources) != change.original).map(str::to_owned);
+            change.operation =
+                operation.filter(|_| of_user(&self.api_sources) != change.original).map(str::to_owned);
         }
         Ok(())
     }
@@ -70,9 +85,17 @@ impl Step<'_> {
         let failed = |error: openstack_client::Error| {
             let message = format!("failed to set the load balancer's allowed ranges: {error}");
             // A load balancer that is busy responds with 409.
-            if matches!(error.status(), Some(400 | 403 | 501)) { Error::Refused(message) } else { Error::Broken(message) }
+            if matches!(error.status(), Some(400 | 403 | 501)) {
+                Error::Refused(message)
+            } else {
+                Error::Broken(message)
+            }
         };
-        if limit::with_timeout(limit::LOOK, "update the listener", async { self.set_ranges(config).await.map_err(failed) }).await? {
+        if limit::with_timeout(limit::LOOK, "update the listener", async {
+            self.set_ranges(config).await.map_err(failed)
+        })
+        .await?
+        {
             super::require(self.state.config.as_mut())?.range_change = None;
         }
         Ok(())
@@ -82,14 +105,20 @@ impl Step<'_> {
     async fn set_ranges(&self, config: &Config) -> Result<bool, openstack_client::Error> {
         let id = |role| self.state.ledger.live(&role).and_then(|entry| entry.id.as_deref());
         let is_idle = config.api_sources.is_empty() && config.range_change.is_none();
-        if is_idle || config.balancer.as_ref().is_none_or(|balancer| balancer.is_ovn() || balancer.is_virtual_ip) {
+        if is_idle
+            || config.balancer.as_ref().is_none_or(|balancer| balancer.is_ovn() || balancer.is_virtual_ip)
+        {
             return Ok(true);
         }
         let Some((balancer, subnet)) = id(Role::Balancer).zip(id(Role::Subnet)) else { return Ok(false) };
-        let mut listeners = Collection::LISTENERS.list(&self.session, &[("load_balancer_id", balancer)]).await?.into_iter();
-        let own = listeners.find(|listener| listener["loadbalancers"][0]["id"] == balancer && listener["protocol_port"] == config.api_port);
+        let mut listeners =
+            Collection::LISTENERS.list(&self.session, &[("load_balancer_id", balancer)]).await?.into_iter();
+        let own = listeners.find(|listener| {
+            listener["loadbalancers"][0]["id"] == balancer && listener["protocol_port"] == config.api_port
+        });
         let Some(listener) = own else { return Ok(false) };
-        let present = listener["allowed_cidrs"].as_array().into_iter().flatten().filter_map(|range| range.as_str());
+        let present =
+            listener["allowed_cidrs"].as_array().into_iter().flatten().filter_map(|range| range.as_str());
         let present = BTreeSet::from_iter(present.map(normalized));
         // An empty list admits everyone.
         let mut wanted = present.clone();
@@ -103,11 +132,15 @@ impl Step<'_> {
             wanted.extend((!wanted.is_empty()).then(|| nodes.to_owned()));
         }
         wanted.extend((!wanted.is_empty()).then_some(members));
-        if wanted == present && (config.range_change.is_none() || listener["provisioning_status"] != "ERROR") {
+        if wanted == present && (config.range_change.is_none() || listener["provisioning_status"] != "ERROR")
+        {
             return Ok(listener["provisioning_status"] == "ACTIVE");
         }
         let body = json!({"listener": {"allowed_cidrs": wanted}});
-        Collection::LISTENERS.put(&self.session, listener["id"].as_str().unwrap_or_default(), "", &body).await.map(|()| false)
+        Collection::LISTENERS
+            .put(&self.session, listener["id"].as_str().unwrap_or_default(), "", &body)
+            .await
+            .map(|()| false)
     }
 
     /// Returns whether the operation has to wait for the listener, and records why.

@@ -1,8 +1,9 @@
 //! Lets new nodes register although the tenant's admission webhooks fail closed.
 //!
-//! A new master reaches a webhook only through the pod network, which it gets only after its Node exists. After a restore, the webhook's
-//! pods may have no node at all. So the owner adds a match condition to the webhooks that cover those requests, and upkeep removes it.
-//! The condition's name is the only record, which is therefore right after any kind of restore.
+//! A new master reaches a webhook only through the pod network, which it gets only after its Node exists.
+//! After a restore, the webhook's pods may have no node at all. So the owner adds a match condition to the
+//! webhooks that cover those requests, and upkeep removes it. The condition's name is the only record, which
+//! is therefore right after any kind of restore.
 
 use std::{borrow::Cow, time::Duration};
 
@@ -43,30 +44,45 @@ const MASTERS: Exemption = Exemption {
     resources: &[("", "nodes")],
     expression: Cow::Borrowed(
         "!(request.resource.group == '' && request.resource.resource == 'nodes' && has(request.name) && \
-                 request.name.startsWith('master-'))",
+         request.name.startsWith('master-'))",
     ),
 };
 const RESTORE: Exemption = Exemption {
-    resources: &[("", "nodes"), ("", "pods"), ("coordination.k8s.io", "leases"), ("certificates.k8s.io", "certificatesigningrequests")],
+    resources: &[
+        ("", "nodes"),
+        ("", "pods"),
+        ("coordination.k8s.io", "leases"),
+        ("certificates.k8s.io", "certificatesigningrequests"),
+    ],
     expression: Cow::Borrowed(
-        "!(has(request.namespace) && request.namespace != '' ? request.namespace in ['kube-system', 'kube-node-lease'] : \
-                 request.resource.resource in ['nodes', 'csinodes', 'certificatesigningrequests'])",
+        "!(has(request.namespace) && request.namespace != '' ? request.namespace in ['kube-system', \
+         'kube-node-lease'] : request.resource.resource in ['nodes', 'csinodes', \
+         'certificatesigningrequests'])",
     ),
 };
 
 impl Exemption {
     fn concerns(&self, webhook: &Value) -> bool {
         let has = |rule: &Value, field: &str, wanted: &str| {
-            list(rule, field).iter().filter_map(|name| name.as_str()?.split('/').next()).any(|name| name == wanted || name == "*")
+            list(rule, field)
+                .iter()
+                .filter_map(|name| name.as_str()?.split('/').next())
+                .any(|name| name == wanted || name == "*")
         };
-        let covers =
-            |rule| self.resources.iter().any(|(group, resource)| has(rule, "/apiGroups", group) && has(rule, "/resources", resource));
-        webhook["failurePolicy"] != "Ignore" && webhook["clientConfig"]["service"].is_object() && list(webhook, "/rules").iter().any(covers)
+        let covers = |rule| {
+            self.resources
+                .iter()
+                .any(|(group, resource)| has(rule, "/apiGroups", group) && has(rule, "/resources", resource))
+        };
+        webhook["failurePolicy"] != "Ignore"
+            && webhook["clientConfig"]["service"].is_object()
+            && list(webhook, "/rules").iter().any(covers)
     }
 
     /// Returns a strategic merge patch for a webhook, unless it needs none.
     fn patch(&self, webhook: &Value) -> Option<Value> {
-        let present = list(webhook, "/matchConditions").iter().find(|condition| condition["name"] == CONDITION);
+        let present =
+            list(webhook, "/matchConditions").iter().find(|condition| condition["name"] == CONDITION);
         let condition = match (self.concerns(webhook), present) {
             (true, Some(present)) if present["expression"] == *self.expression => return None,
             (true, _) => json!({"name": CONDITION, "expression": self.expression}),
@@ -90,31 +106,42 @@ impl Exemption {
             let patches = Vec::from_iter(needed.take(room));
             room -= patches.len();
             let name = configuration["metadata"]["name"].as_str().filter(|_| !patches.is_empty())?;
-            Some((format!("{path}/{}?fieldManager=jeroboam", encoded(name)), Payload::Strategic(json!({"webhooks": patches}))))
+            Some((
+                format!("{path}/{}?fieldManager=jeroboam", encoded(name)),
+                Payload::Strategic(json!({"webhooks": patches})),
+            ))
         };
         let mut result = Ok(());
         for (path, patch) in list_all(&api.client, &format!("{path}?"), FIELDS, change).await? {
             result = result.and(api.send(Method::PATCH, &path, &patch).await);
         }
-        if room == 0 { Err(Error::State(format!("{MAX_CHANGES} or more {kind} webhooks needed a change"))) } else { result }
+        if room == 0 {
+            Err(Error::State(format!("{MAX_CHANGES} or more {kind} webhooks needed a change")))
+        } else {
+            result
+        }
     }
 }
 
 impl State {
     /// The successors of adopted masters keep their names, which are valid in a string of CEL.
     fn of_masters(&self) -> Exemption {
-        let names =
-            Vec::from_iter(self.masters().filter_map(|slot| slot.inherited_name.as_ref()).map(|name| format!("'{name}'"))).join(", ");
+        let names = Vec::from_iter(
+            self.masters().filter_map(|slot| slot.inherited_name.as_ref()).map(|name| format!("'{name}'")),
+        )
+        .join(", ");
         if names.is_empty() {
             return MASTERS;
         }
-        let named = format!("request.resource.resource == 'nodes' && has(request.name) && request.name in [{names}]");
+        let named =
+            format!("request.resource.resource == 'nodes' && has(request.name) && request.name in [{names}]");
         Exemption { expression: format!("{} && !({named})", MASTERS.expression).into(), ..MASTERS }
     }
 
     /// Returns the exemption that the booting nodes need.
     fn exemption(&self, settings: &Settings) -> Option<Exemption> {
-        let is_booting = |slot: &Slot| slot.boot == Boot::Waiting && slot.running_ms.is_some() && slot.hold().is_none();
+        let is_booting =
+            |slot: &Slot| slot.boot == Boot::Waiting && slot.running_ms.is_some() && slot.hold().is_none();
         match &self.head.restore {
             _ if !settings.exempts_new_nodes => None,
             Some(restore) if restore.is_pending || restore.operation == self.head.operation => {
@@ -160,13 +187,21 @@ mod tests {
         ];
         for (group, resource, policy, target, expected) in cases {
             let rules = json!([{"apiGroups": [group], "resources": [resource]}]);
-            let mut webhook = json!({"name": "w", "failurePolicy": policy, "clientConfig": {target: {}}, "rules": rules});
-            assert_eq!([MASTERS, RESTORE].map(|exemption| exemption.patch(&webhook).is_some()), expected, "{webhook}");
+            let mut webhook =
+                json!({"name": "w", "failurePolicy": policy, "clientConfig": {target: {}}, "rules": rules});
+            assert_eq!(
+                [MASTERS, RESTORE].map(|exemption| exemption.patch(&webhook).is_some()),
+                expected,
+                "{webhook}"
+            );
             assert_eq!(NONE.patch(&webhook), None);
             if let Some(mut patch) = RESTORE.patch(&webhook) {
                 webhook["matchConditions"] = patch["matchConditions"].take();
                 assert_eq!(RESTORE.patch(&webhook), None);
-                assert_eq!(NONE.patch(&webhook).unwrap()["matchConditions"], json!([{"name": CONDITION, "$patch": "delete"}]));
+                assert_eq!(
+                    NONE.patch(&webhook).unwrap()["matchConditions"],
+                    json!([{"name": CONDITION, "$patch": "delete"}])
+                );
             }
         }
     }

@@ -34,7 +34,11 @@ pub(super) struct Api<'a> {
 
 impl<'a> Api<'a> {
     /// Fails if the members must not connect to the cluster's address.
-    pub(super) async fn new(settings: &Settings, desired: &'a DesiredCluster, state: &State) -> Result<Self, Error> {
+    pub(super) async fn new(
+        settings: &Settings,
+        desired: &'a DesiredCluster,
+        state: &State,
+    ) -> Result<Self, Error> {
         let provisioned = super::require(describe::provisioned(desired, state))?;
         addresses::check("cluster", &provisioned, &settings.cloud.api_cidr)?;
         let address = super::require(provisioned.api_address)?;
@@ -45,7 +49,12 @@ impl<'a> Api<'a> {
 
     /// Returns the version of an API server.
     pub(super) async fn version(&self) -> Result<String, Error> {
-        let found = with_timeout(limit::LOOK, "tell its version", self.client.object(Method::GET, "/version", &Payload::Nothing)).await?;
+        let found = with_timeout(
+            limit::LOOK,
+            "tell its version",
+            self.client.object(Method::GET, "/version", &Payload::Nothing),
+        )
+        .await?;
         Ok(found["gitVersion"].as_str().unwrap_or_default().chars().take(64).collect())
     }
 
@@ -66,25 +75,41 @@ impl<'a> Api<'a> {
         if stored.is_some_and(|stored| stored["data"][key] == STANDARD.encode(value)) {
             return Ok(());
         }
-        let secret = Payload::Apply(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": {key: value}}));
+        let secret = Payload::Apply(json!({
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": {"name": name},
+            "stringData": {key: value},
+        }));
         let path = format!("/api/v1/namespaces/kube-system/secrets/{name}?fieldManager=jeroboam&force=true");
-        with_timeout(limit::LOOK, "store a Secret", self.client.bytes(Method::PATCH, &path, &secret)).await.map(drop)
+        with_timeout(limit::LOOK, "store a Secret", self.client.bytes(Method::PATCH, &path, &secret))
+            .await
+            .map(drop)
     }
 
-    /// Masters derive the certificate of etcd's CA from its key and this name (`derive_ca` in `boot/kubeadm-master.sh`).
+    /// Masters derive the certificate of etcd's CA from its key and this name (`derive_ca` in
+    /// `boot/kubeadm-master.sh`).
     async fn etcd_access(&self) -> Result<Access, Error> {
         let keys = script::keys(self.desired).await?;
         let now_ms = self.desired.ledger.store()?.wall_ms();
-        let failed = |error: certificates::Error| Error::Refused(format!("cannot sign a certificate for etcd: {error}"));
+        let failed = |error: certificates::Error| {
+            Error::Refused(format!("cannot sign a certificate for etcd: {error}"))
+        };
         let key = keys.get(ETCD_KEY).map_or("", String::as_str);
         let authority = match keys.get(ETCD_CERTIFICATE) {
             Some(certificate) => CertificateAuthority::from_pem(certificate, key),
             None => CertificateAuthority::with_key("etcd-ca", key, now_ms),
         };
         let authority = authority.map_err(failed)?;
-        let client = certificates::Client { name: "jeroboam".to_owned(), organization: "jeroboam".to_owned(), now_ms, valid: LIFETIME };
+        let client = certificates::Client {
+            name: "jeroboam".to_owned(),
+            organization: "jeroboam".to_owned(),
+            now_ms,
+            valid: LIFETIME,
+        };
         let issued = authority.issue_client(&client).map_err(failed)?;
-        let identity = Identity::Certificate { key: issued.key.pem().to_owned(), certificate: issued.certificate_pem };
+        let identity =
+            Identity::Certificate { key: issued.key.pem().to_owned(), certificate: issued.certificate_pem };
         Ok(Access { authority: Some(authority.certificate_pem().to_owned()), identity })
     }
 
@@ -102,7 +127,13 @@ impl<'a> Api<'a> {
     }
 
     pub(super) async fn check_readiness(&self) -> Result<(), Error> {
-        with_timeout(limit::LOOK, "tell whether it is ready", self.client.bytes(Method::GET, "/readyz", &Payload::Nothing)).await.map(drop)
+        with_timeout(
+            limit::LOOK,
+            "tell whether it is ready",
+            self.client.bytes(Method::GET, "/readyz", &Payload::Nothing),
+        )
+        .await
+        .map(drop)
     }
 
     pub(super) async fn nodes(&self) -> Result<Vec<KnownNode>, Error> {
@@ -110,8 +141,12 @@ impl<'a> Api<'a> {
             &["metadata", "name", "labels", node_labels::GROUP, node_labels::ROLE, "spec", "providerID"],
             &["status", "conditions", "type", "addresses", "address"],
         ]);
-        with_timeout(limit::LOOK, "list the nodes", list_all(&self.client, "/api/v1/nodes?", FIELDS, |node| Some(KnownNode::of(node))))
-            .await
+        with_timeout(
+            limit::LOOK,
+            "list the nodes",
+            list_all(&self.client, "/api/v1/nodes?", FIELDS, |node| Some(KnownNode::of(node))),
+        )
+        .await
     }
 
     pub(super) async fn etcd_members(&self, master: String) -> Result<Members, Error> {
@@ -139,9 +174,21 @@ pub(super) struct KnownNode {
 impl KnownNode {
     fn of(node: &Value) -> Self {
         let ObservedNode { name, address, ready, .. } = observe::node(node);
-        let label = |key| node["metadata"]["labels"][key].as_str().filter(|text| node_labels::is_valid_name(text)).map(str::to_owned);
+        let label = |key| {
+            node["metadata"]["labels"][key]
+                .as_str()
+                .filter(|text| node_labels::is_valid_name(text))
+                .map(str::to_owned)
+        };
         let provider = node["spec"]["providerID"].as_str().unwrap_or_default().to_owned();
-        Self { name, address, is_ready: ready, provider, group: label(node_labels::GROUP), role: label(node_labels::ROLE) }
+        Self {
+            name,
+            address,
+            is_ready: ready,
+            provider,
+            group: label(node_labels::GROUP),
+            role: label(node_labels::ROLE),
+        }
     }
 
     /// A master's earlier server had the same name.

@@ -1,6 +1,7 @@
 //! Translates the labels `oidc_*` and `audit_log_*` of magnum-cluster-api into settings of the API server.
 //!
-//! An API server with an invalid flag never starts, and its log stays on the master. So its checks are repeated here, on the request.
+//! An API server with an invalid flag never starts, and its log stays on the master. So its checks are
+//! repeated here, on the request.
 
 use drivers_core::Error;
 use labels::{Flag, Invalid, Label, Labels, OIDC_CLIENT_ID, OIDC_ISSUER_URL};
@@ -31,11 +32,14 @@ fn flag(label: &str, value: impl ToString) -> Flag {
 
 fn oidc_flags(labels: &Labels) -> Result<Vec<Flag>, Invalid> {
     let Some(issuer) = OIDC_ISSUER_URL.given(labels) else { return Ok(Vec::new()) };
-    let has_host = issuer.parse::<http::Uri>().is_ok_and(|uri| uri.host().is_some_and(|host| !host.is_empty()));
+    let has_host =
+        issuer.parse::<http::Uri>().is_ok_and(|uri| uri.host().is_some_and(|host| !host.is_empty()));
     if !has_host || !issuer.starts_with("https://") || issuer.contains(['?', '#', '@']) {
         return Err(OIDC_ISSUER_URL.invalid("an https URL without a query, a fragment or a user"));
     }
-    OIDC_CLIENT_ID.given(labels).ok_or_else(|| OIDC_CLIENT_ID.invalid("set together with oidc_issuer_url"))?;
+    OIDC_CLIENT_ID
+        .given(labels)
+        .ok_or_else(|| OIDC_CLIENT_ID.invalid("set together with oidc_issuer_url"))?;
     let read = |label: &Label| label.text(labels).map(|value| Some(flag(label.name, value?))).transpose();
     labels::ALL.iter().filter(|label| label.name.starts_with("oidc_")).filter_map(read).collect()
 }
@@ -62,11 +66,13 @@ impl ApiServer {
     /// Reads a cluster's labels. `options` are the flags of `kubeapi_options`.
     pub(super) fn of(labels: &Labels, options: &[Flag]) -> Result<Self, Error> {
         let settings = Self { flags: [oidc_flags(labels)?, audit_flags(labels)?].concat() };
-        let conflicts = |name: &str| settings.has(name) || (name == "authentication-config" && settings.has("oidc-issuer-url"));
+        let conflicts = |name: &str| {
+            settings.has(name) || (name == "authentication-config" && settings.has("oidc-issuer-url"))
+        };
         match options.iter().find(|(name, _)| conflicts(name)) {
-            Some((name, _)) => {
-                Err(labels::KUBEAPI_OPTIONS.invalid(format_args!("without --{name}, which the labels oidc_* or audit_log_* decide")).into())
-            }
+            Some((name, _)) => Err(labels::KUBEAPI_OPTIONS
+                .invalid(format_args!("without --{name}, which the labels oidc_* or audit_log_* decide"))
+                .into()),
             None => Ok(settings),
         }
     }
@@ -79,15 +85,29 @@ impl ApiServer {
         self.flags.iter().any(|(name, _)| name == flag)
     }
 
-    /// Returns the audit policy, if the log is on. Only changes of access rules are logged with their bodies, so the log holds no secret.
+    /// Returns the audit policy, if the log is on. Only changes of access rules are logged with their bodies,
+    /// so the log holds no secret.
     pub(super) fn audit_policy(&self) -> Option<String> {
         let rules = json!([
             {"level": "None", "nonResourceURLs": ["/healthz*", "/livez*", "/readyz*", "/version"]},
-            {"level": "None", "verbs": ["get", "update"], "resources": [{"group": "coordination.k8s.io", "resources": ["leases"]}]},
-            {"level": "Request", "verbs": ["create", "update", "patch"], "resources": [{"group": "rbac.authorization.k8s.io"}]},
+            {
+                "level": "None",
+                "verbs": ["get", "update"],
+                "resources": [{"group": "coordination.k8s.io", "resources": ["leases"]}],
+            },
+            {
+                "level": "Request",
+                "verbs": ["create", "update", "patch"],
+                "resources": [{"group": "rbac.authorization.k8s.io"}],
+            },
             {"level": "Metadata"},
         ]);
-        let policy = json!({"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"], "rules": rules});
+        let policy = json!({
+            "apiVersion": "audit.k8s.io/v1",
+            "kind": "Policy",
+            "omitStages": ["RequestReceived"],
+            "rules": rules,
+        });
         self.has("audit-policy-file").then(|| policy.to_string())
     }
 
@@ -95,7 +115,13 @@ impl ApiServer {
     pub(super) fn mount(&self, component: &mut Value) {
         let volume = |name: &str, path: &str, kind: &str| {
             let is_read_only = kind == "File";
-            json!({"name": name, "hostPath": path, "mountPath": path, "pathType": kind, "readOnly": is_read_only})
+            json!({
+                "name": name,
+                "hostPath": path,
+                "mountPath": path,
+                "pathType": kind,
+                "readOnly": is_read_only,
+            })
         };
         let mut volumes = Vec::new();
         if self.has("oidc-issuer-url") {
@@ -122,22 +148,30 @@ mod tests {
     const ISSUER: &str = "oidc_issuer_url";
     const CLIENT: &str = "oidc_client_id";
     const AUDIT: &str = "audit_log_enabled";
-    const BOTH: [(&str, &str); 3] = [(ISSUER, "https://id.example/realms/a"), (CLIENT, "kubectl"), (AUDIT, "True")];
+    const BOTH: [(&str, &str); 3] =
+        [(ISSUER, "https://id.example/realms/a"), (CLIENT, "kubectl"), (AUDIT, "True")];
 
     fn read(more: &[(&str, &str)], option: &str) -> Result<String, String> {
-        let settings = ApiServer::of(&labels(&[&BOTH, more].concat()), &[flag(option, "x")]).map_err(|error| error.to_string())?;
+        let settings = ApiServer::of(&labels(&[&BOTH, more].concat()), &[flag(option, "x")])
+            .map_err(|error| error.to_string())?;
         Ok(String::from_iter(settings.flags.iter().map(|(name, value)| format!("--{name}={value} "))))
     }
 
     #[test]
     fn both_spellings_and_the_defaults_of_magnum_cluster_api_apply() {
-        let given = [("audit_log_max_age", "7"), ("audit_log_maxsize", "5"), ("oidc_groups_claim", "groups"), ("oidc_groups_prefix", "")];
+        let given = [
+            ("audit_log_max_age", "7"),
+            ("audit_log_maxsize", "5"),
+            ("oidc_groups_claim", "groups"),
+            ("oidc_groups_prefix", ""),
+        ];
         assert_eq!(
             read(&given, "oidc-signing-algs").unwrap(),
-            "--oidc-issuer-url=https://id.example/realms/a --oidc-client-id=kubectl --oidc-username-claim=sub --oidc-username-prefix=- \
-             --oidc-groups-claim=groups --audit-policy-file=/etc/jeroboam/audit-policy.yaml \
-             --audit-log-path=/var/log/kubernetes/audit/kube-apiserver-audit.log --audit-log-maxage=7 --audit-log-maxbackup=10 \
-             --audit-log-maxsize=5 "
+            "--oidc-issuer-url=https://id.example/realms/a --oidc-client-id=kubectl \
+             --oidc-username-claim=sub --oidc-username-prefix=- --oidc-groups-claim=groups \
+             --audit-policy-file=/etc/jeroboam/audit-policy.yaml \
+             --audit-log-path=/var/log/kubernetes/audit/kube-apiserver-audit.log --audit-log-maxage=7 \
+             --audit-log-maxbackup=10 --audit-log-maxsize=5 "
         );
     }
 
@@ -151,18 +185,43 @@ mod tests {
             labels::find(name).unwrap().applies(cluster.subject())
         };
         for label in [CLIENT, "audit_log_maxage", "audit_log_max_size"] {
-            assert_eq!([honours(&labels(&BOTH), label), honours(&labels(&off), label)], [true, false], "{label}");
+            assert_eq!(
+                [honours(&labels(&BOTH), label), honours(&labels(&off), label)],
+                [true, false],
+                "{label}"
+            );
         }
     }
 
     #[test]
     fn values_with_which_the_api_server_would_not_start_are_refused() {
-        let issuers = ["http://id.example", "id.example", "https://", "https://a b", "https://u@a", "https://a?b", "https://a#b"];
-        let others = [(CLIENT, " "), (CLIENT, "a\nEND"), ("oidc_groups_prefix", "$(HOME)"), (AUDIT, "maybe"), ("audit_log_max_age", "-1")];
+        let issuers = [
+            "http://id.example",
+            "id.example",
+            "https://",
+            "https://a b",
+            "https://u@a",
+            "https://a?b",
+            "https://a#b",
+        ];
+        let others = [
+            (CLIENT, " "),
+            (CLIENT, "a\nEND"),
+            ("oidc_groups_prefix", "$(HOME)"),
+            (AUDIT, "maybe"),
+            ("audit_log_max_age", "-1"),
+        ];
         for (name, value) in issuers.map(|url| (ISSUER, url)).into_iter().chain(others) {
-            assert!(read(&[(name, value)], "v").unwrap_err().starts_with(&format!("label {name} must be")), "{value}");
+            assert!(
+                read(&[(name, value)], "v").unwrap_err().starts_with(&format!("label {name} must be")),
+                "{value}"
+            );
         }
-        assert!(read(&[("audit_log_maxage", "1"), ("audit_log_max_age", "2")], "v").unwrap_err().contains("equal to"));
+        assert!(
+            read(&[("audit_log_maxage", "1"), ("audit_log_max_age", "2")], "v")
+                .unwrap_err()
+                .contains("equal to")
+        );
         for option in ["oidc-username-claim", "authentication-config", "audit-log-path"] {
             assert!(read(&[], option).unwrap_err().contains(option), "{option}");
         }

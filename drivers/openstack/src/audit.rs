@@ -1,6 +1,7 @@
 //! Holds a cluster whose records are older than the cloud, as after a restore or a recovery of the members.
 //!
-//! Both give the cluster a new epoch, so each epoch searches once for resources that the ledger lacks, before it changes anything.
+//! Both give the cluster a new epoch, so each epoch searches once for resources that the ledger lacks, before
+//! it changes anything.
 
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::{Reconciler, Survey};
@@ -28,20 +29,28 @@ impl Head {
     pub(super) fn hold(&self, desired: &DesiredCluster) -> Option<String> {
         let strays = self.audit.as_ref()?.strays.as_ref()?;
         Some(format!(
-            "the cluster is held, because the cloud has resources that are newer than its records ({strays}); {}",
+            "the cluster is held, because the cloud has resources that are newer than its records \
+             ({strays}); {}",
             remedy(desired)
         ))
     }
 
     /// Whether the members may have been restored since the last search.
     pub(super) fn is_suspect(&self, desired: &DesiredCluster, epoch: u64) -> bool {
-        desired.ledger.store().is_ok_and(|store| store.may_span_restore(self.audit.as_ref().map_or(0, |audit| audit.epoch), epoch))
+        desired.ledger.store().is_ok_and(|store| {
+            store.may_span_restore(self.audit.as_ref().map_or(0, |audit| audit.epoch), epoch)
+        })
     }
 }
 
 impl Step<'_> {
     fn first_unknown_serial(&self) -> u64 {
-        self.state.head.audit.as_ref().and_then(|audit| audit.open_from).unwrap_or(self.state.ledger.next_serial())
+        self.state
+            .head
+            .audit
+            .as_ref()
+            .and_then(|audit| audit.open_from)
+            .unwrap_or(self.state.ledger.next_serial())
     }
 
     /// Searches unless this epoch has. With `repeats`, a search that has left a question open does not count.
@@ -69,7 +78,9 @@ impl Step<'_> {
 
     /// Reads all resources, and ends the hold. The caller must adopt them before it saves.
     pub(super) async fn survey(&mut self) -> Result<Survey, Error> {
-        let survey = Reconciler::new(&self.session, &self.cluster).survey(&self.state.ledger, self.first_unknown_serial()).await;
+        let survey = Reconciler::new(&self.session, &self.cluster)
+            .survey(&self.state.ledger, self.first_unknown_serial())
+            .await;
         self.state.head.audit = Some(Audit { epoch: self.epoch, ..Audit::default() });
         survey.map_err(failed("the cluster's resources"))
     }

@@ -1,4 +1,5 @@
-//! Holds the state of changing clusters between the calls of their operations, where its loss only costs further requests.
+//! Holds the state of changing clusters between the calls of their operations, where its loss only costs
+//! further requests.
 
 use std::{
     collections::BTreeMap,
@@ -23,7 +24,8 @@ impl Caches {
         self.observations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the cluster's last attempt at an exemption is `interval_ms` old. If so, another counts as made.
+    /// Whether the cluster's last attempt at an exemption is `interval_ms` old. If so, another counts as
+    /// made.
     pub(super) fn start_exemption(&self, cluster: ClusterId, now_ms: u64, interval_ms: u64) -> bool {
         let mut attempts = self.exemptions.lock().unwrap_or_else(PoisonError::into_inner);
         attempts.retain(|_, last_ms| now_ms.abs_diff(*last_ms) < interval_ms);
@@ -34,7 +36,11 @@ impl Caches {
 
     /// Under another epoch, another member may have changed the resources.
     pub(super) fn take(&self, cluster: ClusterId, epoch: u64) -> Cache {
-        self.lock().remove(&cluster).filter(|(own, _)| *own == epoch).map(|(_, cache)| cache).unwrap_or_default()
+        self.lock()
+            .remove(&cluster)
+            .filter(|(own, _)| *own == epoch)
+            .map(|(_, cache)| cache)
+            .unwrap_or_default()
     }
 
     pub(super) fn put(&self, cluster: ClusterId, epoch: u64, cache: Cache, now_ms: u64) {

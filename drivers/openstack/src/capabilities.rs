@@ -20,8 +20,8 @@ use model::{
 };
 
 use super::{
-    MAX_NODES, NAME, adopted::import, api_server::ApiServer, change, control_plane, describe, dual_stack, forecast, kubelet_tls, networks,
-    resolve, state::State,
+    MAX_NODES, NAME, adopted::import, api_server::ApiServer, change, control_plane, describe, dual_stack,
+    forecast, kubelet_tls, networks, resolve, state::State,
 };
 
 /// The declaration of the driver `openstack`.
@@ -47,7 +47,12 @@ pub(super) fn check(desired: &DesiredCluster, masters: u32) -> Result<(), Error>
     check_labels(desired.subject(), labels, Setting::Label)?;
     networks::check(desired)?;
     for name in [DEFAULT_MASTER, DEFAULT_WORKER] {
-        let group = NodeGroup { name: name.to_owned(), role: ROLE_WORKER.to_owned(), is_default: true, ..NodeGroup::default() };
+        let group = NodeGroup {
+            name: name.to_owned(),
+            role: ROLE_WORKER.to_owned(),
+            is_default: true,
+            ..NodeGroup::default()
+        };
         resolve::draft(&[], desired, &group, "")?;
     }
     let options = Options::of(desired)?;
@@ -61,9 +66,16 @@ pub(super) fn check_group(desired: &DesiredCluster, group: &NodeGroup) -> Result
     check_labels(desired.subject(), &group.labels, Setting::Group)
 }
 
-/// Validates the labels that have an effect. The API checks the others only in requests, since old clusters may have invalid values.
-fn check_labels(subject: Subject<'_>, labels: &Labels, setting: fn(&'static str) -> Setting<'static>) -> Result<(), Error> {
-    let mut own = labels::ALL.iter().filter(|label| !label.is_always_checked && labels::honours(NAME, subject, setting(label.name)));
+/// Validates the labels that have an effect. The API checks the others only in requests, since old clusters
+/// may have invalid values.
+fn check_labels(
+    subject: Subject<'_>,
+    labels: &Labels,
+    setting: fn(&'static str) -> Setting<'static>,
+) -> Result<(), Error> {
+    let mut own = labels::ALL
+        .iter()
+        .filter(|label| !label.is_always_checked && labels::honours(NAME, subject, setting(label.name)));
     Ok(own.try_for_each(|label| label.text(labels).map(drop))?)
 }
 
@@ -137,7 +149,11 @@ impl Capabilities for OpenStackCapabilities {
     }
 
     fn check_upgrade(&self, subject: Subject<'_>, masters: u32) -> Result<(), String> {
-        capabilities::check_state_survives(subject, masters, "go to three masters first, which needs master_lb_enabled")
+        capabilities::check_state_survives(
+            subject,
+            masters,
+            "go to three masters first, which needs master_lb_enabled",
+        )
     }
 
     fn check_template(&self, subject: Subject<'_>, to: &TemplateSpec) -> Result<(), String> {
@@ -145,8 +161,14 @@ impl Capabilities for OpenStackCapabilities {
         relabel(&mut after.spec.labels, subject.template, to, true);
         // A template without a label must not leave the cluster less protected.
         for label in [labels::SSH_ALLOWED_CIDRS, labels::SECRETS_ENCRYPTION, labels::KUBELET_CERTIFICATES] {
-            if label.applies(subject) && label.given(&subject.cluster.labels).is_some() && label.given(&after.spec.labels).is_none() {
-                return Err(format!("cannot upgrade: the template would remove the label {}; update the cluster first", label.name));
+            if label.applies(subject)
+                && label.given(&subject.cluster.labels).is_some()
+                && label.given(&after.spec.labels).is_none()
+            {
+                return Err(format!(
+                    "cannot upgrade: the template would remove the label {}; update the cluster first",
+                    label.name
+                ));
             }
         }
         change::keep_api_ranges(&desired(subject), &after, "by a template; update the cluster first")
@@ -160,8 +182,14 @@ impl Capabilities for OpenStackCapabilities {
         true
     }
 
-    fn outdated(&self, before: Records<'_>, after: Records<'_>, rows: &[LedgerRow]) -> Result<Vec<Machine>, String> {
-        change::outdated(&of_records(before), &of_records(after), &decode(rows)?.serving()).map_err(|error| error.to_string())
+    fn outdated(
+        &self,
+        before: Records<'_>,
+        after: Records<'_>,
+        rows: &[LedgerRow],
+    ) -> Result<Vec<Machine>, String> {
+        change::outdated(&of_records(before), &of_records(after), &decode(rows)?.serving())
+            .map_err(|error| error.to_string())
     }
 
     fn plan(

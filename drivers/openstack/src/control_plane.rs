@@ -1,7 +1,9 @@
-//! Each master's own settings: the encryption of Secrets, profiling, the check of kubelets, and further names of the API.
+//! Each master's own settings: the encryption of Secrets, profiling, the check of kubelets, and further names
+//! of the API.
 //!
-//! Every master that boots can *read* encrypted Secrets, whatever the labels say, and the key follows from a secret that never changes. So
-//! no restore of a snapshot or of the members makes them unreadable. A master *writes* them only if all others are known to read them.
+//! Every master that boots can *read* encrypted Secrets, whatever the labels say, and the key follows from a
+//! secret that never changes. So no restore of a snapshot or of the members makes them unreadable. A master
+//! *writes* them only if all others are known to read them.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use drivers_cloud::kubeadm::Options;
@@ -40,11 +42,15 @@ fn has_own_provider(flags: &[labels::Flag]) -> bool {
 }
 
 fn names_own_provider(desired: &DesiredCluster) -> bool {
-    KUBEAPI_OPTIONS.given(&desired.spec.labels).and_then(labels::flags).is_some_and(|flags| has_own_provider(&flags))
+    KUBEAPI_OPTIONS
+        .given(&desired.spec.labels)
+        .and_then(labels::flags)
+        .is_some_and(|flags| has_own_provider(&flags))
 }
 
 impl ControlPlane {
-    /// Returns `None` for a cluster that is older than these labels. A member of an earlier release may write its masters' scripts.
+    /// Returns `None` for a cluster that is older than these labels. A member of an earlier release may write
+    /// its masters' scripts.
     pub(super) fn of(desired: &DesiredCluster) -> Result<Option<Self>, Error> {
         if SECRETS_ENCRYPTION.is_dormant(&desired.spec) {
             return Ok(None);
@@ -52,7 +58,9 @@ impl ControlPlane {
         let labels = &desired.spec.labels;
         let is_own = names_own_provider(desired);
         if is_own && SECRETS_ENCRYPTION.boolean(labels)?.is_some() {
-            return Err(SECRETS_ENCRYPTION.invalid(format_args!("empty while kubeapi_options has --{PROVIDER_FLAG}")).into());
+            return Err(SECRETS_ENCRYPTION
+                .invalid(format_args!("empty while kubeapi_options has --{PROVIDER_FLAG}"))
+                .into());
         }
         Ok(Some(Self {
             encrypts: !is_own && ENCRYPTION.holds(desired)?,
@@ -68,11 +76,19 @@ pub(super) fn should_encrypt(desired: &DesiredCluster) -> bool {
 }
 
 /// Fails if new masters could not read the Secrets that the present ones have written.
-pub(super) fn check_provider(before: &DesiredCluster, after: &DesiredCluster, has_encrypted: bool) -> Result<(), Error> {
-    if (SECRETS_ENCRYPTION.is_dormant(&after.spec) && !has_encrypted) || names_own_provider(before) == names_own_provider(after) {
+pub(super) fn check_provider(
+    before: &DesiredCluster,
+    after: &DesiredCluster,
+    has_encrypted: bool,
+) -> Result<(), Error> {
+    if (SECRETS_ENCRYPTION.is_dormant(&after.spec) && !has_encrypted)
+        || names_own_provider(before) == names_own_provider(after)
+    {
         return Ok(());
     }
-    Err(Error::Refused(format!("--{PROVIDER_FLAG} cannot be added or removed, because encrypted Secrets would become unreadable")))
+    Err(Error::Refused(format!(
+        "--{PROVIDER_FLAG} cannot be added or removed, because encrypted Secrets would become unreadable"
+    )))
 }
 
 impl Machine {
@@ -90,13 +106,19 @@ impl State {
 
 /// Returns the API server's `EncryptionConfiguration`. The key's name and derivation are a stored format.
 pub(super) fn encryption_file(machine: &Machine, options: &Options, etcd_key: &str) -> Option<String> {
-    let key = STANDARD.encode(Sha256::new_with_prefix("jeroboam secrets\0").chain_update(etcd_key).finalize());
-    let mut providers = [json!({"identity": {}}), json!({"secretbox": {"keys": [{"name": "jeroboam-1", "secret": key}]}})];
+    let key =
+        STANDARD.encode(Sha256::new_with_prefix("jeroboam secrets\0").chain_update(etcd_key).finalize());
+    let mut providers =
+        [json!({"identity": {}}), json!({"secretbox": {"keys": [{"name": "jeroboam-1", "secret": key}]}})];
     // The first one writes.
     if machine.encrypts() {
         providers.reverse();
     }
     let resources = json!([{"resources": ["secrets"], "providers": providers}]);
-    let file = json!({"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration", "resources": resources});
+    let file = json!({
+        "apiVersion": "apiserver.config.k8s.io/v1",
+        "kind": "EncryptionConfiguration",
+        "resources": resources,
+    });
     (!has_own_provider(&options.api_server)).then(|| file.to_string())
 }

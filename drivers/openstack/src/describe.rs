@@ -9,7 +9,10 @@ use super::state::{Boot, Slot, State};
 
 /// Returns `None` while the cluster has nothing in the cloud.
 pub(super) fn provisioned(desired: &DesiredCluster, state: &State) -> Option<Provisioned> {
-    let backend_id = desired.adoption.as_ref().map_or_else(|| desired.id.to_string(), |adoption| adoption.backend_name.clone());
+    let backend_id = desired
+        .adoption
+        .as_ref()
+        .map_or_else(|| desired.id.to_string(), |adoption| adoption.backend_name.clone());
     if let Some(Stack { api_address, master_addresses, node_addresses, .. }) =
         state.head.origin.as_ref().and_then(|origin| origin.stack.clone())
     {
@@ -18,23 +21,44 @@ pub(super) fn provisioned(desired: &DesiredCluster, state: &State) -> Option<Pro
         let phase = Phase::Ready;
         let network = None;
         let epoch = None;
-        return Some(Provisioned { backend_id, group_backend_ids, phase, api_address, network, master_addresses, node_addresses, epoch });
+        return Some(Provisioned {
+            backend_id,
+            group_backend_ids,
+            phase,
+            api_address,
+            network,
+            master_addresses,
+            node_addresses,
+            epoch,
+        });
     }
     state.ledger.entries().find(|entry| entry.state != EntryState::Abandoned)?;
     let addresses = |of_masters| {
-        state.slots.values().map(Slot::serving).filter(|slot| slot.is_master() == of_masters).filter_map(Slot::address).collect()
+        state
+            .slots
+            .values()
+            .map(Slot::serving)
+            .filter(|slot| slot.is_master() == of_masters)
+            .filter_map(Slot::address)
+            .collect()
     };
     let host = state.endpoint().and_then(|endpoint| endpoint.floating.as_ref().or(endpoint.fixed.as_ref()));
     Some(Provisioned {
         backend_id,
         // With an ID, a group is known to be able to hold more nodes than its size.
-        group_backend_ids: desired.groups.iter().map(|group| (group.name.clone(), group.id.to_string())).collect(),
+        group_backend_ids: desired
+            .groups
+            .iter()
+            .map(|group| (group.name.clone(), group.id.to_string()))
+            .collect(),
         phase: match (&state.config, state.head.initialized) {
             (None, _) => Phase::Deleting,
             (Some(_), false) => Phase::Working,
             (Some(_), true) => Phase::Ready,
         },
-        api_address: host.zip(state.config.as_ref()).map(|(host, config)| format!("https://{host}:{}", config.api_port)),
+        api_address: host
+            .zip(state.config.as_ref())
+            .map(|(host, config)| format!("https://{host}:{}", config.api_port)),
         network: state.ledger.live(&Role::Network).and_then(|entry| entry.id.clone()),
         master_addresses: addresses(true),
         node_addresses: addresses(false),
@@ -89,6 +113,12 @@ pub(super) fn inventory(state: &State) -> Inventory {
     Inventory {
         resources: state.ledger.entries().map(resource).collect(),
         nodes: state.slots.values().map(node).collect(),
-        problems: state.head.problems.iter().chain(state.head.kept.iter().map(|(_, sentence)| sentence)).cloned().collect(),
+        problems: state
+            .head
+            .problems
+            .iter()
+            .chain(state.head.kept.iter().map(|(_, sentence)| sentence))
+            .cloned()
+            .collect(),
     }
 }

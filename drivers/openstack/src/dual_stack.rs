@@ -1,4 +1,5 @@
-//! Checks and resolves a cluster's IPv6 settings. IPv4 stays the primary family, and the only one of the API and etcd.
+//! Checks and resolves a cluster's IPv6 settings. IPv4 stays the primary family, and the only one of the API
+//! and etcd.
 
 use drivers_cloud::kubeadm::Options;
 use drivers_core::{DesiredCluster, Error};
@@ -6,7 +7,10 @@ use infrastructure::{
     Change, Inspection, Role,
     spec::{Ipv6Subnet, Network},
 };
-use labels::{DUAL_STACK, FIXED_SUBNET_IPV6_CIDR, FIXED_SUBNET_IPV6_POOL, KUBECONTROLLER_OPTIONS, POD_IPV6_CIDR, SERVICE_IPV6_CIDR};
+use labels::{
+    DUAL_STACK, FIXED_SUBNET_IPV6_CIDR, FIXED_SUBNET_IPV6_POOL, KUBECONTROLLER_OPTIONS, POD_IPV6_CIDR,
+    SERVICE_IPV6_CIDR,
+};
 use openstack_client::{Collection, Session, Subnets};
 use serde::{Deserialize, Serialize};
 
@@ -33,29 +37,44 @@ pub(super) fn check(desired: &DesiredCluster, options: &Options) -> Result<(), E
     let of_subnet = [FIXED_SUBNET_IPV6_CIDR, FIXED_SUBNET_IPV6_POOL];
     let has_pool = FIXED_SUBNET_IPV6_POOL.given(labels).is_some();
     if !DUAL_STACK.is_on(labels) {
-        return require(labels, &[of_subnet, [POD_IPV6_CIDR, SERVICE_IPV6_CIDR]].concat(), (true, "dual_stack=true"));
+        return require(
+            labels,
+            &[of_subnet, [POD_IPV6_CIDR, SERVICE_IPV6_CIDR]].concat(),
+            (true, "dual_stack=true"),
+        );
     }
     require(labels, &of_subnet, (spec.fixed_network.is_some(), "a cluster without fixed_network"))?;
     require(labels, &[FIXED_SUBNET_IPV6_CIDR], (has_pool, "a cluster without fixed_subnet_ipv6_pool"))?;
     // The controller manager exits with the first, and the pod network relies on the default of the second.
-    let is_mask = |name: &str| ["node-cidr-mask-size", "node-cidr-mask-size-ipv6"].contains(&name.replace('_', "-").as_str());
+    let is_mask = |name: &str| {
+        ["node-cidr-mask-size", "node-cidr-mask-size-ipv6"].contains(&name.replace('_', "-").as_str())
+    };
     if let Some((name, _)) = options.controller_manager.iter().find(|(name, _)| is_mask(name)) {
         return Err(KUBECONTROLLER_OPTIONS
             .invalid(format_args!("without --{name} with dual_stack; use --node-cidr-mask-size-ipv4"))
             .into());
     }
-    let own = (spec.fixed_network.is_none() && !has_pool).then(|| FIXED_SUBNET_IPV6_CIDR.ipv6_cidr(labels)).transpose()?;
+    let own = (spec.fixed_network.is_none() && !has_pool)
+        .then(|| FIXED_SUBNET_IPV6_CIDR.ipv6_cidr(labels))
+        .transpose()?;
     Ok(labels::check_ipv6_ranges(labels, own)?)
 }
 
-pub(super) async fn resolve(session: &Session, desired: &DesiredCluster, network: &Network) -> Result<Option<DualStack>, Error> {
+pub(super) async fn resolve(
+    session: &Session,
+    desired: &DesiredCluster,
+    network: &Network,
+) -> Result<Option<DualStack>, Error> {
     let labels = &desired.spec.labels;
     let (subnet, lacks_dhcp) = match (network, FIXED_SUBNET_IPV6_POOL.given(labels)) {
         _ if !labels::is_dual_stack(&desired.spec) => return Ok(None),
-        (Network::Own { .. }, None) => (Ipv6Subnet::Range(FIXED_SUBNET_IPV6_CIDR.ipv6_cidr(labels)?.to_string()), false),
-        (Network::Own { .. }, Some(pool)) => {
-            (Ipv6Subnet::Pool(id(&find(session, Collection::SUBNET_POOLS, "subnet pool", pool).await?)), false)
+        (Network::Own { .. }, None) => {
+            (Ipv6Subnet::Range(FIXED_SUBNET_IPV6_CIDR.ipv6_cidr(labels)?.to_string()), false)
         }
+        (Network::Own { .. }, Some(pool)) => (
+            Ipv6Subnet::Pool(id(&find(session, Collection::SUBNET_POOLS, "subnet pool", pool).await?)),
+            false,
+        ),
         (Network::Existing { network, .. }, _) => {
             let subnets = Subnets::of(session, network).await.map_err(failed("the network's subnets"))?;
             let subnet = subnets.only_ipv6().map_err(Error::Refused)?;
@@ -72,8 +91,11 @@ impl Step<'_> {
     /// Reports a deleted IPv6 subnet, and takes the one that the user has created in place of a borrowed one.
     pub(super) async fn follow_ipv6_subnet(&mut self, inspection: &Inspection) -> Result<(), Error> {
         let is_missing = inspection.missing.contains(&Role::Ipv6Subnet);
-        self.state
-            .note("warning.ipv6", is_missing.then(|| "the IPv6 subnet was deleted, so no node can be added until it is back".to_owned()));
+        self.state.note(
+            "warning.ipv6",
+            is_missing
+                .then(|| "the IPv6 subnet was deleted, so no node can be added until it is back".to_owned()),
+        );
         let config = super::require(self.state.config.as_mut())?;
         if is_missing
             && matches!(config.network, Network::Existing { .. })

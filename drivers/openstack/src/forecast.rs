@@ -17,9 +17,18 @@ use super::{
 };
 
 fn server(name: String, id: Option<String>, node: &Node) -> Server {
-    let volumes = [&node.boot_volume, &node.data_volume].into_iter().flatten().map(|volume| volume.size_gb).collect();
+    let volumes =
+        [&node.boot_volume, &node.data_volume].into_iter().flatten().map(|volume| volume.size_gb).collect();
     let size = Some((node.flavor.cores, node.flavor.ram_mb)).filter(|(cores, _)| *cores > 0);
-    Server { name, id, flavor: node.flavor.id.clone(), size, zone: node.zone.clone(), volumes, has_floating_ip: node.floating_ip }
+    Server {
+        name,
+        id,
+        flavor: node.flavor.id.clone(),
+        size,
+        zone: node.zone.clone(),
+        volumes,
+        has_floating_ip: node.floating_ip,
+    }
 }
 
 /// `desired` is the state that the operation aims at, and `image` that of an upgrade.
@@ -31,7 +40,8 @@ pub(super) fn servers(
 ) -> Result<Vec<ServerChange>, Error> {
     let kind = operation.kind();
     let known = snapshot.map(KnownNodes::in_snapshot).transpose()?;
-    let named = Vec::from_iter(operation.roll.iter().flat_map(|roll| roll.resume()).map(|node| node.external_id));
+    let named =
+        Vec::from_iter(operation.roll.iter().flat_map(|roll| roll.resume()).map(|node| node.external_id));
     let leaves = |slot: &Slot| match &known {
         Some(known) => slot.is_master() || known.lacks(slot),
         None => slot.is_among(&named) && (kind != Kind::ClusterUpgrade || slot.machine.image != image),
@@ -39,7 +49,8 @@ pub(super) fn servers(
     let mut changes = Vec::new();
     for group in &desired.groups {
         let prefix = slots::prefix(group);
-        let (failed, own): (Vec<_>, Vec<_>) = state.of_group(&prefix).partition(|slot| slot.has_failed() && !slot.is_master());
+        let (failed, own): (Vec<_>, Vec<_>) =
+            state.of_group(&prefix).partition(|slot| slot.has_failed() && !slot.is_master());
         let (mut leaving, mut staying): (Vec<_>, Vec<_>) = own.into_iter().partition(|slot| leaves(slot));
         leaving.sort_by_key(|slot| named.iter().position(|id| *id == slot.external_id()));
         if (kind.leads() || kind == Kind::ClusterChange) && prefix != MASTERS {
@@ -48,10 +59,22 @@ pub(super) fn servers(
         }
         let grows = kind != Kind::ClusterUpgrade || !leaving.is_empty();
         let missing = if grows { slots::size(group).saturating_sub(staying.len()) } else { 0 };
-        let batch = operation.roll.as_ref().map(|roll| roll.batch_max as usize).filter(|max| *max > 0 && known.is_none());
+        let batch = operation
+            .roll
+            .as_ref()
+            .map(|roll| roll.batch_max as usize)
+            .filter(|max| *max > 0 && known.is_none());
         let batch = if prefix == MASTERS { 1 } else { batch.unwrap_or(usize::MAX) };
-        let avoids_zones = known.is_some() || (prefix != MASTERS && !matches!(kind, Kind::ClusterUpgrade | Kind::ClusterChange));
-        changes.extend(of_group(desired, group, state, &[leaving, failed].concat(), (missing, batch), avoids_zones)?);
+        let avoids_zones = known.is_some()
+            || (prefix != MASTERS && !matches!(kind, Kind::ClusterUpgrade | Kind::ClusterChange));
+        changes.extend(of_group(
+            desired,
+            group,
+            state,
+            &[leaving, failed].concat(),
+            (missing, batch),
+            avoids_zones,
+        )?);
     }
     Ok(changes)
 }
@@ -68,10 +91,18 @@ fn of_group(
     let prefix = slots::prefix(group);
     let mut machine = resolve::draft(&[], desired, group, "")?;
     let counts = |slot: &&Slot| slot.is_master() || !slot.has_failed();
-    let mut spread = Spread::new(&zones::of(desired, group)?, state.of_group(&prefix).filter(counts).map(|slot| &slot.machine));
+    let mut spread = Spread::new(
+        &zones::of(desired, group)?,
+        state.of_group(&prefix).filter(counts).map(|slot| &slot.machine),
+    );
     let node = &mut machine.node;
-    node.flavor =
-        state.slots.values().map(|slot| &slot.machine.node.flavor).find(|known| known.id == node.flavor.id).unwrap_or(&node.flavor).clone();
+    node.flavor = state
+        .slots
+        .values()
+        .map(|slot| &slot.machine.node.flavor)
+        .find(|known| known.id == node.flavor.id)
+        .unwrap_or(&node.flavor)
+        .clone();
     if avoids_zones {
         spread.avoid(state, &node.flavor.id);
     }
@@ -84,10 +115,18 @@ fn of_group(
     let mut changes = Vec::new();
     for position in 0..missing {
         if position.is_multiple_of(batch) {
-            leaving.iter().copied().skip(position).take(batch).filter(counts).for_each(|slot| spread.vacate(&slot.machine));
+            leaving
+                .iter()
+                .copied()
+                .skip(position)
+                .take(batch)
+                .filter(counts)
+                .for_each(|slot| spread.vacate(&slot.machine));
         }
         let old = leaving.get(position).copied();
-        let name = old.filter(|slot| slot.is_master()).map_or_else(|| slots::name(&prefix, indexes.next().unwrap_or_default()), Slot::name);
+        let name = old
+            .filter(|slot| slot.is_master())
+            .map_or_else(|| slots::name(&prefix, indexes.next().unwrap_or_default()), Slot::name);
         changes.push(change(old, Some(server(name, None, &spread.place(machine.clone(), &[]).node))));
     }
     changes.extend(leaving.iter().skip(missing).map(|old| change(Some(old), None)));

@@ -1,7 +1,8 @@
 //! Renders the configuration with which the masters pass the API's virtual IP between them.
 //!
-//! The address is with a master whose API server is ready, or else with one whose API server responds. The checks only change priorities,
-//! so a check that fails on all masters takes no API down. Among equals, the holder keeps it.
+//! The address is with a master whose API server is ready, or else with one whose API server responds. The
+//! checks only change priorities, so a check that fails on all masters takes no API down. Among equals, the
+//! holder keeps it.
 //!
 //! VRRP goes by multicast, because a master's peers get new addresses while it runs.
 
@@ -11,8 +12,9 @@ use infrastructure::Addresses;
 
 use super::state::{Config, Slot};
 
-/// Returns the multicast group and the router ID, which differ for any two addresses of a /18. The groups are link-local, so IGMP snooping
-/// does not drop them, and are not that of VRRP itself, which a provider network's routers may use.
+/// Returns the multicast group and the router ID, which differ for any two addresses of a /18. The groups are
+/// link-local, so IGMP snooping does not drop them, and are not that of VRRP itself, which a provider
+/// network's routers may use.
 fn channel(address: Ipv4Addr) -> (String, u32) {
     (format!("224.0.0.{}", 160 + address.to_bits() / 255 % 80), 1 + address.to_bits() % 255)
 }
@@ -35,7 +37,8 @@ pub(super) fn configuration(config: &Config, slot: &Slot, endpoint: &Addresses) 
         )
     };
     let responds = check("responds", "", "livez/ping");
-    let is_ready = check("is_ready", "--fail --cert /etc/jeroboam/admin.crt --key /etc/jeroboam/admin.key", "readyz");
+    let is_ready =
+        check("is_ready", "--fail --cert /etc/jeroboam/admin.crt --key /etc/jeroboam/admin.key", "readyz");
     Some(format!(
         "global_defs {{
     script_user root

@@ -14,7 +14,8 @@ use super::{
 pub(super) const DEFAULT_REGISTRY: &str = "registry.k8s.io";
 const API_VERSION: &str = "kubeadm.k8s.io/v1beta4";
 /// The flavor is the user's choice, and the successor of an only master finds its etcd data on its volume.
-const IGNORED_CHECKS: [&str; 4] = ["NumCPU", "Mem", "DirAvailable--var-lib-etcd", "FileAvailable--etc-kubernetes-pki-ca.crt"];
+const IGNORED_CHECKS: [&str; 4] =
+    ["NumCPU", "Mem", "DirAvailable--var-lib-etcd", "FileAvailable--etc-kubernetes-pki-ca.crt"];
 
 /// The inputs of one node's configuration.
 pub(super) struct Configuration<'a> {
@@ -48,7 +49,8 @@ fn documents(documents: &[Value]) -> String {
 }
 
 impl Configuration<'_> {
-    /// For `kubeadm join`. The boot script writes the kubeconfig, which has the CA, so discovery needs no signature by a token.
+    /// For `kubeadm join`. The boot script writes the kubeconfig, which has the CA, so discovery needs no
+    /// signature by a token.
     pub(super) fn join(&self) -> Result<String, Error> {
         let mut join = self.node("JoinConfiguration")?;
         join["discovery"] = json!({"file": {"kubeConfigPath": "/etc/jeroboam/discovery.conf"}});
@@ -58,10 +60,16 @@ impl Configuration<'_> {
         Ok(documents(&[join]))
     }
 
-    /// For `kubeadm init` and its phases. The configuration that masters share lacks the names in this one's certificate.
+    /// For `kubeadm init` and its phases. The configuration that masters share lacks the names in this one's
+    /// certificate.
     pub(super) fn init(&self, is_shared: bool) -> Result<String, Error> {
         // kubeadm would reset kube-proxy's settings in an upgrade.
-        let proxy = self.config.inherited.as_ref().map(|inherited| inherited.kubeadm.proxy.clone()).filter(Value::is_object);
+        let proxy = self
+            .config
+            .inherited
+            .as_ref()
+            .map(|inherited| inherited.kubeadm.proxy.clone())
+            .filter(Value::is_object);
         Ok(documents(&Vec::from_iter(self.init_documents(is_shared)?.into_iter().chain(proxy))))
     }
 
@@ -81,33 +89,50 @@ impl Configuration<'_> {
         let api_server = [&self.config.api_server.flags[..], &options.api_server].concat();
         let own = self.slot.machine.control_plane.as_ref();
         let profiling = |flags: &[Flag]| {
-            let is_off = own.is_some_and(|own| !own.profiling) && flags.iter().all(|(name, _)| name != "profiling");
+            let is_off =
+                own.is_some_and(|own| !own.profiling) && flags.iter().all(|(name, _)| name != "profiling");
             ("profiling", if is_off { "false" } else { "" })
         };
         let signer = ("cluster-signing-cert-file", "/etc/kubernetes/pki/signer.crt");
-        let kubelet_ca = if own.is_some_and(|own| own.verifies_kubelets) { "/etc/kubernetes/pki/ca.crt" } else { "" };
-        let (pods, services) = self.config.dual_stack.as_ref().map(|ipv6| (&ipv6.pods, &ipv6.services)).unzip();
+        let kubelet_ca =
+            if own.is_some_and(|own| own.verifies_kubelets) { "/etc/kubernetes/pki/ca.crt" } else { "" };
+        let (pods, services) =
+            self.config.dual_stack.as_ref().map(|ipv6| (&ipv6.pods, &ipv6.services)).unzip();
         let mut cluster = json!({
-            "apiVersion": API_VERSION, "kind": "ClusterConfiguration", "clusterName": self.cluster, "kubernetesVersion": self.version,
+            "apiVersion": API_VERSION,
+            "kind": "ClusterConfiguration",
+            "clusterName": self.cluster,
+            "kubernetesVersion": self.version,
             "controlPlaneEndpoint": format!("{}:{}", self.endpoint, self.config.api_port),
             "imageRepository": if options.registry.is_empty() { DEFAULT_REGISTRY } else { &options.registry },
             "encryptionAlgorithm": "ECDSA-P256",
-            "networking": {"podSubnet": families(&options.pods, pods), "serviceSubnet": families(&options.services, services)},
-            "apiServer": {"extraArgs": arguments(&api_server, &[("profiling", "false"), (kubelet_tls::CA_FLAG, kubelet_ca)])},
-            "controllerManager": {"extraArgs": arguments(&options.controller_manager, &[signer, profiling(&options.controller_manager)])},
+            "networking": {
+                "podSubnet": families(&options.pods, pods),
+                "serviceSubnet": families(&options.services, services),
+            },
+            "apiServer": {
+                "extraArgs": arguments(&api_server, &[("profiling", "false"), (kubelet_tls::CA_FLAG, kubelet_ca)]),
+            },
+            "controllerManager": {
+                "extraArgs": arguments(&options.controller_manager, &[signer, profiling(&options.controller_manager)]),
+            },
             "scheduler": {"extraArgs": arguments(&options.scheduler, &[profiling(&options.scheduler)])},
         });
         self.config.api_server.mount(&mut cluster["apiServer"]);
         if !is_shared {
-            let public = [self.public_endpoint, self.slot.addresses.floating.as_deref()].into_iter().flatten();
+            let public =
+                [self.public_endpoint, self.slot.addresses.floating.as_deref()].into_iter().flatten();
             let names = own.into_iter().flat_map(|own| &own.names).map(String::as_str);
-            cluster["apiServer"]["certSANs"] = ["127.0.0.1", "localhost"].into_iter().chain(public).chain(names).collect();
+            cluster["apiServer"]["certSANs"] =
+                ["127.0.0.1", "localhost"].into_iter().chain(public).chain(names).collect();
         }
         if let Some(inherited) = &self.config.inherited {
             inherited.extend_cluster(&mut cluster, !options.registry.is_empty());
         }
         let kubelet = json!({
-            "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration", "failSwapOn": false,
+            "apiVersion": "kubelet.config.k8s.io/v1beta1",
+            "kind": "KubeletConfiguration",
+            "failSwapOn": false,
             "cgroupDriver": if self.systemd_cgroups { "systemd" } else { "cgroupfs" },
         });
         Ok([init, cluster, kubelet])
@@ -128,7 +153,10 @@ impl Configuration<'_> {
             labels = format!("topology.kubernetes.io/zone={zone},{labels}").trim_end_matches(',').to_owned();
         }
         let provider_id = format!("openstack:///{}", self.slot.server.as_deref().unwrap_or_default());
-        let addresses = families(self.slot.addresses.fixed.as_deref().unwrap_or_default(), self.slot.addresses.ipv6.as_ref());
+        let addresses = families(
+            self.slot.addresses.fixed.as_deref().unwrap_or_default(),
+            self.slot.addresses.ipv6.as_ref(),
+        );
         let [certificate, key] = kubelet_tls::flags(&self.config.options);
         let own = [
             ("node-labels", labels.as_str()),
@@ -139,13 +167,22 @@ impl Configuration<'_> {
             key,
         ];
         let flags = &self.config.options.kubelet;
-        let flags = self.config.inherited.as_ref().map_or_else(|| flags.clone(), |inherited| inherited.kubelet_flags(flags));
+        let flags = self
+            .config
+            .inherited
+            .as_ref()
+            .map_or_else(|| flags.clone(), |inherited| inherited.kubelet_flags(flags));
         let registration = json!({
-            "name": self.slot.name(), "criSocket": "unix:///run/containerd/containerd.sock", "ignorePreflightErrors": IGNORED_CHECKS,
+            "name": self.slot.name(),
+            "criSocket": "unix:///run/containerd/containerd.sock",
+            "ignorePreflightErrors": IGNORED_CHECKS,
             "kubeletExtraArgs": arguments(&flags, &own),
         });
-        Ok(
-            json!({"apiVersion": API_VERSION, "kind": kind, "nodeRegistration": registration, "patches": {"directory": "/etc/kubernetes/patches"}}),
-        )
+        Ok(json!({
+            "apiVersion": API_VERSION,
+            "kind": kind,
+            "nodeRegistration": registration,
+            "patches": {"directory": "/etc/kubernetes/patches"},
+        }))
     }
 }

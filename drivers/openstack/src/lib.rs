@@ -1,23 +1,29 @@
-//! The `openstack` provisioner: Kubernetes on servers that it creates in Nova itself, in the tenant's project.
+//! The `openstack` provisioner: Kubernetes on servers that it creates in Nova itself, in the tenant's
+//! project.
 //!
-//! The cluster's [ledger](drivers_core::ledger) holds all state (`state`): a *slot* for each intended node, an entry for each cloud resource, and
-//! the digests of the join tokens. A call (`step`) `edit`s the slots, commits them, and lets the crate `infrastructure` make one pass over
-//! the resources that they imply (`spec`). It is repeated until every new node has booted or failed (`progress`).
+//! The cluster's [ledger](drivers_core::ledger) holds all state (`state`): a *slot* for each intended node,
+//! an entry for each cloud resource, and the digests of the join tokens. A call (`step`) `edit`s the slots,
+//! commits them, and lets the crate `infrastructure` make one pass over the resources that they imply
+//! (`spec`). It is repeated until every new node has booted or failed (`progress`).
 //!
-//! User data holds only a one-time token (`user_data`). The node redeems it at any member for its boot script (`join`, `script`,
-//! `kubeadm`), and reports the result the same way. After that it contacts the members only during a CA rotation (`rotation`). A poll
-//! makes no call to the cloud: Kubernetes tells whether a node is alive. [`scaling`] translates for the cluster autoscaler.
+//! User data holds only a one-time token (`user_data`). The node redeems it at any member for its boot script
+//! (`join`, `script`, `kubeadm`), and reports the result the same way. After that it contacts the members
+//! only during a CA rotation (`rotation`). A poll makes no call to the cloud: Kubernetes tells whether a node
+//! is alive. [`scaling`] translates for the cluster autoscaler.
 //!
-//! A `change` replaces the nodes whose `definition` differs from its target, and `forecast` predicts that for dry runs. Snapshots of etcd go
-//! through the cluster's API (`api`) to the operator's `store` (`snapshot`), and from there to a new first master on the join route.
+//! A `change` replaces the nodes whose `definition` differs from its target, and `forecast` predicts that for
+//! dry runs. Snapshots of etcd go through the cluster's API (`api`) to the operator's `store` (`snapshot`),
+//! and from there to a new first master on the join route.
 //!
-//! A master's server is given up only in `masters`, and `succession` has its states until the next one has booted. Between operations,
-//! `upkeep` repairs drift and stores the `health`. An `audit` holds a cluster whose records are older than the cloud, until a `resync`.
-//! A cluster that Magnum has created is `adopted`. A [`trial`] boots one server for `jeroboam doctor`.
+//! A master's server is given up only in `masters`, and `succession` has its states until the next one has
+//! booted. Between operations, `upkeep` repairs drift and stores the `health`. An `audit` holds a cluster
+//! whose records are older than the cloud, until a `resync`. A cluster that Magnum has created is `adopted`.
+//! A [`trial`] boots one server for `jeroboam doctor`.
 //!
 //! # Invariants
 //! * Only the first master of a cluster in which no master has ever booted starts an empty etcd.
-//! * The port, floating IP and volume of an only master are deleted only with the cluster, or its volume by a restore.
+//! * The port, floating IP and volume of an only master are deleted only with the cluster, or its volume by a
+//!   restore.
 //! * A worker that has booted is removed only if the conductor names it, or its group has too many.
 //! * A node that has failed ends only the operations that wait for it.
 
@@ -84,8 +90,8 @@ use drivers_cloud::{
     tenants::Tenants,
 };
 use drivers_core::{
-    Components, Credentials, DesiredCluster, Error, Mark, NodeEdit, Nodes, ObservedNode, Pending, Progress, Provisioned, Provisioner,
-    Snapshots, TaggedResource, Upkeep,
+    Components, Credentials, DesiredCluster, Error, Mark, NodeEdit, Nodes, ObservedNode, Pending, Progress,
+    Provisioned, Provisioner, Snapshots, TaggedResource, Upkeep,
     caller::CallerTransport,
     limit::{self, with_timeout},
     provision::Condition,
@@ -103,7 +109,10 @@ use openstack_client::{HttpTransport, Limits, Rate, Session, Throttle, Transport
 use tokio::time::Instant;
 
 use self::adopted::handover;
-use self::{api::Api, caches::Caches, edit::Edit, owner::Owner, progress::Verdict, resolve::failed, step::Step, store::Objects};
+use self::{
+    api::Api, caches::Caches, edit::Edit, owner::Owner, progress::Verdict, resolve::failed, step::Step,
+    store::Objects,
+};
 pub use self::{capabilities::OpenStackCapabilities, settings::Settings, store::Store};
 
 /// The driver name.
@@ -112,14 +121,16 @@ pub const NAME: &str = drivers_engines::kubernetes::connector::OPENSTACK_DRIVER;
 /// The most nodes of a cluster. A change of all their slots must fit into one log entry.
 pub const MAX_NODES: u32 = 1000;
 /// Limits of one request.
-const LIMITS: Limits = Limits { whole: Duration::from_secs(20), connect: Duration::from_secs(5), bytes: 16 << 20 };
+const LIMITS: Limits =
+    Limits { whole: Duration::from_secs(20), connect: Duration::from_secs(5), bytes: 16 << 20 };
 /// The longest time that a request waits for its turn.
 const MAX_WAIT: Duration = Duration::from_secs(10);
 
 /// Builds the driver.
 pub fn build(settings: Option<Settings>) -> Result<Components, Error> {
     let build = |settings: Settings| {
-        let wire = HttpTransport::new(LIMITS, settings.cloud.authorities.as_deref()).map_err(|error| Error::Refused(error.to_string()))?;
+        let wire = HttpTransport::new(LIMITS, settings.cloud.authorities.as_deref())
+            .map_err(|error| Error::Refused(error.to_string()))?;
         OpenStack::new(settings, wire)
     };
     Ok(Components::new(settings.map(build).transpose()?))
@@ -147,11 +158,19 @@ struct OpenStack {
 impl OpenStack {
     fn new(settings: Settings, wire: impl Transport) -> Result<Self, Error> {
         let cloud = &settings.cloud;
-        let rate = Rate { per_second: settings.requests_per_second, concurrent: settings.concurrent_requests, max_wait: MAX_WAIT };
+        let rate = Rate {
+            per_second: settings.requests_per_second,
+            concurrent: settings.concurrent_requests,
+            max_wait: MAX_WAIT,
+        };
         let transport: Arc<dyn Transport> = Arc::new(Throttle::new(Arc::new(CallerTransport(wire)), rate));
-        let session =
-            Session::new(&cloud.auth_url, cloud.credentials.clone(), Arc::clone(&transport)).at(cloud.interface, cloud.region.clone());
-        let objects = settings.snapshots.as_ref().map(|store| Objects::open(store, cloud.authorities.as_deref())).transpose()?;
+        let session = Session::new(&cloud.auth_url, cloud.credentials.clone(), Arc::clone(&transport))
+            .at(cloud.interface, cloud.region.clone());
+        let objects = settings
+            .snapshots
+            .as_ref()
+            .map(|store| Objects::open(store, cloud.authorities.as_deref()))
+            .transpose()?;
         Ok(Self {
             settings,
             objects,
@@ -165,22 +184,36 @@ impl OpenStack {
     }
 
     fn session(&self, project: &str) -> Result<Arc<Session>, Error> {
-        let session = self.tenants.get(&self.settings.cloud.credentials, project, |credentials| self.session.with_credentials(credentials));
+        let session = self.tenants.get(&self.settings.cloud.credentials, project, |credentials| {
+            self.session.with_credentials(credentials)
+        });
         session.ok_or_else(|| Error::Refused("drivers.openstack needs a user with a password".to_owned()))
     }
 
-    async fn pass(&self, mark: &Mark, cluster: &DesiredCluster, edit: Edit<'_>) -> Result<Progress<Provisioned>, Error> {
-        let call = Box::pin(async { Box::pin(Step::load(self, mark.epoch, cluster).await?.run(mark, edit)).await });
-        Ok(match with_timeout(limit::PROVISION, "respond to one pass over the cluster's resources", call).await? {
-            Progress::Done(state) => Progress::Done(require(describe::provisioned(cluster, &state))?),
-            Progress::Working { poll_after } => Progress::Working { poll_after },
-        })
+    async fn pass(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        edit: Edit<'_>,
+    ) -> Result<Progress<Provisioned>, Error> {
+        let call =
+            Box::pin(async { Box::pin(Step::load(self, mark.epoch, cluster).await?.run(mark, edit)).await });
+        Ok(
+            match with_timeout(limit::PROVISION, "respond to one pass over the cluster's resources", call)
+                .await?
+            {
+                Progress::Done(state) => Progress::Done(require(describe::provisioned(cluster, &state))?),
+                Progress::Working { poll_after } => Progress::Working { poll_after },
+            },
+        )
     }
 
     fn objects(&self) -> Result<&Objects, Error> {
-        self.objects
-            .as_ref()
-            .ok_or_else(|| Error::Refused("the cluster's owner lacks the setting drivers.openstack.snapshot_store".to_owned()))
+        self.objects.as_ref().ok_or_else(|| {
+            Error::Refused(
+                "the cluster's owner lacks the setting drivers.openstack.snapshot_store".to_owned(),
+            )
+        })
     }
 
     /// Reads all parts of a snapshot once, so that no master is deleted for one that cannot be restored.
@@ -189,12 +222,14 @@ impl OpenStack {
             return Ok(());
         }
         for part in 0..snapshot.contents.as_ref().map_or(0, |contents| contents.parts) {
-            snapshot::read(self.objects()?, cluster, &store::prefix(snapshot, snapshot.attempts), part).await?;
+            snapshot::read(self.objects()?, cluster, &store::prefix(snapshot, snapshot.attempts), part)
+                .await?;
         }
         Box::pin(restorable::check(&self.settings, cluster, snapshot)).await
     }
 
-    /// A rotation would strand the nodes that the records lack. Without a sign of those, it does not wait for the cloud.
+    /// A rotation would strand the nodes that the records lack. Without a sign of those, it does not wait for
+    /// the cloud.
     async fn prepare_rotation(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<(), Error> {
         let head = owner::read(cluster).await?.head;
         let operation = mark.operation.to_string();
@@ -214,21 +249,36 @@ impl OpenStack {
     }
 
     /// Stores the public key of a new cluster's key pair, which only its creator can read.
-    async fn store_public_key(&self, mark: &Mark, cluster: &DesiredCluster, creator: &str) -> Result<(), Error> {
+    async fn store_public_key(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        creator: &str,
+    ) -> Result<(), Error> {
         let cloud = &self.settings.cloud;
         let owner = Owner::load(cluster, mark.epoch, &self.settings).await?;
         let mut state = owner.state();
-        let Some(name) = cluster.spec.keypair.as_ref().filter(|_| state.config.is_none() && state.head.public_key.is_none()) else {
+        let Some(name) = cluster
+            .spec
+            .keypair
+            .as_ref()
+            .filter(|_| state.config.is_none() && state.head.public_key.is_none())
+        else {
             return Ok(());
         };
         let session = Session::guest(&cloud.auth_url, Token::new(creator), None, Arc::clone(&self.transport));
-        let key = nova::public_key(&session.at(cloud.interface, cloud.region.clone()), name).await.map_err(failed("the key pair"))?;
-        state.head.public_key = Some(key.ok_or_else(|| Error::Refused(format!("the key pair {name:?} was not found")))?);
+        let key = nova::public_key(&session.at(cloud.interface, cloud.region.clone()), name)
+            .await
+            .map_err(failed("the key pair"))?;
+        state.head.public_key =
+            Some(key.ok_or_else(|| Error::Refused(format!("the key pair {name:?} was not found")))?);
         owner.save(state, None).await.map(drop)
     }
 
     async fn marked(&self, project: String) -> Result<Vec<TaggedResource>, Error> {
-        let marked = infrastructure::marked(&*self.session(&project)?).await.map_err(failed("a project's resources"))?;
+        let marked = infrastructure::marked(&*self.session(&project)?)
+            .await
+            .map_err(failed("a project's resources"))?;
         let tagged = |found: infrastructure::Marked| {
             Some(TaggedResource {
                 cluster: uuid::Uuid::try_parse(&found.cluster).ok()?.into(),
@@ -298,31 +348,51 @@ impl Provisioner for OpenStack {
         }
         let mut state = owner::read(cluster).await.ok()?;
         let own = operation.to_string();
-        let kept = state.head.kept.iter().filter(|(operation, _)| *operation == own || state.config.is_none());
+        let kept =
+            state.head.kept.iter().filter(|(operation, _)| *operation == own || state.config.is_none());
         let mut parts = vec![progress::summary(kept.map(|(_, sentence)| sentence.clone()), "; ")];
         // A cluster that has never run has no volumes, and its project may be out of reach.
         if state.config.is_none() && (state.head.initialized || state.head.origin.is_some()) {
             let list = async {
                 let session = self.session_of(cluster, &mut state).await?;
-                services::describe_volumes(&session, &state.cloud_name(cluster)).await.map_err(failed("Cinder's volumes"))
+                services::describe_volumes(&session, &state.cloud_name(cluster))
+                    .await
+                    .map_err(failed("Cinder's volumes"))
             };
             let listed = with_timeout(limit::LOOK, "list the volumes", list).await;
-            parts.extend(listed.unwrap_or_else(|error| Some(format!("any persistent volumes were kept, but cannot be named: {error}"))));
+            parts.extend(listed.unwrap_or_else(|error| {
+                Some(format!("any persistent volumes were kept, but cannot be named: {error}"))
+            }));
         }
         parts.into_iter().filter(|part| !part.is_empty()).reduce(|first, second| format!("{first}; {second}"))
     }
 
     async fn obstacles(&self, cluster: &DesiredCluster) -> Result<Vec<Obstacle>, Error> {
-        let head = cluster.ledger.store()?.row(cluster.id, state::HEAD).await?.as_ref().map(state::decode::<state::Head>).transpose()?;
-        let hold = head.and_then(|head| head.hold(cluster)).map(|reason| Obstacle { reason, ..Obstacle::default() });
+        let head = cluster
+            .ledger
+            .store()?
+            .row(cluster.id, state::HEAD)
+            .await?
+            .as_ref()
+            .map(state::decode::<state::Head>)
+            .transpose()?;
+        let hold =
+            head.and_then(|head| head.hold(cluster)).map(|reason| Obstacle { reason, ..Obstacle::default() });
         Ok(hold.into_iter().chain(Box::pin(handover::obstacles(&self.settings, cluster)).await?).collect())
     }
 
     async fn pending(&self, cluster: &DesiredCluster, kind: Kind) -> Result<Pending, Error> {
         let state = owner::read(cluster).await?;
-        let verdict = if kind == Kind::ClusterRotate { state.rotation_verdict(cluster.ledger.store()?.now_ms()) } else { state.verdict() };
+        let verdict = if kind == Kind::ClusterRotate {
+            state.rotation_verdict(cluster.ledger.store()?.now_ms())
+        } else {
+            state.verdict()
+        };
         let Verdict::Working(description) = verdict else {
-            return Ok(Pending { description: state.awaited_restarts(&state.head.operation), join_token: None });
+            return Ok(Pending {
+                description: state.awaited_restarts(&state.head.operation),
+                join_token: None,
+            });
         };
         Ok(Pending { description: Some(description), join_token: None })
     }
@@ -359,8 +429,17 @@ impl Nodes for OpenStack {
         Ok(if is_stack { None } else { Some(describe::nodes(&owner::read(cluster).await?)) })
     }
 
-    async fn edit(&self, mark: &Mark, cluster: &DesiredCluster, edit: NodeEdit<'_>) -> Result<Progress<()>, Error> {
-        let cluster = if let NodeEdit::Surge(to, _) | NodeEdit::Upgrade(to, _) = edit { &upgraded(cluster, to) } else { cluster };
+    async fn edit(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        edit: NodeEdit<'_>,
+    ) -> Result<Progress<()>, Error> {
+        let cluster = if let NodeEdit::Surge(to, _) | NodeEdit::Upgrade(to, _) = edit {
+            &upgraded(cluster, to)
+        } else {
+            cluster
+        };
         Ok(self.pass(mark, cluster, Edit::Nodes(edit)).await?.map(drop))
     }
 
@@ -378,39 +457,72 @@ impl Nodes for OpenStack {
 
     async fn publish_settings(&self, cluster: &DesiredCluster) -> Result<(), Error> {
         let state = owner::read(cluster).await?;
-        let Some(config) = state.config.as_ref().filter(|config| !config.addons.manifest.is_empty()) else { return Ok(()) };
+        let Some(config) = state.config.as_ref().filter(|config| !config.addons.manifest.is_empty()) else {
+            return Ok(());
+        };
         let api = Api::new(&self.settings, cluster, &state).await?;
         // A restored state may have a trust that has been revoked since.
         if let Some(trust) = cluster.ledger.store()?.trust(cluster.id).await?.filter(|_| config.needs_trust) {
             trust::install(&api, &trust).await?;
         }
-        api.write_secret("jeroboam-addons", "manifest", &config.addons.manifest_for(&api.version().await?)).await
+        api.write_secret("jeroboam-addons", "manifest", &config.addons.manifest_for(&api.version().await?))
+            .await
     }
 
-    async fn join(&self, epoch: u64, cluster: &DesiredCluster, request: &JoinRequest) -> Result<JoinResponse, Error> {
-        Box::pin(join::respond(&self.settings, epoch, cluster, self.objects.as_ref(), &self.downloads, request)).await
+    async fn join(
+        &self,
+        epoch: u64,
+        cluster: &DesiredCluster,
+        request: &JoinRequest,
+    ) -> Result<JoinResponse, Error> {
+        Box::pin(join::respond(
+            &self.settings,
+            epoch,
+            cluster,
+            self.objects.as_ref(),
+            &self.downloads,
+            request,
+        ))
+        .await
     }
 }
 
 #[async_trait]
 impl Credentials for OpenStack {
-    async fn rotate(&self, mark: &Mark, cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
+    async fn rotate(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        _credentials: u64,
+    ) -> Result<Progress<()>, Error> {
         Box::pin(self.prepare_rotation(mark, cluster)).await?;
         Box::pin(self.rotate_ca(mark, cluster)).await
     }
 
-    async fn trustor(&self, mark: &Mark, cluster: &DesiredCluster, requester: &str) -> Result<Option<Token>, Error> {
+    async fn trustor(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        requester: &str,
+    ) -> Result<Option<Token>, Error> {
         let call = Box::pin(async {
             self.store_public_key(mark, cluster, requester).await?;
             let granted = self.session(&cluster.project_id)?.granted().await;
-            Ok(Some(granted.map_err(failed("a token of the driver's user for the cluster's project"))?.secret.clone()))
+            Ok(Some(
+                granted
+                    .map_err(failed("a token of the driver's user for the cluster's project"))?
+                    .secret
+                    .clone(),
+            ))
         });
         with_timeout(limit::CHANGE, "issue a token", call).await
     }
 
     async fn install_trust(&self, _mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         let state = owner::read(cluster).await?;
-        if let Some(trust) = cluster.trust.as_ref().filter(|_| state.config.as_ref().is_some_and(|config| config.needs_trust)) {
+        if let Some(trust) =
+            cluster.trust.as_ref().filter(|_| state.config.as_ref().is_some_and(|config| config.needs_trust))
+        {
             trust::install(&Api::new(&self.settings, cluster, &state).await?, trust).await?;
         }
         Ok(Progress::Done(()))
@@ -427,14 +539,24 @@ impl Snapshots for OpenStack {
         let objects = self.objects()?;
         let state = owner::read(cluster).await?;
         let api = Api::new(&self.settings, cluster, &state).await?;
-        with_timeout(limit::SNAPSHOT, "deliver a snapshot", Box::pin(snapshot::take(objects, &api, &state, snapshot))).await
+        with_timeout(
+            limit::SNAPSHOT,
+            "deliver a snapshot",
+            Box::pin(snapshot::take(objects, &api, &state, snapshot)),
+        )
+        .await
     }
 
     async fn delete_snapshot(&self, _cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<(), Error> {
         with_timeout(limit::SNAPSHOT, "delete a snapshot", self.objects()?.delete(snapshot)).await
     }
 
-    async fn restore(&self, mark: &Mark, cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<Progress<()>, Error> {
+    async fn restore(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        snapshot: &Snapshot,
+    ) -> Result<Progress<()>, Error> {
         with_timeout(limit::SNAPSHOT, "deliver a snapshot", self.verify(mark, cluster, snapshot)).await?;
         Ok(self.pass(mark, cluster, Edit::Restore(snapshot)).await?.map(drop))
     }
@@ -451,11 +573,16 @@ impl Upkeep for OpenStack {
     }
 
     async fn repair_access(&self, epoch: u64, cluster: &DesiredCluster) -> Result<(), Error> {
-        let call = Box::pin(async { Box::pin(Step::load(self, epoch, cluster).await?.repair_access()).await });
+        let call =
+            Box::pin(async { Box::pin(Step::load(self, epoch, cluster).await?.repair_access()).await });
         with_timeout(limit::PROVISION, "respond to a check for drift", call).await
     }
 
-    async fn condition(&self, epoch: Option<u64>, cluster: &DesiredCluster) -> Result<Option<Condition>, Error> {
+    async fn condition(
+        &self,
+        epoch: Option<u64>,
+        cluster: &DesiredCluster,
+    ) -> Result<Option<Condition>, Error> {
         let Some(mut condition) = health::condition(epoch, cluster).await? else { return Ok(None) };
         Box::pin(handover::add_condition(&self.settings, cluster, epoch.is_some(), &mut condition)).await?;
         Ok(Some(condition))

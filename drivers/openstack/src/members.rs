@@ -1,7 +1,8 @@
 //! Keeps running clusters in touch with members whose `api_url` or `node_ca_file` has changed.
 //!
-//! Both are published in an annotation of kubeadm's ConfigMap `kubelet-config`, which every node may read already. A user who can
-//! write it configures the kubelets too, so it grants nothing new. `boot/joined-members.sh` is the node's side.
+//! Both are published in an annotation of kubeadm's ConfigMap `kubelet-config`, which every node may read
+//! already. A user who can write it configures the kubelets too, so it grants nothing new.
+//! `boot/joined-members.sh` is the node's side.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use drivers_core::Error;
@@ -23,8 +24,14 @@ pub(super) fn files(settings: &Settings) -> [(&'static str, String); 2] {
 pub(super) async fn publish(settings: &Settings, api: &Api<'_>) -> Result<(), Error> {
     let [(_, url), (_, authorities)] = files(settings);
     let value = format!("{url} {}", STANDARD.encode(authorities));
-    if api.get(CONFIG_MAP).await?.is_some_and(|stored| stored["metadata"]["annotations"][ANNOTATION] == value) {
+    if api.get(CONFIG_MAP).await?.is_some_and(|stored| stored["metadata"]["annotations"][ANNOTATION] == value)
+    {
         return Ok(());
     }
-    api.send(Method::PATCH, CONFIG_MAP, &Payload::Merge(json!({"metadata": {"annotations": {ANNOTATION: value}}}))).await
+    api.send(
+        Method::PATCH,
+        CONFIG_MAP,
+        &Payload::Merge(json!({"metadata": {"annotations": {ANNOTATION: value}}})),
+    )
+    .await
 }

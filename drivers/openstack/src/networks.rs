@@ -1,11 +1,13 @@
-//! Checks and resolves the settings of a cluster's networks: its subnet, its workers' extra ports, and the API's load balancer.
+//! Checks and resolves the settings of a cluster's networks: its subnet, its workers' extra ports, and the
+//! API's load balancer.
 
 use drivers_cloud::{capabilities, resources::LoadBalancer};
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::spec::{Balancer, ExtraPort, Network, Node};
 use labels::{
-    API_SERVER_FIXED_IP, API_SERVER_FLOATING_IP, EXTRA_NETWORK_PORT_TYPE, EXTRA_SECURITY_GROUPS, Label, Labels, MASTER_LB_FLAVOR,
-    MASTER_LB_FLOATING_IP_ENABLED, MASTER_LB_TYPE, PORT_SECURITY, SSH_ALLOWED_CIDRS,
+    API_SERVER_FIXED_IP, API_SERVER_FLOATING_IP, EXTRA_NETWORK_PORT_TYPE, EXTRA_SECURITY_GROUPS, Label,
+    Labels, MASTER_LB_FLAVOR, MASTER_LB_FLOATING_IP_ENABLED, MASTER_LB_TYPE, PORT_SECURITY,
+    SSH_ALLOWED_CIDRS,
 };
 use openstack_client::{Collection, Session, Subnets, neutron};
 use serde_json::Value;
@@ -21,7 +23,11 @@ pub(super) fn has_port_security(desired: &DesiredCluster) -> bool {
 }
 
 /// Fails if one of `dependent` is set, although the cluster `lacks` something that it needs.
-pub(super) fn require(labels: &Labels, dependent: &[Label], (lacks, need): (bool, &str)) -> Result<(), Error> {
+pub(super) fn require(
+    labels: &Labels,
+    dependent: &[Label],
+    (lacks, need): (bool, &str),
+) -> Result<(), Error> {
     let given = dependent.iter().find(|label| lacks && label.given(labels).is_some());
     given.map_or(Ok(()), |label| Err(Error::Refused(format!("the label {} needs {need}", label.name))))
 }
@@ -32,8 +38,16 @@ pub(super) fn check(desired: &DesiredCluster) -> Result<(), Error> {
     let labels = &labels::active(&desired.spec, &desired.spec.labels);
     let is_open = !has_port_security(desired);
     let is_private = MASTER_LB_FLOATING_IP_ENABLED.boolean(labels)? == Some(false);
-    require(labels, &[API_SERVER_FLOATING_IP, API_SERVER_FIXED_IP, MASTER_LB_FLAVOR], (!spec.master_lb_enabled, "master_lb_enabled"))?;
-    require(labels, &[MASTER_LB_TYPE], (labels::uses_keepalived(spec) && !spec.master_lb_enabled, "master_lb_enabled"))?;
+    require(
+        labels,
+        &[API_SERVER_FLOATING_IP, API_SERVER_FIXED_IP, MASTER_LB_FLAVOR],
+        (!spec.master_lb_enabled, "master_lb_enabled"),
+    )?;
+    require(
+        labels,
+        &[MASTER_LB_TYPE],
+        (labels::uses_keepalived(spec) && !spec.master_lb_enabled, "master_lb_enabled"),
+    )?;
     require(labels, &[MASTER_LB_FLAVOR], (labels::uses_keepalived(spec), "master_lb_type=octavia"))?;
     require(labels, &[API_SERVER_FLOATING_IP], (is_private, "master_lb_floating_ip_enabled"))?;
     require(
@@ -41,8 +55,16 @@ pub(super) fn check(desired: &DesiredCluster) -> Result<(), Error> {
         &[API_SERVER_FIXED_IP],
         (spec.fixed_network.is_none() || spec.fixed_subnet.is_none(), "fixed_network and fixed_subnet"),
     )?;
-    require(labels, &[MASTER_LB_FLAVOR], (LoadBalancer::of(labels)?.provider == Some("ovn"), "another octavia_provider than ovn"))?;
-    require(labels, &[PORT_SECURITY], (is_open && spec.fixed_network.is_none(), "a fixed_network to be false"))?;
+    require(
+        labels,
+        &[MASTER_LB_FLAVOR],
+        (LoadBalancer::of(labels)?.provider == Some("ovn"), "another octavia_provider than ovn"),
+    )?;
+    require(
+        labels,
+        &[PORT_SECURITY],
+        (is_open && spec.fixed_network.is_none(), "a fixed_network to be false"),
+    )?;
     require(labels, &[&labels::API_RANGES[..], &[SSH_ALLOWED_CIDRS]].concat(), (is_open, "port_security"))
 }
 
@@ -50,9 +72,17 @@ pub(super) fn check(desired: &DesiredCluster) -> Result<(), Error> {
 pub(super) fn draft_ports(desired: &DesiredCluster, labels: &Labels, node: &mut Node) -> Result<(), Error> {
     let networks = labels::extra_networks(labels).list(labels)?;
     let vnic_type = EXTRA_NETWORK_PORT_TYPE.text(labels)?.map(str::to_owned);
-    require(labels, &[EXTRA_NETWORK_PORT_TYPE], (networks.is_empty() || node.bare_metal, "extra_network_names and virtual machines"))?;
+    require(
+        labels,
+        &[EXTRA_NETWORK_PORT_TYPE],
+        (networks.is_empty() || node.bare_metal, "extra_network_names and virtual machines"),
+    )?;
     require(labels, &[EXTRA_SECURITY_GROUPS], (!has_port_security(desired), "port_security"))?;
-    let port = |network: &str| ExtraPort { network: network.to_owned(), vnic_type: vnic_type.clone(), ..ExtraPort::default() };
+    let port = |network: &str| ExtraPort {
+        network: network.to_owned(),
+        vnic_type: vnic_type.clone(),
+        ..ExtraPort::default()
+    };
     node.extra_ports = networks.into_iter().map(port).collect();
     node.security_groups = EXTRA_SECURITY_GROUPS.list(labels)?.into_iter().map(str::to_owned).collect();
     Ok(())
@@ -62,7 +92,12 @@ pub(super) fn id(resource: &Value) -> String {
     resource["id"].as_str().unwrap_or_default().to_owned()
 }
 
-pub(super) async fn find(session: &Session, collection: Collection, kind: &str, ident: &str) -> Result<Value, Error> {
+pub(super) async fn find(
+    session: &Session,
+    collection: Collection,
+    kind: &str,
+    ident: &str,
+) -> Result<Value, Error> {
     only(kind, ident, collection.named(session, ident).await.map_err(failed(&format!("the {kind}")))?)
 }
 
@@ -81,8 +116,13 @@ pub(super) async fn resolve_ports(session: &Session, node: &mut Node) -> Result<
 }
 
 /// Returns the ID of the external network; empty if the cluster needs neither a router nor new floating IPs.
-pub(super) async fn external(session: &Session, desired: &DesiredCluster, balancer: Option<&Balancer>) -> Result<String, Error> {
-    let for_api = balancer.is_some_and(|balancer| balancer.floating_ip && balancer.borrowed_address.is_none());
+pub(super) async fn external(
+    session: &Session,
+    desired: &DesiredCluster,
+    balancer: Option<&Balancer>,
+) -> Result<String, Error> {
+    let for_api =
+        balancer.is_some_and(|balancer| balancer.floating_ip && balancer.borrowed_address.is_none());
     if desired.spec.fixed_network.is_some() && !desired.spec.floating_ip_enabled && !for_api {
         return Ok(String::new());
     }
@@ -90,15 +130,25 @@ pub(super) async fn external(session: &Session, desired: &DesiredCluster, balanc
     let found = neutron::external_networks(session, ident).await.map_err(failed("the external network"))?;
     let external = only("external network", ident, found.into_iter().map(|found| found.id))?;
     if let Some(address) = balancer.and_then(|balancer| balancer.borrowed_address.as_ref()) {
-        let address = Collection::FLOATING_IPS.show(session, address, "").await.map_err(failed("the floating IP"))?.unwrap_or_default();
+        let address = Collection::FLOATING_IPS
+            .show(session, address, "")
+            .await
+            .map_err(failed("the floating IP"))?
+            .unwrap_or_default();
         if address["floating_network_id"].as_str().is_some_and(|network| network != external) {
-            return Err(API_SERVER_FLOATING_IP.invalid(format_args!("an address of the external network {ident}")).into());
+            return Err(API_SERVER_FLOATING_IP
+                .invalid(format_args!("an address of the external network {ident}"))
+                .into());
         }
     }
     Ok(external)
 }
 
-pub(super) async fn balancer(session: &Session, desired: &DesiredCluster, allowed_cidrs: Vec<String>) -> Result<Option<Balancer>, Error> {
+pub(super) async fn balancer(
+    session: &Session,
+    desired: &DesiredCluster,
+    allowed_cidrs: Vec<String>,
+) -> Result<Option<Balancer>, Error> {
     let spec = &desired.spec;
     let labels = &labels::active(&desired.spec, &desired.spec.labels);
     let chosen = LoadBalancer::of(labels)?;
@@ -108,8 +158,13 @@ pub(super) async fn balancer(session: &Session, desired: &DesiredCluster, allowe
         flavor = Some(id(&find(session, Collection::BALANCER_FLAVORS, "load balancer flavor", ident).await?));
     }
     if let Some(address) = API_SERVER_FLOATING_IP.given(labels) {
-        let found = Collection::FLOATING_IPS.with(session, "floating_ip_address", address).await.map_err(failed("the floating IP"))?;
-        let free = found.iter().filter(|found| found["port_id"].is_null() && found["project_id"] == desired.project_id);
+        let found = Collection::FLOATING_IPS
+            .with(session, "floating_ip_address", address)
+            .await
+            .map_err(failed("the floating IP"))?;
+        let free = found
+            .iter()
+            .filter(|found| found["port_id"].is_null() && found["project_id"] == desired.project_id);
         borrowed_address = Some(only("free floating IP", address, free.map(id))?);
     }
     Ok(spec.master_lb_enabled.then_some(Balancer {
@@ -128,14 +183,27 @@ pub(super) async fn balancer(session: &Session, desired: &DesiredCluster, allowe
 /// Returns the nodes' network, and whether its subnet lacks DHCP.
 pub(super) async fn of_nodes(session: &Session, desired: &DesiredCluster) -> Result<(Network, bool), Error> {
     if let Some(cidr) = capabilities::own_subnet(desired.subject()) {
-        let nameservers = desired.template.dns_nameserver.as_deref().unwrap_or(DEFAULT_NAMESERVER).split(',').map(str::trim);
+        let nameservers = desired
+            .template
+            .dns_nameserver
+            .as_deref()
+            .unwrap_or(DEFAULT_NAMESERVER)
+            .split(',')
+            .map(str::trim);
         let nameservers = nameservers.filter(|server| !server.is_empty()).map(str::to_owned).collect();
         return Ok((Network::Own { cidr: cidr.to_string(), nameservers }, false));
     }
     let ident = desired.spec.fixed_network.as_deref().unwrap_or_default();
     let wanted = desired.spec.fixed_subnet.as_deref();
-    let network =
-        only("network", ident, neutron::networks(session, ident).await.map_err(failed("the network"))?.into_iter().map(|found| found.id))?;
+    let network = only(
+        "network",
+        ident,
+        neutron::networks(session, ident)
+            .await
+            .map_err(failed("the network"))?
+            .into_iter()
+            .map(|found| found.id),
+    )?;
     let subnets = Subnets::of(session, &network).await.map_err(failed("the network's subnets"))?;
     let subnet = subnets.only_ipv4(wanted).map_err(Error::Refused)?;
     Ok((Network::Existing { network, subnet: id(subnet) }, subnet["enable_dhcp"] == false))

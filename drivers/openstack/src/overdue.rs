@@ -22,7 +22,12 @@ impl Step<'_> {
         let steps = self.state.steps();
         let known = async { self.api().await?.nodes().await }.await.unwrap_or_default();
         for (number, (id, has_joined)) in overdue.into_iter().enumerate() {
-            if self.state.slots.get(&id).is_some_and(|slot| known.iter().any(|node| node.is_ready && node.is(slot))) {
+            if self
+                .state
+                .slots
+                .get(&id)
+                .is_some_and(|slot| known.iter().any(|node| node.is_ready && node.is(slot)))
+            {
                 results.push((id, Boot::Up));
                 continue;
             }
@@ -31,7 +36,11 @@ impl Step<'_> {
             let step = steps.get(&id).map(|step| format!(", while {step}")).unwrap_or_default();
             let reason = match has_joined {
                 true => format!("it has stopped reporting during its boot{step}{console}"),
-                false => format!("it has not reached {} within {} s of its start{console}", self.settings.join_url, timeout.as_secs()),
+                false => format!(
+                    "it has not reached {} within {} s of its start{console}",
+                    self.settings.join_url,
+                    timeout.as_secs()
+                ),
             };
             results.push((id, Boot::Failed(reason)));
         }
@@ -45,7 +54,10 @@ impl Step<'_> {
     async fn console(&self, id: &NodeId) -> Option<String> {
         let log = nova::console_log(&self.session, self.state.slots.get(id)?.server.as_ref()?, 100);
         let log = tokio::time::timeout(Duration::from_secs(5), log).await.ok()?.ok()?;
-        let line = log.lines().rfind(|line| line.contains("jeroboam: ")).or_else(|| log.lines().rfind(|line| !line.trim().is_empty()))?;
+        let line = log
+            .lines()
+            .rfind(|line| line.contains("jeroboam: "))
+            .or_else(|| log.lines().rfind(|line| !line.trim().is_empty()))?;
         Some(line.chars().filter(|character| !character.is_control()).take(300).collect())
     }
 }

@@ -48,14 +48,24 @@ pub(super) async fn read(desired: &DesiredCluster) -> Result<State, Error> {
 }
 
 impl<'a> Owner<'a> {
-    pub(super) async fn load(desired: &'a DesiredCluster, epoch: u64, settings: &'a Settings) -> Result<Self, Error> {
+    pub(super) async fn load(
+        desired: &'a DesiredCluster,
+        epoch: u64,
+        settings: &'a Settings,
+    ) -> Result<Self, Error> {
         let store = desired.ledger.store()?;
         let rows = store.rows(desired.id, "").await?;
         let mut state = State::decode(&rows)?;
         let revision = rows.iter().find(|row| row.name == HEAD).map_or(0, |row| row.revision);
         let rows = state.encode()?;
         state.synchronize();
-        Ok(Self { store, settings, desired, epoch, stored: Mutex::new(Stored { state, rows, revision, tokens: BTreeMap::new() }) })
+        Ok(Self {
+            store,
+            settings,
+            desired,
+            epoch,
+            stored: Mutex::new(Stored { state, rows, revision, tokens: BTreeMap::new() }),
+        })
     }
 
     fn stored(&self) -> MutexGuard<'_, Stored> {
@@ -69,14 +79,22 @@ impl<'a> Owner<'a> {
     /// Returns the changes that lead to `rows`.
     pub(super) fn changes(&self, rows: &BTreeMap<String, Vec<u8>>) -> Vec<RowChange> {
         let stored = self.stored();
-        let change =
-            |name: &String, value| RowChange { name: name.clone(), expected_revision: (name == HEAD).then_some(stored.revision), value };
-        let written = rows.iter().filter(|(name, value)| *name == HEAD || stored.rows.get(*name) != Some(*value));
+        let change = |name: &String, value| RowChange {
+            name: name.clone(),
+            expected_revision: (name == HEAD).then_some(stored.revision),
+            value,
+        };
+        let written =
+            rows.iter().filter(|(name, value)| *name == HEAD || stored.rows.get(*name) != Some(*value));
         let deleted = stored.rows.keys().filter(|name| !rows.contains_key(*name));
-        written.map(|(name, value)| change(name, Some(value.clone()))).chain(deleted.map(|name| change(name, None))).collect()
+        written
+            .map(|(name, value)| change(name, Some(value.clone())))
+            .chain(deleted.map(|name| change(name, None)))
+            .collect()
     }
 
-    /// Writes the rows that differ, unless an earlier call's write has arrived since they were read. Returns the state as written.
+    /// Writes the rows that differ, unless an earlier call's write has arrived since they were read. Returns
+    /// the state as written.
     pub(super) async fn save(&self, mut state: State, secret: Option<Secret>) -> Result<State, Error> {
         state.synchronize();
         let rows = state.encode()?;
@@ -92,7 +110,12 @@ impl<'a> Owner<'a> {
     }
 
     /// Makes one pass from the saved state. Without a spec, it deletes everything.
-    pub(super) async fn pass(&self, session: &Session, caches: &Caches, spec: Option<&Spec>) -> Result<Report, Error> {
+    pub(super) async fn pass(
+        &self,
+        session: &Session,
+        caches: &Caches,
+        spec: Option<&Spec>,
+    ) -> Result<Report, Error> {
         let cluster = self.desired.id.to_string();
         let ledger = self.stored().state.ledger.clone();
         let mut cache = caches.take(self.desired.id, self.epoch);
@@ -116,11 +139,16 @@ impl infrastructure::Owner for Owner<'_> {
     fn user_data(&self, _: &NodeId, attempt: u64) -> String {
         let stored = self.stored();
         let inputs = stored.state.config.as_ref().zip(stored.tokens.get(&attempt).and_then(Secret::text));
-        inputs.map(|(config, token)| user_data::render(self.settings, config, &format!("{}.{token}", self.desired.id))).unwrap_or_default()
+        inputs
+            .map(|(config, token)| {
+                user_data::render(self.settings, config, &format!("{}.{token}", self.desired.id))
+            })
+            .unwrap_or_default()
     }
 
     async fn may_write(&self) -> bool {
-        handover::is_final(self.desired) || Box::pin(handover::require_control(self.settings, self.desired, &self.state())).await.is_ok()
+        handover::is_final(self.desired)
+            || Box::pin(handover::require_control(self.settings, self.desired, &self.state())).await.is_ok()
     }
 
     async fn commit(&self, changes: Vec<Change>) -> Result<Ledger, Error> {
@@ -134,7 +162,15 @@ impl infrastructure::Owner for Owner<'_> {
             }
             let Change::Intend { serial, role: Role::Server(node), .. } = change else { continue };
             let secret = Secret::password().map_err(|error| Error::Broken(error.to_string()))?;
-            let token = Token { node, serial, issued_ms: now_ms, claim: None, boot: Boot::Waiting, writes: 0, heartbeat: None };
+            let token = Token {
+                node,
+                serial,
+                issued_ms: now_ms,
+                claim: None,
+                boot: Boot::Waiting,
+                writes: 0,
+                heartbeat: None,
+            };
             state.tokens.insert(digest(secret.text().unwrap_or_default()), token);
             self.stored().tokens.insert(serial, secret);
         }

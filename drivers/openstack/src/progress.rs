@@ -6,9 +6,11 @@ use infrastructure::{Entry, Kind, Problem, Report, Role, Stage, gate::Overlap, s
 
 use super::state::{Boot, Slot, State, Token};
 
-/// After this time, a deletion holds up only the operation that has asked for it, and only if it is that of a server.
+/// After this time, a deletion holds up only the operation that has asked for it, and only if it is that of a
+/// server.
 const STUCK_AFTER_MS: u64 = 600_000;
-/// Three heartbeats. A node that has redeemed its token may be silent this long, however short the boot timeout is.
+/// Three heartbeats. A node that has redeemed its token may be silent this long, however short the boot
+/// timeout is.
 const MIN_SILENCE_MS: u64 = 180_000;
 const MAX_PROBLEMS: usize = 20;
 const MAX_NAMED: usize = 3;
@@ -26,18 +28,24 @@ pub(super) enum Verdict {
 pub(super) fn summary(items: impl Iterator<Item = String>, separator: &str) -> String {
     let items = Vec::from_iter(items);
     let (named, rest) = items.split_at(items.len().min(MAX_NAMED));
-    if rest.is_empty() { named.join(separator) } else { format!("{}{separator}and {} more", named.join(separator), rest.len()) }
+    if rest.is_empty() {
+        named.join(separator)
+    } else {
+        format!("{}{separator}and {} more", named.join(separator), rest.len())
+    }
 }
 
 impl State {
     pub(super) fn record(&mut self, report: &Report, needs_all: bool, now_ms: u64) {
-        let pending: Vec<_> = report.pending.iter().filter(|role| needs_all || self.needs(role, now_ms)).collect();
+        let pending: Vec<_> =
+            report.pending.iter().filter(|role| needs_all || self.needs(role, now_ms)).collect();
         let head = &mut self.head;
         head.settled_ms = pending.is_empty().then_some(now_ms);
         head.pending = summary(pending.iter().map(ToString::to_string), ", ");
         head.problems = report.problems.iter().take(MAX_PROBLEMS).map(ToString::to_string).collect();
         keep_known(&mut head.balancer, &report.balancer);
-        for (slot, node) in self.slots.iter_mut().filter_map(|(id, slot)| Some((slot, report.nodes.get(id)?))) {
+        for (slot, node) in self.slots.iter_mut().filter_map(|(id, slot)| Some((slot, report.nodes.get(id)?)))
+        {
             keep_known(&mut slot.addresses, &node.addresses);
             slot.stage = node.stage;
             if node.stage == Stage::Running {
@@ -55,13 +63,17 @@ impl State {
         let is_awaited = |slot: &Slot| slot.boot == Boot::Waiting && slot.operation == self.head.operation;
         let is_being_deleted = |entry: &Entry| {
             let is_own_server = role.kind() == Kind::Server && entry.changed_ms >= self.head.operation_ms;
-            entry.is_leaving() && entry.role == *role && (is_own_server || now_ms < entry.changed_ms.saturating_add(STUCK_AFTER_MS))
+            entry.is_leaving()
+                && entry.role == *role
+                && (is_own_server || now_ms < entry.changed_ms.saturating_add(STUCK_AFTER_MS))
         };
         match (role, role.node()) {
-            (Role::Balancer | Role::VirtualIp | Role::BalancerAddress, _) => {
-                self.masters().any(|slot| slot.operation == self.head.operation && !slot.has_failed() && !self.is_permanent(slot))
+            (Role::Balancer | Role::VirtualIp | Role::BalancerAddress, _) => self.masters().any(|slot| {
+                slot.operation == self.head.operation && !slot.has_failed() && !self.is_permanent(slot)
+            }),
+            (_, Some(node)) => {
+                self.slots.get(node).is_some_and(is_awaited) || self.ledger.entries().any(is_being_deleted)
             }
-            (_, Some(node)) => self.slots.get(node).is_some_and(is_awaited) || self.ledger.entries().any(is_being_deleted),
             (_, None) => true,
         }
     }
@@ -70,16 +82,21 @@ impl State {
     fn fail_blocked_nodes(&mut self, problems: &[Problem]) {
         let has_endpoint = self.endpoint().is_some();
         for slot in self.slots.values_mut().filter(|slot| slot.boot == Boot::Waiting) {
-            let is_built = slot.stage == Stage::Running && (!slot.machine.node.floating_ip || slot.addresses.floating.is_some());
-            if !has_endpoint || !(is_built || (slot.hold() == Some(Overlap::Port) && slot.addresses.fixed.is_some())) {
+            let is_built = slot.stage == Stage::Running
+                && (!slot.machine.node.floating_ip || slot.addresses.floating.is_some());
+            if !has_endpoint
+                || !(is_built || (slot.hold() == Some(Overlap::Port) && slot.addresses.fixed.is_some()))
+            {
                 slot.boot = Boot::Failed(cause(&slot.id, problems));
             }
         }
     }
 
-    /// Restarts the nodes' deadlines if `operation` has been interrupted: they may have had no member to report to.
+    /// Restarts the nodes' deadlines if `operation` has been interrupted: they may have had no member to
+    /// report to.
     pub(super) fn excuse_silence(&mut self, operation: &str, now_ms: u64) {
-        if self.head.operation == operation && self.head.settled_ms.is_some_and(|last_ms| now_ms.saturating_sub(last_ms) >= MIN_SILENCE_MS)
+        if self.head.operation == operation
+            && self.head.settled_ms.is_some_and(|last_ms| now_ms.saturating_sub(last_ms) >= MIN_SILENCE_MS)
         {
             let waiting = self.slots.values_mut().filter(|slot| slot.boot == Boot::Waiting);
             waiting.for_each(|slot| slot.running_ms = slot.running_ms.and(Some(now_ms)));
@@ -88,14 +105,18 @@ impl State {
 
     /// Returns the nodes that are overdue, each with whether it has redeemed its token.
     pub(super) fn overdue(&self, boot_timeout: Duration, now_ms: u64) -> Vec<(NodeId, bool)> {
-        let heard = |token: &Token| token.claim.as_ref().map(|_| token.heartbeat.as_ref().map_or(0, |heartbeat| heartbeat.at_ms));
-        let heard_ms: BTreeMap<_, _> = self.tokens.values().filter_map(|token| Some((&token.node, heard(token)?))).collect();
+        let heard = |token: &Token| {
+            token.claim.as_ref().map(|_| token.heartbeat.as_ref().map_or(0, |heartbeat| heartbeat.at_ms))
+        };
+        let heard_ms: BTreeMap<_, _> =
+            self.tokens.values().filter_map(|token| Some((&token.node, heard(token)?))).collect();
         let timeout_ms = u64::try_from(boot_timeout.as_millis()).unwrap_or(u64::MAX);
         let overdue = |slot: &Slot| {
             let running_ms = slot.running_ms.filter(|_| slot.boot == Boot::Waiting)?;
             let heard_ms = heard_ms.get(&slot.id);
-            let (since_ms, limit_ms) =
-                heard_ms.map_or((running_ms, timeout_ms), |at_ms| (running_ms.max(*at_ms), timeout_ms.max(MIN_SILENCE_MS)));
+            let (since_ms, limit_ms) = heard_ms.map_or((running_ms, timeout_ms), |at_ms| {
+                (running_ms.max(*at_ms), timeout_ms.max(MIN_SILENCE_MS))
+            });
             (now_ms.saturating_sub(since_ms) >= limit_ms).then(|| (slot.id.clone(), heard_ms.is_some()))
         };
         self.slots.values().filter_map(overdue).collect()
@@ -103,19 +124,32 @@ impl State {
 
     /// Returns the steps that booting nodes have last reported, as phrases.
     pub(super) fn steps(&self) -> BTreeMap<&NodeId, String> {
-        let steps = self.tokens.values().filter_map(|token| Some((&token.node, &token.heartbeat.as_ref()?.step)));
-        steps.filter(|(_, step)| !step.is_empty()).map(|(node, step)| (node, format!("waiting for {step}"))).collect()
+        let steps =
+            self.tokens.values().filter_map(|token| Some((&token.node, &token.heartbeat.as_ref()?.step)));
+        steps
+            .filter(|(_, step)| !step.is_empty())
+            .map(|(node, step)| (node, format!("waiting for {step}")))
+            .collect()
     }
 
     pub(super) fn verdict(&self) -> Verdict {
-        match (self.head.objection.clone().map_or_else(|| self.judge_nodes(), Verdict::Working), &self.head.abort) {
+        match (
+            self.head.objection.clone().map_or_else(|| self.judge_nodes(), Verdict::Working),
+            &self.head.abort,
+        ) {
             (Verdict::Failed(cause), None) if self.masters().any(|slot| slot.hold().is_some()) => {
                 Verdict::Failed(format!("{cause}; the present server keeps running"))
             }
             (verdict, None) => verdict,
-            (Verdict::Working(now), Some(cause)) => Verdict::Working(format!("going back after a failure ({cause}); {now}")),
-            (Verdict::Failed(again), Some(cause)) => Verdict::Failed(format!("{cause}; going back has failed too: {again}")),
-            (Verdict::Done, Some(cause)) => Verdict::Failed(format!("{cause}; the master is back with its earlier settings")),
+            (Verdict::Working(now), Some(cause)) => {
+                Verdict::Working(format!("going back after a failure ({cause}); {now}"))
+            }
+            (Verdict::Failed(again), Some(cause)) => {
+                Verdict::Failed(format!("{cause}; going back has failed too: {again}"))
+            }
+            (Verdict::Done, Some(cause)) => {
+                Verdict::Failed(format!("{cause}; the master is back with its earlier settings"))
+            }
         }
     }
 
@@ -129,8 +163,13 @@ impl State {
         }
         let is_hopeless = self.lacks_etcd() && self.masters().next().is_some_and(Slot::has_failed);
         let steps = self.steps();
-        let describe = |slot: &Slot| steps.get(&slot.id).map_or_else(|| slot.name(), |step| format!("{} ({step})", slot.name()));
-        let waiting = summary(own().filter(|slot| slot.boot == Boot::Waiting && !self.is_prepared(slot)).map(describe), ", ");
+        let describe = |slot: &Slot| {
+            steps.get(&slot.id).map_or_else(|| slot.name(), |step| format!("{} ({step})", slot.name()))
+        };
+        let waiting = summary(
+            own().filter(|slot| slot.boot == Boot::Waiting && !self.is_prepared(slot)).map(describe),
+            ", ",
+        );
         if !waiting.is_empty() && !is_hopeless {
             return Verdict::Working(format!("waiting for nodes to boot: {waiting}"));
         }
@@ -142,8 +181,12 @@ impl State {
                 None => causes.push((reason, vec![slot.name()])),
             }
         }
-        let failures = causes.into_iter().map(|(reason, names)| format!("{}: {reason}", summary(names.into_iter(), ", ")));
-        Some(summary(failures, "; ")).filter(|failures| !failures.is_empty()).map_or(Verdict::Done, Verdict::Failed)
+        let failures = causes
+            .into_iter()
+            .map(|(reason, names)| format!("{}: {reason}", summary(names.into_iter(), ", ")));
+        Some(summary(failures, "; "))
+            .filter(|failures| !failures.is_empty())
+            .map_or(Verdict::Done, Verdict::Failed)
     }
 }
 
@@ -162,5 +205,8 @@ fn cause(node: &NodeId, problems: &[Problem]) -> String {
         (None, None) => 2,
         _ => 3,
     };
-    problems.iter().min_by_key(distance).map_or_else(|| "its resources could not be created".to_owned(), ToString::to_string)
+    problems
+        .iter()
+        .min_by_key(distance)
+        .map_or_else(|| "its resources could not be created".to_owned(), ToString::to_string)
 }

@@ -1,4 +1,5 @@
-//! Turns a cluster's fields and labels into the definitions that the ledger stores, with IDs instead of names.
+//! Turns a cluster's fields and labels into the definitions that the ledger stores, with IDs instead of
+//! names.
 
 use drivers_cloud::{
     kubeadm::{self, Options},
@@ -64,9 +65,10 @@ pub(super) async fn config(
     let balancer = networks::balancer(session, desired, api_sources.clone()).await?;
     let external = networks::external(session, desired, balancer.as_ref());
     let of_nodes = networks::of_nodes(session, desired);
-    let (external, zones, network, public_key) = tokio::join!(external, cinder::zones(session), of_nodes, async {
-        if known_key.is_some() { Ok(known_key) } else { public_key(session, desired).await }
-    });
+    let (external, zones, network, public_key) =
+        tokio::join!(external, cinder::zones(session), of_nodes, async {
+            if known_key.is_some() { Ok(known_key) } else { public_key(session, desired).await }
+        });
     let external_network = external?;
     let (network, lacks_dhcp) = network?;
     let dual_stack = dual_stack::resolve(session, desired, &network).await?;
@@ -86,7 +88,8 @@ pub(super) async fn config(
         public_key: public_key?,
         volume_zones,
         region: cloud.region.clone().unwrap_or_default(),
-        proxies: [&template.http_proxy, &template.https_proxy, &template.no_proxy].map(|value| value.clone().unwrap_or_default()),
+        proxies: [&template.http_proxy, &template.https_proxy, &template.no_proxy]
+            .map(|value| value.clone().unwrap_or_default()),
         api_server: ApiServer::of(&spec.labels, &options.api_server)?,
         options: options.with_addons(&addons),
         addons,
@@ -103,24 +106,39 @@ fn source(desired: &DesiredCluster) -> String {
 }
 
 /// Brings the settings that follow the labels up to date. The add-ons then come from the current catalog.
-pub(super) async fn refresh(settings: &Settings, desired: &DesiredCluster, config: &mut Config) -> Result<(), Error> {
+pub(super) async fn refresh(
+    settings: &Settings,
+    desired: &DesiredCluster,
+    config: &mut Config,
+) -> Result<(), Error> {
     let source = Some(source(desired));
     if config.source == source {
         return Ok(());
     }
-    let desired = &DesiredCluster { trust: desired.ledger.store()?.trust(desired.id).await?, ..desired.clone() };
+    let desired =
+        &DesiredCluster { trust: desired.ledger.store()?.trust(desired.id).await?, ..desired.clone() };
     let cloud = &settings.cloud;
     let Options { pods, services, insecure_registry, .. } = config.options.clone();
     let options = Options { pods, services, insecure_registry, ..Options::of(desired)? };
     let catalog = cloud.addons.with_external_grpc(settings.autoscaler_address.clone());
     let (addons, needs_trust) = match config.inherited {
         Some(_) => (catalog.plan_adopted(desired, cloud, &options.pods)?, false),
-        None => (catalog.plan(desired, cloud, &options.pods, &config.volume_zones)?, catalog.calls_cloud(desired, cloud)?),
+        None => (
+            catalog.plan(desired, cloud, &options.pods, &config.volume_zones)?,
+            catalog.calls_cloud(desired, cloud)?,
+        ),
     };
     let addons = addons.after(&config.addons);
     let api_server = ApiServer::of(&desired.spec.labels, &options.api_server)?;
     config.proven.get_or_insert_with(|| Box::new((config.options.clone(), config.api_server.clone())));
-    *config = Config { options: options.with_addons(&addons), api_server, addons, needs_trust, source, ..config.clone() };
+    *config = Config {
+        options: options.with_addons(&addons),
+        api_server,
+        addons,
+        needs_trust,
+        source,
+        ..config.clone()
+    };
     Ok(())
 }
 
@@ -129,13 +147,18 @@ pub(super) fn is_private(desired: &DesiredCluster, config: &Config) -> bool {
     !config.balancer.as_ref().map_or(desired.spec.floating_ip_enabled, |balancer| balancer.floating_ip)
 }
 
-/// Key pairs belong to a user. Without the creator's token, only an impersonating trust, which an earlier release may have created, or
-/// the driver's own user can read one.
+/// Key pairs belong to a user. Without the creator's token, only an impersonating trust, which an earlier
+/// release may have created, or the driver's own user can read one.
 async fn public_key(session: &Session, desired: &DesiredCluster) -> Result<Option<String>, Error> {
     let Some(name) = &desired.spec.keypair else { return Ok(None) };
     let as_user = desired.trust.as_ref().map(|trust| session.with_credentials(trust.credentials()));
-    let key = nova::public_key(as_user.as_ref().unwrap_or(session), name).await.map_err(failed("the key pair"))?;
-    let hint = if as_user.is_some() { "" } else { "; reading a user's key pair needs the setting keystone.trustee_domain_name" };
+    let key =
+        nova::public_key(as_user.as_ref().unwrap_or(session), name).await.map_err(failed("the key pair"))?;
+    let hint = if as_user.is_some() {
+        ""
+    } else {
+        "; reading a user's key pair needs the setting keystone.trustee_domain_name"
+    };
     key.map(Some).ok_or_else(|| Error::Refused(format!("the key pair {name:?} was not found{hint}")))
 }
 
@@ -144,15 +167,26 @@ pub(super) fn image_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) ->
     group.image_id.as_deref().unwrap_or(&desired.template.image_id)
 }
 
-/// Makes the checks of Nova's `_validate_flavor_image`, which would come too late for a master that has been deleted.
+/// Makes the checks of Nova's `_validate_flavor_image`, which would come too late for a master that has been
+/// deleted.
 fn check_fit(flavor: &nova::Flavor, image: &glance::Image, node: &Node) -> Result<(), Error> {
     let name = &flavor.name;
     let disk_gb = node.boot_volume.as_ref().map_or(flavor.disk, |volume| volume.size_gb);
     let reasons = [
         flavor.is_disabled.then(|| format!("the flavor {name} is disabled")),
-        image.status.as_ref().filter(|status| *status != "active").map(|status| format!("the image {} is {status}", image.id)),
-        image.min_ram.filter(|min| *min > flavor.ram).map(|min| format!("the image needs {min} MiB of memory, which {name} lacks")),
-        image.min_disk.filter(|min| (1..*min).contains(&disk_gb)).map(|min| format!("the image needs a disk of {min} GiB, not {disk_gb}")),
+        image
+            .status
+            .as_ref()
+            .filter(|status| *status != "active")
+            .map(|status| format!("the image {} is {status}", image.id)),
+        image
+            .min_ram
+            .filter(|min| *min > flavor.ram)
+            .map(|min| format!("the image needs {min} MiB of memory, which {name} lacks")),
+        image
+            .min_disk
+            .filter(|min| (1..*min).contains(&disk_gb))
+            .map(|min| format!("the image needs a disk of {min} GiB, not {disk_gb}")),
     ];
     reasons.into_iter().flatten().next().map_or(Ok(()), |reason| Err(Error::Refused(reason)))
 }
@@ -170,8 +204,12 @@ pub(super) fn active_labels(desired: &DesiredCluster, group: &NodeGroup) -> Labe
 pub(super) fn flavor_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) -> &'a str {
     let spec = &desired.spec;
     let own = group.flavor_id.as_deref().filter(|_| !group.is_default);
-    if group.name == DEFAULT_MASTER { spec.master_flavor_id.as_deref() } else { own.or(spec.flavor_id.as_deref()) }
-        .unwrap_or(DEFAULT_FLAVOR)
+    if group.name == DEFAULT_MASTER {
+        spec.master_flavor_id.as_deref()
+    } else {
+        own.or(spec.flavor_id.as_deref())
+    }
+    .unwrap_or(DEFAULT_FLAVOR)
 }
 
 /// Defines a group's new nodes. Those of a group with a list of zones have yet to be placed.
@@ -185,12 +223,16 @@ pub(super) async fn machine(
     let mut machine = draft(&config.volume_zones, desired, group, image)?;
     let ident = flavor_of(desired, group);
     let (flavor, images) = tokio::join!(nova::any_flavor(session, ident), glance::images(session, image));
-    let missing = || Error::Refused(format!("the flavor {ident:?} of the node group {} does not exist", group.name));
+    let missing =
+        || Error::Refused(format!("the flavor {ident:?} of the node group {} does not exist", group.name));
     let flavor = flavor.map_err(failed("the flavor"))?.ok_or_else(missing)?;
     let image = only("image", image, images.map_err(failed("the image"))?)?;
     check_fit(&flavor, &image, &machine.node)?;
     if machine.node.tier == Tier::Masters && config.uses_keepalived() && !image.has_keepalived() {
-        return Err(Error::Refused(format!("the masters need keepalived, but the image {} lacks the property keepalived=true", image.id)));
+        return Err(Error::Refused(format!(
+            "the masters need keepalived, but the image {} lacks the property keepalived=true",
+            image.id
+        )));
     }
     machine.node.flavor = Flavor { id: flavor.id, cores: flavor.vcpus, ram_mb: flavor.ram };
     machine.node.image = image.id;
@@ -199,17 +241,28 @@ pub(super) async fn machine(
     Ok(machine)
 }
 
-/// Like [`machine`], without the cloud: the flavor has no size, and it, the image and the networks may be names.
-pub(super) fn draft(volume_zones: &[String], desired: &DesiredCluster, group: &NodeGroup, image: &str) -> Result<Machine, Error> {
+/// Like [`machine`], without the cloud: the flavor has no size, and it, the image and the networks may be
+/// names.
+pub(super) fn draft(
+    volume_zones: &[String],
+    desired: &DesiredCluster,
+    group: &NodeGroup,
+    image: &str,
+) -> Result<Machine, Error> {
     let spec = &desired.spec;
     let own = Some(group).filter(|group| !group.is_default);
     let is_master = group.name == DEFAULT_MASTER;
     let labels = &active_labels(desired, group);
-    let server_type = labels::WORKER_SERVER_TYPE.text(labels)?.filter(|_| !is_master).unwrap_or(&desired.template.server_type);
+    let server_type = labels::WORKER_SERVER_TYPE
+        .text(labels)?
+        .filter(|_| !is_master)
+        .unwrap_or(&desired.template.server_type);
     let bare_metal = server_type == BARE_METAL;
     let own_volume = own.and_then(|group| group.docker_volume_size);
     if bare_metal && own_volume.is_some_and(|size| size > 0) {
-        return Err(Error::Refused("bare metal nodes cannot have volumes; omit docker_volume_size".to_owned()));
+        return Err(Error::Refused(
+            "bare metal nodes cannot have volumes; omit docker_volume_size".to_owned(),
+        ));
     }
     let placement = Placement::of(labels, is_master && group.node_count > 1)?;
     let is_spread = !zones::of(desired, group)?.is_empty();
@@ -219,8 +272,11 @@ pub(super) fn draft(volume_zones: &[String], desired: &DesiredCluster, group: &N
         volume_type: kind.map(str::to_owned),
         zone: zone.clone().filter(|zone| volume_zones.contains(zone)),
     };
-    let docker_volume = (resources::docker_volume(desired, own_volume)?, labels::DOCKER_VOLUME_TYPE.given(labels));
-    let data_volume = resources::etcd_volume(&spec.labels, bare_metal && is_master)?.filter(|_| is_master).unwrap_or(docker_volume);
+    let docker_volume =
+        (resources::docker_volume(desired, own_volume)?, labels::DOCKER_VOLUME_TYPE.given(labels));
+    let data_volume = resources::etcd_volume(&spec.labels, bare_metal && is_master)?
+        .filter(|_| is_master)
+        .unwrap_or(docker_volume);
     let mut node = Node {
         tier: if is_master { Tier::Masters } else { Tier::Workers },
         image: image.to_owned(),
@@ -247,6 +303,10 @@ pub(super) fn draft(volume_zones: &[String], desired: &DesiredCluster, group: &N
         is_inherited: false,
         control_plane: if is_master { ControlPlane::of(desired)? } else { None },
         definition: Some(definition::of(desired, group)),
-        registration: if is_master { None } else { Some([node_labels::labels(group)?, node_labels::taints(group)?]) },
+        registration: if is_master {
+            None
+        } else {
+            Some([node_labels::labels(group)?, node_labels::taints(group)?])
+        },
     })
 }

@@ -1,7 +1,9 @@
-//! Restarts the pods of `kube-system` and of the add-ons, because most programs read the cluster's CA only when they start.
+//! Restarts the pods of `kube-system` and of the add-ons, because most programs read the cluster's CA only
+//! when they start.
 //!
-//! Each Deployment, DaemonSet and StatefulSet gets the operation's ID as an annotation of its pod template, so a repeated call changes
-//! nothing, and its controller replaces the pods at its own pace. The owner waits for as long as that makes progress.
+//! Each Deployment, DaemonSet and StatefulSet gets the operation's ID as an annotation of its pod template,
+//! so a repeated call changes nothing, and its controller replaces the pods at its own pace. The owner waits
+//! for as long as that makes progress.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -44,7 +46,8 @@ struct Page {
     items: Option<Vec<Workload>>,
 }
 
-/// Every field but the name is small, and an item without a name is an error, so a page takes little more memory than its text.
+/// Every field but the name is small, and an item without a name is an error, so a page takes little more
+/// memory than its text.
 #[derive(Deserialize)]
 struct Workload {
     metadata: Identity,
@@ -105,25 +108,43 @@ impl Workload {
         let status = &self.status;
         let all = status.replicas.max(self.spec.replicas.unwrap_or_default());
         let is_observed = is_patched && status.observed_generation >= self.metadata.generation;
-        all.saturating_sub(if is_observed { status.updated_replicas.min(status.available_replicas) } else { 0 }).into()
+        all.saturating_sub(if is_observed {
+            status.updated_replicas.min(status.available_replicas)
+        } else {
+            0
+        })
+        .into()
     }
 }
 
-/// Returns `kube-system` and the namespaces in the add-ons' manifest, those of an operator's workloads included.
+/// Returns `kube-system` and the namespaces in the add-ons' manifest, those of an operator's workloads
+/// included.
 fn namespaces(manifest: &str) -> Vec<&str> {
-    let named = manifest.lines().filter_map(|line| line.strip_prefix("addon ")).flat_map(|line| line.split(' ').skip(1).take(2));
+    let named = manifest
+        .lines()
+        .filter_map(|line| line.strip_prefix("addon "))
+        .flat_map(|line| line.split(' ').skip(1).take(2));
     // kube-proxy comes first, because the others' changes may need a webhook.
-    ["kube-system"].into_iter().chain(BTreeSet::from_iter(named.filter(|namespace| !["-", "kube-system"].contains(namespace)))).collect()
+    ["kube-system"]
+        .into_iter()
+        .chain(BTreeSet::from_iter(named.filter(|namespace| !["-", "kube-system"].contains(namespace))))
+        .collect()
 }
 
 async fn list(api: &Api<'_>, path: &str) -> Result<Vec<Workload>, Error> {
     let mut workloads = Vec::new();
     let mut position = String::new();
     for _ in 0..MAX_PAGES {
-        let bytes = api.client.bytes(Method::GET, &format!("{path}?limit={PAGE_SIZE}&continue={position}"), &Payload::Nothing).await?;
-        let page: Page = serde_json::from_slice(&bytes).map_err(|error| Error::Broken(format!("invalid response to {path}: {error}")))?;
+        let bytes = api
+            .client
+            .bytes(Method::GET, &format!("{path}?limit={PAGE_SIZE}&continue={position}"), &Payload::Nothing)
+            .await?;
+        let page: Page = serde_json::from_slice(&bytes)
+            .map_err(|error| Error::Broken(format!("invalid response to {path}: {error}")))?;
         let items = page.items.unwrap_or_default();
-        let is_large = |item: &Workload| item.metadata.name.len().max(item.spec.template.metadata.annotations.operation.len()) > 253;
+        let is_large = |item: &Workload| {
+            item.metadata.name.len().max(item.spec.template.metadata.annotations.operation.len()) > 253
+        };
         if workloads.len() + items.len() > PAGE_SIZE * MAX_PAGES || items.iter().any(is_large) {
             break;
         }
@@ -136,15 +157,23 @@ async fn list(api: &Api<'_>, path: &str) -> Result<Vec<Workload>, Error> {
     Err(Error::Refused(format!("{path} has more than {} objects, or overlong names", PAGE_SIZE * MAX_PAGES)))
 }
 
-/// Annotates the workloads that lack the annotation, and returns those that are not done, each with its remaining pods. A namespace
-/// that lacks `ca` counts as one pod.
-async fn pass(api: &Api<'_>, manifest: &str, restarts: &mut Restarts, ca: Option<&str>) -> Result<Vec<(String, u64)>, Error> {
+/// Annotates the workloads that lack the annotation, and returns those that are not done, each with its
+/// remaining pods. A namespace that lacks `ca` counts as one pod.
+async fn pass(
+    api: &Api<'_>,
+    manifest: &str,
+    restarts: &mut Restarts,
+    ca: Option<&str>,
+) -> Result<Vec<(String, u64)>, Error> {
     let operation = restarts.operation.as_str();
-    let patch =
-        Payload::Merge(json!({"spec": {"template": {"metadata": {"annotations": Annotations { operation: operation.to_owned() }}}}}));
+    let patch = Payload::Merge(json!({
+        "spec": {"template": {"metadata": {"annotations": Annotations { operation: operation.to_owned() }}}},
+    }));
     let mut remaining = Vec::new();
     if let Some(ca) = ca.filter(|_| !restarts.is_published) {
-        remaining.extend(root_ca::retry_everywhere(api, ca).await.into_iter().map(|name| (format!("the CA in {name}"), 1)));
+        remaining.extend(
+            root_ca::retry_everywhere(api, ca).await.into_iter().map(|name| (format!("the CA in {name}"), 1)),
+        );
         restarts.is_published = remaining.is_empty();
     }
     for namespace in namespaces(manifest) {
@@ -168,24 +197,44 @@ async fn pass(api: &Api<'_>, manifest: &str, restarts: &mut Restarts, ca: Option
 }
 
 impl State {
-    /// Makes one pass, once new pods would get `ca`. Returns whether the wait has ended, and fails if the restarts cannot be requested.
-    pub(super) async fn restart_pods(&mut self, api: &Api<'_>, operation: &str, ca: Option<&str>, now_ms: u64) -> Result<bool, Error> {
-        let mut restarts = match self.head.restarts.clone().filter(|restarts| restarts.operation == operation) {
+    /// Makes one pass, once new pods would get `ca`. Returns whether the wait has ended, and fails if the
+    /// restarts cannot be requested.
+    pub(super) async fn restart_pods(
+        &mut self,
+        api: &Api<'_>,
+        operation: &str,
+        ca: Option<&str>,
+        now_ms: u64,
+    ) -> Result<bool, Error> {
+        let mut restarts = match self.head.restarts.clone().filter(|restarts| restarts.operation == operation)
+        {
             Some(Restarts { waiting: None, .. }) => return Ok(true),
             Some(restarts) => restarts,
             None => Restarts { operation: operation.to_owned(), progress_ms: now_ms, ..Restarts::default() },
         };
-        let passed = tokio::time::timeout(limit::CHANGE, pass(api, &self.require_config()?.addons.manifest, &mut restarts, ca)).await;
-        let passed =
-            passed.map_or_else(|_| Err("timed out".to_owned()), |passed| passed.map_err(|error| format!("{:.300}", error.to_string())));
+        let passed = tokio::time::timeout(
+            limit::CHANGE,
+            pass(api, &self.require_config()?.addons.manifest, &mut restarts, ca),
+        )
+        .await;
+        let passed = passed.map_or_else(
+            |_| Err("timed out".to_owned()),
+            |passed| passed.map_err(|error| format!("{:.300}", error.to_string())),
+        );
         let pods = passed.as_ref().ok().map(|remaining| remaining.iter().map(|(_, pods)| pods).sum::<u64>());
         if pods.is_some_and(|pods| restarts.fewest.is_none_or(|fewest| pods < fewest)) {
             restarts.fewest = pods;
             restarts.progress_ms = now_ms;
         }
         let is_stalled = now_ms.saturating_sub(restarts.progress_ms) >= PATIENCE_MS;
-        restarts.waiting = match passed.map(|remaining| summary(remaining.into_iter().map(|(name, _)| name), ", ")) {
-            Err(error) if is_stalled => return Err(Error::Refused(format!("failed to restart the system pods and add-ons: {error}"))),
+        restarts.waiting = match passed
+            .map(|remaining| summary(remaining.into_iter().map(|(name, _)| name), ", "))
+        {
+            Err(error) if is_stalled => {
+                return Err(Error::Refused(format!(
+                    "failed to restart the system pods and add-ons: {error}"
+                )));
+            }
             Ok(names) if names.is_empty() => None,
             // A workload that was broken before must not block the operation. Its controller goes on trying.
             Ok(names) if is_stalled => {
@@ -198,13 +247,20 @@ impl State {
     }
 
     /// Makes one pass after a restore. The inner result is that of [`Self::restart_pods`].
-    pub(super) async fn restart_restored_pods(&mut self, api: &Api<'_>, operation: &str) -> Result<Result<bool, Error>, Error> {
+    pub(super) async fn restart_restored_pods(
+        &mut self,
+        api: &Api<'_>,
+        operation: &str,
+    ) -> Result<Result<bool, Error>, Error> {
         let authority = api.desired.authorities.open(Purpose::Cluster).await?;
         let store = api.desired.ledger.store()?;
         // Each master has its own renewed certificate of an expired CA.
         let ca = (!authority.has_expired(store.wall_ms())).then(|| authority.certificate_pem());
         let restarted = self.restart_pods(api, operation, ca, store.now_ms()).await;
-        self.head.restore.iter_mut().for_each(|restore| restore.is_unfinished &= matches!(restarted, Ok(false)));
+        self.head
+            .restore
+            .iter_mut()
+            .for_each(|restore| restore.is_unfinished &= matches!(restarted, Ok(false)));
         Ok(restarted)
     }
 
@@ -216,8 +272,13 @@ impl State {
 }
 
 impl OpenStack {
-    /// Makes one call of the last part of a restore. The snapshot's pods may have started with the CA of its time.
-    pub(super) async fn restart_restored_pods(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+    /// Makes one call of the last part of a restore. The snapshot's pods may have started with the CA of its
+    /// time.
+    pub(super) async fn restart_restored_pods(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+    ) -> Result<Progress<()>, Error> {
         let owner = Owner::load(cluster, mark.epoch, &self.settings).await?;
         let mut state = owner.state();
         let api = Api::new(&self.settings, cluster, &state).await?;
@@ -227,9 +288,13 @@ impl OpenStack {
             Ok(false) => return Ok(Progress::Working { poll_after: POLL }),
             Ok(true) => {}
             Err(error) if has_rotated => {
-                return Err(Error::Refused(format!("the snapshot is restored, but {error}; restart them with kubectl rollout restart")));
+                return Err(Error::Refused(format!(
+                    "the snapshot is restored, but {error}; restart them with kubectl rollout restart"
+                )));
             }
-            Err(error) => tracing::warn!(cluster = %cluster.id, %error, "restored pods keep running; the CA has never changed"),
+            Err(error) => {
+                tracing::warn!(cluster = %cluster.id, %error, "restored pods keep running; the CA has never changed")
+            }
         }
         if let Err(error) = members::publish(&self.settings, &api).await {
             tracing::warn!(cluster = %cluster.id, %error, "failed to publish api_url in a restored cluster; will retry");

@@ -1,4 +1,5 @@
-//! Derives a cluster's records from the cloud and its Nodes, for a [resync](model::cluster::resync). It changes and writes nothing.
+//! Derives a cluster's records from the cloud and its Nodes, for a [resync](model::cluster::resync). It
+//! changes and writes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,22 +39,39 @@ struct Resync<'a> {
 
 pub(super) async fn survey(mut step: Step<'_>) -> Result<Findings, Error> {
     if !step.state.head.initialized || step.state.config.is_none() {
-        return Err(Error::Refused("the records show no master that has booted, so this cluster can only be deleted".to_owned()));
+        return Err(Error::Refused(
+            "the records show no master that has booted, so this cluster can only be deleted".to_owned(),
+        ));
     }
     let survey = step.survey().await?;
     let known = async { step.api().await?.nodes().await }.await.ok();
-    let has_joined = |server: &str| known.iter().flatten().any(|node| node.is_ready && node.provider.ends_with(server));
-    let Adoption { ledger, servers, gone, unused } = survey.adopt(&step.state.ledger, has_joined, step.now_ms).map_err(Error::Refused)?;
-    let shared = ledger.entries().filter(|entry| entry.role.node().is_none() && entry.serial >= step.state.ledger.next_serial());
-    let notes = Vec::from_iter(shared.map(|entry| format!("the {} is {}", entry.role, entry.id.as_deref().unwrap_or_default())));
+    let has_joined =
+        |server: &str| known.iter().flatten().any(|node| node.is_ready && node.provider.ends_with(server));
+    let Adoption { ledger, servers, gone, unused } =
+        survey.adopt(&step.state.ledger, has_joined, step.now_ms).map_err(Error::Refused)?;
+    let shared = ledger
+        .entries()
+        .filter(|entry| entry.role.node().is_none() && entry.serial >= step.state.ledger.next_serial());
+    let notes = Vec::from_iter(
+        shared.map(|entry| format!("the {} is {}", entry.role, entry.id.as_deref().unwrap_or_default())),
+    );
     step.state.ledger = ledger;
-    let mut resync = Resync { desired: step.desired.clone(), step, known, flavors: BTreeMap::new(), changed: BTreeSet::new(), notes };
+    let mut resync = Resync {
+        desired: step.desired.clone(),
+        step,
+        known,
+        flavors: BTreeMap::new(),
+        changed: BTreeSet::new(),
+        notes,
+    };
     for (id, server) in &servers {
         resync.adopt(id, server).await?;
     }
     resync.forget(&gone);
     resync.infer_masters(servers.keys().any(|id| id.group == MASTERS));
-    resync.notes.extend(unused.iter().map(|resource| format!("no node uses the {resource}, which will be deleted")));
+    resync
+        .notes
+        .extend(unused.iter().map(|resource| format!("no node uses the {resource}, which will be deleted")));
     resync.finish().await
 }
 
@@ -69,9 +87,13 @@ impl Resync<'_> {
             return Ok(group.clone());
         }
         let serial = id.group.strip_prefix("minion-").and_then(|serial| serial.parse::<u64>().ok());
-        let serial = serial.ok_or_else(|| Error::Refused(format!("the server of {id} belongs to no node group; restore its name")))?;
+        let serial = serial.ok_or_else(|| {
+            Error::Refused(format!("the server of {id} belongs to no node group; restore its name"))
+        })?;
         let node = self.known.iter().flatten().find(|node| node.name.starts_with(&format!("{}-", id.group)));
-        let name = node.and_then(|node| node.group.clone()).filter(|name| self.desired.groups.iter().all(|group| group.name != *name));
+        let name = node
+            .and_then(|node| node.group.clone())
+            .filter(|name| self.desired.groups.iter().all(|group| group.name != *name));
         let group = NodeGroup {
             id: Uuid::new_v5(&self.desired.id.uuid(), id.group.as_bytes()).into(),
             name: name.unwrap_or_else(|| format!("group-{serial}")),
@@ -80,7 +102,10 @@ impl Resync<'_> {
             former_serial: Some(serial),
             ..NodeGroup::default()
         };
-        self.notes.push(format!("the node group {} is new; set its own labels, taints and bounds again", group.name));
+        self.notes.push(format!(
+            "the node group {} is new; set its own labels, taints and bounds again",
+            group.name
+        ));
         self.desired.groups.push(group.clone());
         Ok(group)
     }
@@ -88,7 +113,9 @@ impl Resync<'_> {
     async fn flavor(&mut self, name: &str) -> Result<Option<Flavor>, Error> {
         if !self.flavors.contains_key(name) {
             let found = nova::any_flavor(&self.step.session, name).await.map_err(failed("a flavor"))?;
-            self.flavors.extend(found.map(|found| (name.to_owned(), Flavor { id: found.id, cores: found.vcpus, ram_mb: found.ram })));
+            self.flavors.extend(found.map(|found| {
+                (name.to_owned(), Flavor { id: found.id, cores: found.vcpus, ram_mb: found.ram })
+            }));
         }
         Ok(self.flavors.get(name).cloned())
     }
@@ -99,14 +126,23 @@ impl Resync<'_> {
         let flavor = self.flavor(server.flavor.as_deref().unwrap_or_default()).await?;
         let state = &self.step.state;
         let image = server.image.as_deref().unwrap_or(resolve::image_of(&self.desired, &group));
-        let mut machine = resolve::draft(&state.require_config()?.volume_zones, &self.desired, &group, image)?;
-        let mut alike = state.slots.values().map(|slot| &slot.machine).filter(|other| other.node.image == image);
+        let mut machine =
+            resolve::draft(&state.require_config()?.volume_zones, &self.desired, &group, image)?;
+        let mut alike =
+            state.slots.values().map(|slot| &slot.machine).filter(|other| other.node.image == image);
         (machine.image, machine.kube_tag) = alike.next().map_or((machine.image, String::new()), |other| {
-            (other.image.clone(), Some(other.kube_tag.clone()).filter(|_| id.group == MASTERS).unwrap_or_default())
+            (
+                other.image.clone(),
+                Some(other.kube_tag.clone()).filter(|_| id.group == MASTERS).unwrap_or_default(),
+            )
         });
-        (machine.node.name, machine.node.flavor) = (format!("jeroboam-{}-{id}", self.desired.id), flavor.unwrap_or(machine.node.flavor));
-        for (volume, exists) in [&mut machine.node.boot_volume, &mut machine.node.data_volume].into_iter().zip(server.volumes) {
-            *volume = exists.then(|| volume.take().unwrap_or(Volume { size_gb: 0, volume_type: None, zone: None }));
+        (machine.node.name, machine.node.flavor) =
+            (format!("jeroboam-{}-{id}", self.desired.id), flavor.unwrap_or(machine.node.flavor));
+        for (volume, exists) in
+            [&mut machine.node.boot_volume, &mut machine.node.data_volume].into_iter().zip(server.volumes)
+        {
+            *volume =
+                exists.then(|| volume.take().unwrap_or(Volume { size_gb: 0, volume_type: None, zone: None }));
         }
         // These ports exist, so their networks are never read.
         machine.node.extra_ports.resize(server.extra_ports, ExtraPort::default());
@@ -121,20 +157,36 @@ impl Resync<'_> {
 
     async fn adopt(&mut self, id: &NodeId, server: &FoundServer) -> Result<(), Error> {
         let recorded = self.step.state.slots.get(id).cloned();
-        let mut slot = match recorded.iter().flat_map(|slot| [slot.serving(), slot]).find(|slot| slot.server.as_ref() == Some(&server.id)) {
+        let mut slot = match recorded
+            .iter()
+            .flat_map(|slot| [slot.serving(), slot])
+            .find(|slot| slot.server.as_ref() == Some(&server.id))
+        {
             Some(slot) => slot.clone(),
             None => {
                 let mut slot = Slot::new(id.clone(), self.machine(id, server).await?, String::new());
-                let part = |role: fn(NodeId) -> Role| self.step.state.ledger.live(&role(id.clone())).and_then(|entry| entry.id.clone());
+                let part = |role: fn(NodeId) -> Role| {
+                    self.step.state.ledger.live(&role(id.clone())).and_then(|entry| entry.id.clone())
+                };
                 slot.server = part(Role::Server);
                 slot.port = part(Role::Port);
                 slot.stage = Stage::Running;
-                // This keeps the servers' order, which tells the newest master. One whose boot is only assumed must not pass on its image.
-                slot.running_ms = Some(self.known.as_ref().map_or(0, |_| self.step.now_ms).saturating_add(server.serial));
-                slot.predecessors = recorded.iter().flat_map(|old| old.predecessors.iter().chain(&old.addresses.fixed)).cloned().collect();
+                // This keeps the servers' order, which tells the newest master. One whose boot is only
+                // assumed must not pass on its image.
+                slot.running_ms =
+                    Some(self.known.as_ref().map_or(0, |_| self.step.now_ms).saturating_add(server.serial));
+                slot.predecessors = recorded
+                    .iter()
+                    .flat_map(|old| old.predecessors.iter().chain(&old.addresses.fixed))
+                    .cloned()
+                    .collect();
                 slot.inherited_name = recorded.as_ref().and_then(|old| old.inherited_name.clone());
                 slot.boot = if self.known.is_none() { Boot::Up } else { Boot::Waiting };
-                self.notes.push(format!("{} has the server {}; replace it before the next CA rotation", slot.name(), server.id));
+                self.notes.push(format!(
+                    "{} has the server {}; replace it before the next CA rotation",
+                    slot.name(),
+                    server.id
+                ));
                 self.changed.insert(id.clone());
                 slot
             }
@@ -153,10 +205,15 @@ impl Resync<'_> {
         Ok(())
     }
 
-    /// Drops the nodes that have been removed. A master stays if the others' number shows that it was being replaced.
+    /// Drops the nodes that have been removed. A master stays if the others' number shows that it was being
+    /// replaced.
     fn forget(&mut self, gone: &BTreeSet<NodeId>) {
         let state = &mut self.step.state;
-        state.slots.values_mut().filter_map(|slot| slot.former.as_mut()).for_each(|former| former.hold = None);
+        state
+            .slots
+            .values_mut()
+            .filter_map(|slot| slot.former.as_mut())
+            .for_each(|former| former.hold = None);
         state.synchronize();
         let keeps_masters = state.masters().filter(|slot| !gone.contains(&slot.id)).count().is_multiple_of(2);
         for id in gone {
@@ -164,18 +221,27 @@ impl Resync<'_> {
             self.notes.push(format!("{} no longer exists", slot.name()));
             self.changed.insert(id.clone());
             if slot.is_master() && keeps_masters {
-                state.slots.insert(id.clone(), Slot { boot: Boot::Failed("its server has been deleted".to_owned()), ..slot });
+                state.slots.insert(
+                    id.clone(),
+                    Slot { boot: Boot::Failed("its server has been deleted".to_owned()), ..slot },
+                );
             }
         }
     }
 
-    /// Finds the masters' version where no Node tells it, so that their successors are not older than etcd's data.
+    /// Finds the masters' version where no Node tells it, so that their successors are not older than etcd's
+    /// data.
     fn infer_masters(&mut self, has_servers: bool) {
         let state = &mut self.step.state;
         let servers = state.masters().filter(|slot| slot.server.is_some()).count();
         // An upgrade reaches the default workers after the masters.
-        let workers = state.slots.values().filter(|slot| slot.machine.group == DEFAULT_WORKER && self.changed.contains(&slot.id));
-        let upgraded = workers.map(|slot| slot.machine.clone()).rfind(|machine| machine.image != self.desired.template.image_id);
+        let workers = state
+            .slots
+            .values()
+            .filter(|slot| slot.machine.group == DEFAULT_WORKER && self.changed.contains(&slot.id));
+        let upgraded = workers
+            .map(|slot| slot.machine.clone())
+            .rfind(|machine| machine.image != self.desired.template.image_id);
         for slot in state.slots.values_mut().filter(|slot| slot.is_master()) {
             if servers == 1 && self.known.is_some() && slot.server.is_some() && slot.boot == Boot::Waiting {
                 // No other server could have responded.
@@ -198,7 +264,8 @@ impl Resync<'_> {
         }
         let flavor = common(nodes().map(|slot| &slot.machine.node.flavor.id));
         let recorded = resolve::flavor_of(&self.desired, &group);
-        if let Some((name, Flavor { id, .. })) = self.flavors.iter().find(|(_, found)| Some(&found.id) == flavor)
+        if let Some((name, Flavor { id, .. })) =
+            self.flavors.iter().find(|(_, found)| Some(&found.id) == flavor)
             && (group.flavor_id.is_none() || (recorded != id && recorded != name))
         {
             self.notes.push(format!("the flavor of {} is {name}", group.name));
@@ -215,21 +282,41 @@ impl Resync<'_> {
         group
     }
 
-    /// Records the definitions of a group's adopted nodes, so that a change replaces only those with another flavor.
+    /// Records the definitions of a group's adopted nodes, so that a change replaces only those with another
+    /// flavor.
     fn define(&mut self, group: &NodeGroup) {
-        for slot in self.step.state.slots.values_mut().filter(|slot| slot.machine.group == group.name && slot.operation.is_empty()) {
+        for slot in self
+            .step
+            .state
+            .slots
+            .values_mut()
+            .filter(|slot| slot.machine.group == group.name && slot.operation.is_empty())
+        {
             let id = &slot.machine.node.flavor.id;
             let recorded = resolve::flavor_of(&self.desired, group);
-            let is_named = group.resolved_flavor.is_none() && self.flavors.get(recorded).is_some_and(|found| found.id == *id);
-            slot.machine.definition = Some(definition::with_flavor(&self.desired, group, if is_named { recorded } else { id }));
+            let is_named = group.resolved_flavor.is_none()
+                && self.flavors.get(recorded).is_some_and(|found| found.id == *id);
+            slot.machine.definition =
+                Some(definition::with_flavor(&self.desired, group, if is_named { recorded } else { id }));
         }
     }
 
     /// Returns the ID and the name of the image to which the default groups have been upgraded.
     async fn upgrade(&self) -> Result<Vec<String>, Error> {
-        let is_default = |slot: &&Slot| self.desired.groups.iter().any(|group| group.is_default && group.name == slot.machine.group);
-        let image = common(self.step.state.slots.values().filter(is_default).map(|slot| (&slot.machine.image, slot.boot == Boot::Up)));
-        let Some((image, true)) = image.filter(|(image, _)| **image != self.desired.template.image_id) else { return Ok(Vec::new()) };
+        let is_default = |slot: &&Slot| {
+            self.desired.groups.iter().any(|group| group.is_default && group.name == slot.machine.group)
+        };
+        let image = common(
+            self.step
+                .state
+                .slots
+                .values()
+                .filter(is_default)
+                .map(|slot| (&slot.machine.image, slot.boot == Boot::Up)),
+        );
+        let Some((image, true)) = image.filter(|(image, _)| **image != self.desired.template.image_id) else {
+            return Ok(Vec::new());
+        };
         let found = glance::images(&self.step.session, image).await.map_err(failed("the image"))?;
         Ok([image.clone()].into_iter().chain(found.into_iter().filter_map(|image| image.name)).collect())
     }
@@ -244,7 +331,9 @@ impl Resync<'_> {
             }
         }
         if self.known.is_none() && !self.changed.is_empty() {
-            self.notes.push("the cluster's API does not respond, so all new servers are taken to have joined".to_owned());
+            self.notes.push(
+                "the cluster's API does not respond, so all new servers are taken to have joined".to_owned(),
+            );
         }
         let image = self.upgrade().await?;
         let Step { mut state, owner, epoch, .. } = self.step;

@@ -1,4 +1,5 @@
-//! The ConfigMap `kube-root-ca.crt`, through which the controller manager gives the cluster's CA to the pods of each namespace.
+//! The ConfigMap `kube-root-ca.crt`, through which the controller manager gives the cluster's CA to the pods
+//! of each namespace.
 
 use drivers_core::{Error, limit, untrusted::select::Fields};
 use drivers_engines::kubernetes::{
@@ -14,7 +15,10 @@ use super::api::Api;
 
 const NAME: &str = "kube-root-ca.crt";
 /// During a rotation, the text has several certificates.
-const FIELDS: Fields = Fields { max_text: 32 << 10, ..Fields::new(&[&["metadata", "namespace", "resourceVersion", "data", "ca.crt"]]) };
+const FIELDS: Fields = Fields {
+    max_text: 32 << 10,
+    ..Fields::new(&[&["metadata", "namespace", "resourceVersion", "data", "ca.crt"]])
+};
 /// The most ConfigMaps that one call changes, and how many at a time.
 const MAX_PATCHES: usize = 100;
 const CONCURRENCY: usize = 8;
@@ -36,7 +40,8 @@ impl Outdated {
         (!has_ca).then(|| Self { namespace: text("namespace"), version: text("resourceVersion") })
     }
 
-    /// After a webhook's outage, the controller's backoff can last as long again. Any change of the ConfigMap makes it retry at once.
+    /// After a webhook's outage, the controller's backoff can last as long again. Any change of the ConfigMap
+    /// makes it retry at once.
     async fn retry(self, api: &Api<'_>) -> Result<(), Error> {
         let patch = Payload::Merge(json!({"metadata": {"annotations": {"jeroboam.retry": self.version}}}));
         api.send(Method::PATCH, &path(&self.namespace), &patch).await
@@ -46,13 +51,15 @@ impl Outdated {
 /// Fails unless new pods in the namespace would get `ca`.
 pub(super) async fn require(api: &Api<'_>, namespace: &str, ca: &str) -> Result<(), Error> {
     // Without this ConfigMap no pod starts, and it is created with the current CA.
-    let Some(outdated) = api.get(&path(namespace)).await?.and_then(|map| Outdated::of(&map, ca)) else { return Ok(()) };
+    let Some(outdated) = api.get(&path(namespace)).await?.and_then(|map| Outdated::of(&map, ca)) else {
+        return Ok(());
+    };
     let cause = outdated.retry(api).await.err().map(|error| format!(": {error}")).unwrap_or_default();
     Err(Error::State(format!("the controller manager has not published the CA in {namespace}{cause}")))
 }
 
-/// Makes the controller retry in all namespaces, and names the ConfigMaps that lack `ca`. Errors are only logged, because the controller
-/// gets there by itself in the end. Without a list, any namespace may lack it.
+/// Makes the controller retry in all namespaces, and names the ConfigMaps that lack `ca`. Errors are only
+/// logged, because the controller gets there by itself in the end. Without a list, any namespace may lack it.
 pub(super) async fn retry_everywhere(api: &Api<'_>, ca: &str) -> Vec<String> {
     let path = format!("/api/v1/configmaps?fieldSelector=metadata.name%3D{NAME}&");
     let mut names = vec![format!("*/{NAME}")];
@@ -60,7 +67,8 @@ pub(super) async fn retry_everywhere(api: &Api<'_>, ca: &str) -> Vec<String> {
         let mut outdated = list_all(&api.client, &path, FIELDS, |map| Outdated::of(map, ca)).await?;
         names = Vec::from_iter(outdated.iter().map(|map| format!("{}/{NAME}", map.namespace)));
         outdated.truncate(MAX_PATCHES);
-        let results: Vec<_> = stream::iter(outdated).map(|map| map.retry(api)).buffer_unordered(CONCURRENCY).collect().await;
+        let results: Vec<_> =
+            stream::iter(outdated).map(|map| map.retry(api)).buffer_unordered(CONCURRENCY).collect().await;
         Ok(results.into_iter().collect::<Result<(), Error>>()?)
     };
     if let Err(error) = with_timeout(limit::LOOK, "update its namespaces", Box::pin(retries)).await {

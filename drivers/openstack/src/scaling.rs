@@ -1,8 +1,8 @@
 //! A cluster's node groups as the cluster autoscaler sees them, and the resizes that its requests mean. Pure.
 //!
-//! The autoscaler changes sizes by differences, and a resize sets one. A failed resize also lowers the size to the nodes that it has
-//! reached. The autoscaler would then try again at once, so it is shown the failed nodes as part of the size until it has deleted them,
-//! which makes it back off.
+//! The autoscaler changes sizes by differences, and a resize sets one. A failed resize also lowers the size
+//! to the nodes that it has reached. The autoscaler would then try again at once, so it is shown the failed
+//! nodes as part of the size until it has deleted them, which makes it back off.
 
 use std::collections::BTreeMap;
 
@@ -98,7 +98,9 @@ pub fn groups(groups: &[NodeGroup], rows: &[LedgerRow], leaving: &[Machine]) -> 
     let mut state = State::decode(rows)?;
     state.synchronize();
     let leaving = Vec::from_iter(leaving.iter().map(|machine| machine.external_id.clone()));
-    let is_scaled = |group: &&NodeGroup| group.role == ROLE_WORKER && group.max_node_count.is_some_and(|max| max > 0) && !group.leaves();
+    let is_scaled = |group: &&NodeGroup| {
+        group.role == ROLE_WORKER && group.max_node_count.is_some_and(|max| max > 0) && !group.leaves()
+    };
     let describe = |group: &NodeGroup| Group {
         spec: group.clone(),
         instances: instances(&state, group, &leaving),
@@ -122,27 +124,41 @@ fn instances(state: &State, group: &NodeGroup, leaving: &[String]) -> Vec<Instan
         };
         let counts = state != InstanceState::Deleting && vacancies > 0;
         vacancies -= usize::from(counts);
-        let id = slot.server.as_ref().map_or_else(|| format!("jeroboam:///{}", slot.name()), |server| format!("openstack:///{server}"));
-        let reference = if slot.machine.is_inherited { slot.external_id() } else { slot.id.index.to_string() };
+        let id = slot.server.as_ref().map_or_else(
+            || format!("jeroboam:///{}", slot.name()),
+            |server| format!("openstack:///{server}"),
+        );
+        let reference =
+            if slot.machine.is_inherited { slot.external_id() } else { slot.id.index.to_string() };
         instances.push(Instance { id, state, reference: Some(reference), counts });
     }
-    let planned =
-        |number| Instance { id: format!("jeroboam:///{prefix}/{number}"), state: InstanceState::Creating, reference: None, counts: true };
+    let planned = |number| Instance {
+        id: format!("jeroboam:///{prefix}/{number}"),
+        state: InstanceState::Creating,
+        reference: None,
+        counts: true,
+    };
     instances.extend((0..vacancies.min(super::MAX_NODES as usize)).map(planned));
     instances
 }
 
 fn template(state: &State, group: &NodeGroup, Shape { flavor, zone, resources, .. }: &Shape) -> Template {
     let flags = state.config.iter().flat_map(|config| &config.options.kubelet);
-    let pods = flags.filter(|(name, _)| name == "max-pods").filter_map(|(_, value)| value.parse().ok()).next_back().unwrap_or(MAX_PODS);
+    let pods = flags
+        .filter(|(name, _)| name == "max-pods")
+        .filter_map(|(_, value)| value.parse().ok())
+        .next_back()
+        .unwrap_or(MAX_PODS);
     let own = node_labels::labels(group).unwrap_or_default();
     // Nova does not tell a flavor's architecture; a node label of the group can.
     let usual = [("kubernetes.io/os", "linux"), ("kubernetes.io/arch", "amd64")];
     let zone = zone.as_deref().map(|zone| ("topology.kubernetes.io/zone", zone));
-    let labels = usual.into_iter().chain(zone).chain(own.split(',').filter_map(|label| label.split_once('=')));
+    let labels =
+        usual.into_iter().chain(zone).chain(own.split(',').filter_map(|label| label.split_once('=')));
     Template {
         cores: flavor.cores,
-        // The kernel keeps a few percent. With too high a figure, nodes would be added for pods that then do not fit.
+        // The kernel keeps a few percent. With too high a figure, nodes would be added for pods that then do
+        // not fit.
         memory_mb: (flavor.ram_mb - flavor.ram_mb / 20).saturating_sub(EVICTION_THRESHOLD_MB),
         pods,
         resources: resources.clone(),
@@ -153,7 +169,8 @@ fn template(state: &State, group: &NodeGroup, Shape { flavor, zone, resources, .
 impl Group {
     /// Returns the size that the autoscaler is shown.
     pub fn target_size(&self) -> u32 {
-        let failed = self.count(|instance| !instance.counts && matches!(instance.state, InstanceState::Failed(_)));
+        let failed =
+            self.count(|instance| !instance.counts && matches!(instance.state, InstanceState::Failed(_)));
         self.spec.node_count.saturating_add(failed)
     }
 
@@ -174,11 +191,15 @@ impl Group {
         let running = self.count(|instance| instance.state == InstanceState::Running);
         match self.target_size().checked_sub(nodes).filter(|size| *size >= running) {
             Some(size) => Ok(Resize { node_count: size.min(self.spec.node_count), remove: Vec::new() }),
-            None => Err(format!("the node group {} has {running} running nodes; name those that are to be deleted", self.spec.name)),
+            None => Err(format!(
+                "the node group {} has {running} running nodes; name those that are to be deleted",
+                self.spec.name
+            )),
         }
     }
 
-    /// Deletes these instances. Returns `None` if all are being deleted already, so that a repeated request costs no other node.
+    /// Deletes these instances. Returns `None` if all are being deleted already, so that a repeated request
+    /// costs no other node.
     ///
     /// # Errors
     /// Fails if one is not in the group.
@@ -186,10 +207,21 @@ impl Group {
         if let Some(id) = ids.iter().find(|id| self.instances.iter().all(|instance| instance.id != **id)) {
             return Err(format!("the node group {} has no node {id:.100}", self.spec.name));
         }
-        let is_named = |instance: &Instance| instance.state != InstanceState::Deleting && ids.contains(&instance.id);
-        // During a surge there are more running nodes than the size, and any of them may be the one that it includes.
-        let fewer = self.count(|instance| is_named(instance) && (instance.counts || instance.state == InstanceState::Running));
-        let remove = self.instances.iter().filter(|instance| is_named(instance)).filter_map(|instance| instance.reference.clone());
-        Ok((self.count(is_named) > 0).then(|| Resize { node_count: self.spec.node_count.saturating_sub(fewer), remove: remove.collect() }))
+        let is_named =
+            |instance: &Instance| instance.state != InstanceState::Deleting && ids.contains(&instance.id);
+        // During a surge there are more running nodes than the size, and any of them may be the one that it
+        // includes.
+        let fewer = self.count(|instance| {
+            is_named(instance) && (instance.counts || instance.state == InstanceState::Running)
+        });
+        let remove = self
+            .instances
+            .iter()
+            .filter(|instance| is_named(instance))
+            .filter_map(|instance| instance.reference.clone());
+        Ok((self.count(is_named) > 0).then(|| Resize {
+            node_count: self.spec.node_count.saturating_sub(fewer),
+            remove: remove.collect(),
+        }))
     }
 }

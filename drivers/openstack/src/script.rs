@@ -1,4 +1,5 @@
-//! Renders the boot script that a node gets for its token: the shared functions, its settings, and its files and keys.
+//! Renders the boot script that a node gets for its token: the shared functions, its settings, and its files
+//! and keys.
 
 use std::collections::BTreeMap;
 
@@ -21,21 +22,27 @@ use super::{
     trust,
 };
 
-/// The files of the keys that all masters share. The two CAs are not those whose certificates tenants can request: one of the front
-/// proxy's can impersonate every user.
+/// The files of the keys that all masters share. The two CAs are not those whose certificates tenants can
+/// request: one of the front proxy's can impersonate every user.
 const KEYS: [&str; 3] = [ETCD_KEY, FRONT_PROXY_KEY, ACCOUNTS_KEY];
 pub(super) const ACCOUNTS_KEY: &str = "accounts.key";
 pub(super) const ETCD_KEY: &str = "etcd.key";
 pub(super) const FRONT_PROXY_KEY: &str = "front-proxy.key";
 
-/// Generates the provisioner's secret: a JSON object with the keys of [`KEYS`]. For a private cluster it also has the secret that opens
-/// tunnels, whose digest is returned.
+/// Generates the provisioner's secret: a JSON object with the keys of [`KEYS`]. For a private cluster it also
+/// has the secret that opens tunnels, whose digest is returned.
 pub(super) fn generate_keys(is_private: bool) -> Result<(Secret, Option<String>), Error> {
-    let keys = KEYS.iter().map(|name| Ok((*name, PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))?)));
+    let keys = KEYS
+        .iter()
+        .map(|name| Ok((*name, PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))?)));
     let keys: Vec<_> = keys.collect::<Result<_, Error>>()?;
-    let tunnel = is_private.then(Secret::password).transpose().map_err(|error| Error::Broken(error.to_string()))?;
+    let tunnel =
+        is_private.then(Secret::password).transpose().map_err(|error| Error::Broken(error.to_string()))?;
     let tunnel = tunnel.as_ref().and_then(Secret::text);
-    let files = keys.iter().map(|(name, key)| (*name, key.pem())).chain(tunnel.map(|secret| ("tunnel.token", secret)));
+    let files = keys
+        .iter()
+        .map(|(name, key)| (*name, key.pem()))
+        .chain(tunnel.map(|secret| ("tunnel.token", secret)));
     Ok((Secret::new(state::encode(&BTreeMap::from_iter(files))?), tunnel.map(digest)))
 }
 
@@ -70,46 +77,80 @@ pub(super) async fn render(
         config,
         slot,
         group: desired.groups.iter().find(|group| group.name == slot.machine.group),
-        endpoint: config.inherited.as_ref().map(|inherited| &inherited.host).or(endpoint.fixed.as_ref()).map_or("", String::as_str),
+        endpoint: config
+            .inherited
+            .as_ref()
+            .map(|inherited| &inherited.host)
+            .or(endpoint.fixed.as_ref())
+            .map_or("", String::as_str),
         public_endpoint: endpoint.floating.as_deref(),
         version,
         systemd_cgroups,
     };
     let authority = desired.authorities.valid_at(store.wall_ms()).await?;
     let mut files = vec![hold("ca.crt", authority.certificate_pem()), hold("join.yaml", &kubeadm.join()?)];
-    let mut keys = if slot.is_master() || config.inherited.is_some() { keys(desired).await? } else { BTreeMap::new() };
-    files.extend(config.inherited.as_ref().map(|_| hold("inherited", &inherited::take_files(&mut keys, slot.is_master()))));
+    let mut keys =
+        if slot.is_master() || config.inherited.is_some() { keys(desired).await? } else { BTreeMap::new() };
+    files.extend(
+        config
+            .inherited
+            .as_ref()
+            .map(|_| hold("inherited", &inherited::take_files(&mut keys, slot.is_master()))),
+    );
     if slot.is_master() {
         files.extend(keys.iter().map(|(name, key)| hold(name, key)));
-        let encryption = control_plane::encryption_file(&slot.machine, &config.options, super::require(keys.get(ETCD_KEY))?);
+        let encryption = control_plane::encryption_file(
+            &slot.machine,
+            &config.options,
+            super::require(keys.get(ETCD_KEY))?,
+        );
         files.extend(encryption.map(|file| hold("encryption.yaml", &file)));
         files.push(hold("addons", &config.addons.manifest_for(version)));
         files.extend(config.api_server.audit_policy().map(|policy| hold(AUDIT_POLICY, &policy)));
         files.extend([hold("init.yaml", &kubeadm.init(false)?), hold("shared.yaml", &kubeadm.init(true)?)]);
-        files.extend(keepalived::configuration(config, slot, &endpoint).map(|file| hold("keepalived.template", &file)));
+        files.extend(
+            keepalived::configuration(config, slot, &endpoint).map(|file| hold("keepalived.template", &file)),
+        );
         if state.restoring().is_some() {
             files.push(hold("restore.yaml", &kubeadm.restore()?));
         }
     }
     let serving = kubelet_tls::file(&authority, slot, store.wall_ms())?;
-    files.extend(credentials(&authority, slot, store.wall_ms())?.iter().chain([&serving]).map(|(name, text)| hold(name, text)));
+    files.extend(
+        credentials(&authority, slot, store.wall_ms())?
+            .iter()
+            .chain([&serving])
+            .map(|(name, text)| hold(name, text)),
+    );
     let trust = if slot.is_master() && config.needs_trust { store.trust(desired.id).await? } else { None };
     let own = [
         ("CLUSTER", cluster.clone()),
         ("VERSION", version.to_owned()),
         ("TRUST", trust.as_ref().map_or_else(|| "{}".to_owned(), trust::encode)),
     ];
-    let settings = own.into_iter().chain(config.options.script_settings(&config.addons, &config.region)).chain(settings(state, slot)?);
+    let settings = own
+        .into_iter()
+        .chain(config.options.script_settings(&config.addons, &config.region))
+        .chain(settings(state, slot)?);
     let line = |(name, value): (&str, String)| match value.contains(char::is_control) {
         true => Err(Error::Refused(format!("the node's setting {name} contains a control character"))),
         false => Ok(format!("{name}={value}\n")),
     };
     let functions = if slot.is_master() { boot::JOINED.master } else { boot::JOINED.minion }.concat();
-    Ok(format!("{functions}take <<'END'\n{}END\n{}up \"$@\"\n", settings.map(line).collect::<Result<String, _>>()?, files.concat()))
+    Ok(format!(
+        "{functions}take <<'END'\n{}END\n{}up \"$@\"\n",
+        settings.map(line).collect::<Result<String, _>>()?,
+        files.concat()
+    ))
 }
 
-/// Returns the files with which a node gets its certificates: the CA's key for a master, and a short-lived certificate for a worker.
-pub(super) fn credentials(signer: &CertificateAuthority, slot: &Slot, now_ms: u64) -> Result<Vec<(&'static str, String)>, Error> {
+/// Returns the files with which a node gets its certificates: the CA's key for a master, and a short-lived
+/// certificate for a worker.
+pub(super) fn credentials(
+    signer: &CertificateAuthority,
+    slot: &Slot,
+    now_ms: u64,
+) -> Result<Vec<(&'static str, String)>, Error> {
     if slot.is_master() {
         return Ok(vec![("ca.key", signer.key().pem().to_owned())]);
     }
@@ -132,8 +173,10 @@ fn settings(state: &State, slot: &Slot) -> Result<Vec<(&'static str, String)>, E
     };
     let [http_proxy, https_proxy, no_proxy] = config.proxies.clone();
     let ipv6 = config.dual_stack.as_ref();
-    let no_proxy = ipv6.map(|ipv6| format!("{},{},", ipv6.pods, ipv6.services)).unwrap_or_default() + &no_proxy;
-    let balancer = config.inherited.as_ref().map(|inherited| &inherited.host).or(state.head.balancer.fixed.as_ref());
+    let no_proxy =
+        ipv6.map(|ipv6| format!("{},{},", ipv6.pods, ipv6.services)).unwrap_or_default() + &no_proxy;
+    let balancer =
+        config.inherited.as_ref().map(|inherited| &inherited.host).or(state.head.balancer.fixed.as_ref());
     Ok(vec![
         ("NODE_NAME", slot.inherited_name.clone().unwrap_or_default()),
         ("PREFIX", slot.id.group.clone()),

@@ -1,4 +1,5 @@
-//! Adds, removes and restarts the intended nodes. Every edit is pure, and changes nothing when it is repeated.
+//! Adds, removes and restarts the intended nodes. Every edit is pure, and changes nothing when it is
+//! repeated.
 
 use drivers_core::Error;
 use infrastructure::{Addresses, Change, Stage, spec::NodeId};
@@ -50,7 +51,9 @@ impl Slot {
 
     /// The ID by which the conductor names the node: its server's, or else its index.
     pub(super) fn external_id(&self) -> String {
-        self.server.clone().unwrap_or_else(|| Reference::unobserved(&self.machine.group, self.id.index).external_id)
+        self.server
+            .clone()
+            .unwrap_or_else(|| Reference::unobserved(&self.machine.group, self.id.index).external_id)
     }
 
     pub(super) fn is_among(&self, ids: &[String]) -> bool {
@@ -60,8 +63,8 @@ impl Slot {
 }
 
 impl State {
-    /// Starts an operation, unless it has begun. Workers that have never booted are given up, so that they fail no other operation; the
-    /// operation adds as many as it needs.
+    /// Starts an operation, unless it has begun. Workers that have never booted are given up, so that they
+    /// fail no other operation; the operation adds as many as it needs.
     pub(super) fn begin(&mut self, operation: &str, now_ms: u64) -> Result<(), Error> {
         if self.head.operation == operation {
             return Ok(());
@@ -75,7 +78,10 @@ impl State {
         // Workers may have joined a first master that is about to be replaced by an empty one.
         let starts_over = !self.head.initialized && self.masters().any(Slot::has_failed);
         self.slots.retain(|_, slot| slot.is_master() || !(slot.has_failed() || starts_over));
-        self.slots.values_mut().filter(|slot| slot.boot == Boot::Waiting).for_each(|slot| slot.operation = operation.to_owned());
+        self.slots
+            .values_mut()
+            .filter(|slot| slot.boot == Boot::Waiting)
+            .for_each(|slot| slot.operation = operation.to_owned());
         let retries: Vec<_> = self.ledger.failures().keys().cloned().map(Change::Retry).collect();
         self.change(now_ms, &retries)
     }
@@ -104,7 +110,8 @@ impl State {
         self.head.settled_ms = self.head.settled_ms.filter(|_| self.slots.len() == before);
     }
 
-    /// Removes the workers beyond their group's size. The conductor drains and removes the surplus that it knows before.
+    /// Removes the workers beyond their group's size. The conductor drains and removes the surplus that it
+    /// knows before.
     pub(super) fn shrink(&mut self, groups: &[NodeGroup]) {
         let mut kept = std::collections::BTreeSet::new();
         for group in groups {

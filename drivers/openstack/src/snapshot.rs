@@ -1,7 +1,8 @@
 //! Writes a snapshot of etcd to the store, and reads it back for a new master.
 //!
-//! A snapshot is a series of parts. Each is compressed with gzip and encrypted with AES-256-GCM under its own name, so parts cannot be
-//! exchanged. The key is derived from the key of etcd's CA, which no rotation changes and only the replicated state holds.
+//! A snapshot is a series of parts. Each is compressed with gzip and encrypted with AES-256-GCM under its own
+//! name, so parts cannot be exchanged. The key is derived from the key of etcd's CA, which no rotation
+//! changes and only the replicated state holds.
 
 use std::{collections::BTreeMap, io::Write as _};
 
@@ -28,13 +29,24 @@ pub(super) struct KnownNodes(BTreeMap<String, u64>);
 
 impl KnownNodes {
     fn of(state: &State) -> Self {
-        let first_booting = |group: &str| state.of_group(group).find(|slot| slot.boot != Boot::Up).map(|slot| slot.id.index);
-        Self(state.head.next_index.iter().map(|(group, next)| (group.clone(), first_booting(group).unwrap_or(*next))).collect())
+        let first_booting =
+            |group: &str| state.of_group(group).find(|slot| slot.boot != Boot::Up).map(|slot| slot.id.index);
+        Self(
+            state
+                .head
+                .next_index
+                .iter()
+                .map(|(group, next)| (group.clone(), first_booting(group).unwrap_or(*next)))
+                .collect(),
+        )
     }
 
     pub(super) fn in_snapshot(snapshot: &Snapshot) -> Result<Self, Error> {
-        let nodes = snapshot.contents.as_ref().and_then(|contents| serde_json::from_slice(&contents.nodes).ok());
-        nodes.map(Self).ok_or_else(|| Error::Refused(format!("the record of snapshot {} cannot be read", snapshot.id)))
+        let nodes =
+            snapshot.contents.as_ref().and_then(|contents| serde_json::from_slice(&contents.nodes).ok());
+        nodes
+            .map(Self)
+            .ok_or_else(|| Error::Refused(format!("the record of snapshot {} cannot be read", snapshot.id)))
     }
 
     /// A kubelet registers only once, so a worker whose Node the snapshot lacks would never return.
@@ -79,7 +91,8 @@ impl Writer<'_> {
         }
         let plain = std::mem::take(&mut self.pending);
         let name = format!("{}{}", self.prefix, self.contents.parts);
-        (self.contents.parts, self.contents.bytes) = (self.contents.parts + 1, self.contents.bytes + plain.len() as u64);
+        (self.contents.parts, self.contents.bytes) =
+            (self.contents.parts + 1, self.contents.bytes + plain.len() as u64);
         let compress = move || {
             let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
             encoder.write_all(Secret::new(plain).bytes()).and_then(|()| encoder.finish()).map(Secret::new)
@@ -100,15 +113,32 @@ impl Writer<'_> {
 }
 
 /// Stores the snapshot's last attempt. Each attempt starts with another master.
-pub(super) async fn take(objects: &Objects, api: &Api<'_>, state: &State, snapshot: &Snapshot) -> Result<Contents, Error> {
+pub(super) async fn take(
+    objects: &Objects,
+    api: &Api<'_>,
+    state: &State,
+    snapshot: &Snapshot,
+) -> Result<Contents, Error> {
     let mut masters = Vec::from_iter(state.masters().filter(|slot| slot.boot == Boot::Up).map(Slot::name));
     let first = (snapshot.attempts as usize).saturating_sub(1).checked_rem(masters.len()).unwrap_or_default();
     masters.rotate_left(first);
-    let contents = Contents { kube_version: api.version().await?, nodes: state::encode(&KnownNodes::of(state).0)?, ..Contents::default() };
+    let contents = Contents {
+        kube_version: api.version().await?,
+        nodes: state::encode(&KnownNodes::of(state).0)?,
+        ..Contents::default()
+    };
     let mut source = api.snapshot(&masters).await?;
     let key = key(api.desired).await?;
     let prefix = store::prefix(snapshot, snapshot.attempts);
-    let mut writer = Writer { objects, key, prefix, pending: Vec::new(), contents, digest: Sha256::new(), last: Vec::new() };
+    let mut writer = Writer {
+        objects,
+        key,
+        prefix,
+        pending: Vec::new(),
+        contents,
+        digest: Sha256::new(),
+        last: Vec::new(),
+    };
     while let Some(piece) = source.next_blob().await? {
         writer.push(piece).await?;
     }
@@ -116,10 +146,16 @@ pub(super) async fn take(objects: &Objects, api: &Api<'_>, state: &State, snapsh
 }
 
 /// Returns a decrypted part, which is still compressed.
-pub(super) async fn read(objects: &Objects, desired: &DesiredCluster, prefix: &str, part: u32) -> Result<Secret, Error> {
+pub(super) async fn read(
+    objects: &Objects,
+    desired: &DesiredCluster,
+    prefix: &str,
+    part: u32,
+) -> Result<Secret, Error> {
     let name = format!("{prefix}{part}");
     let key = key(desired).await?;
-    key.decrypt(&name, &objects.get(&name).await?).map_err(|_| Error::Refused(format!("part {part} of the snapshot is damaged")))
+    key.decrypt(&name, &objects.get(&name).await?)
+        .map_err(|_| Error::Refused(format!("part {part} of the snapshot is damaged")))
 }
 
 #[cfg(test)]
@@ -135,7 +171,15 @@ mod tests {
     async fn write(objects: &Objects, snapshot: &Snapshot, pieces: &[Vec<u8>]) -> Result<Contents, Error> {
         let prefix = store::prefix(snapshot, 1);
         let contents = Contents::default();
-        let mut writer = Writer { objects, key: key(), prefix, pending: Vec::new(), contents, digest: Sha256::new(), last: Vec::new() };
+        let mut writer = Writer {
+            objects,
+            key: key(),
+            prefix,
+            pending: Vec::new(),
+            contents,
+            digest: Sha256::new(),
+            last: Vec::new(),
+        };
         for piece in pieces {
             writer.push(piece.clone()).await?;
         }
@@ -159,7 +203,10 @@ mod tests {
         let mut whole = Vec::new();
         for (part, other) in [(0, 1), (1, 0)] {
             let stored = objects.get(&format!("{prefix}{part}")).await.unwrap();
-            assert!(key().decrypt(&format!("{prefix}{other}"), &stored).is_err() && !stored.starts_with(b"\x1f\x8b"));
+            assert!(
+                key().decrypt(&format!("{prefix}{other}"), &stored).is_err()
+                    && !stored.starts_with(b"\x1f\x8b")
+            );
             compressed.extend_from_slice(key().decrypt(&format!("{prefix}{part}"), &stored).unwrap().bytes());
         }
         flate2::read::MultiGzDecoder::new(&compressed[..]).read_to_end(&mut whole).unwrap();
@@ -168,11 +215,17 @@ mod tests {
         let later = format!("{}0", store::prefix(&snapshot, 2));
         objects.put(later.clone(), Vec::new()).await.unwrap();
         objects.delete(&snapshot).await.unwrap();
-        assert!(objects.get(&format!("{prefix}0")).await.is_err() && objects.get(&later).await.is_ok(), "a later attempt stays");
+        assert!(
+            objects.get(&format!("{prefix}0")).await.is_err() && objects.get(&later).await.is_ok(),
+            "a later attempt stays"
+        );
         let snapshot = Snapshot { state: model::snapshot::State::Deleting.into(), ..snapshot };
         objects.delete(&snapshot).await.unwrap();
         assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
         let unmounted = Objects::Directory(directory.path().join("absent"));
-        assert!(write(&unmounted, &snapshot, &pieces).await.is_err() && unmounted.delete(&snapshot).await.is_err());
+        assert!(
+            write(&unmounted, &snapshot, &pieces).await.is_err()
+                && unmounted.delete(&snapshot).await.is_err()
+        );
     }
 }

@@ -15,15 +15,25 @@ use super::{
 
 const VRRP: &str = "112";
 const NODE_PORTS: (u16, u16) = (30_000, 32_767);
-/// The masters' ports that workers use: the kubelet, VXLAN, Cilium's health checks and Hubble, and Calico's Typha and VXLAN.
-const FROM_WORKERS: [(&str, u16); 6] = [("tcp", 10_250), ("udp", 8472), ("tcp", 4240), ("tcp", 4244), ("tcp", 5473), ("udp", 4789)];
+/// The masters' ports that workers use: the kubelet, VXLAN, Cilium's health checks and Hubble, and Calico's
+/// Typha and VXLAN.
+const FROM_WORKERS: [(&str, u16); 6] =
+    [("tcp", 10_250), ("udp", 8472), ("tcp", 4240), ("tcp", 4244), ("tcp", 5473), ("udp", 4789)];
 
 pub(super) fn of(state: &State, config: &Config, desired: &DesiredCluster) -> Spec {
-    let chosen = labels::API_SERVER_FIXED_IP.given(&labels::active(&desired.spec, &desired.spec.labels)).map(str::to_owned);
-    let node = |slot: &Slot| (slot.id.clone(), Node { is_permanent: state.is_permanent(slot), ..slot.machine.node.clone() });
-    let policies = state.slots.values().filter_map(|slot| Some((slot.id.group.clone(), slot.machine.policy.clone()?)));
-    let mut inherited = config.inherited.as_ref().map(|inherited| inherited.server_groups.clone()).unwrap_or_default();
-    inherited.retain(|prefix, _| desired.groups.iter().any(|group| slots::prefix(group) == *prefix && !group.leaves()));
+    let chosen = labels::API_SERVER_FIXED_IP
+        .given(&labels::active(&desired.spec, &desired.spec.labels))
+        .map(str::to_owned);
+    let node = |slot: &Slot| {
+        (slot.id.clone(), Node { is_permanent: state.is_permanent(slot), ..slot.machine.node.clone() })
+    };
+    let policies =
+        state.slots.values().filter_map(|slot| Some((slot.id.group.clone(), slot.machine.policy.clone()?)));
+    let mut inherited =
+        config.inherited.as_ref().map(|inherited| inherited.server_groups.clone()).unwrap_or_default();
+    inherited.retain(|prefix, _| {
+        desired.groups.iter().any(|group| slots::prefix(group) == *prefix && !group.leaves())
+    });
     Spec {
         external_network: config.external_network.clone(),
         network: config.network.clone(),
@@ -39,20 +49,30 @@ pub(super) fn of(state: &State, config: &Config, desired: &DesiredCluster) -> Sp
         balancer_address: state.head.balancer.fixed.clone().filter(|_| state.head.initialized).or(chosen),
         paused: state.slots.values().flat_map(paused).collect(),
         server_groups: policies.chain(inherited).collect(),
-        names: state.slots.values().filter_map(|slot| Some((slot.id.clone(), slot.inherited_name.clone()?))).collect(),
+        names: state
+            .slots
+            .values()
+            .filter_map(|slot| Some((slot.id.clone(), slot.inherited_name.clone()?)))
+            .collect(),
         nodes: state.slots.values().map(node).collect(),
     }
 }
 
 fn paused(slot: &Slot) -> impl Iterator<Item = Role> {
-    let is_paused = |role: &Role| slot.has_failed() || (slot.hold() == Some(Overlap::Port) && role.kind() != Kind::Port);
+    let is_paused =
+        |role: &Role| slot.has_failed() || (slot.hold() == Some(Overlap::Port) && role.kind() != Kind::Port);
     Role::of_node(&slot.id).into_iter().filter(is_paused)
 }
 
 /// Without an operation, only the nodes that have a server or have lost one to a replacement are completed.
 pub(super) fn paused_while_idle(state: &State) -> impl Iterator<Item = Role> {
-    let has_begun = |slot: &Slot| slot.former.is_some() || state.ledger.live(&Role::Server(slot.id.clone())).is_some();
-    state.slots.values().filter(move |slot| slot.boot != Boot::Waiting || !has_begun(slot)).flat_map(|slot| Role::of_node(&slot.id))
+    let has_begun =
+        |slot: &Slot| slot.former.is_some() || state.ledger.live(&Role::Server(slot.id.clone())).is_some();
+    state
+        .slots
+        .values()
+        .filter(move |slot| slot.boot != Boot::Waiting || !has_begun(slot))
+        .flat_map(|slot| Role::of_node(&slot.id))
 }
 
 fn over_ipv6(rule: &Rule) -> Option<Rule> {
@@ -65,8 +85,14 @@ fn over_ipv6(rule: &Rule) -> Option<Rule> {
 }
 
 fn ssh_rules(sources: &[String]) -> Vec<Rule> {
-    let of =
-        |tier| sources.iter().map(move |range| Rule { tier, protocol: "tcp", ports: Some((22, 22)), source: Source::Cidr(range.clone()) });
+    let of = |tier| {
+        sources.iter().map(move |range| Rule {
+            tier,
+            protocol: "tcp",
+            ports: Some((22, 22)),
+            source: Source::Cidr(range.clone()),
+        })
+    };
     [Tier::Masters, Tier::Workers].into_iter().flat_map(of).collect()
 }
 
@@ -78,21 +104,30 @@ fn rules(config: &Config, ssh_sources: &[String]) -> Vec<Rule> {
     for tier in [Tier::Masters, Tier::Workers] {
         rules.push(rule(tier, "icmp", None, anywhere()));
         for protocol in ["tcp", "udp"] {
-            rules.extend([rule(tier, protocol, Some(NODE_PORTS), anywhere()), rule(tier, protocol, None, Source::Tier(Tier::Masters))]);
+            rules.extend([
+                rule(tier, protocol, Some(NODE_PORTS), anywhere()),
+                rule(tier, protocol, None, Source::Tier(Tier::Masters)),
+            ]);
         }
     }
     for protocol in ["tcp", "udp"] {
         let sources = [Source::Tier(Tier::Workers), Source::Cidr(config.options.pods.clone())];
         rules.extend(sources.map(|source| rule(Tier::Workers, protocol, None, source)));
     }
-    rules.extend(FROM_WORKERS.map(|(protocol, port)| rule(Tier::Masters, protocol, Some((port, port)), Source::Tier(Tier::Workers))));
+    rules.extend(FROM_WORKERS.map(|(protocol, port)| {
+        rule(Tier::Masters, protocol, Some((port, port)), Source::Tier(Tier::Workers))
+    }));
     if config.dual_stack.is_some() {
         rules.extend(Vec::from_iter(rules.iter().filter_map(over_ipv6)));
     }
     rules.extend(ssh_rules(ssh_sources));
-    rules.extend(config.uses_keepalived().then(|| rule(Tier::Masters, VRRP, None, Source::Tier(Tier::Masters))));
+    rules.extend(
+        config.uses_keepalived().then(|| rule(Tier::Masters, VRRP, None, Source::Tier(Tier::Masters))),
+    );
     let listed = config.api_sources.iter().cloned().map(Source::Cidr);
     let sources = listed.chain([if config.api_sources.is_empty() { anywhere() } else { Source::Subnet }]);
-    rules.extend(sources.map(|source| rule(Tier::Masters, "tcp", Some((config.api_port, config.api_port)), source)));
+    rules.extend(
+        sources.map(|source| rule(Tier::Masters, "tcp", Some((config.api_port, config.api_port)), source)),
+    );
     rules
 }

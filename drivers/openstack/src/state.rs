@@ -34,7 +34,8 @@ const FAILURE: &str = "failure/";
 /// The [`NodeId::group`] of the masters.
 pub(super) const MASTERS: &str = "master";
 
-/// The state of the cluster as a whole. Each of the owner's passes writes this row, so its revision orders their writes.
+/// The state of the cluster as a whole. Each of the owner's passes writes this row, so its revision orders
+/// their writes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Head {
     pub next_serial: u64,
@@ -52,7 +53,8 @@ pub(super) struct Head {
     pub pending: String,
     /// The first problems of the last pass.
     pub problems: Vec<String>,
-    /// The creator's SSH key, from the time that the creator's token could read it until the configuration has it.
+    /// The creator's SSH key, from the time that the creator's token could read it until the configuration
+    /// has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_key: Option<String>,
     /// The last CA rotation.
@@ -61,7 +63,8 @@ pub(super) struct Head {
     /// The last restart of the system pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restarts: Option<super::restarts::Restarts>,
-    /// The servers that the groups of an autoscaled cluster get, by [`NodeId::group`]. An empty group has no slot that could tell.
+    /// The servers that the groups of an autoscaled cluster get, by [`NodeId::group`]. An empty group has no
+    /// slot that could tell.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub shapes: BTreeMap<String, Shape>,
     /// The last restore.
@@ -86,7 +89,8 @@ pub(super) struct Head {
     /// The addresses of etcd's members that belong to no master.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stale_members: Vec<String>,
-    /// The last resources that were left to the user instead of being deleted, each as a sentence after its operation.
+    /// The last resources that were left to the user instead of being deleted, each as a sentence after its
+    /// operation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<(String, String)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -145,7 +149,8 @@ pub(super) struct Rotation {
     pub masters_have_key: bool,
 }
 
-/// A node's part in a CA rotation. The owner's calls only create this record, and the node's requests change it.
+/// A node's part in a CA rotation. The owner's calls only create this record, and the node's requests change
+/// it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Follower {
     pub node: NodeId,
@@ -155,7 +160,8 @@ pub(super) struct Follower {
     pub followed: String,
     pub failure: Option<String>,
     pub writes: u32,
-    /// The digest of the secret that the node has generated for this rotation, and whether a request has presented another.
+    /// The digest of the secret that the node has generated for this rotation, and whether a request has
+    /// presented another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim: Option<String>,
     #[serde(default)]
@@ -170,7 +176,8 @@ pub(super) enum Credential {
     Rotation(Follower),
 }
 
-/// The settings of the cluster as a whole. The API's ranges, and the fields from `options` on, follow its labels; the others are fixed.
+/// The settings of the cluster as a whole. The API's ranges, and the fields from `options` on, follow its
+/// labels; the others are fixed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Config {
     pub external_network: String,
@@ -236,7 +243,8 @@ pub(super) struct Machine {
     pub policy: Option<String>,
     /// A master's Kubernetes version; empty for the image's.
     pub kube_tag: String,
-    /// The [digest of its settings](super::definition), and its Node's labels and taints. Absent in nodes from cluster version 13.
+    /// The [digest of its settings](super::definition), and its Node's labels and taints. Absent in nodes
+    /// from cluster version 13.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub definition: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -263,9 +271,11 @@ pub(super) struct Slot {
     pub operation: String,
     pub boot: Boot,
     pub stage: Stage,
-    /// The time from which its node is expected to report: when its server was first seen running, or the owner was back.
+    /// The time from which its node is expected to report: when its server was first seen running, or the
+    /// owner was back.
     pub running_ms: Option<u64>,
-    /// The IDs of its server, port and data volume. They repeat the resources' rows, so that a booting node costs few reads.
+    /// The IDs of its server, port and data volume. They repeat the resources' rows, so that a booting node
+    /// costs few reads.
     pub server: Option<String>,
     pub port: Option<String>,
     pub volume: Option<String>,
@@ -346,11 +356,13 @@ pub(super) fn slot_row(group: &str, index: impl std::fmt::Display) -> String {
 }
 
 pub(super) fn decode<T: DeserializeOwned>(row: &LedgerRow) -> Result<T, Error> {
-    serde_json::from_slice(&row.value).map_err(|error| Error::Refused(format!("cannot read the ledger's row {}: {error}", row.name)))
+    serde_json::from_slice(&row.value)
+        .map_err(|error| Error::Refused(format!("cannot read the ledger's row {}: {error}", row.name)))
 }
 
 pub(super) fn encode(record: &impl Serialize) -> Result<Vec<u8>, Error> {
-    serde_json::to_vec(record).map_err(|error| Error::Refused(format!("cannot encode a row of the ledger: {error}")))
+    serde_json::to_vec(record)
+        .map_err(|error| Error::Refused(format!("cannot encode a row of the ledger: {error}")))
 }
 
 impl State {
@@ -360,7 +372,8 @@ impl State {
         let mut entries = Vec::<Entry>::new();
         let mut failures = BTreeMap::new();
         for row in rows {
-            let (kind, rest) = row.name.split_at(row.name.find('/').map_or(row.name.len(), |slash| slash + 1));
+            let (kind, rest) =
+                row.name.split_at(row.name.find('/').map_or(row.name.len(), |slash| slash + 1));
             match kind {
                 HEAD => state.head = decode(row)?,
                 CONFIG => state.config = Some(decode(row)?),
@@ -372,7 +385,12 @@ impl State {
                 },
                 ENTRY => entries.push(decode(row)?),
                 FAILURE => failures.extend([decode::<(Role, Failure)>(row)?]),
-                _ => return Err(Error::Refused(format!("the ledger's row {} is from a later release; upgrade this member", row.name))),
+                _ => {
+                    return Err(Error::Refused(format!(
+                        "the ledger's row {} is from a later release; upgrade this member",
+                        row.name
+                    )));
+                }
             }
         }
         state.ledger = Ledger::restore(entries, failures, state.head.next_serial);
@@ -381,24 +399,43 @@ impl State {
 
     /// Returns the values of all rows by name.
     pub(super) fn encode(&self) -> Result<BTreeMap<String, Vec<u8>>, Error> {
-        let head = (HEAD.to_owned(), encode(&Head { next_serial: self.ledger.next_serial(), ..self.head.clone() }));
+        let head =
+            (HEAD.to_owned(), encode(&Head { next_serial: self.ledger.next_serial(), ..self.head.clone() }));
         let config = self.config.iter().map(|config| (CONFIG.to_owned(), encode(config)));
         let slots = self.slots.iter().map(|(id, slot)| (slot_row(&id.group, id.index), encode(slot)));
-        let tokens = self.tokens.iter().map(|(digest, token)| (format!("{TOKEN_PREFIX}{digest}"), encode(token)));
-        let followers = self.followers.iter().map(|(digest, follower)| (format!("{TOKEN_PREFIX}{digest}"), encode(follower)));
+        let tokens =
+            self.tokens.iter().map(|(digest, token)| (format!("{TOKEN_PREFIX}{digest}"), encode(token)));
+        let followers = self
+            .followers
+            .iter()
+            .map(|(digest, follower)| (format!("{TOKEN_PREFIX}{digest}"), encode(follower)));
         let entries = self.ledger.entries().map(|entry| (format!("{ENTRY}{}", entry.serial), encode(entry)));
-        let failures = self.ledger.failures().iter().map(|failure| (format!("{FAILURE}{}", failure.0), encode(&failure)));
+        let failures = self
+            .ledger
+            .failures()
+            .iter()
+            .map(|failure| (format!("{FAILURE}{}", failure.0), encode(&failure)));
         let tunnel = self.tunnel.iter().map(|digest| (TUNNEL.to_owned(), Ok(digest.clone().into_bytes())));
-        let rows =
-            [head].into_iter().chain(config).chain(tunnel).chain(slots).chain(tokens).chain(followers).chain(entries).chain(failures);
+        let rows = [head]
+            .into_iter()
+            .chain(config)
+            .chain(tunnel)
+            .chain(slots)
+            .chain(tokens)
+            .chain(followers)
+            .chain(entries)
+            .chain(failures);
         rows.map(|(name, value)| Ok((name, value?))).collect()
     }
 
-    /// Brings the slots up to date with the resources and the nodes' reports, and drops the tokens that have served.
+    /// Brings the slots up to date with the resources and the nodes' reports, and drops the tokens that have
+    /// served.
     pub(super) fn synchronize(&mut self) {
         let Self { head, slots, tokens, followers, ledger, .. } = self;
         for slot in slots.values_mut() {
-            let id = |role: fn(NodeId) -> Role| ledger.live(&role(slot.id.clone())).and_then(|entry| entry.id.clone());
+            let id = |role: fn(NodeId) -> Role| {
+                ledger.live(&role(slot.id.clone())).and_then(|entry| entry.id.clone())
+            };
             let server = id(Role::Server);
             let port = id(Role::Port);
             let volume = id(Role::DataVolume);
@@ -417,7 +454,9 @@ impl State {
             slot.volume = volume;
         }
         tokens.retain(|_, token| {
-            let is_live = ledger.live(&Role::Server(token.node.clone())).is_some_and(|entry| entry.serial == token.serial);
+            let is_live = ledger
+                .live(&Role::Server(token.node.clone()))
+                .is_some_and(|entry| entry.serial == token.serial);
             let Some(slot) = slots.get_mut(&token.node).filter(|_| is_live) else { return false };
             if token.boot != Boot::Waiting {
                 slot.boot = token.boot.clone();
@@ -427,13 +466,18 @@ impl State {
             }
             slot.boot != Boot::Up
         });
-        for slot in slots.values_mut().filter(|slot| slot.is_master() && slot.boot == Boot::Up && slot.hold().is_none()) {
+        for slot in slots
+            .values_mut()
+            .filter(|slot| slot.is_master() && slot.boot == Boot::Up && slot.hold().is_none())
+        {
             slot.predecessors = Vec::new();
             slot.former = None;
             head.initialized = true;
             head.restore.iter_mut().for_each(|restore| restore.is_pending = false);
         }
-        followers.retain(|claim, follower| slots.get(&follower.node).is_some_and(|slot| slot.serving().claim.as_ref() == Some(claim)));
+        followers.retain(|claim, follower| {
+            slots.get(&follower.node).is_some_and(|slot| slot.serving().claim.as_ref() == Some(claim))
+        });
     }
 
     pub(super) fn masters(&self) -> impl Iterator<Item = &Slot> {
@@ -475,6 +519,8 @@ impl State {
     }
 
     pub(super) fn require_config(&self) -> Result<&Config, Error> {
-        self.config.as_ref().ok_or_else(|| Error::Gone("the cluster has no resources in the cloud".to_owned()))
+        self.config
+            .as_ref()
+            .ok_or_else(|| Error::Gone("the cluster has no resources in the cloud".to_owned()))
     }
 }

@@ -28,7 +28,8 @@ const RECHECK_MS: u64 = 30_000;
 const REPAIR_MS: u64 = 10_000;
 /// The pause after a pass that the next one can build on at once.
 const SOON: Duration = Duration::from_millis(50);
-/// The pause while only boots are awaited. Such a call reads the ledger and not the cloud, which is cheap for a small cluster.
+/// The pause while only boots are awaited. Such a call reads the ledger and not the cloud, which is cheap for
+/// a small cluster.
 const BOOT_POLL: Duration = Duration::from_millis(250);
 const MAX_QUICK_SLOTS: usize = 20;
 
@@ -60,14 +61,30 @@ pub(super) struct Step<'a> {
 }
 
 impl<'a> Step<'a> {
-    pub(super) async fn load(driver: &'a OpenStack, epoch: u64, desired: &'a DesiredCluster) -> Result<Self, Error> {
+    pub(super) async fn load(
+        driver: &'a OpenStack,
+        epoch: u64,
+        desired: &'a DesiredCluster,
+    ) -> Result<Self, Error> {
         let OpenStack { settings, caches, .. } = driver;
         let cluster = desired.id.to_string();
         let owner = Owner::load(desired, epoch, settings).await?;
         let now_ms = desired.ledger.store()?.now_ms();
         let mut state = owner.state();
         let session = driver.session_of(desired, &mut state).await?;
-        Ok(Self { owner, session, settings, desired, cluster, epoch, state, now_ms, is_incomplete: false, caches, keys: None })
+        Ok(Self {
+            owner,
+            session,
+            settings,
+            desired,
+            cluster,
+            epoch,
+            state,
+            now_ms,
+            is_incomplete: false,
+            caches,
+            keys: None,
+        })
     }
 
     pub(super) async fn save(&mut self) -> Result<(), Error> {
@@ -124,8 +141,15 @@ impl<'a> Step<'a> {
     async fn configure(&mut self, edit: Edit<'_>) -> Result<(), Error> {
         if matches!(edit, Edit::Create) && self.state.config.is_none() {
             capabilities::check(self.desired, model::nodegroup::query::counts(&self.desired.groups).masters)?;
-            let config = resolve::config(&self.session, self.settings, self.desired, self.state.head.public_key.take()).await?;
-            let (keys, tunnel) = script::generate_keys(self.settings.tunnels && resolve::is_private(self.desired, &config))?;
+            let config = resolve::config(
+                &self.session,
+                self.settings,
+                self.desired,
+                self.state.head.public_key.take(),
+            )
+            .await?;
+            let (keys, tunnel) =
+                script::generate_keys(self.settings.tunnels && resolve::is_private(self.desired, &config))?;
             self.state.config = Some(config);
             self.state.tunnel = tunnel;
             self.keys = Some(keys);
@@ -140,13 +164,19 @@ impl<'a> Step<'a> {
         Ok(())
     }
 
-    /// Makes a pass as upkeep does, for an operation that waits for the API. That operation neither begins nor stores its settings.
+    /// Makes a pass as upkeep does, for an operation that waits for the API. That operation neither begins
+    /// nor stores its settings.
     pub(super) async fn repair_access(&mut self) -> Result<(), Error> {
         self.audit(false).await?;
         self.refuse_if_held()?;
         // Without a configuration, a pass deletes everything.
         self.state.require_config()?;
-        if self.state.head.settled_ms.is_none_or(|settled_ms| self.now_ms.saturating_sub(settled_ms) >= REPAIR_MS) {
+        if self
+            .state
+            .head
+            .settled_ms
+            .is_none_or(|settled_ms| self.now_ms.saturating_sub(settled_ms) >= REPAIR_MS)
+        {
             self.pass(Purpose::Upkeep).await?;
         }
         Ok(())
@@ -164,9 +194,13 @@ impl<'a> Step<'a> {
         if self.state.head.abort.is_none() {
             self.configure(edit).await?;
             match Box::pin(self.edit(edit)).await {
-                // The conductor checks the other masters after these edits, so they can wait. The gate may be waiting for a repair.
+                // The conductor checks the other masters after these edits, so they can wait. The gate may be
+                // waiting for a repair.
                 Err(Error::Busy { reason, retry_after })
-                    if matches!(edit, Edit::Nodes(NodeEdit::AddSuccessors(_) | NodeEdit::Surge(..)) | Edit::Restore(_)) =>
+                    if matches!(
+                        edit,
+                        Edit::Nodes(NodeEdit::AddSuccessors(_) | NodeEdit::Surge(..)) | Edit::Restore(_)
+                    ) =>
                 {
                     self.state.head.objection = Some(reason);
                     return self.pass(purpose).await.map(|_| Progress::Working { poll_after: retry_after });
@@ -177,7 +211,12 @@ impl<'a> Step<'a> {
         }
         self.admit_booting_nodes().await;
         let mut poll_after = self.settings.cloud.poll;
-        if self.state.head.settled_ms.is_some_and(|settled_ms| self.now_ms.saturating_sub(settled_ms) < RECHECK_MS) {
+        if self
+            .state
+            .head
+            .settled_ms
+            .is_some_and(|settled_ms| self.now_ms.saturating_sub(settled_ms) < RECHECK_MS)
+        {
             self.save().await?;
         } else if self.pass(purpose).await? {
             poll_after = SOON;
@@ -186,7 +225,9 @@ impl<'a> Step<'a> {
             poll_after = poll_after.min(BOOT_POLL);
         }
         match self.state.verdict() {
-            Verdict::Failed(reason) if self.state.head.abort.is_some() || !self.go_back().await? => Err(Error::Refused(reason)),
+            Verdict::Failed(reason) if self.state.head.abort.is_some() || !self.go_back().await? => {
+                Err(Error::Refused(reason))
+            }
             Verdict::Failed(reason) => {
                 self.state.head.abort = Some(reason);
                 self.save().await.map(|()| Progress::Working { poll_after: SOON })
@@ -212,7 +253,12 @@ impl<'a> Step<'a> {
         }
         self.audit(true).await?;
         if self.refuse_if_held().is_err() {
-            self.state.ledger = self.survey().await?.adopt(&self.state.ledger, |_| false, self.now_ms).map_err(Error::Refused)?.ledger;
+            self.state.ledger = self
+                .survey()
+                .await?
+                .adopt(&self.state.ledger, |_| false, self.now_ms)
+                .map_err(Error::Refused)?
+                .ledger;
         }
         self.state.begin(&mark.operation.to_string(), self.now_ms)?;
         self.state.slots.clear();
@@ -220,10 +266,18 @@ impl<'a> Step<'a> {
         self.state.head.objection = None;
         let poll_after = if self.pass(Purpose::Whole).await? { SOON } else { self.settings.cloud.poll };
         // The cloud controller would create its load balancers again while a server runs.
-        let has_servers = self.state.ledger.entries().any(|entry| entry.role.kind() == Kind::Server && entry.id.is_some());
-        let failure = |error| Error::from_openstack("failed to delete the load balancers of services", &error);
+        let has_servers =
+            self.state.ledger.entries().any(|entry| entry.role.kind() == Kind::Server && entry.id.is_some());
+        let failure =
+            |error| Error::from_openstack("failed to delete the load balancers of services", &error);
         let name = self.state.cloud_name(self.desired);
-        let is_done = is_returned || (!has_servers && services::delete_load_balancers(&self.session, &name).await.map_err(failure)?);
-        Ok(if is_done && self.state.head.settled_ms.is_some() { Progress::Done(()) } else { Progress::Working { poll_after } })
+        let is_done = is_returned
+            || (!has_servers
+                && services::delete_load_balancers(&self.session, &name).await.map_err(failure)?);
+        Ok(if is_done && self.state.head.settled_ms.is_some() {
+            Progress::Done(())
+        } else {
+            Progress::Working { poll_after }
+        })
     }
 }

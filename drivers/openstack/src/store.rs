@@ -1,4 +1,5 @@
-//! The operator's store for snapshots: a directory that all members share, or an S3 bucket. Objects are small, and written once.
+//! The operator's store for snapshots: a directory that all members share, or an S3 bucket. Objects are
+//! small, and written once.
 
 use std::{
     fs::{self, File},
@@ -16,7 +17,8 @@ use rusty_s3::{Bucket, Credentials, S3Action as _, UrlStyle};
 
 /// The most objects of one attempt.
 pub(super) const MAX_PARTS: u32 = 4200;
-const LIMITS: Limits = Limits { whole: Duration::from_secs(60), connect: Duration::from_secs(5), bytes: 4 << 20 };
+const LIMITS: Limits =
+    Limits { whole: Duration::from_secs(60), connect: Duration::from_secs(5), bytes: 4 << 20 };
 const SIGNATURE_LIFETIME: Duration = Duration::from_secs(900);
 
 /// The location of snapshots.
@@ -63,11 +65,18 @@ fn failed(action: &str, cause: impl std::fmt::Display) -> Error {
     Error::Broken(format!("failed to {action} in the store for snapshots: {cause}"))
 }
 
-async fn on_disk<T: Send + 'static>(action: &str, work: impl FnOnce() -> io::Result<T> + Send + 'static) -> Result<T, Error> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| failed(action, error))?.map_err(|error| failed(action, error))
+async fn on_disk<T: Send + 'static>(
+    action: &str,
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> Result<T, Error> {
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(|error| failed(action, error))?
+        .map_err(|error| failed(action, error))
 }
 
-/// Creates the directories below `root` but not `root` itself, whose absence means that the store is not mounted.
+/// Creates the directories below `root` but not `root` itself, whose absence means that the store is not
+/// mounted.
 fn write(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let path = root.join(name);
     let root_directory = File::open(root)?;
@@ -91,7 +100,9 @@ fn remove(root: &Path, cluster: &str, snapshot: &str) -> io::Result<()> {
 /// Removes the parts of one attempt, the last one first.
 fn remove_attempt(root: &Path, prefix: &str) -> io::Result<()> {
     File::open(root)?;
-    let parts = Vec::from_iter((0..MAX_PARTS).map(|part| root.join(format!("{prefix}{part}"))).take_while(|path| path.exists()));
+    let parts = Vec::from_iter(
+        (0..MAX_PARTS).map(|part| root.join(format!("{prefix}{part}"))).take_while(|path| path.exists()),
+    );
     parts.iter().rev().try_for_each(fs::remove_file)
 }
 
@@ -102,8 +113,12 @@ impl S3 {
         let credentials = Some(&self.credentials);
         let (action, url) = match method {
             Method::PUT => ("write an object", bucket.put_object(credentials, name).sign(SIGNATURE_LIFETIME)),
-            Method::HEAD => ("find an object", bucket.head_object(credentials, name).sign(SIGNATURE_LIFETIME)),
-            Method::DELETE => ("delete an object", bucket.delete_object(credentials, name).sign(SIGNATURE_LIFETIME)),
+            Method::HEAD => {
+                ("find an object", bucket.head_object(credentials, name).sign(SIGNATURE_LIFETIME))
+            }
+            Method::DELETE => {
+                ("delete an object", bucket.delete_object(credentials, name).sign(SIGNATURE_LIFETIME))
+            }
             _ => ("read an object", bucket.get_object(credentials, name).sign(SIGNATURE_LIFETIME)),
         };
         let request = http::Request::builder().method(&method).uri(url.as_str()).body(Bytes::from(body));
@@ -115,9 +130,12 @@ impl S3 {
         }
     }
 
-    /// Parts are written in order and deleted in reverse, so those that are left can be found without listing the bucket.
+    /// Parts are written in order and deleted in reverse, so those that are left can be found without listing
+    /// the bucket.
     async fn delete(&self, prefix: &str, mut parts: u32) -> Result<(), Error> {
-        while parts < MAX_PARTS && self.send(Method::HEAD, &format!("{prefix}{parts}"), Vec::new()).await?.is_some() {
+        while parts < MAX_PARTS
+            && self.send(Method::HEAD, &format!("{prefix}{parts}"), Vec::new()).await?.is_some()
+        {
             parts += 1;
         }
         for part in (0..parts).rev() {
@@ -130,12 +148,18 @@ impl S3 {
 impl Objects {
     /// Makes no call. `authorities` are further CAs of an S3 service.
     pub(super) fn open(store: &Store, authorities: Option<&[u8]>) -> Result<Self, Error> {
-        let invalid = |error: &dyn std::fmt::Display| Error::Refused(format!("snapshot_store is invalid: {error}"));
+        let invalid =
+            |error: &dyn std::fmt::Display| Error::Refused(format!("snapshot_store is invalid: {error}"));
         Ok(match store.clone() {
             Store::Directory(root) => Self::Directory(root),
             Store::S3 { endpoint, bucket, region, access_key, secret_key } => Self::S3(Box::new(S3 {
-                bucket: Bucket::new(endpoint.parse().map_err(|error| invalid(&error))?, UrlStyle::Path, bucket, region)
-                    .map_err(|error| invalid(&error))?,
+                bucket: Bucket::new(
+                    endpoint.parse().map_err(|error| invalid(&error))?,
+                    UrlStyle::Path,
+                    bucket,
+                    region,
+                )
+                .map_err(|error| invalid(&error))?,
                 credentials: Credentials::new(access_key, secret_key.expose()),
                 transport: HttpTransport::new(LIMITS, authorities).map_err(|error| invalid(&error))?,
             })),
@@ -159,17 +183,25 @@ impl Objects {
                 let path = root.join(name);
                 on_disk("read a file", move || fs::read(path).map(Bytes::from)).await
             }
-            Self::S3(s3) => s3.send(Method::GET, name, Vec::new()).await?.ok_or_else(|| failed("read an object", "it does not exist")),
+            Self::S3(s3) => s3
+                .send(Method::GET, name, Vec::new())
+                .await?
+                .ok_or_else(|| failed("read an object", "it does not exist")),
         }
     }
 
-    /// Deletes the objects of all attempts in the record. While a snapshot is being created, a newer owner may be making a later one.
+    /// Deletes the objects of all attempts in the record. While a snapshot is being created, a newer owner
+    /// may be making a later one.
     pub(super) async fn delete(&self, snapshot: &Snapshot) -> Result<(), Error> {
         match self {
             Self::Directory(root) if snapshot.state() == State::Creating => {
                 let root = root.clone();
-                let prefixes = Vec::from_iter((1..=snapshot.attempts).map(|attempt| prefix(snapshot, attempt)));
-                on_disk("delete files", move || prefixes.iter().try_for_each(|prefix| remove_attempt(&root, prefix))).await
+                let prefixes =
+                    Vec::from_iter((1..=snapshot.attempts).map(|attempt| prefix(snapshot, attempt)));
+                on_disk("delete files", move || {
+                    prefixes.iter().try_for_each(|prefix| remove_attempt(&root, prefix))
+                })
+                .await
             }
             Self::Directory(root) => {
                 let root = root.clone();
@@ -180,7 +212,8 @@ impl Objects {
             Self::S3(s3) => {
                 for attempt in 1..=snapshot.attempts {
                     let stored = snapshot.contents.as_ref().filter(|_| attempt == snapshot.attempts);
-                    s3.delete(&prefix(snapshot, attempt), stored.map_or(0, |contents| contents.parts)).await?;
+                    s3.delete(&prefix(snapshot, attempt), stored.map_or(0, |contents| contents.parts))
+                        .await?;
                 }
                 Ok(())
             }

@@ -6,7 +6,8 @@
 //!  └──reinstate──┘                 └───┘ go back
 //! ```
 //!
-//! A held server keeps serving, and its successor gets no script. Without room for both, a master starts at *released*.
+//! A held server keeps serving, and its successor gets no script. Without room for both, a master starts at
+//! *released*.
 
 use drivers_core::Error;
 use infrastructure::{Change, Role, Stage, gate::Overlap, spec::NodeId};
@@ -47,7 +48,11 @@ impl Slot {
 
     /// Keeps the node's last working state, or with `hold` its present one.
     fn remember(&mut self, hold: Option<Overlap>) {
-        let slot = if hold.is_some() { self.clone() } else { Self { former: None, ..self.last_booted().unwrap_or(self).clone() } };
+        let slot = if hold.is_some() {
+            self.clone()
+        } else {
+            Self { former: None, ..self.last_booted().unwrap_or(self).clone() }
+        };
         self.former = Some(Box::new(Former { slot, hold, fallbacks: 0, fallback_ms: 0 }));
     }
 }
@@ -65,11 +70,15 @@ impl Machine {
 impl State {
     /// Returns the records with the held servers in place of their successors.
     pub(super) fn serving(mut self) -> Self {
-        self.slots.values_mut().filter(|slot| slot.hold().is_some()).for_each(|slot| *slot = slot.serving().clone());
+        self.slots
+            .values_mut()
+            .filter(|slot| slot.hold().is_some())
+            .for_each(|slot| *slot = slot.serving().clone());
         self
     }
 
-    /// Returns the master that has booted last. After an unfinished upgrade, its image is newer than its group's.
+    /// Returns the master that has booted last. After an unfinished upgrade, its image is newer than its
+    /// group's.
     pub(super) fn newest_master(&self) -> Option<&Machine> {
         let booted = self.masters().filter_map(Slot::last_booted).max_by_key(|slot| slot.running_ms);
         // After a resync, none may be known to have booted.
@@ -90,8 +99,12 @@ impl State {
         if self.lacks_etcd() || has_peers || (self.is_permanent(slot) && (slot.volume.is_some() || !is_up)) {
             return Ok(());
         }
-        let remedy = format!("that needs {MIN_MASTERS} masters that have booted, or one with a volume for etcd");
-        Err(Error::Refused(format!("cannot replace the server of {} without losing the cluster's state: {remedy}", slot.name())))
+        let remedy =
+            format!("that needs {MIN_MASTERS} masters that have booted, or one with a volume for etcd");
+        Err(Error::Refused(format!(
+            "cannot replace the server of {} without losing the cluster's state: {remedy}",
+            slot.name()
+        )))
     }
 
     /// Whether a successor has come as far as it can while its predecessor is held.
@@ -106,9 +119,18 @@ impl State {
     }
 
     /// Gives a master a new server of this definition. Its present one is deleted, unless there is a `hold`.
-    pub(super) fn restart(&mut self, id: &NodeId, machine: Machine, hold: Option<Overlap>, now_ms: u64) -> Result<(), Error> {
+    pub(super) fn restart(
+        &mut self,
+        id: &NodeId,
+        machine: Machine,
+        hold: Option<Overlap>,
+        now_ms: u64,
+    ) -> Result<(), Error> {
         let is_permanent = self.slots.get(id).is_some_and(|slot| self.is_permanent(slot));
-        self.change(now_ms, &if hold.is_some() { self.ledger.hold(id) } else { self.ledger.retire(id, is_permanent) })?;
+        self.change(
+            now_ms,
+            &if hold.is_some() { self.ledger.hold(id) } else { self.ledger.retire(id, is_permanent) },
+        )?;
         self.change(now_ms, &Role::of_node(id).map(Change::Retry))?;
         if let Some(slot) = self.slots.get_mut(id) {
             if self.head.initialized {
@@ -124,7 +146,10 @@ impl State {
 
     /// Lets a held server be deleted, and its successor boot.
     pub(super) fn release(&mut self, id: &NodeId, now_ms: u64) -> Result<(), Error> {
-        self.change(now_ms, &Vec::from_iter(self.ledger.held(id).map(|entry| Change::Release(entry.serial))))?;
+        self.change(
+            now_ms,
+            &Vec::from_iter(self.ledger.held(id).map(|entry| Change::Release(entry.serial))),
+        )?;
         self.slots.entry(id.clone()).and_modify(|slot| slot.remember(None));
         self.head.settled_ms = None;
         Ok(())
@@ -139,25 +164,35 @@ impl State {
         Ok(())
     }
 
-    /// Returns the time from which a master whose new server has failed can go back. One of several that has started its script may be a
-    /// member of etcd, and is left to the user.
+    /// Returns the time from which a master whose new server has failed can go back. One of several that has
+    /// started its script may be a member of etcd, and is left to the user.
     pub(super) fn fallback_ms(&self, slot: &Slot) -> Option<u64> {
-        let former = slot.former.as_ref().filter(|former| former.hold.is_none() && former.fallbacks < MAX_FALLBACKS)?;
+        let former = slot
+            .former
+            .as_ref()
+            .filter(|former| former.hold.is_none() && former.fallbacks < MAX_FALLBACKS)?;
         let is_safe = slot.server.is_none() || (self.is_permanent(slot) && self.restoring().is_none());
         (slot.has_failed() && is_safe).then_some(former.fallback_ms)
     }
 
-    /// Gives a master a server of the definition with which it has last booted, in a version that the other masters accept.
+    /// Gives a master a server of the definition with which it has last booted, in a version that the other
+    /// masters accept.
     pub(super) fn go_back(&mut self, slot: &Slot, now_ms: u64) -> Result<(), Error> {
         let Some(former) = slot.former.as_deref().cloned() else { return Ok(()) };
         let release = self.newest_master().filter(|_| self.restoring().is_none()).unwrap_or(&slot.machine);
         self.restart(&slot.id, former.slot.machine.clone().with_release_of(release), None, now_ms)?;
         // The new options may be the cause. The next operation derives them from its labels again.
-        if let Some((proven, config)) = self.config.as_mut().and_then(|config| Some((config.proven.take()?, config))) {
+        if let Some((proven, config)) =
+            self.config.as_mut().and_then(|config| Some((config.proven.take()?, config)))
+        {
             (config.options, config.api_server) = *proven;
             config.source = None;
         }
-        let former = Former { fallbacks: former.fallbacks + 1, fallback_ms: now_ms.saturating_add(FALLBACK_MS), ..former };
+        let former = Former {
+            fallbacks: former.fallbacks + 1,
+            fallback_ms: now_ms.saturating_add(FALLBACK_MS),
+            ..former
+        };
         self.slots.entry(slot.id.clone()).and_modify(|slot| slot.former = Some(Box::new(former)));
         Ok(())
     }

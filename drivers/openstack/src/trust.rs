@@ -1,4 +1,5 @@
-//! Passes a cluster's Keystone trust to its masters: with the boot script, and after a rotation in a Secret that they watch.
+//! Passes a cluster's Keystone trust to its masters: with the boot script, and after a rotation in a Secret
+//! that they watch.
 
 use drivers_core::{Error, Trust};
 use serde_json::json;

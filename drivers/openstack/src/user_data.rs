@@ -1,4 +1,5 @@
-//! A server's user data: the join client, the members' URL and CA, a one-time token, and the user's public key.
+//! A server's user data: the join client, the members' URL and CA, a one-time token, and the user's public
+//! key.
 
 use drivers_boot as boot;
 use serde_json::{Value, json};
@@ -11,7 +12,13 @@ pub(super) fn render(settings: &Settings, config: &Config, token: &str) -> Strin
 }
 
 /// Like [`render`], with `further` files, and with another of the files as the program to run.
-pub(super) fn running(program: &str, further: &[(&str, &str)], settings: &Settings, config: &Config, token: &str) -> String {
+pub(super) fn running(
+    program: &str,
+    further: &[(&str, &str)],
+    settings: &Settings,
+    config: &Config,
+    token: &str,
+) -> String {
     let [url, authorities] = members::files(settings);
     // Every reader of the server sees user data, so a proxy with a password is not used to reach the members.
     let https_proxy = Some(config.proxies[1].as_str()).filter(|url| !url.contains('@')).unwrap_or_default();
@@ -22,9 +29,16 @@ pub(super) fn running(program: &str, further: &[(&str, &str)], settings: &Settin
         ("join.proxy", https_proxy),
         (authorities.0, &authorities.1),
     ];
-    let file = |(name, content): &(&str, &str)| json!({"path": format!("/etc/jeroboam/{name}"), "permissions": "0600", "content": content});
+    let file = |(name, content): &(&str, &str)| {
+        json!({
+            "path": format!("/etc/jeroboam/{name}"),
+            "permissions": "0600",
+            "content": content,
+        })
+    };
     let files = Value::from_iter(files.iter().chain(further).map(file));
-    let mut document = json!({"write_files": files, "runcmd": [["bash", format!("/etc/jeroboam/{program}")]]});
+    let mut document =
+        json!({"write_files": files, "runcmd": [["bash", format!("/etc/jeroboam/{program}")]]});
     if let Some(key) = &config.public_key {
         document["ssh_authorized_keys"] = json!([key.trim()]);
     }

@@ -1,12 +1,15 @@
 //! Spreads a group's nodes over a list of zones. Pure.
 //!
-//! The list is no part of a node's definition, so a change replaces only the nodes that must move. That is the way out of a dead zone.
+//! The list is no part of a node's definition, so a change replaces only the nodes that must move. That is
+//! the way out of a dead zone.
 
 use std::collections::BTreeSet;
 
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::{Role, spec::NodeId};
-use labels::{AVAILABILITY_ZONE, AVAILABILITY_ZONES, CONTROL_PLANE_AVAILABILITY_ZONES, SERVER_GROUP_POLICIES};
+use labels::{
+    AVAILABILITY_ZONE, AVAILABILITY_ZONES, CONTROL_PLANE_AVAILABILITY_ZONES, SERVER_GROUP_POLICIES,
+};
 use model::nodegroup::{DEFAULT_MASTER, NodeGroup, spread};
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +18,8 @@ use super::{
     state::{Boot, Machine, Slot, State},
 };
 
-/// Resizes, healing and restores avoid a zone this long. Otherwise a dead zone, being the emptiest, would get every new node.
+/// Resizes, healing and restores avoid a zone this long. Otherwise a dead zone, being the emptiest, would get
+/// every new node.
 const AVOID_MS: u64 = 3_600_000;
 const MAX_AVOIDED: usize = 64;
 
@@ -31,7 +35,9 @@ pub(super) struct Avoided {
 pub(super) fn of(desired: &DesiredCluster, group: &NodeGroup) -> Result<Vec<String>, Error> {
     let labels = &resolve::active_labels(desired, group);
     if AVAILABILITY_ZONES.given(labels).and(AVAILABILITY_ZONE.given(labels)).is_some() {
-        return Err(AVAILABILITY_ZONE.invalid("empty while availability_zones is set, or the other way round").into());
+        return Err(AVAILABILITY_ZONE
+            .invalid("empty while availability_zones is set, or the other way round")
+            .into());
     }
     let is_own = group.name == DEFAULT_MASTER && CONTROL_PLANE_AVAILABILITY_ZONES.given(labels).is_some();
     let label = if is_own { CONTROL_PLANE_AVAILABILITY_ZONES } else { AVAILABILITY_ZONES };
@@ -52,7 +58,12 @@ pub(super) struct Spread(Vec<(String, usize, usize)>);
 impl Spread {
     pub(super) fn new<'a>(zones: &[String], nodes: impl Iterator<Item = &'a Machine>) -> Self {
         let taken = Vec::from_iter(nodes.filter_map(Machine::zone));
-        Self(zones.iter().map(|zone| (zone.clone(), taken.iter().filter(|taken| *taken == zone).count(), 0)).collect())
+        Self(
+            zones
+                .iter()
+                .map(|zone| (zone.clone(), taken.iter().filter(|taken| *taken == zone).count(), 0))
+                .collect(),
+        )
     }
 
     pub(super) fn vacate(&mut self, node: &Machine) {
@@ -64,16 +75,20 @@ impl Spread {
 
     /// Drops the zones that have lately failed for this flavor, unless all have.
     pub(super) fn avoid(&mut self, state: &State, flavor: &str) {
-        let works =
-            |(zone, ..): &(String, usize, usize)| state.head.avoided.iter().all(|other| other.zone != *zone || other.flavor != flavor);
+        let works = |(zone, ..): &(String, usize, usize)| {
+            state.head.avoided.iter().all(|other| other.zone != *zone || other.flavor != flavor)
+        };
         if self.0.iter().any(works) {
             self.0.retain(works);
         }
     }
 
-    /// Puts a new node into the emptiest zone. Among equals, that of a leaving node wins, because its pods' volumes are there.
+    /// Puts a new node into the emptiest zone. Among equals, that of a leaving node wins, because its pods'
+    /// volumes are there.
     pub(super) fn place(&mut self, machine: Machine, volume_zones: &[String]) -> Machine {
-        let Some((zone, staying, leaving)) = self.0.iter_mut().min_by_key(|(_, staying, leaving)| (*staying, *leaving == 0)) else {
+        let Some((zone, staying, leaving)) =
+            self.0.iter_mut().min_by_key(|(_, staying, leaving)| (*staying, *leaving == 0))
+        else {
             return machine;
         };
         *staying = *staying + 1;
@@ -106,7 +121,8 @@ impl Machine {
     }
 }
 
-/// Sorts a group's nodes so that a shrinking group loses the last: those that have not booted, then the newest of the fullest zones.
+/// Sorts a group's nodes so that a shrinking group loses the last: those that have not booted, then the
+/// newest of the fullest zones.
 pub(super) fn sort_for_removal(slots: &mut Vec<&Slot>) {
     slots.sort_by_key(|slot| (slot.boot != Boot::Up, slot.id.index));
     spread::interleave(slots, |slot| (slot.boot != Boot::Up, slot.machine.listed_zone()));
@@ -133,9 +149,11 @@ impl State {
         self.is_permanent(slot) && slot.volume.is_some()
     }
 
-    /// Returns the nodes of a group that must move. Users and the autoscaler remove workers by name, so only a new list evens those out.
+    /// Returns the nodes of a group that must move. Users and the autoscaler remove workers by name, so only
+    /// a new list evens those out.
     pub(super) fn misplaced(&self, zones: &[String], slots: &[&Slot], is_new_list: bool) -> BTreeSet<NodeId> {
-        let outside = slots.iter().copied().filter(|slot| slot.machine.is_outside(zones) && !self.is_pinned(slot));
+        let outside =
+            slots.iter().copied().filter(|slot| slot.machine.is_outside(zones) && !self.is_pinned(slot));
         let crowding = crowding(zones, slots).into_iter().filter(|slot| is_new_list || slot.is_master());
         outside.chain(crowding).map(|slot| slot.id.clone()).collect()
     }
@@ -151,7 +169,9 @@ impl State {
         });
         let mut seen = BTreeSet::new();
         let all = failed.chain(std::mem::take(&mut self.head.avoided));
-        let current = all.filter(|avoided| avoided.until_ms > now_ms && seen.insert((avoided.zone.clone(), avoided.flavor.clone())));
+        let current = all.filter(|avoided| {
+            avoided.until_ms > now_ms && seen.insert((avoided.zone.clone(), avoided.flavor.clone()))
+        });
         self.head.avoided = current.take(MAX_AVOIDED).collect();
     }
 }

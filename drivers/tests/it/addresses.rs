@@ -1,4 +1,5 @@
-//! Addresses that a tenant can put into a stack's outputs. Connecting opens no socket, so only the mocks of this file are ever contacted.
+//! Addresses that a tenant can put into a stack's outputs. Connecting opens no socket, so only the mocks of
+//! this file are ever contacted.
 
 use std::{
     sync::{Arc, Mutex},
@@ -88,7 +89,12 @@ fn an_api_address_must_be_a_remote_ip_address_with_a_port() {
             let message = refusal(&registry, coe, &at(address));
             assert!(message.contains("the stack's api_address") && message.len() < 300, "{message}");
         }
-        let valid = ["https://192.0.2.1:6443", "http://10.0.0.5:8080", "tcp://10.9.0.7:2375", "tcp://[2001:db8::1]:2375"];
+        let valid = [
+            "https://192.0.2.1:6443",
+            "http://10.0.0.5:8080",
+            "tcp://10.9.0.7:2375",
+            "tcp://[2001:db8::1]:2375",
+        ];
         for (coe, address) in COES.into_iter().zip(valid) {
             registry.connect(&desired("heat", coe), &at(address)).unwrap();
         }
@@ -98,8 +104,11 @@ fn an_api_address_must_be_a_remote_ip_address_with_a_port() {
 #[test]
 fn node_addresses_are_checked_too() {
     let registry = drivers::registry(&settings("10.9.0.0/24")).unwrap();
-    let valid =
-        Provisioned { master_addresses: vec!["192.0.2.1".to_owned()], node_addresses: vec![String::new()], ..at("http://192.0.2.1:8080") };
+    let valid = Provisioned {
+        master_addresses: vec!["192.0.2.1".to_owned()],
+        node_addresses: vec![String::new()],
+        ..at("http://192.0.2.1:8080")
+    };
     registry.connect(&desired("heat", "mesos"), &valid).unwrap();
     for address in ["127.0.0.1", "localhost", "http://192.0.2.1:22", "169.254.169.254"] {
         let addresses = vec!["192.0.2.1".to_owned(), address.to_owned()];
@@ -112,15 +121,23 @@ fn node_addresses_are_checked_too() {
 
 #[test]
 fn a_stack_cannot_name_the_members_own_docker_engine() {
-    let registry = drivers::registry(&Settings { local: Some("tcp://192.0.2.9:2375".to_owned()), ..settings("10.9.0.0/24") }).unwrap();
+    let registry = drivers::registry(&Settings {
+        local: Some("tcp://192.0.2.9:2375".to_owned()),
+        ..settings("10.9.0.0/24")
+    })
+    .unwrap();
     for coe in ["swarm", "swarm-mode"] {
         for address in ["tcp://192.0.2.9:2375", "http://192.0.2.9:2375", "tcp://[::ffff:192.0.2.9]:2375"] {
-            assert!(refusal(&registry, coe, &at(address)).contains("reserved for the driver local"), "{address}");
+            assert!(
+                refusal(&registry, coe, &at(address)).contains("reserved for the driver local"),
+                "{address}"
+            );
         }
     }
     // Also on a member that does not have the cluster's driver, whose check is then missing.
     let socket = "unix:///nonexistent/docker.sock";
-    let without_heat = drivers::registry(&Settings { local: Some(socket.to_owned()), ..Settings::default() }).unwrap();
+    let without_heat =
+        drivers::registry(&Settings { local: Some(socket.to_owned()), ..Settings::default() }).unwrap();
     assert!(refusal(&without_heat, "swarm", &at(socket)).contains("reserved for the driver local"));
 }
 
@@ -140,16 +157,25 @@ async fn the_operators_credentials_are_sent_only_for_their_own_driver() {
     let kubernetes = kubeconfig::Server { address: address.clone(), access: access.clone() };
     let marathon = drivers_marathon::Server { address: address.clone(), masters: Vec::new(), access };
     let settings = Settings {
-        attach: Some(attach::Settings { servers: [("lab".to_owned(), kubernetes)].into(), ..attach::Settings::default() }),
+        attach: Some(attach::Settings {
+            servers: [("lab".to_owned(), kubernetes)].into(),
+            ..attach::Settings::default()
+        }),
         marathon: Some(drivers_marathon::Settings { servers: [("lab".to_owned(), marathon)].into() }),
         ..settings("127.0.0.0/8")
     };
     let registry = drivers::registry(&settings).unwrap();
-    for (driver, coe) in [("attach", "kubernetes"), ("heat", "kubernetes"), ("marathon", "mesos"), ("heat", "mesos")] {
+    for (driver, coe) in
+        [("attach", "kubernetes"), ("heat", "kubernetes"), ("marathon", "mesos"), ("heat", "mesos")]
+    {
         let desired = desired(driver, coe);
         registry.connect(&desired, &at(&address)).unwrap().workloads(desired.id).await.unwrap_err();
         // Kubernetes is asked for its three kinds at the same time.
         let requests = if coe == "kubernetes" { 3 } else { 1 };
-        assert_eq!(std::mem::take(&mut *authorized.lock().unwrap()), vec![driver != "heat"; requests], "{driver} {coe}");
+        assert_eq!(
+            std::mem::take(&mut *authorized.lock().unwrap()),
+            vec![driver != "heat"; requests],
+            "{driver} {coe}"
+        );
     }
 }

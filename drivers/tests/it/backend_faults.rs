@@ -1,5 +1,5 @@
-//! Fault injection for every driver with a mock in `tests/kit/src/backend`; Kubernetes has its own in `tests/it/kubernetes`. Each test waits for
-//! one driver timeout, and they run concurrently.
+//! Fault injection for every driver with a mock in `tests/kit/src/backend`; Kubernetes has its own in
+//! `tests/it/kubernetes`. Each test waits for one driver timeout, and they run concurrently.
 
 use std::time::Duration;
 
@@ -23,11 +23,17 @@ struct Harness {
 
 impl Harness {
     async fn new() -> Self {
-        let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await.unwrap();
+        let backend =
+            Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default())
+                .await
+                .unwrap();
         let cloud = heat::Settings {
             auth_url: backend.identity(),
             region: Some("RegionOne".to_owned()),
-            credentials: Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new(SECRET) },
+            credentials: Credentials::Application {
+                id: "conductor-credential".to_owned(),
+                secret: Secret::new(SECRET),
+            },
             authorities: None,
             poll: Duration::from_millis(10),
             tenant_projects: false,
@@ -80,42 +86,63 @@ impl Harness {
 }
 
 fn desired(driver: &str, coe: &str) -> DesiredCluster {
-    let template = TemplateSpec { image_id: "first".to_owned(), tls_disabled: true, ..TemplateSpec::default() };
-    DesiredCluster { id: Uuid::from_u128(7).into(), coe: coe.to_owned(), driver: driver.to_owned(), template, ..DesiredCluster::default() }
+    let template =
+        TemplateSpec { image_id: "first".to_owned(), tls_disabled: true, ..TemplateSpec::default() };
+    DesiredCluster {
+        id: Uuid::from_u128(7).into(),
+        coe: coe.to_owned(),
+        driver: driver.to_owned(),
+        template,
+        ..DesiredCluster::default()
+    }
 }
 
 #[tokio::test]
 async fn docker_engine_faults() {
     let rig = Harness::new().await;
-    contract::engine_faults(&rig.place("swarm", rig.backend.endpoint()), |trouble| rig.play(trouble)).await.unwrap();
+    contract::engine_faults(&rig.place("swarm", rig.backend.endpoint()), |trouble| rig.play(trouble))
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
 async fn swarm_manager_faults() {
     let rig = Harness::new().await;
-    contract::engine_faults(&rig.place("swarm-mode", rig.backend.endpoint()), |trouble| rig.play(trouble)).await.unwrap();
+    contract::engine_faults(&rig.place("swarm-mode", rig.backend.endpoint()), |trouble| rig.play(trouble))
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
 async fn marathon_faults() {
     let rig = Harness::new().await;
-    contract::engine_faults(&rig.place("mesos", rig.backend.marathon()), |trouble| rig.play(trouble)).await.unwrap();
+    contract::engine_faults(&rig.place("mesos", rig.backend.marathon()), |trouble| rig.play(trouble))
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
 async fn docker_provisioner_faults() {
     let rig = Harness::new().await;
-    contract::provisioner_faults(&rig.registry, &desired("local", "swarm"), 1, |trouble| rig.play(trouble)).await.unwrap();
+    contract::provisioner_faults(&rig.registry, &desired("local", "swarm"), 1, |trouble| rig.play(trouble))
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
 async fn heat_provisioner_faults() {
     let rig = Harness::new().await;
-    contract::provisioner_faults(&rig.registry, &desired("heat", "swarm"), 1, |trouble| rig.play(trouble)).await.unwrap();
+    contract::provisioner_faults(&rig.registry, &desired("heat", "swarm"), 1, |trouble| rig.play(trouble))
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
 async fn marathon_provisioner_faults() {
     let rig = Harness::new().await;
-    contract::provisioner_faults(&rig.registry, &desired("marathon", "mesos"), 1, |trouble| rig.play(trouble)).await.unwrap();
+    contract::provisioner_faults(&rig.registry, &desired("marathon", "mesos"), 1, |trouble| {
+        rig.play(trouble)
+    })
+    .await
+    .unwrap();
 }

@@ -33,11 +33,13 @@ async fn registry() -> Option<Registry> {
 }
 
 async fn find() -> Result<Registry, String> {
-    let address = std::env::var("JEROBOAM_TEST_DOCKER").unwrap_or_else(|_| "unix:///var/run/docker.sock".to_owned());
+    let address =
+        std::env::var("JEROBOAM_TEST_DOCKER").unwrap_or_else(|_| "unix:///var/run/docker.sock".to_owned());
     if address == "none" {
         return Err("JEROBOAM_TEST_DOCKER is none".to_owned());
     }
-    let registry = drivers::registry(&Settings { local: Some(address), ..Settings::default() }).map_err(|error| error.to_string())?;
+    let registry = drivers::registry(&Settings { local: Some(address), ..Settings::default() })
+        .map_err(|error| error.to_string())?;
     look(&registry).await.map_err(|error| format!("{error}; `cargo xtask docker up` starts one"))?;
     Ok(registry)
 }
@@ -59,7 +61,12 @@ fn fresh() -> u128 {
 }
 
 fn cluster() -> DesiredCluster {
-    DesiredCluster { id: Uuid::from_u128(fresh()).into(), coe: "swarm".to_owned(), driver: "local".to_owned(), ..DesiredCluster::default() }
+    DesiredCluster {
+        id: Uuid::from_u128(fresh()).into(),
+        coe: "swarm".to_owned(),
+        driver: "local".to_owned(),
+        ..DesiredCluster::default()
+    }
 }
 
 /// Runs a check in a new cluster, which is removed afterwards even if the check fails.
@@ -68,7 +75,9 @@ async fn inhabit<F: Future<Output = CheckResult>>(part: impl FnOnce(Fixture) -> 
     let desired = cluster();
     let provisioner = registry.provisioner(&desired).unwrap();
     let mark = Mark { cluster: desired.id, epoch: 1, operation: OperationId::new(Uuid::from_u128(fresh())) };
-    let Progress::Done(made) = provisioner.create(&mark, &desired).await.unwrap() else { panic!("a local cluster is made at once") };
+    let Progress::Done(made) = provisioner.create(&mark, &desired).await.unwrap() else {
+        panic!("a local cluster is made at once")
+    };
     let engine = registry.connect(&desired, &made).unwrap();
     let verdict = part(Fixture { engine, image: IMAGE.to_owned(), cluster: desired.id, seed: fresh() }).await;
     clean(&registry, &desired).await;
@@ -132,12 +141,18 @@ async fn cluster_is_created_once() {
 #[tokio::test]
 async fn killed_container_emits_an_event() {
     inhabit(|place| async move {
-        let mark = Mark { cluster: place.cluster, epoch: 1, operation: OperationId::new(Uuid::from_u128(fresh())) };
+        let mark =
+            Mark { cluster: place.cluster, epoch: 1, operation: OperationId::new(Uuid::from_u128(fresh())) };
         let id = Uuid::from_u128(place.seed);
         let command = Some("sleep 1000".to_owned());
-        let spec = model::container::ContainerSpec { image: place.image.clone(), command, ..Default::default() };
+        let spec =
+            model::container::ContainerSpec { image: place.image.clone(), command, ..Default::default() };
         let said = |error: drivers_core::Error| error.to_string();
-        place.engine.create(&mark, &drivers_core::DesiredContainer { id: id.into(), spec, ..Default::default() }).await.map_err(said)?;
+        place
+            .engine
+            .create(&mark, &drivers_core::DesiredContainer { id: id.into(), spec, ..Default::default() })
+            .await
+            .map_err(said)?;
         place.engine.start(&mark, id.into()).await.map_err(said)?;
         let mut hints = place.engine.watch().ok_or("it cannot be watched")?.hints;
         let kill = async {
@@ -157,7 +172,9 @@ async fn killed_container_emits_an_event() {
         };
         let told = tokio::time::timeout(Duration::from_secs(30), told);
         let (told, killed) = tokio::join!(told, kill);
-        let late = told.map_err(|_| "nothing was told")??.saturating_duration_since(killed.map_err(|error| error.to_string())?);
+        let late = told
+            .map_err(|_| "nothing was told")??
+            .saturating_duration_since(killed.map_err(|error| error.to_string())?);
         if late < Duration::from_secs(2) { Ok(()) } else { Err(format!("told {late:?} later")) }
     })
     .await;
@@ -174,14 +191,18 @@ async fn run(engine: &dyn Engine, mark: &Mark, id: Uuid, command: &str) -> Strin
     text(&said)
 }
 
-/// A lost container is recreated with its data. Its anonymous volume is removed with it, and a named one with the cluster.
+/// A lost container is recreated with its data. Its anonymous volume is removed with it, and a named one with
+/// the cluster.
 #[tokio::test]
 async fn data_is_read_back_after_a_fail_over() {
     let Some(registry) = registry().await else { return };
     let desired = cluster();
     let provisioner = registry.provisioner(&desired).unwrap();
-    let mark = |epoch| Mark { cluster: desired.id, epoch, operation: OperationId::new(Uuid::from_u128(fresh())) };
-    let Progress::Done(made) = provisioner.create(&mark(1), &desired).await.unwrap() else { panic!("a local cluster is made at once") };
+    let mark =
+        |epoch| Mark { cluster: desired.id, epoch, operation: OperationId::new(Uuid::from_u128(fresh())) };
+    let Progress::Done(made) = provisioner.create(&mark(1), &desired).await.unwrap() else {
+        panic!("a local cluster is made at once")
+    };
     let engine = registry.connect(&desired, &made).unwrap();
     let id = Uuid::from_u128(fresh());
     let at = |path: &str, name: Option<&str>| {
@@ -196,13 +217,16 @@ async fn data_is_read_back_after_a_fail_over() {
         ..Default::default()
     };
     let container = drivers_core::DesiredContainer { id: id.into(), spec, ..Default::default() };
-    let volumes = || docker(&["volume", "ls", "--quiet", "--filter", &format!("label=jeroboam.cluster={}", desired.id)]);
+    let volumes = || {
+        docker(&["volume", "ls", "--quiet", "--filter", &format!("label=jeroboam.cluster={}", desired.id)])
+    };
 
     let mut read = Vec::new();
     for epoch in 1..=2 {
         engine.create(&mark(epoch), &container).await.unwrap();
         engine.start(&mark(epoch), id.into()).await.unwrap();
-        let command = "sh -c 'cat /own/word /shared/word 2>/dev/null; echo own > /own/word; echo shared > /shared/word'";
+        let command = "sh -c 'cat /own/word /shared/word 2>/dev/null; echo own > /own/word; echo shared > \
+                       /shared/word'";
         read.push(run(engine.as_ref(), &mark(epoch), id, command).await);
         docker(&["rm", "--force", &format!("jeroboam-{id}")]);
     }
@@ -228,14 +252,19 @@ async fn foreign_objects_are_left_alone() {
     let oldest = docker(&["network", "create", "--label", &label, &name]);
     docker(&["network", "create", "--label", &label, &format!("{name}-younger")]);
 
-    let Progress::Done(seen) = provisioner.create(&mark, &desired).await.unwrap() else { panic!("a local cluster is made at once") };
+    let Progress::Done(seen) = provisioner.create(&mark, &desired).await.unwrap() else {
+        panic!("a local cluster is made at once")
+    };
     assert_eq!(seen.backend_id, oldest.trim());
     let kept = docker(&["network", "ls", "--no-trunc", "--quiet", "--filter", &format!("label={label}")]);
     assert_eq!(kept, oldest);
     let engine = registry.connect(&desired, &seen).unwrap();
     let spec = model::container::ContainerSpec { image: IMAGE.to_owned(), ..Default::default() };
     let answers = [
-        engine.create(&mark, &drivers_core::DesiredContainer { id: id.into(), spec, ..Default::default() }).await.map(|_| ()),
+        engine
+            .create(&mark, &drivers_core::DesiredContainer { id: id.into(), spec, ..Default::default() })
+            .await
+            .map(|_| ()),
         engine.start(&mark, id.into()).await.map(|_| ()),
         engine.remove(&mark, id.into()).await,
     ];
@@ -249,8 +278,11 @@ async fn foreign_objects_are_left_alone() {
 /// Unsupported actions are rejected without a request.
 #[tokio::test]
 async fn single_engine_reports_unsupported_operations() {
-    let registry =
-        drivers::registry(&Settings { local: Some("unix:///nonexistent/docker.sock".to_owned()), ..Settings::default() }).unwrap();
+    let registry = drivers::registry(&Settings {
+        local: Some("unix:///nonexistent/docker.sock".to_owned()),
+        ..Settings::default()
+    })
+    .unwrap();
     contract::without_nodes(&registry, &cluster(), fresh()).await.unwrap();
 }
 
@@ -258,7 +290,8 @@ async fn single_engine_reports_unsupported_operations() {
 #[tokio::test]
 async fn unreachable_engine_is_reported() {
     for address in ["unix:///nonexistent/docker.sock", "tcp://127.0.0.1:1"] {
-        let registry = drivers::registry(&Settings { local: Some(address.to_owned()), ..Settings::default() }).unwrap();
+        let registry =
+            drivers::registry(&Settings { local: Some(address.to_owned()), ..Settings::default() }).unwrap();
         assert_eq!(look(&registry).await.unwrap_err().class(), drivers_core::Class::Broken, "{address}");
     }
 }

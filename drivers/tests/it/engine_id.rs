@@ -8,7 +8,10 @@ use testkit::backend::Backend;
 async fn member(ids: &[&str]) -> (Registry, Backend) {
     let backend = Backend::start_cloud().await.unwrap();
     backend.meddle(|world| world.engine_ids = ids.iter().map(|id| (*id).to_owned()).collect());
-    (drivers::registry(&Settings { local: Some(backend.endpoint()), ..Settings::default() }).unwrap(), backend)
+    (
+        drivers::registry(&Settings { local: Some(backend.endpoint()), ..Settings::default() }).unwrap(),
+        backend,
+    )
 }
 
 #[tokio::test]
@@ -31,7 +34,8 @@ async fn an_id_that_changes_with_each_request_is_not_announced() {
 #[tokio::test]
 async fn a_member_reaches_a_bay_through_its_own_endpoint() {
     let (registry, _engine) = member(&["shared"]).await;
-    let desired = DesiredCluster { driver: "local".to_owned(), coe: "swarm".to_owned(), ..DesiredCluster::default() };
+    let desired =
+        DesiredCluster { driver: "local".to_owned(), coe: "swarm".to_owned(), ..DesiredCluster::default() };
     let created_by_another_member = Provisioned {
         backend_id: "network".to_owned(),
         group_backend_ids: std::collections::BTreeMap::new(),

@@ -1,4 +1,5 @@
-//! The tests of the engines with the drivers `local`, `attach` and `marathon`, and those that cover all drivers.
+//! The tests of the engines with the drivers `local`, `attach` and `marathon`, and those that cover all
+//! drivers.
 #![expect(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 #[macro_use]

@@ -1,4 +1,5 @@
-//! Runs the contract suite against a mock Marathon, and tests when deployment locks are overridden. No real Mesos is used.
+//! Runs the contract suite against a mock Marathon, and tests when deployment locks are overridden. No real
+//! Mesos is used.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,8 +8,8 @@ use drivers::Settings;
 use drivers_contract as contract;
 use drivers_contract::{CheckResult, Fixture};
 use drivers_core::{
-    Access, Class, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Error, Identity, Mark, ObservedWorkload, Phase, Progress,
-    Provisioned, Registry, WorkloadName,
+    Access, Class, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Error, Identity, Mark,
+    ObservedWorkload, Phase, Progress, Provisioned, Registry, WorkloadName,
 };
 use model::{
     container::{ContainerSpec, ContainerStatus},
@@ -30,12 +31,18 @@ struct Harness {
 
 impl Harness {
     async fn with(script: Script) -> Self {
-        let backend = Backend::start(Clock::start(), RandomSource::seeded(1), script, Journal::default()).await.unwrap();
+        let backend = Backend::start(Clock::start(), RandomSource::seeded(1), script, Journal::default())
+            .await
+            .unwrap();
         let registry = drivers::registry(&Settings::default()).unwrap();
         Self {
             backend,
             registry,
-            desired: DesiredCluster { id: Uuid::from_u128(7).into(), coe: "mesos".to_owned(), ..DesiredCluster::default() },
+            desired: DesiredCluster {
+                id: Uuid::from_u128(7).into(),
+                coe: "mesos".to_owned(),
+                ..DesiredCluster::default()
+            },
         }
     }
 
@@ -64,14 +71,20 @@ impl Harness {
     }
 
     fn place(&self) -> Fixture {
-        Fixture { engine: self.engine(), image: "busybox".to_owned(), cluster: self.desired.id, seed: 1 << 40 }
+        Fixture {
+            engine: self.engine(),
+            image: "busybox".to_owned(),
+            cluster: self.desired.id,
+            seed: 1 << 40,
+        }
     }
 
     fn mark(&self, epoch: u64, operation: u128) -> Mark {
         Mark { cluster: self.desired.id, epoch, operation: OperationId::new(Uuid::from_u128(operation)) }
     }
 
-    /// Apps that are there, apps that were ever made, deployments that were broken off, deployments that go on.
+    /// Apps that are there, apps that were ever made, deployments that were broken off, deployments that go
+    /// on.
     fn there(&self) -> (usize, usize, usize, usize) {
         self.backend.look(|world, _| {
             let marathon = &world.marathon;
@@ -83,7 +96,10 @@ impl Harness {
 /// One cluster is made once on a Marathon that is there already, and all of it goes.
 #[tokio::test]
 async fn cluster_is_created_once_on_an_external_marathon() {
-    let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await.unwrap();
+    let backend =
+        Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default())
+            .await
+            .unwrap();
     backend.meddle(|world| world.marathon.authorization = Some("Basic bWU6Z2VoZWlt".to_owned()));
     let identity = Identity::Password { user: "me".to_owned(), password: "geheim".to_owned() };
     let server = drivers_marathon::Server {
@@ -144,7 +160,8 @@ async fn features_marathon_lacks_are_refused() {
 }
 
 fn container() -> DesiredContainer {
-    let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
+    let spec =
+        ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
     DesiredContainer { id: ContainerId::new(Uuid::from_u128(8)), spec, ..DesiredContainer::default() }
 }
 
@@ -165,7 +182,9 @@ async fn change_with_a_lost_response_is_adopted_not_repeated() {
     assert_eq!(engine.start(&rig.mark(4, 2), desired.id).await.unwrap_err().class(), Class::Timeout);
     rig.backend.play(Script::default());
     assert_eq!(engine.start(&rig.mark(4, 2), desired.id).await.unwrap().status, ContainerStatus::Running);
-    let changes = rig.backend.look(|_, journal| journal.calls().iter().filter(|call| call.verb == "app.change").count());
+    let changes = rig
+        .backend
+        .look(|_, journal| journal.calls().iter().filter(|call| call.verb == "app.change").count());
     assert_eq!(changes, 1, "the same operation asks once");
     rig.backend.play(Script { lost: 100, ..Script::default() });
     assert_eq!(engine.remove(&rig.mark(4, 3), desired.id).await.unwrap_err().class(), Class::Timeout);
@@ -188,7 +207,10 @@ async fn deployment_lock_is_awaited_by_its_operation_and_forced_by_the_next() {
     assert!(seen.status == ContainerStatus::Stopped && seen.reason.is_some(), "{seen:?}");
     assert_eq!((rig.there().2, rig.there().3), (0, 1), "nobody breaks one's own off");
     let stopped = engine.stop(&rig.mark(3, 3), desired.id).await.unwrap();
-    assert_eq!((stopped.status, stopped.operation), (ContainerStatus::Stopped, Some(rig.mark(3, 3).operation)));
+    assert_eq!(
+        (stopped.status, stopped.operation),
+        (ContainerStatus::Stopped, Some(rig.mark(3, 3).operation))
+    );
     assert_eq!((rig.there().2, rig.there().3), (1, 0));
 }
 
@@ -245,7 +267,10 @@ async fn lost_agent_and_unreachable_master_are_reported() {
     rig.backend.meddle(|world| world.marathon.agents.insert("agent-2".to_owned(), false));
     let seen = rig.engine().look().await.unwrap();
     let nodes: Vec<_> = seen.nodes.iter().map(|node| (node.name.as_str(), node.ready)).collect();
-    assert_eq!((nodes, seen.health), (vec![("agent-1", true), ("agent-2", false)], Some(model::cluster::Health::Unhealthy)));
+    assert_eq!(
+        (nodes, seen.health),
+        (vec![("agent-1", true), ("agent-2", false)], Some(model::cluster::Health::Unhealthy))
+    );
     let error = rig.at(&rig.backend.marathon(), "127.0.0.1:1").look().await.unwrap_err();
     assert_eq!(error.class(), Class::Broken);
 }
@@ -271,8 +296,13 @@ fn now_ms() -> u64 {
 fn with_tls(backend: &Backend, authority: &CertificateAuthority) -> String {
     let names = vec!["127.0.0.1".to_owned()];
     let valid = Duration::from_secs(3600);
-    let issued = authority.issue(&Request { name: "marathon".to_owned(), names, now_ms: now_ms(), valid }).unwrap();
-    let tls = Tls { certificate: issued.certificate_pem, key: issued.key.pem().to_owned(), client_cas: String::new() };
+    let issued =
+        authority.issue(&Request { name: "marathon".to_owned(), names, now_ms: now_ms(), valid }).unwrap();
+    let tls = Tls {
+        certificate: issued.certificate_pem,
+        key: issued.key.pem().to_owned(),
+        client_cas: String::new(),
+    };
     backend.listener().set_tls(&tls).unwrap();
     backend.listener().url()
 }
@@ -282,14 +312,19 @@ async fn marathon_over_tls_needs_a_trusted_ca() {
     let mut rig = Harness::new().await;
     let stranger = Harness::new().await;
     let [own, strange] = ["own", "strange"].map(|name| CertificateAuthority::new(name, now_ms()).unwrap());
-    rig.desired.access = Some(Access { authority: Some(own.certificate_pem().to_owned()), identity: Identity::Anonymous });
+    rig.desired.access =
+        Some(Access { authority: Some(own.certificate_pem().to_owned()), identity: Identity::Anonymous });
     let ours = with_tls(&rig.backend, &own);
     let theirs = with_tls(&stranger.backend, &strange);
 
     let error = rig.at(&theirs, &theirs).create(&rig.mark(1, 1), &container()).await.unwrap_err();
     assert!(error.class() == Class::Broken && error.to_string().contains("certificate"), "{error}");
     assert_eq!(stranger.there().1, 0, "a stranger was told something");
-    assert_eq!(rig.at(&ours, &theirs).look().await.unwrap_err().class(), Class::Broken, "nor is a strange master believed");
+    assert_eq!(
+        rig.at(&ours, &theirs).look().await.unwrap_err().class(),
+        Class::Broken,
+        "nor is a strange master believed"
+    );
 
     let engine = rig.at(&ours, &ours);
     assert!(!engine.look().await.unwrap().nodes.is_empty());
@@ -317,7 +352,12 @@ fn workload(kind: WorkloadKind, number: u128, manifest: Value) -> DesiredWorkloa
 
 fn pods(image: &str, replicas: u32) -> DesiredWorkload {
     let probe = json!({"httpGet": {"path": "/", "port": 8080}});
-    let container = json!({"name": "web", "image": image, "ports": [{"name": "http", "containerPort": 8080}], "livenessProbe": probe});
+    let container = json!({
+        "name": "web",
+        "image": image,
+        "ports": [{"name": "http", "containerPort": 8080}],
+        "livenessProbe": probe,
+    });
     let template = json!({"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [container]}});
     workload(
         WorkloadKind::ReplicationController,
@@ -327,14 +367,24 @@ fn pods(image: &str, replicas: u32) -> DesiredWorkload {
 }
 
 fn service() -> DesiredWorkload {
-    workload(WorkloadKind::Service, 22, json!({"spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": "http"}]}}))
+    workload(
+        WorkloadKind::Service,
+        22,
+        json!({"spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": "http"}]}}),
+    )
 }
 
-async fn applied(engine: &Arc<dyn Engine>, mark: &Mark, desired: &DesiredWorkload) -> Result<ObservedWorkload, Error> {
+async fn applied(
+    engine: &Arc<dyn Engine>,
+    mark: &Mark,
+    desired: &DesiredWorkload,
+) -> Result<ObservedWorkload, Error> {
     for _ in 0..40 {
         match engine.apply(mark, desired).await {
             Ok(Progress::Done(seen)) => return Ok(seen),
-            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => tokio::time::sleep(wait).await,
+            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => {
+                tokio::time::sleep(wait).await
+            }
             Err(error) => return Err(error),
         }
     }
@@ -345,7 +395,9 @@ async fn withdrawn(engine: &Arc<dyn Engine>, mark: &Mark, desired: &DesiredWorkl
     for _ in 0..40 {
         match engine.withdraw(mark, desired.id, &desired.name).await {
             Ok(Progress::Done(())) => return Ok(()),
-            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => tokio::time::sleep(wait).await,
+            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => {
+                tokio::time::sleep(wait).await
+            }
             Err(error) => return Err(error),
         }
     }
@@ -367,20 +419,36 @@ async fn pods_are_reconciled_and_scaled_without_replacement() {
     assert_eq!((seen.status, seen.replicas, seen.ready), (WorkloadStatus::Running, Some(3), Some(3)));
     let before = tasks(&rig, &seen);
     let again = applied(&engine, &rig.mark(4, 1), &pods("nginx:1", 3)).await.unwrap();
-    assert_eq!((again.epoch, tasks(&rig, &again)), (4, before.clone()), "the record has another owner, and what runs is left alone");
+    assert_eq!(
+        (again.epoch, tasks(&rig, &again)),
+        (4, before.clone()),
+        "the record has another owner, and what runs is left alone"
+    );
     let more = applied(&engine, &rig.mark(4, 2), &pods("nginx:1", 5)).await.unwrap();
     assert_eq!(more.ready, Some(5));
     let after = tasks(&rig, &more);
     assert!(before.iter().all(|task| after.contains(task)), "{before:?} {after:?}");
     let next = applied(&engine, &rig.mark(4, 3), &pods("nginx:2", 5)).await.unwrap();
-    assert!((next.ready, next.epoch) == (Some(5), 4) && tasks(&rig, &next).iter().all(|task| !after.contains(task)), "{next:?}");
-    assert_eq!(applied(&engine, &rig.mark(3, 4), &pods("nginx:3", 5)).await.unwrap_err().class(), Class::Refused, "an older owner");
+    assert!(
+        (next.ready, next.epoch) == (Some(5), 4)
+            && tasks(&rig, &next).iter().all(|task| !after.contains(task)),
+        "{next:?}"
+    );
+    assert_eq!(
+        applied(&engine, &rig.mark(3, 4), &pods("nginx:3", 5)).await.unwrap_err().class(),
+        Class::Refused,
+        "an older owner"
+    );
     let listed = engine.workloads(rig.desired.id).await.unwrap();
     assert_eq!(listed, std::slice::from_ref(&next));
     assert_eq!(engine.workload(next.id, &next.name).await.unwrap(), Some(next.clone()));
     assert_eq!(engine.workload(Uuid::from_u128(99).into(), &next.name).await.unwrap(), None);
     let other = DesiredWorkload { id: Uuid::from_u128(99).into(), ..pods("nginx:1", 1) };
-    assert_eq!(applied(&engine, &rig.mark(4, 5), &other).await.unwrap_err().class(), Class::Refused, "the name is another one's");
+    assert_eq!(
+        applied(&engine, &rig.mark(4, 5), &other).await.unwrap_err().class(),
+        Class::Refused,
+        "the name is another one's"
+    );
     withdrawn(&engine, &rig.mark(4, 5), &other).await.unwrap();
     assert_eq!(rig.there().0, 2, "the record and what runs");
     withdrawn(&engine, &rig.mark(4, 6), &pods("nginx:2", 5)).await.unwrap();
@@ -393,7 +461,8 @@ async fn service_ports_apply_in_either_creation_order() {
     for service_first in [true, false] {
         let rig = Harness::new().await;
         let engine = rig.engine();
-        let order = if service_first { [service(), pods("nginx:1", 2)] } else { [pods("nginx:1", 2), service()] };
+        let order =
+            if service_first { [service(), pods("nginx:1", 2)] } else { [pods("nginx:1", 2), service()] };
         for desired in &order {
             applied(&engine, &rig.mark(3, 1), desired).await.unwrap();
         }
@@ -402,7 +471,10 @@ async fn service_ports_apply_in_either_creation_order() {
         assert!(seen.address.as_ref().is_some_and(|address| address.starts_with("agent-1:31")), "{seen:?}");
         withdrawn(&engine, &rig.mark(3, 2), &service()).await.unwrap();
         let listed = engine.workloads(rig.desired.id).await.unwrap();
-        assert_eq!(listed.iter().map(|seen| seen.name.kind).collect::<Vec<_>>(), [WorkloadKind::ReplicationController]);
+        assert_eq!(
+            listed.iter().map(|seen| seen.name.kind).collect::<Vec<_>>(),
+            [WorkloadKind::ReplicationController]
+        );
         let text = rig.backend.look(|world, _| format!("{:?}", world.marathon.apps()));
         assert!(!text.contains("jeroboam.service"), "{text}");
     }
@@ -412,13 +484,25 @@ async fn service_ports_apply_in_either_creation_order() {
 async fn pod_that_never_starts_reports_why() {
     let rig = Harness::new().await;
     let engine = rig.engine();
-    let pod = workload(WorkloadKind::Pod, 23, json!({"spec": {"containers": [{"name": "web", "image": "registry.invalid/web"}]}}));
+    let pod = workload(
+        WorkloadKind::Pod,
+        23,
+        json!({"spec": {"containers": [{"name": "web", "image": "registry.invalid/web"}]}}),
+    );
     let seen = applied(&engine, &rig.mark(3, 1), &pod).await.unwrap();
     assert!(
-        seen.status == WorkloadStatus::Failed && seen.reason.as_ref().is_some_and(|words| words.contains("registry.invalid")),
+        seen.status == WorkloadStatus::Failed
+            && seen.reason.as_ref().is_some_and(|words| words.contains("registry.invalid")),
         "{seen:?}"
     );
-    let mended = workload(WorkloadKind::Pod, 23, json!({"spec": {"containers": [{"name": "web", "image": "registry/web"}]}}));
+    let mended = workload(
+        WorkloadKind::Pod,
+        23,
+        json!({"spec": {"containers": [{"name": "web", "image": "registry/web"}]}}),
+    );
     let seen = applied(&engine, &rig.mark(3, 2), &mended).await.unwrap();
-    assert_eq!((seen.status, seen.host.as_deref(), rig.there().2), (WorkloadStatus::Running, Some("agent-1"), 1));
+    assert_eq!(
+        (seen.status, seen.host.as_deref(), rig.there().2),
+        (WorkloadStatus::Running, Some("agent-1"), 1)
+    );
 }

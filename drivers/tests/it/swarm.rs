@@ -1,5 +1,6 @@
-//! Runs the contract suite against a real swarm, which the driver `local` builds from the image of `cargo xtask node-image swarm`.
-//! The nodes are privileged and take minutes to start, so the tests print SKIPPED unless `JEROBOAM_TEST_SWARM=1` is set and the nodes can run.
+//! Runs the contract suite against a real swarm, which the driver `local` builds from the image of
+//! `cargo xtask node-image swarm`. The nodes are privileged and take minutes to start, so the tests print
+//! SKIPPED unless `JEROBOAM_TEST_SWARM=1` is set and the nodes can run.
 
 use std::{io::Write, process::Command, time::Duration};
 
@@ -43,7 +44,8 @@ fn fresh() -> u128 {
 }
 
 fn desired(image: &str, workers: u32) -> DesiredCluster {
-    let group = |name: &str, node_count| NodeGroup { name: name.to_owned(), node_count, ..NodeGroup::default() };
+    let group =
+        |name: &str, node_count| NodeGroup { name: name.to_owned(), node_count, ..NodeGroup::default() };
     DesiredCluster {
         id: Uuid::from_u128(fresh()).into(),
         coe: "swarm-mode".to_owned(),
@@ -62,7 +64,8 @@ fn registry() -> Result<(Registry, String), String> {
     if std::env::var_os("JEROBOAM_TEST_SWARM").is_none() {
         return Err("JEROBOAM_TEST_SWARM is not set".to_owned());
     }
-    let address = std::env::var("JEROBOAM_TEST_DOCKER").unwrap_or_else(|_| "unix:///var/run/docker.sock".to_owned());
+    let address =
+        std::env::var("JEROBOAM_TEST_DOCKER").unwrap_or_else(|_| "unix:///var/run/docker.sock".to_owned());
     let settings = Settings { local: Some(address), ..Settings::default() };
     let registry = drivers::registry(&settings).map_err(|error| error.to_string())?;
     Ok((registry, NODE.to_owned()))
@@ -75,7 +78,9 @@ async fn led(registry: &Registry, desired: &DesiredCluster) -> Result<Provisione
     while tokio::time::Instant::now() < end {
         match provisioner.create(&mark, desired).await {
             Ok(Progress::Done(made)) => return Ok(made),
-            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => tokio::time::sleep(wait).await,
+            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => {
+                tokio::time::sleep(wait).await
+            }
             // An engine that is just coming up.
             Err(Error::Timeout(_) | Error::Broken(_)) => tokio::time::sleep(Duration::from_secs(1)).await,
             Err(error) => return Err(error.to_string()),
@@ -125,16 +130,30 @@ async fn inhabit<F: Future<Output = CheckResult>>(part: impl FnOnce(Fixture) -> 
 /// Uses the manager as the engine of a `swarm` cluster whose provisioner creates no network, as with `heat`.
 async fn names_on_a_single_engine() -> CheckResult {
     let Some(swarm) = swarm().await else { return Ok(()) };
-    for (created_version, label, resolves) in [(0, "true", false), (model::VERSION, "false", false), (model::VERSION, "", true)] {
-        let mut cluster = DesiredCluster { coe: "swarm".to_owned(), driver: "heat".to_owned(), ..desired(NODE, 0) };
+    for (created_version, label, resolves) in
+        [(0, "true", false), (model::VERSION, "false", false), (model::VERSION, "", true)]
+    {
+        let mut cluster =
+            DesiredCluster { coe: "swarm".to_owned(), driver: "heat".to_owned(), ..desired(NODE, 0) };
         cluster.spec.created_version = created_version;
         cluster.spec.labels = [("container_network".to_owned(), label.to_owned())].into();
-        let engine = swarm.registry.connect(&cluster, &Provisioned { network: None, ..swarm.made.clone() }).map_err(said)?;
+        let engine = swarm
+            .registry
+            .connect(&cluster, &Provisioned { network: None, ..swarm.made.clone() })
+            .map_err(said)?;
         let mark = mark(&cluster);
         let ids = [(); 2].map(|()| Uuid::from_u128(fresh()).into());
         for (name, id) in ["db", "web"].map(str::to_owned).into_iter().zip(ids) {
-            let spec = ContainerSpec { name, image: GUEST.to_owned(), command: Some("sleep 600".to_owned()), ..ContainerSpec::default() };
-            engine.create(&mark, &DesiredContainer { id, spec, ..DesiredContainer::default() }).await.map_err(said)?;
+            let spec = ContainerSpec {
+                name,
+                image: GUEST.to_owned(),
+                command: Some("sleep 600".to_owned()),
+                ..ContainerSpec::default()
+            };
+            engine
+                .create(&mark, &DesiredContainer { id, spec, ..DesiredContainer::default() })
+                .await
+                .map_err(said)?;
             engine.start(&mark, id).await.map_err(said)?;
         }
         let ping = engine.execute(&mark, ids[1], "ping -c 1 db").await.map_err(said)?;
@@ -146,7 +165,8 @@ async fn names_on_a_single_engine() -> CheckResult {
     Ok(())
 }
 
-/// Runs all container checks but pausing. They run in sequence, because they compare the shared swarm's lists.
+/// Runs all container checks but pausing. They run in sequence, because they compare the shared swarm's
+/// lists.
 #[tokio::test]
 async fn a_swarm_keeps_the_contract_of_containers() {
     let verdict = async {
@@ -188,11 +208,17 @@ async fn swarm_is_created_and_resized() {
             }
             let made = led(&registry, &bay).await?;
             let seen = registry.connect(&bay, &made).map_err(said)?.look().await.map_err(said)?;
-            let listed = docker(&["ps", "--quiet", "--filter", &format!("label=jeroboam.cluster={}", bay.id)]).lines().count();
+            let listed =
+                docker(&["ps", "--quiet", "--filter", &format!("label=jeroboam.cluster={}", bay.id)])
+                    .lines()
+                    .count();
             if (made.phase, seen.nodes.iter().filter(|node| node.ready).count(), listed)
                 != (Phase::Ready, 1 + workers as usize, 1 + workers as usize)
             {
-                return Err(format!("{workers} workers were asked for; Docker lists {listed} machines, the swarm {:?}", seen.nodes));
+                return Err(format!(
+                    "{workers} workers were asked for; Docker lists {listed} machines, the swarm {:?}",
+                    seen.nodes
+                ));
             }
         }
         Ok(())

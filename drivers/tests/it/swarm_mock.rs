@@ -24,9 +24,15 @@ struct Harness {
 
 impl Harness {
     async fn new() -> Self {
-        let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await.unwrap();
+        let backend =
+            Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default())
+                .await
+                .unwrap();
         let coe = "swarm-mode".to_owned();
-        Self { backend, desired: DesiredCluster { id: Uuid::from_u128(7).into(), coe, ..DesiredCluster::default() } }
+        Self {
+            backend,
+            desired: DesiredCluster { id: Uuid::from_u128(7).into(), coe, ..DesiredCluster::default() },
+        }
     }
 
     fn engine(&self) -> Arc<dyn Engine> {
@@ -48,13 +54,21 @@ impl Harness {
     }
 
     fn updates(&self) -> usize {
-        self.backend.look(|_, journal| journal.calls().iter().filter(|call| call.verb == "service.update").count())
+        self.backend
+            .look(|_, journal| journal.calls().iter().filter(|call| call.verb == "service.update").count())
     }
 }
 
 async fn holds<F: Future<Output = CheckResult>>(part: impl FnOnce(Fixture) -> F) {
     let rig = Harness::new().await;
-    part(Fixture { engine: rig.engine(), image: "busybox".to_owned(), cluster: rig.desired.id, seed: 1 << 40 }).await.unwrap();
+    part(Fixture {
+        engine: rig.engine(),
+        image: "busybox".to_owned(),
+        cluster: rig.desired.id,
+        seed: 1 << 40,
+    })
+    .await
+    .unwrap();
     rig.backend.look(|world, _| assert_eq!(world.swarm.services(), [""; 0], "something is left"));
 }
 
@@ -66,7 +80,8 @@ async fn a_swarm_describes_itself() {
 containers!(holds);
 
 fn container() -> DesiredContainer {
-    let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
+    let spec =
+        ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
     DesiredContainer { id: ContainerId::new(Uuid::from_u128(8)), spec, ..DesiredContainer::default() }
 }
 
@@ -109,9 +124,13 @@ async fn version_conflict_is_retried() {
     let mark = rig.mark(3, 2);
     let starts = futures::future::join_all((0..4).map(|_| engine.start(&mark, desired.id))).await;
     assert!(starts.into_iter().all(|seen| seen.is_ok_and(|seen| seen.status == ContainerStatus::Running)));
-    let made = rig
-        .backend
-        .look(|_, journal| journal.calls().iter().filter(|call| call.verb == "service.update" && call.outcome == Outcome::Changed).count());
+    let made = rig.backend.look(|_, journal| {
+        journal
+            .calls()
+            .iter()
+            .filter(|call| call.verb == "service.update" && call.outcome == Outcome::Changed)
+            .count()
+    });
     assert_eq!(made, 1, "of several that have read the same version one changes it");
 }
 
@@ -123,9 +142,13 @@ async fn volumes_are_removed_from_nodes_and_named_ones_refused() {
     desired.spec.volumes = vec![Volume { mount_path: "/data".to_owned(), ..Volume::default() }];
     engine.create(&rig.mark(3, 1), &desired).await.unwrap();
     // What the engine of a machine does with a task that comes there, and goes.
-    let labels = json!({"jeroboam.cluster": rig.desired.id.to_string(), "jeroboam.container": desired.id.to_string()});
+    let labels =
+        json!({"jeroboam.cluster": rig.desired.id.to_string(), "jeroboam.container": desired.id.to_string()});
     let mount = json!({"Type": "volume", "Source": "v", "VolumeOptions": {"Labels": labels}});
-    assert_eq!(rig.backend.happen("POST /containers/create?name=task", &json!({"HostConfig": {"Mounts": [mount]}})), 201);
+    assert_eq!(
+        rig.backend.happen("POST /containers/create?name=task", &json!({"HostConfig": {"Mounts": [mount]}})),
+        201
+    );
     assert_eq!(rig.backend.happen("DELETE /containers/task", &json!(null)), 204);
     engine.remove(&rig.mark(3, 2), desired.id).await.unwrap();
     assert_eq!(rig.backend.happen("GET /volumes/v", &json!(null)), 404);

@@ -1,4 +1,5 @@
-//! Creates, adopts and revokes trusts on a real Keystone (`cargo xtask keystone up`), and checks that they depend on their trustor.
+//! Creates, adopts and revokes trusts on a real Keystone (`cargo xtask keystone up`), and checks that they
+//! depend on their trustor.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,7 +9,9 @@ use drivers_core::{
 };
 use http::Method;
 use model::command::DelegatedTrust;
-use openstack_client::{Credentials, DomainRef, Error, Granted, HttpTransport, Limits, Scope, Secret, Session, Target, User};
+use openstack_client::{
+    Credentials, DomainRef, Error, Granted, HttpTransport, Limits, Scope, Secret, Session, Target, User,
+};
 use serde_json::{Value, json};
 
 /// Where Keystone is, and its administrator.
@@ -43,7 +46,11 @@ impl Cloud {
 
     async fn make(&self, kind: &str, mut spec: Value) -> String {
         spec["name"] = json!(format!("{}-{}", spec["name"].as_str().unwrap(), self.word));
-        let answer = self.admin.call(Target::KEYSTONE, Method::POST, &format!("/{kind}s"), Some(&json!({ kind: spec }))).await.unwrap();
+        let answer = self
+            .admin
+            .call(Target::KEYSTONE, Method::POST, &format!("/{kind}s"), Some(&json!({ kind: spec })))
+            .await
+            .unwrap();
         let made: Value = serde_json::from_slice(&answer.body).unwrap();
         made[kind]["id"].as_str().unwrap().to_owned()
     }
@@ -78,7 +85,9 @@ impl Cloud {
 
     /// Requests a token as a node with this trust would.
     async fn entrusted(&self, delegated: &DelegatedTrust, password: &str) -> Result<Arc<Granted>, Error> {
-        self.session(&delegated.trustee_user_id, password, Scope::Trust(delegated.trust_id.clone())).granted().await
+        self.session(&delegated.trustee_user_id, password, Scope::Trust(delegated.trust_id.clone()))
+            .granted()
+            .await
     }
 }
 
@@ -93,9 +102,16 @@ async fn trust_ends_with_its_trustor_and_another_user_renews_it() {
 
     let token = cloud.session(&alice, "pw", Scope::Project(project.clone())).granted().await.unwrap();
     let delegated = trusts.delegate("cluster-0", "one", token.secret.expose(), None).await.unwrap();
-    assert_eq!(trusts.delegate("cluster-0", "one", token.secret.expose(), None).await.unwrap(), delegated, "the next owner adopts it");
+    assert_eq!(
+        trusts.delegate("cluster-0", "one", token.secret.expose(), None).await.unwrap(),
+        delegated,
+        "the next owner adopts it"
+    );
     let known = cloud.entrusted(&delegated, "one").await.unwrap();
-    assert_eq!((known.token.user.id.as_str(), known.token.project.as_ref().unwrap().id.as_str()), (alice.as_str(), project.as_str()));
+    assert_eq!(
+        (known.token.user.id.as_str(), known.token.project.as_ref().unwrap().id.as_str()),
+        (alice.as_str(), project.as_str())
+    );
     assert!(known.token.roles.iter().all(|role| role.name != "admin"));
 
     cloud.admin.call(Target::KEYSTONE, Method::DELETE, &format!("/users/{alice}"), None).await.unwrap();
@@ -112,7 +128,10 @@ async fn trust_ends_with_its_trustor_and_another_user_renews_it() {
     for trustee in ["cluster-0", "cluster-1", "cluster-1"] {
         trusts.revoke(trustee).await.unwrap();
     }
-    let trust = session.ask(Target::KEYSTONE, Method::GET, &format!("/OS-TRUST/trusts/{}", delegated.trust_id), None, &[]).await.unwrap();
+    let trust = session
+        .ask(Target::KEYSTONE, Method::GET, &format!("/OS-TRUST/trusts/{}", delegated.trust_id), None, &[])
+        .await
+        .unwrap();
     assert_eq!(trust.status.as_u16(), 404, "it goes with its trustee");
 }
 
@@ -127,12 +146,20 @@ async fn a_trust_of_the_drivers_user_outlives_its_requester_and_gives_no_more_ri
     };
     let service = log_in("service", "member", &project).await;
     let alice = log_in("alice", "member", &project).await;
-    let delegate =
-        async |trustee, requester: &Granted| trusts.delegate(trustee, "one", requester.secret.expose(), Some(&service.secret)).await;
+    let delegate = async |trustee, requester: &Granted| {
+        trusts.delegate(trustee, "one", requester.secret.expose(), Some(&service.secret)).await
+    };
     let delegated = delegate("cluster-0", &alice).await.unwrap();
-    cloud.admin.call(Target::KEYSTONE, Method::DELETE, &format!("/users/{}", alice.token.user.id), None).await.unwrap();
+    cloud
+        .admin
+        .call(Target::KEYSTONE, Method::DELETE, &format!("/users/{}", alice.token.user.id), None)
+        .await
+        .unwrap();
     let known = cloud.entrusted(&delegated, "one").await.unwrap();
-    assert_eq!((&known.token.user.id, &known.token.project.as_ref().unwrap().id), (&delegated.trustee_user_id, &project));
+    assert_eq!(
+        (&known.token.user.id, &known.token.project.as_ref().unwrap().id),
+        (&delegated.trustee_user_id, &project)
+    );
 
     let reader = log_in("reader", "reader", &project).await;
     let stranger = log_in("stranger", "member", &elsewhere).await;

@@ -22,7 +22,10 @@ fn engine(address: &str) -> DockerEngine {
 }
 
 fn hint(cluster: u128, container: u128) -> Hint {
-    Hint { cluster: Uuid::from_u128(cluster).into(), about: About::Container(Uuid::from_u128(container).into()) }
+    Hint {
+        cluster: Uuid::from_u128(cluster).into(),
+        about: About::Container(Uuid::from_u128(container).into()),
+    }
 }
 
 type Hints = BoxStream<'static, Result<Hint, Error>>;
@@ -46,7 +49,10 @@ fn make(backend: &Backend, hint: Hint) {
 
 #[tokio::test]
 async fn one_stream_carries_only_container_events_of_all_clusters() {
-    let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await.unwrap();
+    let backend =
+        Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default())
+            .await
+            .unwrap();
     let engine = engine(&backend.endpoint());
     assert_eq!(engine.watch().unwrap().endpoint, backend.endpoint());
     let mut hints = engine.watch().unwrap().hints;
@@ -81,16 +87,30 @@ async fn broken_stream_is_reported_and_reconnects() {
             while !head.ends_with(b"\r\n\r\n") {
                 head.push(stream.read_u8().await.unwrap());
             }
-            let labels = json!({"jeroboam.cluster": told.cluster.to_string(), "jeroboam.container": container(told)});
-            let event = json!({"Type": "container", "Action": "die", "Actor": {"ID": "a", "Attributes": labels}, "time": 1});
+            let labels =
+                json!({"jeroboam.cluster": told.cluster.to_string(), "jeroboam.container": container(told)});
+            let event = json!({
+                "Type": "container",
+                "Action": "die",
+                "Actor": {"ID": "a", "Attributes": labels},
+                "time": 1,
+            });
             let line = format!("{event}\n");
-            let answer = format!("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n{:x}\r\n{line}\r\n", line.len());
+            let answer = format!(
+                "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n{:x}\r\n{line}\r\n",
+                line.len()
+            );
             stream.write_all(answer.as_bytes()).await.unwrap();
             String::from_utf8(head).unwrap()
         };
         let (first, head) = tokio::join!(next(&mut hints), answers);
         assert_eq!(first, Some(Ok(told)));
-        assert!(head.starts_with("GET ") && head.contains("/events?filters=") && head.contains("jeroboam.cluster"), "{head}");
+        assert!(
+            head.starts_with("GET ")
+                && head.contains("/events?filters=")
+                && head.contains("jeroboam.cluster"),
+            "{head}"
+        );
         assert!(!head.to_lowercase().contains("jeroboam-epoch"), "{head}");
         assert!(!matches!(next(&mut hints).await, Some(Ok(_))), "the connection is gone");
     }
@@ -99,6 +119,9 @@ async fn broken_stream_is_reported_and_reconnects() {
 #[tokio::test]
 async fn event_stream_reports_an_unreachable_engine() {
     for address in ["unix:///nonexistent/docker.sock", "tcp://127.0.0.1:1"] {
-        assert!(matches!(next(&mut engine(address).watch().unwrap().hints).await, Some(Err(Error::Broken(_)))), "{address}");
+        assert!(
+            matches!(next(&mut engine(address).watch().unwrap().hints).await, Some(Err(Error::Broken(_)))),
+            "{address}"
+        );
     }
 }

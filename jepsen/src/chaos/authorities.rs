@@ -1,11 +1,11 @@
 //! Rotates a bay's CAs and kills its owner in each phase.
 //!
-//! The members run the test build, which kills itself exactly at a phase boundary. A client continuously fetches the CA certificate and has
-//! a CSR signed. The old CA must be used until the rotation succeeds, and the new one afterwards. OpenSSL verifies which CA signed, as an
-//! engine that trusts only one of them would.
+//! The members run the test build, which kills itself exactly at a phase boundary. A client continuously
+//! fetches the CA certificate and has a CSR signed. The old CA must be used until the rotation succeeds, and
+//! the new one afterwards. OpenSSL verifies which CA signed, as an engine that trusts only one of them would.
 //!
-//! Not covered: delivering the new CAs to an engine. `cargo xtask boot` tests that for stack machines, and the conductor's tests cover the
-//! certificate that an owner presents to such an engine.
+//! Not covered: delivering the new CAs to an engine. `cargo xtask boot` tests that for stack machines, and
+//! the conductor's tests cover the certificate that an owner presents to such an engine.
 
 use std::{
     path::{Path, PathBuf},
@@ -99,13 +99,18 @@ struct PhaseResult {
 
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
-    let options = Options { binary: super::find_binary(plan.faulty.as_deref(), "jeroboam-faulty")?, ..options.clone() };
+    let options =
+        Options { binary: super::find_binary(plan.faulty.as_deref(), "jeroboam-faulty")?, ..options.clone() };
     let lease = format!("{}ms", LEASE.as_millis());
     let tuning = [("conductor.lease", lease.as_str()), ("conductor.margin", "500ms")];
     let slow = Script { look: Duration::from_millis(300), ..Script::default() };
-    let (mut harness, _backend) = Harness::with_backend(&options, "authorities", 3, &tuning, (slow, Journal::default())).await?;
+    let (mut harness, _backend) =
+        Harness::with_backend(&options, "authorities", 3, &tuning, (slow, Journal::default())).await?;
     let model = harness.create_template("authorities").await?;
-    let request = cluster::create(json!({"name": "rotated", "cluster_template_id": model, "node_count": 1}), harness.rng.key());
+    let request = cluster::create(
+        json!({"name": "rotated", "cluster_template_id": model, "node_count": 1}),
+        harness.rng.key(),
+    );
     let bay = harness.api_client.create(&request).await?;
     cluster::wait_until_idle(harness.api_client.roster(), &bay, SETTLE_LIMIT).await?;
     let client = Client::new(&harness, &bay).await?;
@@ -156,7 +161,8 @@ async fn rotate(
     } else {
         harness.cluster.tell(&victim, &["fault", "clear"]).await?;
     }
-    let shown = cluster::wait_until_idle(harness.api_client.roster(), bay, SETTLE_LIMIT).await?.unwrap_or_default();
+    let shown =
+        cluster::wait_until_idle(harness.api_client.roster(), bay, SETTLE_LIMIT).await?.unwrap_or_default();
     if cluster::text(&shown, "status") != "UPDATE_COMPLETE" {
         summary.finding(format!("{point}: the rotation failed: {shown}"));
     }
@@ -186,7 +192,12 @@ impl Client {
             api_client: harness.api_client.with_retry_limit(RETRY_LIMIT),
             status: Request::get(format!("/v1/clusters/{bay}")),
             show: Request::get(format!("/v1/certificates/{bay}")),
-            sign: signing_request(&harness.directory.join("client.key"), bay, &["-subj", "/O=system:masters/CN=admin"]).await?,
+            sign: signing_request(
+                &harness.directory.join("client.key"),
+                bay,
+                &["-subj", "/O=system:masters/CN=admin"],
+            )
+            .await?,
         })
     }
 
@@ -213,17 +224,36 @@ impl Client {
     }
 }
 
-/// Writes a new private key, and builds the request that has a bay's CA sign it. `names` are OpenSSL's options for the subject.
+/// Writes a new private key, and builds the request that has a bay's CA sign it. `names` are OpenSSL's
+/// options for the subject.
 pub(super) async fn signing_request(key: &Path, bay: &str, names: &[&str]) -> Result<Request, Error> {
     let key = key.display().to_string();
-    let command = ["req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-keyout", &key];
+    let command = [
+        "req",
+        "-new",
+        "-newkey",
+        "ec",
+        "-pkeyopt",
+        "ec_paramgen_curve:prime256v1",
+        "-nodes",
+        "-keyout",
+        &key,
+    ];
     let csr = run_program(Path::new("openssl"), &[&command[..], names].concat(), COMMAND).await?;
     // Signing stores nothing, so a retry cannot duplicate anything.
-    Ok(Request { method: Method::POST, body: Some(json!({"cluster_uuid": bay, "csr": csr})), ..Request::get("/v1/certificates") })
+    Ok(Request {
+        method: Method::POST,
+        body: Some(json!({"cluster_uuid": bay, "csr": csr})),
+        ..Request::get("/v1/certificates")
+    })
 }
 
 /// Determines the signing CA (true for the new one) and any violation.
-async fn judge(directory: &Path, served: &Served, (old, new): (&str, &str)) -> Result<(Option<bool>, Option<String>), Error> {
+async fn judge(
+    directory: &Path,
+    served: &Served,
+    (old, new): (&str, &str),
+) -> Result<(Option<bool>, Option<String>), Error> {
     let by_old = has_signed(directory, old, &served.signed).await?;
     let by_new = has_signed(directory, new, &served.signed).await?;
     if by_old == by_new {
@@ -238,7 +268,9 @@ async fn has_signed(directory: &Path, authority: &str, certificate: &str) -> Res
     let put = |name: &str, text: &str| files::write(&directory.join(name), text);
     let authority = put("authority.pem", authority)?;
     let certificate = put("certificate.pem", certificate)?;
-    Ok(run_program(Path::new("openssl"), &["verify", "-CAfile", &authority, &certificate], COMMAND).await.is_ok())
+    Ok(run_program(Path::new("openssl"), &["verify", "-CAfile", &authority, &certificate], COMMAND)
+        .await
+        .is_ok())
 }
 
 /// Returns the violated guarantee, if any.
@@ -266,12 +298,19 @@ mod tests {
         let busy = "UPDATE_IN_PROGRESS";
         let done = "UPDATE_COMPLETE";
         let kept = |before: &str, shown: &str, by_new: bool, after: &str| {
-            let served = Served { before: before.to_owned(), shown: shown.to_owned(), signed: String::new(), after: after.to_owned() };
+            let served = Served {
+                before: before.to_owned(),
+                shown: shown.to_owned(),
+                signed: String::new(),
+                after: after.to_owned(),
+            };
             broken(&served, by_new, ("old", "new")).is_none()
         };
         assert!(kept(busy, "old", false, busy) && kept(done, "new", true, done));
         // The rotation finished between the two status reads.
-        assert!(kept(busy, "old", false, done) && kept(busy, "old", true, done) && kept(busy, "new", true, done));
+        assert!(
+            kept(busy, "old", false, done) && kept(busy, "old", true, done) && kept(busy, "new", true, done)
+        );
         assert!(!kept(busy, "new", true, busy) && !kept(busy, "old", true, busy), "too early");
         assert!(!kept(done, "old", false, done) && !kept(done, "new", false, done), "too late");
         assert!(!kept(busy, "new", false, done) && !kept(busy, "other", false, busy));

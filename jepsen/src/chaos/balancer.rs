@@ -1,7 +1,8 @@
 //! Runs clients without retries or idempotency keys behind the load balancer while members are killed.
 //!
-//! Each request is sent once and must get the response of a healthy server. At the end, every object must exist exactly once. The balancer
-//! uses the shipped configuration, so this is the guarantee that an unmodified 2015 client gets.
+//! Each request is sent once and must get the response of a healthy server. At the end, every object must
+//! exist exactly once. The balancer uses the shipped configuration, so this is the guarantee that an
+//! unmodified 2015 client gets.
 
 use std::{
     sync::{Arc, Mutex},
@@ -80,7 +81,10 @@ async fn client(front: Endpoint, number: usize, seen: Shared, stop: Stop) {
         let name = format!("client-{number}-{count}");
         let mut request = baymodel::create(&name, count, String::new());
         request.key = None;
-        if let Some(uuid) = once(&front, &request, 201, &seen).await.and_then(|body| Some(body.get("uuid")?.as_str()?.to_owned())) {
+        if let Some(uuid) = once(&front, &request, 201, &seen)
+            .await
+            .and_then(|body| Some(body.get("uuid")?.as_str()?.to_owned()))
+        {
             lock(&seen).created.push(name);
             if once(&front, &baymodel::read(&uuid), 200, &seen).await.is_some() {
                 lock(&seen).reads += 1;
@@ -118,7 +122,13 @@ async fn kill(harness: &mut Harness, plan: Plan) -> Result<u64, Error> {
     Ok(plan.kills)
 }
 
-async fn judge(harness: &mut Harness, seen: &Shared, kills: u64, plan: Plan, summary: &mut Summary) -> Result<(), Error> {
+async fn judge(
+    harness: &mut Harness,
+    seen: &Shared,
+    kills: u64,
+    plan: Plan,
+    summary: &mut Summary,
+) -> Result<(), Error> {
     let lists = harness.lists().await?;
     let seen = lock(seen);
     let there = lists.values().next().into_iter().flatten().counts_by(|listed| listed.name.as_str());
@@ -135,9 +145,21 @@ async fn judge(harness: &mut Harness, seen: &Shared, kills: u64, plan: Plan, sum
     let created = seen.created.len();
     let coverage = Coverage::default().with("members killed", kills, plan.kills);
     summary.coverage("balancer", coverage.with("creates acknowledged", created as u64, plan.kills * 100));
-    let title = "Clients without retries or idempotency keys, behind the load balancer, while members are killed";
-    let mut table = Table::new(title, &["kills", "created", "read back", "failed", "lost", "duplicated", "longest request ms"]);
-    table.values(&[&kills, &created, &seen.reads, &seen.failed.len(), &lost, &twice, &seen.longest.as_millis()]);
+    let title =
+        "Clients without retries or idempotency keys, behind the load balancer, while members are killed";
+    let mut table = Table::new(
+        title,
+        &["kills", "created", "read back", "failed", "lost", "duplicated", "longest request ms"],
+    );
+    table.values(&[
+        &kills,
+        &created,
+        &seen.reads,
+        &seen.failed.len(),
+        &lost,
+        &twice,
+        &seen.longest.as_millis(),
+    ]);
     summary.table(table);
     Ok(())
 }

@@ -1,12 +1,14 @@
 //! Counts the backend calls per idle bay and minute, and checks that only one member makes them.
 //!
-//! Bays of every kind are created on three members, against scripted backends that respond immediately. Once polling has backed off to its
-//! default maximum interval, calls are counted per bay for some minutes.
+//! Bays of every kind are created on three members, against scripted backends that respond immediately. Once
+//! polling has backed off to its default maximum interval, calls are counted per bay for some minutes.
 //!
-//! Each call carries its member and epoch. A different member may call only in a higher epoch, which is an owner change. Two callers in one
-//! epoch, or a former owner that calls after its successor, are violations even for reads.
+//! Each call carries its member and epoch. A different member may call only in a higher epoch, which is an
+//! owner change. Two callers in one epoch, or a former owner that calls after its successor, are violations
+//! even for reads.
 //!
-//! Watches (one per Kubernetes bay, one event stream per Docker Engine) name neither bay nor member, and are counted separately.
+//! Watches (one per Kubernetes bay, one event stream per Docker Engine) name neither bay nor member, and are
+//! counted separately.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -54,7 +56,8 @@ static KINDS: [Kind; 5] = [
     Kind { backend: "Docker and Heat", driver: "heat", coe: "swarm", healed: true },
 ];
 
-/// The time until polls are a minute apart: intervals of 10, 20 and 40 s, each with up to 20 % jitter, plus the time to create the bays.
+/// The time until polls are a minute apart: intervals of 10, 20 and 40 s, each with up to 20 % jitter, plus
+/// the time to create the bays.
 const SETTLES: Duration = Duration::from_secs(120);
 /// Time limit for all bays to complete.
 const SETTLE_LIMIT: Duration = Duration::from_secs(180);
@@ -66,9 +69,11 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let attached = Backend::start(Clock::start(), rng, Script::default(), Journal::default()).await?;
     let directory = options.directory.join("attached");
     let settings = attached.member_settings(&directory)?;
-    let [kubeconfigs, servers] = ["drivers.attach.kubeconfigs", "drivers.marathon.servers"].map(|key| (key, settings[key].as_str()));
+    let [kubeconfigs, servers] =
+        ["drivers.attach.kubeconfigs", "drivers.marathon.servers"].map(|key| (key, settings[key].as_str()));
     let tuning = [("api.default_quota", "1000000"), kubeconfigs, servers];
-    let (mut harness, backend) = Harness::with_cloud(options, "calls", 3, &tuning, (Script::default(), Journal::default())).await?;
+    let (mut harness, backend) =
+        Harness::with_cloud(options, "calls", 3, &tuning, (Script::default(), Journal::default())).await?;
     let mut kinds = Vec::new();
     for kind in &KINDS {
         kinds.push((kind, create(&mut harness, kind, plan.bays).await?));
@@ -89,13 +94,21 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
 async fn create(harness: &mut Harness, kind: &Kind, bays: usize) -> Result<BTreeSet<String>, Error> {
     let labels = if kind.healed { json!({"auto_healing_enabled": "true"}) } else { json!({}) };
     let body = json!({
-        "name": format!("{}-{}", kind.driver, kind.coe), "image_id": "none", "keypair_id": "chaos", "coe": kind.coe, "driver": kind.driver,
-        "external_network_id": "public", "labels": labels,
+        "name": format!("{}-{}", kind.driver, kind.coe),
+        "image_id": "none",
+        "keypair_id": "chaos",
+        "coe": kind.coe,
+        "driver": kind.driver,
+        "external_network_id": "public",
+        "labels": labels,
     });
     let request = cluster::template(body, harness.rng.key());
     let model = harness.api_client.create(&request).await?;
     let prefix = format!("{}-{}-", kind.driver, kind.coe);
-    Ok(hang::create_all(&harness.api_client, &mut harness.rng, &model, &prefix, bays).await?.into_iter().collect())
+    Ok(hang::create_all(&harness.api_client, &mut harness.rng, &model, &prefix, bays)
+        .await?
+        .into_iter()
+        .collect())
 }
 
 /// The calls counted while all bays were idle.
@@ -112,8 +125,10 @@ async fn window(backends: &[&Backend], minutes: u64) -> Window {
     let progress = Progress::new("calls", minutes + 2);
     progress.at(0, "waiting for the poll interval to reach its maximum");
     sleep(SETTLES).await;
-    let began: Vec<_> =
-        backends.iter().map(|backend| (backend.now(), backend.look(|_, journal| journal.without_cluster().clone()))).collect();
+    let began: Vec<_> = backends
+        .iter()
+        .map(|backend| (backend.now(), backend.look(|_, journal| journal.without_cluster().clone())))
+        .collect();
     for minute in 0..minutes {
         progress.at(minute + 2, "counting calls");
         sleep(Duration::from_secs(60)).await;
@@ -162,7 +177,10 @@ fn changes(calls: &[Call]) -> Result<u64, String> {
 /// Reports the counts and checks that each bay had one caller at a time.
 fn judge(kinds: &[(&Kind, BTreeSet<String>)], window: &Window, minutes: u64, summary: &mut Summary) {
     let title = format!("backend calls for idle bays over {minutes} min");
-    let mut table = Table::new(&title, &["backend", "driver", "coe", "bays", "calls per bay per minute", "calls", "owner changes"]);
+    let mut table = Table::new(
+        &title,
+        &["backend", "driver", "coe", "bays", "calls per bay per minute", "calls", "owner changes"],
+    );
     let mut least = u64::MAX;
     let mut members = BTreeSet::new();
     for (kind, bays) in kinds {
@@ -181,18 +199,25 @@ fn judge(kinds: &[(&Kind, BTreeSet<String>)], window: &Window, minutes: u64, sum
             }
         }
         let rate = |count: u64| format!("{:.2}", number(count) / number(minutes) / number(bays.len()));
-        let which: Vec<String> = asked.iter().map(|(verb, count)| format!("{verb} {}", rate(*count))).collect();
+        let which: Vec<String> =
+            asked.iter().map(|(verb, count)| format!("{verb} {}", rate(*count))).collect();
         let names = [kind.backend, kind.driver, kind.coe].map(str::to_owned);
-        let figures = [bays.len().to_string(), rate(asked.values().sum()), which.join(", "), moved.to_string()];
+        let figures =
+            [bays.len().to_string(), rate(asked.values().sum()), which.join(", "), moved.to_string()];
         table.row(&[names.as_slice(), figures.as_slice()].concat());
     }
     summary.table(table);
-    let mut table = Table::new("watch and event stream requests, for all bays together", &["request", "per minute"]);
+    let mut table =
+        Table::new("watch and event stream requests, for all bays together", &["request", "per minute"]);
     for (verb, count) in &window.others {
         table.row(&[(*verb).to_owned(), format!("{:.2}", number(*count) / number(minutes))]);
     }
     summary.table(table);
-    let coverage = Coverage::default().with("fewest calls for one bay", least, 1).with("calling members", members.len() as u64, 3);
+    let coverage = Coverage::default().with("fewest calls for one bay", least, 1).with(
+        "calling members",
+        members.len() as u64,
+        3,
+    );
     summary.coverage("calls", coverage);
 }
 
@@ -209,7 +234,12 @@ mod tests {
     fn calls(by: &[(u64, u64)]) -> Vec<Call> {
         let call = |&(member, epoch): &(u64, u64)| {
             let call = synthetic::call(0, "", epoch, epoch, Outcome::Nothing);
-            Call { caller: call.caller.clone().map(|caller| Caller { member, ..caller }), verb: "info", changes: false, ..call }
+            Call {
+                caller: call.caller.clone().map(|caller| Caller { member, ..caller }),
+                verb: "info",
+                changes: false,
+                ..call
+            }
         };
         by.iter().map(call).collect()
     }
@@ -217,7 +247,10 @@ mod tests {
     #[test]
     fn another_member_calls_only_after_a_change_of_owner() {
         let changes = |by: &[(u64, u64)]| changes(&calls(by)).ok();
-        assert_eq!([changes(&[]), changes(&[(1, 5), (1, 5)]), changes(&[(1, 5), (2, 9), (2, 9)])], [Some(0), Some(0), Some(1)]);
+        assert_eq!(
+            [changes(&[]), changes(&[(1, 5), (1, 5)]), changes(&[(1, 5), (2, 9), (2, 9)])],
+            [Some(0), Some(0), Some(1)]
+        );
         assert_eq!(changes(&[(1, 5), (2, 5)]), None, "concurrent callers");
         assert_eq!(changes(&[(1, 5), (2, 9), (1, 5)]), None, "one that has a successor");
     }
@@ -226,7 +259,10 @@ mod tests {
     fn calls_are_shown_by_minute_and_bay_and_two_members_at_one_bay_do_not_pass() {
         let judged = |second: u64| {
             let by = [("a", [(1, 5), (second, 5)]), ("b", [(2, 6), (2, 6)]), ("c", [(3, 7), (3, 7)])];
-            let window = Window { calls: by.iter().map(|(bay, by)| ((*bay).to_owned(), calls(by))).collect(), ..Window::default() };
+            let window = Window {
+                calls: by.iter().map(|(bay, by)| ((*bay).to_owned(), calls(by))).collect(),
+                ..Window::default()
+            };
             let mut summary = Summary::default();
             judge(&[(&KINDS[0], window.calls.keys().cloned().collect())], &window, 2, &mut summary);
             (summary.verdict(), summary.to_string().contains("info 1.00"))

@@ -1,9 +1,11 @@
-//! Changes owners continuously, by kills, pauses, drains and rebalancing, while bays and containers are created and deleted.
+//! Changes owners continuously, by kills, pauses, drains and rebalancing, while bays and containers are
+//! created and deleted.
 //!
-//! The scripted backend is slow, sometimes applies a call only after its caller was replaced, sometimes fails, and sometimes drops the
-//! response. The campaign runs once without fencing, like Docker, and once with it. The final state must match the acknowledgements, and
-//! the journal must show no duplicate, no resurrected resource and, with fencing, no effect of a stale call. A run with too few stale calls
-//! is inconclusive.
+//! The scripted backend is slow, sometimes applies a call only after its caller was replaced, sometimes
+//! fails, and sometimes drops the response. The campaign runs once without fencing, like Docker, and once
+//! with it. The final state must match the acknowledgements, and the journal must show no duplicate, no
+//! resurrected resource and, with fencing, no effect of a stale call. A run with too few stale calls is
+//! inconclusive.
 
 use std::{
     sync::{Arc, Mutex},
@@ -44,7 +46,8 @@ pub struct Plan {
     pub short: bool,
 }
 
-/// Time limit for one action, including retries. Faults keep coming, and each costs a lease, a margin and the wait for calls in flight.
+/// Time limit for one action, including retries. Faults keep coming, and each costs a lease, a margin and the
+/// wait for calls in flight.
 const RETRY_LIMIT: Duration = Duration::from_secs(240);
 /// Time limit for one attempt at an action.
 const ATTEMPT: Duration = Duration::from_secs(20);
@@ -54,7 +57,8 @@ const SETTLE_LIMIT: Duration = Duration::from_secs(120);
 const DRAINED: Duration = Duration::from_secs(60);
 /// One fault in this many is a rebalance, which moves bays between healthy members.
 const EVEN: u64 = 4;
-/// At least one rebalance is required per this many owner changes. Each other fault causes about twenty changes.
+/// At least one rebalance is required per this many owner changes. Each other fault causes about twenty
+/// changes.
 const MOST_CHANGES: u64 = 200;
 /// Stale calls occur by chance, so a run may be extended to this multiple of its planned owner changes.
 const LONGEST: u64 = 5;
@@ -76,7 +80,8 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
 
 async fn part(options: &Options, name: &str, plan: Plan, fence: bool) -> Result<Summary, Error> {
     let script = (Script { fence, ..Script::default() }, Journal::default());
-    let (mut harness, backend) = Harness::with_backend(options, name, 3, &[("api.default_quota", "1000000")], script).await?;
+    let (mut harness, backend) =
+        Harness::with_backend(options, name, 3, &[("api.default_quota", "1000000")], script).await?;
     let mut work = Work::begin(&harness, &backend, &plan).await?;
     backend.play(Script::troubled(fence));
     let mut counts = Counts::default();
@@ -87,11 +92,18 @@ async fn part(options: &Options, name: &str, plan: Plan, fence: bool) -> Result<
     let mut summary = Summary::default();
     let report = work.judge(&mut harness, &backend, &mut summary).await?;
     if report.stale_attempted < plan.stale {
-        summary.note(format!("{name}: only {} stale calls were attempted, too few to test fencing", report.stale_attempted));
+        summary.note(format!(
+            "{name}: only {} stale calls were attempted, too few to test fencing",
+            report.stale_attempted
+        ));
     }
     summary.table(counts.table(name));
     if options.targets && counts.late > 0 {
-        summary.missed(format!("{name}: {} drains did not finish within {} s", counts.late, DRAINED.as_secs()));
+        summary.missed(format!(
+            "{name}: {} drains did not finish within {} s",
+            counts.late,
+            DRAINED.as_secs()
+        ));
     }
     let owners = backend.look(|_, journal| journal.changes_of_owner());
     summary.coverage(
@@ -128,7 +140,14 @@ impl Counts {
     fn table(self, name: &str) -> Table {
         let mut table = Table::new(
             &format!("{name}: injected faults"),
-            &["kill -9", "SIGSTOP beyond the lease", "drain and undrain", "rebalance", "unfinished drains", "longest drain, s"],
+            &[
+                "kill -9",
+                "SIGSTOP beyond the lease",
+                "drain and undrain",
+                "rebalance",
+                "unfinished drains",
+                "longest drain, s",
+            ],
         );
         table.values(&[
             &self.kills,
@@ -169,11 +188,15 @@ async fn sample(statuses: Arc<Mutex<Statuses>>, roster: Roster, stop: Stop) {
         if let Some(member) = roster.at(turn)
             && let Ok(bays) = bay::list(&member).await
         {
-            lock(&statuses).see(bays.served, bays.all.iter().map(|bay| (bay.uuid.as_str(), bay.status.as_str())));
+            lock(&statuses)
+                .see(bays.served, bays.all.iter().map(|bay| (bay.uuid.as_str(), bay.status.as_str())));
             let updating = lock(&statuses).updating();
             for bay in updating {
                 if let Ok(operations) = rest::operation::of_bay(&member, &bay).await {
-                    lock(&statuses).see_updates(&bay, operations.into_iter().filter(|one| one.updates()).map(|one| one.id));
+                    lock(&statuses).see_updates(
+                        &bay,
+                        operations.into_iter().filter(|one| one.updates()).map(|one| one.id),
+                    );
                 }
             }
         }
@@ -195,7 +218,9 @@ impl Work {
         let model = harness.api_client.create(&baymodel::create("churn", 0, rng.key())).await?;
         let mut kept = Vec::new();
         for number in 0..plan.bays {
-            kept.push(harness.api_client.create(&bay::create(&format!("kept-{number}"), &model, rng.key())).await?);
+            kept.push(
+                harness.api_client.create(&bay::create(&format!("kept-{number}"), &model, rng.key())).await?,
+            );
         }
         outside::networks_exist(backend, plan.bays, SETTLE_LIMIT).await?;
         let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);
@@ -204,7 +229,8 @@ impl Work {
         bays.run(&mut load, plan.clients, &rng);
         let mut containers = Vec::new();
         for bay in kept {
-            let clients = Containers::new(api_client.clone(), Arc::clone(&harness.recorder), &bay, "scripted:1");
+            let clients =
+                Containers::new(api_client.clone(), Arc::clone(&harness.recorder), &bay, "scripted:1");
             clients.run(&mut load, 1, &rng.fork(&bay));
             containers.push((bay, clients));
         }
@@ -216,7 +242,8 @@ impl Work {
         std::mem::take(&mut self.load).stop().await;
     }
 
-    /// Waits for open operations to end, then checks the API's lists and the backend's journal against the responses to the clients.
+    /// Waits for open operations to end, then checks the API's lists and the backend's journal against the
+    /// responses to the clients.
     pub(super) async fn judge(
         &mut self,
         harness: &mut Harness,
@@ -224,7 +251,9 @@ impl Work {
         summary: &mut Summary,
     ) -> Result<effects::Report, Error> {
         harness.cluster.settled(SETTLE_LIMIT).await?;
-        let wrong = Wait::every_ms(500, SETTLE_LIMIT).last(async || self.wrong(harness, backend).await, Vec::is_empty).await?;
+        let wrong = Wait::every_ms(500, SETTLE_LIMIT)
+            .last(async || self.wrong(harness, backend).await, Vec::is_empty)
+            .await?;
         let statuses = self.seen.stop().await;
         harness.final_checks(summary).await?;
         summary.findings(&wrong, &[]);
@@ -232,8 +261,12 @@ impl Work {
         let count = |outcome| operations.iter().filter(|one| one.outcome == outcome).count() as u64;
         let accepted = count(Outcome::Ok) + self.bays.expected_states().len() as u64;
         let unknown = count(Outcome::Unknown) + self.bays.unknown();
-        let refusals: Vec<Finding> =
-            self.bays.refusals().into_iter().chain(self.containers.iter().flat_map(|(_, one)| one.refusals())).collect();
+        let refusals: Vec<Finding> = self
+            .bays
+            .refusals()
+            .into_iter()
+            .chain(self.containers.iter().flat_map(|(_, one)| one.refusals()))
+            .collect();
         let report = outside::judge(backend, &harness.directory, summary)?;
         if unknown > 0 {
             summary.finding(format!("{unknown} requests had no outcome within {} s", RETRY_LIMIT.as_secs()));
@@ -245,9 +278,17 @@ impl Work {
         let mut table = Table::new(&title, &["invariant", "checked", "violations"]);
         let mut row = |words: &str, looked: u64, broken: u64| table.values(&[&words, &looked, &broken]);
         let orphans = wrong.iter().filter(|one| one.invariant.contains("orphan")).count() as u64;
-        row("I4 accepted requests end as acknowledged", accepted, (wrong.len() + refusals.len()) as u64 - orphans + unknown);
+        row(
+            "I4 accepted requests end as acknowledged",
+            accepted,
+            (wrong.len() + refusals.len()) as u64 - orphans + unknown,
+        );
         row("I5 no resource is created twice", report.effective, report.doubled);
-        row("I6 stale epochs have no effect (only counted without fencing)", report.stale_attempted, report.stale_effective);
+        row(
+            "I6 stale epochs have no effect (only counted without fencing)",
+            report.stale_attempted,
+            report.stale_effective,
+        );
         row("I7 no orphans", report.effective, orphans);
         row("I8 no status goes backwards", statuses.seen(), statuses.findings().len() as u64);
         row("I9 deleted resources stay deleted", report.effective, report.resurrected);
@@ -268,7 +309,8 @@ impl Work {
         let mut last = 0;
         let mut since = Instant::now();
         loop {
-            let (owners, stale) = backend.look(|_, journal| (journal.changes_of_owner(), journal.stale_changes()));
+            let (owners, stale) =
+                backend.look(|_, journal| (journal.changes_of_owner(), journal.stale_changes()));
             if owners >= plan.changes && (stale >= plan.stale || owners >= plan.changes * LONGEST) {
                 return Ok(());
             }
@@ -291,7 +333,8 @@ impl Work {
 
     /// Returns the number of bays and containers that clients used.
     pub(super) fn objects(&self) -> u64 {
-        (self.bays.expected_states().len() + self.containers.iter().map(|(_, clients)| clients.expected_states().len()).sum::<usize>())
+        (self.bays.expected_states().len()
+            + self.containers.iter().map(|(_, clients)| clients.expected_states().len()).sum::<usize>())
             as u64
     }
 
@@ -307,9 +350,11 @@ impl Work {
     }
 }
 
-/// Injects a rebalance if one is due, otherwise a kill, a pause longer than the lease, or a drain and undrain.
+/// Injects a rebalance if one is due, otherwise a kill, a pause longer than the lease, or a drain and
+/// undrain.
 async fn one_fault(options: &Options, harness: &mut Harness, counts: &mut Counts) -> Result<(), Error> {
-    // The second fault is a rebalance, so that a short run has one and the first fault's imbalance gets corrected.
+    // The second fault is a rebalance, so that a short run has one and the first fault's imbalance gets
+    // corrected.
     if counts.all() % EVEN == 1 {
         counts.rebalances += 1;
         return harness.cluster.rebalance().await;
@@ -326,7 +371,9 @@ async fn one_fault(options: &Options, harness: &mut Harness, counts: &mut Counts
         45..75 => {
             counts.pauses += 1;
             let asleep = options.lease() + Duration::from_millis(harness.rng.between(1000, 5000));
-            Fault::Pause(asleep).run(&mut harness.cluster, &victim, &harness.recorder, Duration::ZERO).await?;
+            Fault::Pause(asleep)
+                .run(&mut harness.cluster, &victim, &harness.recorder, Duration::ZERO)
+                .await?;
         }
         _ => {
             counts.drains += 1;

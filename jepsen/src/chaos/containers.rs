@@ -1,7 +1,7 @@
 //! Runs real containers while their bay's owner is killed at random moments.
 //!
-//! Docker's listing is sampled throughout (never two containers for one object) and compared with the API at the end: no container may be
-//! orphaned, stuck, or in a state other than the acknowledged one.
+//! Docker's listing is sampled throughout (never two containers for one object) and compared with the API at
+//! the end: no container may be orphaned, stuck, or in a state other than the acknowledged one.
 
 use std::{
     collections::BTreeMap,
@@ -51,14 +51,17 @@ pub struct Plan {
 const BAY: Duration = Duration::from_secs(60);
 /// Time limit for all operations to finish after the last kill.
 const SETTLE_LIMIT: Duration = Duration::from_secs(60);
-/// Time limit for one action, including retries. Faults keep coming, and each costs a lease, a margin and the wait for calls in flight.
+/// Time limit for one action, including retries. Faults keep coming, and each costs a lease, a margin and the
+/// wait for calls in flight.
 const RETRY_LIMIT: Duration = Duration::from_secs(180);
 /// Time limit for the next acknowledged action of any client.
 const PROGRESS: Duration = Duration::from_secs(120);
 /// This many kills hit each kind of action at least once, however short it is.
 const ENOUGH: u64 = 50;
-/// The action that each kill waits for, in rotation. Kills at random moments alone can miss all short actions.
-const AIMS: [Option<Verb>; 8] = [None, Some(Verb::Create), None, Some(Verb::Start), None, Some(Verb::Stop), None, Some(Verb::Delete)];
+/// The action that each kill waits for, in rotation. Kills at random moments alone can miss all short
+/// actions.
+const AIMS: [Option<Verb>; 8] =
+    [None, Some(Verb::Create), None, Some(Verb::Start), None, Some(Verb::Stop), None, Some(Verb::Delete)];
 /// Time limit for one attempt at an action.
 const ATTEMPT: Duration = Duration::from_secs(20);
 
@@ -110,7 +113,12 @@ pub(super) async fn make_bay(harness: &mut Harness) -> Result<String, Error> {
     Ok(bay)
 }
 
-async fn kill_owners(options: &Options, harness: &mut Harness, bay: &str, plan: Plan) -> Result<Summary, Error> {
+async fn kill_owners(
+    options: &Options,
+    harness: &mut Harness,
+    bay: &str,
+    plan: Plan,
+) -> Result<Summary, Error> {
     let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);
     let containers = Containers::new(api_client, harness.recorder.clone(), bay, &options.image);
     let sampler = Sampler::default();
@@ -144,10 +152,31 @@ async fn kill_owners(options: &Options, harness: &mut Harness, bay: &str, plan: 
     }
     let done = |verb| operations.iter().filter(|one| one.f == verb && one.outcome == Outcome::Ok).count();
     let kept = containers.expected_states().values().filter(|fate| **fate != ExpectedState::Gone).count();
-    let [created, started, stopped, deleted] = [Verb::Create, Verb::Start, Verb::Stop, Verb::Delete].map(done);
-    let columns = ["kills", "created", "started", "stopped", "deleted", "kept", "duplicates", "wrong final state", "unknown"];
+    let [created, started, stopped, deleted] =
+        [Verb::Create, Verb::Start, Verb::Stop, Verb::Delete].map(done);
+    let columns = [
+        "kills",
+        "created",
+        "started",
+        "stopped",
+        "deleted",
+        "kept",
+        "duplicates",
+        "wrong final state",
+        "unknown",
+    ];
     let mut table = Table::new("containers under kill -9 of the bay's owner", &columns);
-    table.values(&[&moments.len(), &created, &started, &stopped, &deleted, &kept, &twice.len(), &end.len(), &unknown]);
+    table.values(&[
+        &moments.len(),
+        &created,
+        &started,
+        &stopped,
+        &deleted,
+        &kept,
+        &twice.len(),
+        &end.len(),
+        &unknown,
+    ]);
     summary.table(table);
     let struck = |verb| {
         let of_verb: Vec<_> = operations.iter().filter(|one| one.f == verb).cloned().collect();
@@ -170,11 +199,14 @@ async fn kill_owners(options: &Options, harness: &mut Harness, bay: &str, plan: 
     Ok(summary)
 }
 
-/// Kills the owner at a random moment and restarts it, within its lease half of the time and after the takeover otherwise. The next kill
-/// waits for progress; otherwise members that never complete anything would pass.
+/// Kills the owner at a random moment and restarts it, within its lease half of the time and after the
+/// takeover otherwise. The next kill waits for progress; otherwise members that never complete anything would
+/// pass.
 async fn kill(harness: &mut Harness, containers: &Containers, aim: Option<Verb>) -> Result<u64, Error> {
     let before = containers.done();
-    Wait::every_ms(20, PROGRESS).until("an action after the last kill", async || Ok(containers.done() > before)).await?;
+    Wait::every_ms(20, PROGRESS)
+        .until("an action after the last kill", async || Ok(containers.done() > before))
+        .await?;
     sleep(Duration::from_millis(harness.rng.between(0, 1500))).await;
     let victim = Target::Owner.find(&harness.cluster, &mut harness.rng).await?;
     if let Some(verb) = aim {
@@ -203,10 +235,15 @@ async fn rest(harness: &Harness, bay: &str, containers: &Containers) -> Result<V
 }
 
 /// Checks that each container is in the state that its last acknowledged action implies.
-pub(super) fn check_acknowledged(expected_states: &BTreeMap<String, ExpectedState>, wanted: &[Wanted]) -> Vec<Finding> {
+pub(super) fn check_acknowledged(
+    expected_states: &BTreeMap<String, ExpectedState>,
+    wanted: &[Wanted],
+) -> Vec<Finding> {
     let status = |uuid: &str| wanted.iter().find(|one| one.uuid == uuid).map(|one| one.status.as_str());
     let broken = expected_states.iter().filter(|(uuid, fate)| !fate.allows(status(uuid)));
-    let words = |uuid, fate| format!("the client's last acknowledgement implies {fate:?}, but the API reports {:?}", status(uuid));
+    let words = |uuid, fate| {
+        format!("the client's last acknowledgement implies {fate:?}, but the API reports {:?}", status(uuid))
+    };
     broken.map(|(uuid, fate)| Finding::about("as acknowledged", uuid, words(uuid.as_str(), fate))).collect()
 }
 

@@ -14,7 +14,8 @@ use crate::{
 impl Harness {
     /// Starts `rate` creates per second.
     pub(super) fn start_creates(&self, client: &ApiClient, prefix: &str, rate: u64) -> (Creates, Load) {
-        let creates = Creates::new(client.clone(), self.recorder.clone()).with_backpressure(self.backpressure);
+        let creates =
+            Creates::new(client.clone(), self.recorder.clone()).with_backpressure(self.backpressure);
         let mut load = Load::default();
         creates.run(&mut load, prefix, rate, self.rng.fork("creates"));
         (creates, load)
@@ -32,14 +33,24 @@ impl Harness {
     }
 
     /// Checks that every create was acknowledged and exists exactly once.
-    pub(super) async fn check_creates(&self, summary: &mut Summary) -> Result<(Vec<Operation>, sets::Report), Error> {
+    pub(super) async fn check_creates(
+        &self,
+        summary: &mut Summary,
+    ) -> Result<(Vec<Operation>, sets::Report), Error> {
         let events = self.recorder.finish()?;
         let operations = operation::pair(&events);
         let report = sets::check(&operations, &self.lists().await?);
         summary.findings(&report.findings, &events);
         if report.failed() > 0 {
-            let first = events.iter().find_map(|event| Some(format!("line {}: {}", event.index, event.line.error.as_ref()?)));
-            summary.finding(format!("{} requests failed in {}: {}", report.failed(), self.directory.display(), first.unwrap_or_default()));
+            let first = events
+                .iter()
+                .find_map(|event| Some(format!("line {}: {}", event.index, event.line.error.as_ref()?)));
+            summary.finding(format!(
+                "{} requests failed in {}: {}",
+                report.failed(),
+                self.directory.display(),
+                first.unwrap_or_default()
+            ));
         }
         Ok((operations, report))
     }

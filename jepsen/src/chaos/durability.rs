@@ -1,7 +1,8 @@
 //! Kills all members at once, right after a log purge and a snapshot. No acknowledged write may be lost.
 //!
-//! With kill -9 alone the page cache survives. That finds a purge beyond the flushed state, an incomplete snapshot or a gap in the log, but
-//! *not* a missing fsync. With `--power-loss` the members' disk also discards all unflushed writes.
+//! With kill -9 alone the page cache survives. That finds a purge beyond the flushed state, an incomplete
+//! snapshot or a gap in the log, but *not* a missing fsync. With `--power-loss` the members' disk also
+//! discards all unflushed writes.
 
 use std::time::Duration;
 
@@ -56,7 +57,10 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let name = if plan.power_loss { "power-loss" } else { "durability" };
     let directory = options.directory.join(format!("{name}-disk"));
     let disk = if plan.power_loss { Some(Disk::create(&directory, DISK, &[]).await?) } else { None };
-    let settings = Settings { data: disk.as_ref().map(|disk| disk.path().to_owned()), ..options.members(name, 3, &SHORT_LOG) };
+    let settings = Settings {
+        data: disk.as_ref().map(|disk| disk.path().to_owned()),
+        ..options.members(name, 3, &SHORT_LOG)
+    };
     let mut harness = Harness::start(Clock::start(), options, name, settings).await?;
     let api_client = harness.api_client.with_retry_limit(Duration::from_secs(90));
     let (creates, load) = harness.start_creates(&api_client, "durable", plan.rate);
@@ -69,7 +73,9 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     }
     sleep(Duration::from_secs(1)).await;
     // If they do not come, the coverage says so.
-    Wait::every_ms(50, Duration::from_secs(30)).holds(async || Ok(creates.acknowledged() >= WRITES_PER_ROUND * plan.rounds)).await?;
+    Wait::every_ms(50, Duration::from_secs(30))
+        .holds(async || Ok(creates.acknowledged() >= WRITES_PER_ROUND * plan.rounds))
+        .await?;
     load.stop().await;
     let summary = judge(&mut harness, &rounds, plan).await?;
     harness.cluster.stop().await?;
@@ -94,7 +100,10 @@ async fn round(harness: &mut Harness, disk: Option<&Disk>) -> Result<Round, Erro
     sleep(Duration::from_millis(harness.rng.between(0, 30))).await;
     let clock = harness.recorder.clock();
     let seen = clock.now();
-    harness.recorder.nemesis(Verb::Break, if disk.is_some() { "power loss of all members" } else { "kill -9 of all members" });
+    harness.recorder.nemesis(
+        Verb::Break,
+        if disk.is_some() { "power loss of all members" } else { "kill -9 of all members" },
+    );
     for member in harness.cluster.members() {
         member.program.send_kill()?;
     }
@@ -124,7 +133,9 @@ async fn round(harness: &mut Harness, disk: Option<&Disk>) -> Result<Round, Erro
 /// Returns the highest purged index and snapshot index of any member.
 async fn marks(harness: &Harness) -> (u64, u64) {
     let statuses = harness.cluster.statuses().await;
-    statuses.iter().fold((0, 0), |(purged, snapshot), one| (purged.max(one.purged), snapshot.max(one.snapshot)))
+    statuses
+        .iter()
+        .fold((0, 0), |(purged, snapshot), one| (purged.max(one.purged), snapshot.max(one.snapshot)))
 }
 
 async fn judge(harness: &mut Harness, rounds: &[Round], plan: Plan) -> Result<Summary, Error> {
@@ -133,16 +144,42 @@ async fn judge(harness: &mut Harness, rounds: &[Round], plan: Plan) -> Result<Su
     let (_, report) = harness.check_creates(&mut summary).await?;
     let purges = rounds.iter().filter(|one| one.purged > 0).count() as u64;
     let coverage = Coverage::default().with("full outages right after a purge", purges, plan.rounds);
-    summary.coverage("durability", coverage.with("writes acknowledged", report.acknowledged as u64, WRITES_PER_ROUND * plan.rounds));
-    let worst = |pick: fn(&Round) -> u64| format!("{:.1}", millis(rounds.iter().map(pick).max().unwrap_or(0)));
+    summary.coverage(
+        "durability",
+        coverage.with("writes acknowledged", report.acknowledged as u64, WRITES_PER_ROUND * plan.rounds),
+    );
+    let worst =
+        |pick: fn(&Round) -> u64| format!("{:.1}", millis(rounds.iter().map(pick).max().unwrap_or(0)));
     let mut table = Table::new(
-        if plan.power_loss { "power loss of all members right after a purge" } else { "kill -9 of all members right after a purge" },
-        &["rounds", "snapshots seen", "signal spread ms", "worst recovery ms", "acknowledged", "lost", "duplicated", "failed"],
+        if plan.power_loss {
+            "power loss of all members right after a purge"
+        } else {
+            "kill -9 of all members right after a purge"
+        },
+        &[
+            "rounds",
+            "snapshots seen",
+            "signal spread ms",
+            "worst recovery ms",
+            "acknowledged",
+            "lost",
+            "duplicated",
+            "failed",
+        ],
     );
     let snapshots = rounds.iter().filter(|one| one.snapshot).count();
     let spread = worst(|one| one.struck_after);
     let recovery = worst(|one| one.back_after);
-    table.values(&[&rounds.len(), &snapshots, &spread, &recovery, &report.acknowledged, &report.lost, &report.twice, &report.failed()]);
+    table.values(&[
+        &rounds.len(),
+        &snapshots,
+        &spread,
+        &recovery,
+        &report.acknowledged,
+        &report.lost,
+        &report.twice,
+        &report.failed(),
+    ]);
     summary.table(table);
     Ok(summary)
 }

@@ -1,7 +1,8 @@
 //! Repeatedly injects a fault into one member under a constant write load through all members.
 //!
-//! Each of the five kinds of fault gets its own Raft group, and the load continues across its runs. Reported per kind: the longest time
-//! without an acknowledgement, the time until bays have a new owner, and the writes that were lost, duplicated or failed despite retries.
+//! Each of the five kinds of fault gets its own Raft group, and the load continues across its runs. Reported
+//! per kind: the longest time without an acknowledgement, the time until bays have a new owner, and the
+//! writes that were lost, duplicated or failed despite retries.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -148,7 +149,8 @@ impl Campaign<'_> {
 
     async fn shoot_all(&mut self, table: &mut Table) -> Result<Summary, Error> {
         let progress = Progress::new(self.kind.name, self.plan.runs);
-        let (creates, load) = self.harness.start_creates(&self.harness.api_client, self.kind.name, self.plan.rate);
+        let (creates, load) =
+            self.harness.start_creates(&self.harness.api_client, self.kind.name, self.plan.rate);
         let mut trials = Vec::new();
         for number in 0..self.plan.runs {
             progress.at(number, &format!("{} on the {}", self.kind.fault, self.kind.target));
@@ -157,11 +159,16 @@ impl Campaign<'_> {
         let wanted = creates.acknowledged() + WRITES_AFTER_HEAL;
         sleep(self.plan.calm).await;
         // If they do not come, the coverage says so.
-        Wait::every_ms(50, Duration::from_secs(30)).holds(async || Ok(creates.acknowledged() >= wanted)).await?;
+        Wait::every_ms(50, Duration::from_secs(30))
+            .holds(async || Ok(creates.acknowledged() >= wanted))
+            .await?;
         let well = load.stop().await;
         let mut summary = self.judge(&trials, table).await?;
         if !well || creates.skipped() > 0 {
-            summary.coverage("harness", Coverage::default().with("load generator kept its schedule", 0, creates.skipped().max(1)));
+            summary.coverage(
+                "harness",
+                Coverage::default().with("load generator kept its schedule", 0, creates.skipped().max(1)),
+            );
         }
         Ok(summary)
     }
@@ -175,8 +182,10 @@ impl Campaign<'_> {
         let owned = harness.cluster.owned_by(number).await;
         creates.until_busy().await;
         let at = self.kind.fault.install(&mut harness.cluster, &victim, &harness.recorder)?;
-        let (owned_again, ()) =
-            tokio::join!(owned_again(harness, owned, at), sleep(self.kind.fault.lasts().max(Duration::from_millis(2500))));
+        let (owned_again, ()) = tokio::join!(
+            owned_again(harness, owned, at),
+            sleep(self.kind.fault.lasts().max(Duration::from_millis(2500)))
+        );
         let healing = harness.recorder.clock().now();
         self.kind.fault.heal(&mut harness.cluster, &victim, &harness.recorder).await?;
         sleep(Duration::from_millis(500)).await;
@@ -191,8 +200,10 @@ impl Campaign<'_> {
         self.harness.final_checks(&mut summary).await?;
         let (operations, report) = self.harness.check_creates(&mut summary).await?;
         let moments = outage::acknowledged(&operations);
-        let gaps: Vec<u64> = trials.iter().map(|one| outage::longest(&moments, one.at, one.healing)).collect();
-        let at_restart = trials.iter().map(|one| outage::longest(&moments, one.healing, one.healed)).max().unwrap_or(0);
+        let gaps: Vec<u64> =
+            trials.iter().map(|one| outage::longest(&moments, one.at, one.healing)).collect();
+        let at_restart =
+            trials.iter().map(|one| outage::longest(&moments, one.healing, one.healed)).max().unwrap_or(0);
         self.goals(&gaps, &mut summary);
         summary.coverage(self.kind.name, self.coverage(trials, &operations));
         let cell = |value: u64| format!("{:.0}", millis(value));
@@ -203,7 +214,19 @@ impl Campaign<'_> {
         let owner = trials.iter().filter_map(|one| one.owned_again).max().map_or("-".to_owned(), cell);
         let name = self.kind.name;
         let sets::Report { acknowledged, lost, twice, .. } = &report;
-        table.values(&[&name, &trials.len(), &terms, &median, &worst, &restart, &owner, acknowledged, lost, twice, &report.failed()]);
+        table.values(&[
+            &name,
+            &trials.len(),
+            &terms,
+            &median,
+            &worst,
+            &restart,
+            &owner,
+            acknowledged,
+            lost,
+            twice,
+            &report.failed(),
+        ]);
         Ok(summary)
     }
 
@@ -229,7 +252,11 @@ impl Campaign<'_> {
             .with("new terms", count(&|one| one.new_term), terms)
             .with("faults that hit requests in flight", busy, self.plan.runs.div_ceil(2))
             .with("faults with writes acknowledged meanwhile", alive, self.plan.runs)
-            .with("writes acknowledged after the last heal", outage::count(&moments, last, u64::MAX), WRITES_AFTER_HEAL);
+            .with(
+                "writes acknowledged after the last heal",
+                outage::count(&moments, last, u64::MAX),
+                WRITES_AFTER_HEAL,
+            );
         if self.kind.target == Target::Owner {
             let moved = count(&|one| one.owned_again.is_some());
             coverage = coverage.with("bays with a new owner", moved, self.plan.runs);
@@ -253,11 +280,14 @@ async fn highest_term(harness: &Harness) -> u64 {
     harness.cluster.statuses().await.iter().map(|one| one.term).max().unwrap_or(0)
 }
 
-/// Waits until everything the victim owned has a later epoch. `None` when it owned nothing or it took too long.
+/// Waits until everything the victim owned has a later epoch. `None` when it owned nothing or it took too
+/// long.
 async fn owned_again(harness: &Harness, owned: BTreeMap<String, u64>, at: u64) -> Option<u64> {
     let all_moved = async || {
         let now = harness.cluster.ownership().await;
-        Ok(owned.iter().all(|(cluster, epoch)| now.iter().any(|one| one.cluster == *cluster && one.epoch > *epoch)))
+        Ok(owned
+            .iter()
+            .all(|(cluster, epoch)| now.iter().any(|one| one.cluster == *cluster && one.epoch > *epoch)))
     };
     let moved = !owned.is_empty() && Wait::every_ms(50, OWNERLESS).holds(all_moved).await.ok()?;
     moved.then(|| harness.recorder.clock().now().saturating_sub(at))

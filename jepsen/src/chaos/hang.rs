@@ -1,11 +1,12 @@
 //! Checks that backend calls that hang for some bays do not slow down the others.
 //!
-//! The same wave of creates runs repeatedly, either with a healthy backend or with calls hanging for one bay in twenty. The measure is the
-//! completion rate of the other nineteen, so the same share of every wave is counted.
+//! The same wave of creates runs repeatedly, either with a healthy backend or with calls hanging for one bay
+//! in twenty. The measure is the completion rate of the other nineteen, so the same share of every wave is
+//! counted.
 //!
-//! Timing on a shared machine drifts, so waves run in rounds of four (baseline, hanging, hanging, baseline) and each hanging wave is
-//! compared with the adjacent baseline. Rounds continue until the mean ratio is clearly above or below the target. If the round limit comes
-//! first, the result is inconclusive.
+//! Timing on a shared machine drifts, so waves run in rounds of four (baseline, hanging, hanging, baseline)
+//! and each hanging wave is compared with the adjacent baseline. Rounds continue until the mean ratio is
+//! clearly above or below the target. If the round limit comes first, the result is inconclusive.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -52,10 +53,20 @@ const WAVE: Duration = Duration::from_secs(300);
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let script = (script(0), Journal::of_changes());
-    let (mut harness, backend) = Harness::with_backend(options, "hang", 3, &[("api.default_quota", "1000000")], script).await?;
+    let (mut harness, backend) =
+        Harness::with_backend(options, "hang", 3, &[("api.default_quota", "1000000")], script).await?;
     let model = harness.create_template("hang").await?;
-    let title = format!("{} bays; backend calls for {HANGING} % of them hang for {} s", plan.bays, SILENCE.as_secs());
-    let columns = ["round", "baseline bays/s", "hanging bays", "unaffected bays/s", "ratio", "CPU ms per bay: baseline", "hanging"];
+    let title =
+        format!("{} bays; backend calls for {HANGING} % of them hang for {} s", plan.bays, SILENCE.as_secs());
+    let columns = [
+        "round",
+        "baseline bays/s",
+        "hanging bays",
+        "unaffected bays/s",
+        "ratio",
+        "CPU ms per bay: baseline",
+        "hanging",
+    ];
     let mut table = Table::new(&title, &columns);
     let progress = Progress::new("hang", plan.rounds);
     // The first wave hits cold members and would skew the comparison.
@@ -67,7 +78,10 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
         let mut waves = Vec::new();
         for (place, hanging) in [0, HANGING, HANGING, 0].into_iter().enumerate() {
             progress.at(round, if hanging == 0 { "baseline wave" } else { "wave with hanging calls" });
-            waves.push(wave(&mut harness, &backend, (&model, hanging), &format!("w{round}-{place}-"), plan.bays).await?);
+            waves.push(
+                wave(&mut harness, &backend, (&model, hanging), &format!("w{round}-{place}-"), plan.bays)
+                    .await?,
+            );
         }
         if let [first, second, third, fourth] = waves.as_slice() {
             for (calm, silent) in [(first, second), (fourth, third)] {
@@ -76,7 +90,15 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
                 let [baseline, unaffected] = [calm.rate, silent.rate].map(|rate| format!("{rate:.1}"));
                 let [calm_cpu, silent_cpu] = [calm.cpu_ms, silent.cpu_ms].map(|time| format!("{time:.2}"));
                 let ratio = format!("{:.0} %", 100.0 * silent.rate / calm.rate);
-                table.values(&[&(round + 1), &baseline, &silent.hanging, &unaffected, &ratio, &calm_cpu, &silent_cpu]);
+                table.values(&[
+                    &(round + 1),
+                    &baseline,
+                    &silent.hanging,
+                    &unaffected,
+                    &ratio,
+                    &calm_cpu,
+                    &silent_cpu,
+                ]);
             }
         }
         if round + 1 >= ROUNDS && shares.decided() {
@@ -85,13 +107,17 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     }
     let mut summary = Summary::default();
     summary.table(table);
-    let words = format!("unaffected bays: {} of the baseline rate, target {:.0} %", shares.words(), SHARE * 100.0);
+    let words =
+        format!("unaffected bays: {} of the baseline rate, target {:.0} %", shares.words(), SHARE * 100.0);
     summary.note(&words);
     if options.targets && shares.decided() && shares.mean() < SHARE {
         summary.missed(words);
     }
     let known = u64::from(!options.targets || shares.decided());
-    summary.coverage("hang", Coverage::default().with("bays with hanging calls", hung, 2).with("conclusive ratio", known, 1));
+    summary.coverage(
+        "hang",
+        Coverage::default().with("bays with hanging calls", hung, 2).with("conclusive ratio", known, 1),
+    );
     harness.finish(Some(&backend), summary).await
 }
 
@@ -147,7 +173,13 @@ struct Wave {
     cpu_ms: f64,
 }
 
-async fn wave(harness: &mut Harness, backend: &Backend, (model, hanging): (&str, u64), prefix: &str, bays: usize) -> Result<Wave, Error> {
+async fn wave(
+    harness: &mut Harness,
+    backend: &Backend,
+    (model, hanging): (&str, u64),
+    prefix: &str,
+    bays: usize,
+) -> Result<Wave, Error> {
     backend.play(script(hanging));
     let before = harness.cluster.cpu()?;
     let started = Instant::now();
@@ -166,9 +198,19 @@ async fn wave(harness: &mut Harness, backend: &Backend, (model, hanging): (&str,
 }
 
 /// Waits until all these bays are complete.
-pub(super) async fn all_complete(harness: &Harness, backend: &Backend, bays: &BTreeSet<&String>) -> Result<(), Error> {
-    let done = Wait::every_ms(20, WAVE).last(async || Ok(complete(harness, backend, bays).await), |done| *done == bays.len()).await?;
-    if done == bays.len() { Ok(()) } else { Err(Error::late(format!("{} bays to reach CREATE_COMPLETE ({done} did)", bays.len()), WAVE)) }
+pub(super) async fn all_complete(
+    harness: &Harness,
+    backend: &Backend,
+    bays: &BTreeSet<&String>,
+) -> Result<(), Error> {
+    let done = Wait::every_ms(20, WAVE)
+        .last(async || Ok(complete(harness, backend, bays).await), |done| *done == bays.len())
+        .await?;
+    if done == bays.len() {
+        Ok(())
+    } else {
+        Err(Error::late(format!("{} bays to reach CREATE_COMPLETE ({done} did)", bays.len()), WAVE))
+    }
 }
 
 /// Counts the complete bays. Checks the backend first, because frequent lists would add load.
@@ -188,9 +230,11 @@ pub(super) async fn create_all(
     prefix: &str,
     bays: usize,
 ) -> Result<Vec<String>, Error> {
-    let requests: Vec<_> = (0..bays).map(|number| bay::create(&format!("{prefix}{number}"), model, rng.key())).collect();
+    let requests: Vec<_> =
+        (0..bays).map(|number| bay::create(&format!("{prefix}{number}"), model, rng.key())).collect();
     let api_client = api_client.with_retry_limit(RETRY_LIMIT);
-    let mut answers = stream::iter(requests.iter().rev()).map(|request| api_client.send(request)).buffer_unordered(CLIENTS);
+    let mut answers =
+        stream::iter(requests.iter().rev()).map(|request| api_client.send(request)).buffer_unordered(CLIENTS);
     let mut uuids = Vec::new();
     let mut other = None;
     while let Some(answer) = answers.next().await {
@@ -201,7 +245,10 @@ pub(super) async fn create_all(
     }
     match other {
         None => Ok(uuids),
-        Some(Answer::Unknown(why)) => Err(Error::late(format!("{bays} creates to be accepted ({} were; {why})", uuids.len()), RETRY_LIMIT)),
+        Some(Answer::Unknown(why)) => Err(Error::late(
+            format!("{bays} creates to be accepted ({} were; {why})", uuids.len()),
+            RETRY_LIMIT,
+        )),
         Some(answer) => Err(Error::Setup(format!("not all {bays} creates were accepted: {answer:?}"))),
     }
 }

@@ -96,7 +96,11 @@ impl ApiClient {
 impl Options {
     /// Describes `size` members in a directory called `name`. The keys of these options override `tuning`.
     pub fn members(&self, name: &str, size: usize, tuning: &[(&str, &str)]) -> Settings {
-        let tuning = tuning.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).chain(self.tuning.clone()).collect();
+        let tuning = tuning
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+            .chain(self.tuning.clone())
+            .collect();
         let binary = self.binary.clone();
         let directory = self.directory.join(name);
         let token = self.token.clone();
@@ -116,7 +120,12 @@ impl Options {
 }
 
 /// Starts a scripted backend and returns it with its clock.
-async fn scripted(options: &Options, name: &str, script: Script, journal: Journal) -> Result<(Clock, Backend), Error> {
+async fn scripted(
+    options: &Options,
+    name: &str,
+    script: Script,
+    journal: Journal,
+) -> Result<(Clock, Backend), Error> {
     let clock = Clock::start();
     let rng = RandomSource::seeded(options.seed).fork(name).fork("backend");
     Ok((clock, Backend::start(clock, rng, script, journal).await?))
@@ -124,11 +133,17 @@ async fn scripted(options: &Options, name: &str, script: Script, journal: Journa
 
 impl Harness {
     /// Starts `size` members in a directory called `name`.
-    pub async fn set(options: &Options, name: &str, size: usize, tuning: &[(&str, &str)]) -> Result<Self, Error> {
+    pub async fn set(
+        options: &Options,
+        name: &str,
+        size: usize,
+        tuning: &[(&str, &str)],
+    ) -> Result<Self, Error> {
         Self::start(Clock::start(), options, name, options.members(name, size, tuning)).await
     }
 
-    /// Like [`Self::set`], with a scripted backend instead of a Docker Engine. Backend and history share one clock.
+    /// Like [`Self::set`], with a scripted backend instead of a Docker Engine. Backend and history share one
+    /// clock.
     pub async fn with_backend(
         options: &Options,
         name: &str,
@@ -153,19 +168,35 @@ impl Harness {
     ) -> Result<(Self, Backend), Error> {
         let (clock, backend) = scripted(options, name, script, journal).await?;
         let settings = backend.member_settings(&options.directory.join(name))?;
-        let used = settings.iter().filter(|(key, _)| key.starts_with("drivers.docker.") || key.starts_with("drivers.heat."));
-        let tuning: Vec<_> = tuning.iter().copied().chain(used.map(|(key, value)| (key.as_str(), value.as_str()))).collect();
+        let used = settings
+            .iter()
+            .filter(|(key, _)| key.starts_with("drivers.docker.") || key.starts_with("drivers.heat."));
+        let tuning: Vec<_> =
+            tuning.iter().copied().chain(used.map(|(key, value)| (key.as_str(), value.as_str()))).collect();
         Ok((Self::start(clock, options, name, options.members(name, size, &tuning)).await?, backend))
     }
 
     /// Starts the members of [`Options::members`], which the caller may have changed.
-    pub async fn start(clock: Clock, options: &Options, name: &str, settings: Settings) -> Result<Self, Error> {
+    pub async fn start(
+        clock: Clock,
+        options: &Options,
+        name: &str,
+        settings: Settings,
+    ) -> Result<Self, Error> {
         let directory = settings.directory.clone();
         let cluster = Cluster::start(settings).await?;
         let recorder = Arc::new(Recorder::create(&directory, clock)?);
         let rng = RandomSource::seeded(options.seed).fork(name);
         let api_client = ApiClient::new(cluster.roster(), ATTEMPT, RETRY_LIMIT);
-        Ok(Self { cluster, recorder, rng, api_client, directory, templates: Vec::new(), backpressure: options.backpressure })
+        Ok(Self {
+            cluster,
+            recorder,
+            rng,
+            api_client,
+            directory,
+            templates: Vec::new(),
+            backpressure: options.backpressure,
+        })
     }
 
     /// Creates a template for the campaign's own use, and returns its uuid.
@@ -181,17 +212,21 @@ impl Harness {
 
     /// Starts the load balancer in front of the members, and waits until it serves.
     pub(super) async fn start_balancer(&mut self) -> Result<(Balancer, Endpoint), Error> {
-        let members: Vec<String> = self.cluster.members().iter().map(|member| member.address.clone()).collect();
+        let members: Vec<String> =
+            self.cluster.members().iter().map(|member| member.address.clone()).collect();
         let balancer = Balancer::start(&self.directory, &members)?;
         let front = Endpoint::new("haproxy", balancer.url(), self.cluster.token())?;
         let serves = async || Ok(front.ask(&Request::get("/v1/baymodels?limit=1"), ATTEMPT).await.is_ok());
         if !Wait::every_ms(100, Duration::from_secs(20)).holds(serves).await? {
-            return Err(Error::Setup("HAProxy was not ready within 20 s; check that it is installed".to_owned()));
+            return Err(Error::Setup(
+                "HAProxy was not ready within 20 s; check that it is installed".to_owned(),
+            ));
         }
         Ok((balancer, front))
     }
 
-    /// Chooses a killed member's downtime in milliseconds: within its lease half of the time, otherwise until after the takeover.
+    /// Chooses a killed member's downtime in milliseconds: within its lease half of the time, otherwise until
+    /// after the takeover.
     pub(super) fn downtime(&mut self, within_lease: Range<u64>, after_takeover: Range<u64>) -> Duration {
         let range = if self.rng.percent(50) { within_lease } else { after_takeover };
         Duration::from_millis(self.rng.between(range.start, range.end))
@@ -203,7 +238,11 @@ impl Harness {
     }
 
     /// Runs the final checks, also on the scripted backend's journal if there is one, and stops the members.
-    pub(super) async fn finish(mut self, backend: Option<&Backend>, mut summary: Summary) -> Result<Summary, Error> {
+    pub(super) async fn finish(
+        mut self,
+        backend: Option<&Backend>,
+        mut summary: Summary,
+    ) -> Result<Summary, Error> {
         self.final_checks(&mut summary).await?;
         if let Some(backend) = backend {
             super::outside::judge(backend, &self.directory, &mut summary)?;
@@ -213,11 +252,20 @@ impl Harness {
 
     /// Waits for the bay's owner and returns its member ID, or `None` if the bay does not exist.
     pub(super) async fn owner(&self, bay: &str) -> Option<u64> {
-        let owner = async || Ok(self.cluster.ownership().await.into_iter().find(|row| row.cluster == bay).map(|row| row.member));
+        let owner = async || {
+            Ok(self
+                .cluster
+                .ownership()
+                .await
+                .into_iter()
+                .find(|row| row.cluster == bay)
+                .map(|row| row.member))
+        };
         Wait::every_ms(50, UNOWNED).find("an owner", owner).await.ok()
     }
 
-    /// Kills the owner of a bay, and starts it again after its lease is over; whether the bay had another owner then.
+    /// Kills the owner of a bay, and starts it again after its lease is over; whether the bay had another
+    /// owner then.
     pub(super) async fn fail_over(&mut self, bay: &str) -> Result<bool, Error> {
         let before = self.owner(bay).await;
         let Some(victim) = before.and_then(|number| self.cluster.name_of(number)) else { return Ok(false) };
@@ -226,7 +274,8 @@ impl Harness {
         Ok(self.owner(bay).await != before)
     }
 
-    /// Checks that all members are alive and have converged on equal states, and that no response was a 5xx other than 503.
+    /// Checks that all members are alive and have converged on equal states, and that no response was a 5xx
+    /// other than 503.
     pub async fn final_checks(&mut self, summary: &mut Summary) -> Result<(), Error> {
         for complaint in self.cluster.complaints() {
             summary.finding(complaint);
@@ -247,21 +296,38 @@ impl Harness {
         let [attempts, unreachable, lost, unavailable, throttled] =
             [&tally.attempts, &tally.unreachable, &tally.lost, &tally.unavailable, &tally.throttled]
                 .map(|count| count.load(Ordering::Relaxed));
-        summary.note(format!("attempts {attempts}, no connection {unreachable}, response lost {lost}, 503 {unavailable}, 429 {throttled}"));
+        summary.note(format!(
+            "attempts {attempts}, no connection {unreachable}, response lost {lost}, 503 {unavailable}, 429 \
+             {throttled}"
+        ));
         Ok(())
     }
 
-    /// Compares the members' digests at one index. If they do not converge, the error has each member's last response.
+    /// Compares the members' digests at one index. If they do not converge, the error has each member's last
+    /// response.
     pub(super) async fn replicas(&self) -> Result<Vec<Finding>, Error> {
         let members = self.api_client.roster().all();
         let mut states = Vec::new();
         let compare = async || {
             let responses = futures::future::join_all(members.iter().map(admin::replica)).await;
-            let describe = |replica: &replicas::Replica| format!("{} is at {}", replica.member, replica.applied);
-            states = responses.iter().map(|response| response.as_ref().map_or_else(Error::to_string, describe)).collect();
-            Ok(responses.into_iter().collect::<Result<Vec<_>, _>>().ok().and_then(|all| replicas::check(&all)))
+            let describe =
+                |replica: &replicas::Replica| format!("{} is at {}", replica.member, replica.applied);
+            states = responses
+                .iter()
+                .map(|response| response.as_ref().map_or_else(Error::to_string, describe))
+                .collect();
+            Ok(responses
+                .into_iter()
+                .collect::<Result<Vec<_>, _>>()
+                .ok()
+                .and_then(|all| replicas::check(&all)))
         };
         let findings = Wait::every_ms(200, SETTLE_LIMIT).last(compare, Option::is_some).await?;
-        findings.ok_or_else(|| Error::late(format!("the members to converge on one log index ({})", states.join("; ")), SETTLE_LIMIT))
+        findings.ok_or_else(|| {
+            Error::late(
+                format!("the members to converge on one log index ({})", states.join("; ")),
+                SETTLE_LIMIT,
+            )
+        })
     }
 }

@@ -1,7 +1,8 @@
-//! Runs pods, services and replication controllers on a real Kubernetes while the bay's owner, a node and the API server fail.
+//! Runs pods, services and replication controllers on a real Kubernetes while the bay's owner, a node and the
+//! API server fail.
 //!
-//! At the end, the API server must hold exactly the objects that the members list and that were acknowledged to clients.
-//! `cargo xtask kubernetes` starts the server, and also stops the node and the API server.
+//! At the end, the API server must hold exactly the objects that the members list and that were acknowledged
+//! to clients. `cargo xtask kubernetes` starts the server, and also stops the node and the API server.
 
 use std::{
     collections::BTreeMap,
@@ -63,15 +64,23 @@ const COMPONENT: Duration = Duration::from_secs(600);
 /// Opens a kubeconfig with its certificates in the same directory, as the task runner writes them.
 fn open(kubeconfig: &Path) -> Result<User, Error> {
     let beside = |name: &str| files::read(&kubeconfig.with_file_name(name));
-    let server = files::read(kubeconfig)?.split("server: \"").nth(1).and_then(|rest| rest.split('"').next()).map(str::to_owned);
-    let server = server.ok_or_else(|| Error::Setup(format!("the kubeconfig {} has no server", kubeconfig.display())))?;
-    let unusable =
-        |error: reqwest::Error| Error::Setup(format!("failed to load the certificates next to {}: {error}", kubeconfig.display()));
+    let server = files::read(kubeconfig)?
+        .split("server: \"")
+        .nth(1)
+        .and_then(|rest| rest.split('"').next())
+        .map(str::to_owned);
+    let server = server
+        .ok_or_else(|| Error::Setup(format!("the kubeconfig {} has no server", kubeconfig.display())))?;
+    let unusable = |error: reqwest::Error| {
+        Error::Setup(format!("failed to load the certificates next to {}: {error}", kubeconfig.display()))
+    };
     let identity = beside("admin.crt")? + &beside("admin.key")?;
     let client = reqwest::Client::builder()
         .no_proxy()
         .timeout(ASKED)
-        .tls_certs_only(reqwest::Certificate::from_pem_bundle(beside("ca.crt")?.as_bytes()).map_err(unusable)?)
+        .tls_certs_only(
+            reqwest::Certificate::from_pem_bundle(beside("ca.crt")?.as_bytes()).map_err(unusable)?,
+        )
         .identity(reqwest::Identity::from_pem(identity.as_bytes()).map_err(unusable)?)
         .build()
         .map_err(unusable)?;
@@ -106,7 +115,8 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);
     let title = format!("a bay on a real Kubernetes, with {} kills of its owner in each phase", plan.kills);
     let table = Table::new(&title, &["phase", "accepted", "correct", "took, ms"]);
-    let mut run = Run { harness: &mut harness, server, api_client, bay: String::new(), plan, kills: 0, table };
+    let mut run =
+        Run { harness: &mut harness, server, api_client, bay: String::new(), plan, kills: 0, table };
     let mut summary = Summary::default();
     let outcome = run.phases(&mut summary).await;
     let kills = run.kills;
@@ -120,11 +130,20 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
 /// Builds the manifest of an object.
 fn manifest(collection: &str, name: &str, replicas: u64) -> Value {
     let labels = json!({"app": name});
-    let pod = json!({"terminationGracePeriodSeconds": 1, "containers": [{"name": "c", "image": "jeroboam-test:1"}]});
+    let pod = json!({
+        "terminationGracePeriodSeconds": 1,
+        "containers": [{"name": "c", "image": "jeroboam-test:1"}],
+    });
     let spec = match collection {
         "pods" => pod,
         "services" => json!({"ports": [{"port": PORT + replicas}], "selector": labels}),
-        _ => json!({"replicas": replicas, "selector": labels, "template": {"metadata": {"labels": labels}, "spec": pod}}),
+        _ => {
+            json!({
+                "replicas": replicas,
+                "selector": labels,
+                "template": {"metadata": {"labels": labels}, "spec": pod},
+            })
+        }
     };
     json!({"metadata": {"name": name, "labels": {"app": name, "size": replicas.to_string()}}, "spec": spec})
 }
@@ -141,17 +160,31 @@ impl Run<'_> {
     }
 
     async fn make_bay(&mut self) -> Result<(), Error> {
-        let body = json!({"name": "real", "image_id": "none", "keypair_id": "chaos", "coe": "kubernetes", "driver": "attach"});
+        let body = json!({
+            "name": "real",
+            "image_id": "none",
+            "keypair_id": "chaos",
+            "coe": "kubernetes",
+            "driver": "attach",
+        });
         let key = self.harness.rng.key();
         let model = self.api_client.create(&cluster::template(body, key)).await?;
         let body = json!({"name": "real", "cluster_template_id": model, "node_count": 3});
         let key = self.harness.rng.key();
         self.bay = self.api_client.create(&cluster::create(body, key)).await?;
-        self.until("the bay to be created", SETTLE_LIMIT, async |run| Ok(run.shown("status").await? == "CREATE_COMPLETE")).await
+        self.until("the bay to be created", SETTLE_LIMIT, async |run| {
+            Ok(run.shown("status").await? == "CREATE_COMPLETE")
+        })
+        .await
     }
 
     /// Polls a condition, retrying after errors.
-    async fn until(&self, what: &str, limit: Duration, holds: impl AsyncFn(&Self) -> Result<bool, Error>) -> Result<(), Error> {
+    async fn until(
+        &self,
+        what: &str,
+        limit: Duration,
+        holds: impl AsyncFn(&Self) -> Result<bool, Error>,
+    ) -> Result<(), Error> {
         Wait::every_ms(200, limit).until(what, async || Ok(holds(self).await.unwrap_or(false))).await
     }
 
@@ -171,19 +204,27 @@ impl Run<'_> {
         self.server.json(&format!("namespaces/jeroboam-{}/{path}", self.bay)).await
     }
 
-    /// Returns the API server's objects of a collection by name, with the number of ready pods for controllers.
+    /// Returns the API server's objects of a collection by name, with the number of ready pods for
+    /// controllers.
     async fn things(&self, collection: &str) -> Result<BTreeMap<String, u64>, Error> {
         let kind = if collection == "rcs" { "replicationcontrollers" } else { collection };
         let listed = self.on_server(&format!("{kind}?labelSelector=jeroboam.workload")).await?;
-        let row = |row: &Value| Some((row["metadata"]["name"].as_str()?.to_owned(), row["status"]["readyReplicas"].as_u64().unwrap_or(0)));
+        let row = |row: &Value| {
+            Some((
+                row["metadata"]["name"].as_str()?.to_owned(),
+                row["status"]["readyReplicas"].as_u64().unwrap_or(0),
+            ))
+        };
         Ok(listed["items"].as_array().into_iter().flatten().filter_map(row).collect())
     }
 
     /// Sends all of them at once, while the owner is killed again and again; how many were accepted.
     async fn struck(&mut self, requests: Vec<Request>, summary: &mut Summary) -> Result<usize, Error> {
         let api_client = self.api_client.clone();
-        let (answers, killed) =
-            tokio::join!(futures::future::join_all(requests.iter().map(|request| api_client.send(request))), self.kill());
+        let (answers, killed) = tokio::join!(
+            futures::future::join_all(requests.iter().map(|request| api_client.send(request))),
+            self.kill()
+        );
         killed?;
         let mut accepted = 0;
         for (Request { path, .. }, answer) in requests.iter().zip(answers) {
@@ -208,12 +249,24 @@ impl Run<'_> {
 
     async fn make(&mut self, summary: &mut Summary) -> Result<Acknowledged, Error> {
         let names = |word: &str| (0..EACH).map(|number| format!("{word}-{number}")).collect::<Vec<_>>();
-        let told: Acknowledged = BTreeMap::from([("pods", names("pod")), ("services", names("service")), ("rcs", vec!["many".to_owned()])]);
+        let told: Acknowledged = BTreeMap::from([
+            ("pods", names("pod")),
+            ("services", names("service")),
+            ("rcs", vec!["many".to_owned()]),
+        ]);
         let mut requests = Vec::new();
         for (collection, names) in &told {
             for name in names {
-                let body = json!({"bay_uuid": self.bay, "manifest": manifest(collection, name, REPLICAS.0).to_string()});
-                requests.push(Request::change(Method::POST, format!("/v1/{collection}"), Some(body), self.harness.rng.key()));
+                let body = json!({
+                    "bay_uuid": self.bay,
+                    "manifest": manifest(collection, name, REPLICAS.0).to_string(),
+                });
+                requests.push(Request::change(
+                    Method::POST,
+                    format!("/v1/{collection}"),
+                    Some(body),
+                    self.harness.rng.key(),
+                ));
             }
         }
         let began = Instant::now();
@@ -225,7 +278,9 @@ impl Run<'_> {
 
     /// Builds a request that replaces an object's manifest with one of this size.
     fn patch(&mut self, collection: &str, name: &str, replicas: u64) -> Request {
-        let patch = json!([{"op": "replace", "path": "/manifest", "value": manifest(collection, name, replicas).to_string()}]);
+        let patch = json!([
+            {"op": "replace", "path": "/manifest", "value": manifest(collection, name, replicas).to_string()},
+        ]);
         let path = format!("/v1/{collection}/{name}?bay_ident={}", self.bay);
         Request::change(Method::PATCH, path, Some(patch), self.harness.rng.key())
     }
@@ -233,12 +288,17 @@ impl Run<'_> {
     /// Gives the controller another size, a pod another label, and a service another port.
     async fn change(&mut self, summary: &mut Summary) -> Result<(), Error> {
         let changed = [("rcs", "many"), ("pods", "pod-0"), ("services", "service-0")];
-        let requests = changed.into_iter().map(|(collection, name)| self.patch(collection, name, REPLICAS.1)).collect();
+        let requests =
+            changed.into_iter().map(|(collection, name)| self.patch(collection, name, REPLICAS.1)).collect();
         let began = Instant::now();
         let accepted = self.struck(requests, summary).await?;
         let told = BTreeMap::from([("rcs", vec!["many".to_owned()])]);
         let sized = self.rests(&told, REPLICAS.1, summary).await?;
-        let taken = self.until("the updates of a pod and a service to take effect", SETTLE_LIMIT, async |run| run.is_changed().await).await;
+        let taken = self
+            .until("the updates of a pod and a service to take effect", SETTLE_LIMIT, async |run| {
+                run.is_changed().await
+            })
+            .await;
         let taken = summary.check(taken);
         self.row("changed", accepted, sized && taken, began);
         Ok(())
@@ -250,7 +310,9 @@ impl Run<'_> {
         let service = self.on_server("services/service-0").await?;
         let size = REPLICAS.1.to_string();
         let ports = &service["spec"]["ports"];
-        Ok(pod["metadata"]["labels"]["size"] == size && ports[0]["port"] == PORT + REPLICAS.1 && ports[1].is_null())
+        Ok(pod["metadata"]["labels"]["size"] == size
+            && ports[0]["port"] == PORT + REPLICAS.1
+            && ports[1].is_null())
     }
 
     async fn withdraw(&mut self, told: &Acknowledged, summary: &mut Summary) -> Result<(), Error> {
@@ -272,12 +334,18 @@ impl Run<'_> {
     /// Returns whether the API server and the members converge on exactly these objects.
     async fn rests(&mut self, told: &Acknowledged, ready: u64, summary: &mut Summary) -> Result<bool, Error> {
         self.harness.cluster.settled(SETTLE_LIMIT).await?;
-        let rests =
-            self.until("the lists to match the acknowledged requests", SETTLE_LIMIT, async |run| run.agree(told, ready).await).await;
+        let rests = self
+            .until("the lists to match the acknowledged requests", SETTLE_LIMIT, async |run| {
+                run.agree(told, ready).await
+            })
+            .await;
         if rests.is_err() {
             for collection in told.keys() {
                 let there = self.things(collection).await?;
-                summary.finding(format!("{collection} should be {:?}, but the API server has {there:?}", told.get(collection)));
+                summary.finding(format!(
+                    "{collection} should be {:?}, but the API server has {there:?}",
+                    told.get(collection)
+                ));
             }
         }
         Ok(rests.is_ok())
@@ -313,8 +381,11 @@ impl Run<'_> {
         self.until_healthy("the bay to be healthy").await?;
         let began = Instant::now();
         self.part("stop", "node-1").await?;
-        let seen =
-            self.until("the node failure to be detected", SEEN, async |run| Ok(run.shown("health_status").await? == "UNHEALTHY")).await;
+        let seen = self
+            .until("the node failure to be detected", SEEN, async |run| {
+                Ok(run.shown("health_status").await? == "UNHEALTHY")
+            })
+            .await;
         let seen = summary.check(seen);
         self.row("node failure detected", 1, seen, began);
         self.part("start", "node-1").await?;
@@ -325,8 +396,11 @@ impl Run<'_> {
     async fn lose_the_server(&mut self, summary: &mut Summary) -> Result<(), Error> {
         let began = Instant::now();
         self.part("stop", "api").await?;
-        let unseen =
-            self.until("the API server failure to be detected", SEEN, async |run| Ok(run.shown("health_status").await? != "HEALTHY")).await;
+        let unseen = self
+            .until("the API server failure to be detected", SEEN, async |run| {
+                Ok(run.shown("health_status").await? != "HEALTHY")
+            })
+            .await;
         let unseen = summary.check(unseen);
         let request = self.patch("rcs", "many", REPLICAS.2);
         let (answer, back) = tokio::join!(self.api_client.send(&request), async {
@@ -352,7 +426,9 @@ impl Run<'_> {
         let began = Instant::now();
         let request = cluster::delete(&self.bay, self.harness.rng.key());
         let accepted = self.struck(vec![request], summary).await?;
-        let is_gone = async |run: &Self| Ok(!(200..300).contains(&run.server.get(&format!("namespaces/jeroboam-{}", run.bay)).await?.0));
+        let is_gone = async |run: &Self| {
+            Ok(!(200..300).contains(&run.server.get(&format!("namespaces/jeroboam-{}", run.bay)).await?.0))
+        };
         let gone = summary.check(self.until("the namespace to be deleted", SETTLE_LIMIT, is_gone).await);
         self.row("delete the bay", accepted, gone, began);
         Ok(())
@@ -360,6 +436,11 @@ impl Run<'_> {
 
     fn row(&mut self, phase: &str, accepted: usize, right: bool, began: Instant) {
         let right = if right { "yes" } else { "no" };
-        self.table.row(&[phase.to_owned(), accepted.to_string(), right.to_owned(), began.elapsed().as_millis().to_string()]);
+        self.table.row(&[
+            phase.to_owned(),
+            accepted.to_string(),
+            right.to_owned(),
+            began.elapsed().as_millis().to_string(),
+        ]);
     }
 }

@@ -1,7 +1,7 @@
 //! Checks that a history of register operations under kills is linearizable.
 //!
-//! Two independent checkers read the same history: the index checker verifies the order claimed by revisions, and the search checker
-//! ignores revisions.
+//! Two independent checkers read the same history: the index checker verifies the order claimed by revisions,
+//! and the search checker ignores revisions.
 
 use std::time::Duration;
 
@@ -59,15 +59,20 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let events = recorder.finish()?;
     let members = harness.cluster.names().len() as u64;
     judge(&events, &mut summary);
-    summary.coverage("linearizable", covered(&events, &done, plan).with("final reads completed", answered, registers.made() * members));
+    summary.coverage(
+        "linearizable",
+        covered(&events, &done, plan).with("final reads completed", answered, registers.made() * members),
+    );
     harness.cluster.stop().await?;
     Ok(summary)
 }
 
 /// Checks a history, live or from a file, with both checkers.
 pub fn judge(events: &[Event], summary: &mut Summary) {
-    let mut table =
-        Table::new("linearizability of registers", &["checker", "operations", "registers", "unknown outcomes", "violations", "seconds"]);
+    let mut table = Table::new(
+        "linearizability of registers",
+        &["checker", "operations", "registers", "unknown outcomes", "violations", "seconds"],
+    );
     let started = Instant::now();
     let by_index = index::check(events);
     summary.findings(&by_index.findings, events);
@@ -89,14 +94,21 @@ pub fn judge(events: &[Event], summary: &mut Summary) {
         format!("search (at most {} states)", searched.configurations),
         searched.operations.to_string(),
         searched.objects.to_string(),
-        format!("{} observed, {} unobserved, {} refusals relaxed", searched.unknown_seen, searched.unknown_unseen, searched.relaxed),
+        format!(
+            "{} observed, {} unobserved, {} refusals relaxed",
+            searched.unknown_seen, searched.unknown_unseen, searched.relaxed
+        ),
         searched.findings.len().to_string(),
         format!("{:.2}", started.elapsed().as_secs_f64()),
     ]);
     summary.table(table);
     summary.coverage(
         "checkers",
-        Coverage::default().with("registers searched", (searched.objects - searched.given_up) as u64, searched.objects as u64),
+        Coverage::default().with(
+            "registers searched",
+            (searched.objects - searched.given_up) as u64,
+            searched.objects as u64,
+        ),
     );
 }
 

@@ -1,7 +1,8 @@
 //! Changes the Raft group's membership under load.
 //!
-//! The steps are 3 → 5 → 3 voters, two learners, removal of the leader, a lagging member that catches up by snapshot, and a wiped member
-//! that rejoins under a new ID. At the end all members, including learners, must have the same state.
+//! The steps are 3 → 5 → 3 voters, two learners, removal of the leader, a lagging member that catches up by
+//! snapshot, and a wiped member that rejoins under a new ID. At the end all members, including learners, must
+//! have the same state.
 
 use std::time::Duration;
 
@@ -96,8 +97,12 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
 async fn take(harness: &mut Harness, step: Step) -> Result<StepResult, Error> {
     let from = harness.recorder.nemesis(Verb::Break, &format!("{step:?}"));
     let (words, snapshot) = match step {
-        Step::AddVoter => (format!("{} joined as a voter", harness.cluster.add(Joins::AsVoter).await?), false),
-        Step::AddLearner => (format!("{} joined as a learner", harness.cluster.add(Joins::AsLearner).await?), false),
+        Step::AddVoter => {
+            (format!("{} joined as a voter", harness.cluster.add(Joins::AsVoter).await?), false)
+        }
+        Step::AddLearner => {
+            (format!("{} joined as a learner", harness.cluster.add(Joins::AsLearner).await?), false)
+        }
         Step::PromoteLearner => promote(harness).await?,
         Step::Lag => lag(harness).await?,
         Step::RemoveLeader => {
@@ -125,25 +130,33 @@ async fn take(harness: &mut Harness, step: Step) -> Result<StepResult, Error> {
 async fn follower(harness: &mut Harness) -> Result<String, Error> {
     let leader = harness.cluster.leader(LAG).await?;
     let statuses = harness.cluster.statuses().await;
-    let voters = statuses.iter().find(|one| one.name == leader).map(|one| one.voters.clone()).unwrap_or_default();
-    let others: Vec<String> =
-        statuses.into_iter().filter(|one| one.name != leader && voters.contains(&one.member)).map(|one| one.name).collect();
+    let voters =
+        statuses.iter().find(|one| one.name == leader).map(|one| one.voters.clone()).unwrap_or_default();
+    let others: Vec<String> = statuses
+        .into_iter()
+        .filter(|one| one.name != leader && voters.contains(&one.member))
+        .map(|one| one.name)
+        .collect();
     harness.rng.pick(&others).cloned().ok_or_else(|| Error::Setup("there is no follower".to_owned()))
 }
 
 async fn promote(harness: &mut Harness) -> Result<(String, bool), Error> {
     let statuses = harness.cluster.statuses().await;
-    let learners = statuses.iter().max_by_key(|one| one.applied).map(|one| one.learners.clone()).unwrap_or_default();
+    let learners =
+        statuses.iter().max_by_key(|one| one.applied).map(|one| one.learners.clone()).unwrap_or_default();
     let learner = statuses.iter().find(|one| learners.contains(&one.member)).map(|one| one.name.clone());
     let name = learner.ok_or_else(|| Error::Setup("there is no learner".to_owned()))?;
     harness.cluster.promote(&name).await?;
     Ok((format!("learner {name} was promoted to voter"), false))
 }
 
-/// Keeps a follower down until the others have purged the entries it needs, so that it must catch up by snapshot.
+/// Keeps a follower down until the others have purged the entries it needs, so that it must catch up by
+/// snapshot.
 async fn lag(harness: &mut Harness) -> Result<(String, bool), Error> {
     let name = follower(harness).await?;
-    let applied = |statuses: &[crate::rest::admin::Status]| statuses.iter().find(|one| one.name == name).map_or(0, |one| one.applied);
+    let applied = |statuses: &[crate::rest::admin::Status]| {
+        statuses.iter().find(|one| one.name == name).map_or(0, |one| one.applied)
+    };
     let stood = applied(&harness.cluster.statuses().await);
     harness.cluster.member(&name)?.program.kill().await?;
     let started = Instant::now();
@@ -151,7 +164,10 @@ async fn lag(harness: &mut Harness) -> Result<(String, bool), Error> {
     let beyond = stood + 400;
     while harness.cluster.statuses().await.iter().any(|one| one.purged <= beyond) {
         if started.elapsed() > LAG {
-            return Err(Error::late(format!("the other members to purge their logs beyond index {beyond}"), LAG));
+            return Err(Error::late(
+                format!("the other members to purge their logs beyond index {beyond}"),
+                LAG,
+            ));
         }
         sleep(Duration::from_millis(500)).await;
         harness.cluster.compact().await;
@@ -169,7 +185,8 @@ fn how(by_snapshot: bool) -> &'static str {
     if by_snapshot { " by snapshot" } else { ", not by snapshot" }
 }
 
-/// Returns whether a member has installed more than `before` snapshots. Its log may show that a moment after it has caught up.
+/// Returns whether a member has installed more than `before` snapshots. Its log may show that a moment after
+/// it has caught up.
 async fn installed(harness: &mut Harness, name: &str, before: usize) -> Result<bool, Error> {
     Wait::every_ms(100, SAID).holds(async || Ok(installs(harness, name)? > before)).await
 }
@@ -197,8 +214,10 @@ async fn judge(harness: &mut Harness, done: &[StepResult], steps: usize) -> Resu
     let sets::Report { acknowledged, lost, twice, .. } = &report;
     let failed = report.failed();
     let members = harness.cluster.names().len();
-    summary
-        .note(format!("acknowledged {acknowledged}, lost {lost}, duplicated {twice}, failed {failed}; digests equal on {members} members"));
+    summary.note(format!(
+        "acknowledged {acknowledged}, lost {lost}, duplicated {twice}, failed {failed}; digests equal on \
+         {members} members"
+    ));
     let snapshots = done.iter().filter(|one| BY_SNAPSHOT.contains(&one.step) && one.snapshot).count() as u64;
     let needed = done.iter().filter(|one| BY_SNAPSHOT.contains(&one.step)).count() as u64;
     summary.coverage(

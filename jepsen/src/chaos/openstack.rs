@@ -36,23 +36,40 @@ pub(super) struct Session {
 
 impl Session {
     /// Logs in; both names are of the domain `Default`.
-    pub(super) async fn open(url: &str, password: &str, (user, project): (&str, &str)) -> Result<Self, Error> {
+    pub(super) async fn open(
+        url: &str,
+        password: &str,
+        (user, project): (&str, &str),
+    ) -> Result<Self, Error> {
         let http = Http::builder()
             .no_proxy()
             .timeout(LIMIT)
             .build()
             .map_err(|error| Error::Setup(format!("failed to build the HTTP client: {error}")))?;
         let domain = json!({"name": "Default"});
-        let methods = json!({"methods": ["password"], "password": {"user": {"name": user, "password": password, "domain": domain}}});
-        let body = json!({"auth": {"identity": methods, "scope": {"project": {"name": project, "domain": domain}}}});
-        let answer = http.post(format!("{url}/auth/tokens")).json(&body).send().await.map_err(|error| silent("identity", &error))?;
+        let methods = json!({
+            "methods": ["password"],
+            "password": {"user": {"name": user, "password": password, "domain": domain}},
+        });
+        let body =
+            json!({"auth": {"identity": methods, "scope": {"project": {"name": project, "domain": domain}}}});
+        let answer = http
+            .post(format!("{url}/auth/tokens"))
+            .json(&body)
+            .send()
+            .await
+            .map_err(|error| silent("identity", &error))?;
         let status = answer.status();
-        let token = answer.headers().get("x-subject-token").and_then(|token| token.to_str().ok()).map(str::to_owned);
-        let token = token.ok_or_else(|| Error::Setup(format!("Keystone issued no token for {user}: {status}")))?;
+        let token =
+            answer.headers().get("x-subject-token").and_then(|token| token.to_str().ok()).map(str::to_owned);
+        let token =
+            token.ok_or_else(|| Error::Setup(format!("Keystone issued no token for {user}: {status}")))?;
         let said: Value = answer.json().await.map_err(|error| silent("identity", &error))?;
         let id = |pointer: &str| said.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
         let catalog = said.pointer("/token/catalog").and_then(Value::as_array).into_iter().flatten();
-        let services = catalog.filter_map(|service| Some((text(service, "type").to_owned(), public(service)?))).collect();
+        let services = catalog
+            .filter_map(|service| Some((text(service, "type").to_owned(), public(service)?)))
+            .collect();
         Ok(Self { http, token, user: id("/token/user/id"), project: id("/token/project/id"), services })
     }
 
@@ -62,10 +79,20 @@ impl Session {
     }
 
     /// Sends a request and returns any status with its body.
-    pub(super) async fn ask(&self, method: Method, service: Service, path: &str, body: Option<&Value>) -> Result<(u16, Value), Error> {
+    pub(super) async fn ask(
+        &self,
+        method: Method,
+        service: Service,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<(u16, Value), Error> {
         let Service(kind, begin) = service;
-        let base = self.services.get(kind).ok_or_else(|| Error::Setup(format!("the catalog has no service of type {kind}")))?;
-        let mut request = self.http.request(method, format!("{base}{begin}{path}")).header("X-Auth-Token", &self.token);
+        let base = self
+            .services
+            .get(kind)
+            .ok_or_else(|| Error::Setup(format!("the catalog has no service of type {kind}")))?;
+        let mut request =
+            self.http.request(method, format!("{base}{begin}{path}")).header("X-Auth-Token", &self.token);
         if let Some(body) = body {
             request = request.json(body);
         }
@@ -77,16 +104,26 @@ impl Session {
     }
 
     /// Sends a request and returns the body. Fails unless the status is a success.
-    pub(super) async fn must(&self, method: Method, service: Service, path: &str, body: Option<&Value>) -> Result<Value, Error> {
+    pub(super) async fn must(
+        &self,
+        method: Method,
+        service: Service,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Value, Error> {
         match self.ask(method.clone(), service, path, body).await? {
             (200..300, answer) => Ok(answer),
-            (status, answer) => Err(Error::Setup(format!("{} responded to {method} {path} with {status}: {answer}", service.0))),
+            (status, answer) => Err(Error::Setup(format!(
+                "{} responded to {method} {path} with {status}: {answer}",
+                service.0
+            ))),
         }
     }
 
     /// Creates a resource of a kind, such as `network`, and returns its id.
     pub(super) async fn create(&self, service: Service, kind: &str, fields: Value) -> Result<String, Error> {
-        let made = self.must(Method::POST, service, &format!("/{kind}s"), Some(&json!({kind: fields}))).await?;
+        let made =
+            self.must(Method::POST, service, &format!("/{kind}s"), Some(&json!({kind: fields}))).await?;
         Ok(text(&made[kind], "id").to_owned())
     }
 
@@ -115,7 +152,10 @@ mod tests {
     #[test]
     fn the_public_endpoint_counts() {
         let endpoint = |interface: &str, url: &str| json!({"interface": interface, "url": url});
-        let service = json!({"type": "network", "endpoints": [endpoint("admin", "http://a"), endpoint("public", "http://b/")]});
+        let service = json!({
+            "type": "network",
+            "endpoints": [endpoint("admin", "http://a"), endpoint("public", "http://b/")],
+        });
         assert_eq!(public(&service).as_deref(), Some("http://b"));
         assert_eq!(public(&json!({"endpoints": []})), None);
     }

@@ -1,7 +1,8 @@
 //! Measures an outage: the longest time without an acknowledged write, counted from the fault.
 //!
-//! After kill -9 of the leader, that is the time until the new leader's first write. After a graceful stop, the gap starts a little after
-//! the signal. Measuring to the first acknowledgement after the fault would understate both.
+//! After kill -9 of the leader, that is the time until the new leader's first write. After a graceful stop,
+//! the gap starts a little after the signal. Measuring to the first acknowledgement after the fault would
+//! understate both.
 
 use itertools::Itertools;
 
@@ -12,14 +13,26 @@ use crate::{
 
 /// Returns the sorted times of all acknowledged creates.
 pub fn acknowledged(operations: &[Operation]) -> Vec<u64> {
-    operations.iter().filter(|one| one.f == Verb::Create && one.outcome == Outcome::Ok).map(|one| one.ended).sorted_unstable().collect()
+    operations
+        .iter()
+        .filter(|one| one.f == Verb::Create && one.outcome == Outcome::Ok)
+        .map(|one| one.ended)
+        .sorted_unstable()
+        .collect()
 }
 
 /// Returns the longest gap between the sorted `moments` within `from..=to`, counting both bounds as moments.
 pub fn longest(moments: &[u64], from: u64, to: u64) -> u64 {
     let first = moments.partition_point(|moment| *moment < from);
     let within = moments.iter().skip(first).copied().take_while(|moment| *moment < to);
-    [from].into_iter().chain(within).chain([to]).tuple_windows().map(|(last, next)| next.saturating_sub(last)).max().unwrap_or(0)
+    [from]
+        .into_iter()
+        .chain(within)
+        .chain([to])
+        .tuple_windows()
+        .map(|(last, next)| next.saturating_sub(last))
+        .max()
+        .unwrap_or(0)
 }
 
 /// Counts the moments between `from` and `to`.

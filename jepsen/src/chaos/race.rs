@@ -1,7 +1,8 @@
 //! Races concurrent creates against kills and against a quota.
 //!
-//! Every accepted bay must be created exactly once, even if its owner or the leader is killed a moment later. The scripted backend is slow
-//! enough that creates are in flight at the kill, and its journal shows how often each resource was created.
+//! Every accepted bay must be created exactly once, even if its owner or the leader is killed a moment later.
+//! The scripted backend is slow enough that creates are in flight at the kill, and its journal shows how
+//! often each resource was created.
 
 use std::time::Duration;
 
@@ -79,10 +80,20 @@ fn slow() -> Script {
 
 async fn deaths(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let tuning = [("api.default_quota", "1000000")];
-    let (mut harness, backend) = Harness::with_backend(options, "race", 3, &tuning, (slow(), Journal::default())).await?;
+    let (mut harness, backend) =
+        Harness::with_backend(options, "race", 3, &tuning, (slow(), Journal::default())).await?;
     let model = harness.create_template("race").await?;
     let title = format!("{BAYS} bays from {CLIENTS} clients; kill -9 after {AFTER} accepted creates");
-    let columns = ["victim", "runs", "accepted", "complete", "duplicated", "accepted after the kill", "last complete median", "worst"];
+    let columns = [
+        "victim",
+        "runs",
+        "accepted",
+        "complete",
+        "duplicated",
+        "accepted after the kill",
+        "last complete median",
+        "worst",
+    ];
     let mut table = Table::new(&title, &columns);
     let mut summary = Summary::default();
     for victim in [Target::Owner, Target::Leader] {
@@ -130,14 +141,21 @@ fn row(table: &mut Table, victim: Target, trials: &[Trial]) {
     let sum = |of: fn(&Trial) -> usize| trials.iter().map(of).sum::<usize>().to_string();
     let took: Vec<u64> = trials.iter().map(|trial| trial.took).collect();
     let [median, worst] = [50, 100].map(|percent| format!("{:.0}", millis(quantile(&took, percent))));
-    let [accepted, complete, twice, after] = [sum(|one| one.accepted), sum(|one| one.complete), sum(|one| one.twice), sum(|one| one.after)];
+    let [accepted, complete, twice, after] =
+        [sum(|one| one.accepted), sum(|one| one.complete), sum(|one| one.twice), sum(|one| one.after)];
     table.values(&[&victim, &trials.len(), &accepted, &complete, &twice, &after, &median, &worst]);
 }
 
 /// The uuids of the accepted bays of one run.
 type Acknowledged = watch::Sender<Vec<String>>;
 
-async fn create(api_client: ApiClient, told: Acknowledged, model: String, names: Vec<String>, mut rng: RandomSource) {
+async fn create(
+    api_client: ApiClient,
+    told: Acknowledged,
+    model: String,
+    names: Vec<String>,
+    mut rng: RandomSource,
+) {
     for name in names {
         let request = bay::create(&name, &model, rng.key());
         if let Answer::Done(reply) = api_client.send(&request).await {
@@ -162,7 +180,9 @@ async fn one(
         let rng = harness.rng.fork(&format!("{prefix}{client}"));
         clients.spawn(create(api_client, told.clone(), model.to_owned(), names, rng));
     }
-    let enough = async { told.subscribe().wait_for(|uuids| uuids.len() >= AFTER).await.map(|uuids| uuids.clone()).ok() };
+    let enough = async {
+        told.subscribe().wait_for(|uuids| uuids.len() >= AFTER).await.map(|uuids| uuids.clone()).ok()
+    };
     let first = tokio::time::timeout(RETRY_LIMIT, enough).await.ok().flatten();
     let first = first.ok_or_else(|| Error::late(format!("{AFTER} accepted creates"), RETRY_LIMIT))?;
     let name = find(harness, victim, &first).await?;
@@ -219,7 +239,13 @@ fn judge(bays: &[Bay], accepted: usize, summary: &mut Summary) -> Trial {
     for bay in bays.iter().filter(|bay| bay.status != "CREATE_COMPLETE") {
         summary.finding(format!("{} ({}) ended as {}", bay.name, bay.uuid, bay.status));
     }
-    let twice = bays.iter().counts_by(|bay| &bay.name).into_iter().filter(|(_, count)| *count > 1).sorted().collect_vec();
+    let twice = bays
+        .iter()
+        .counts_by(|bay| &bay.name)
+        .into_iter()
+        .filter(|(_, count)| *count > 1)
+        .sorted()
+        .collect_vec();
     if !twice.is_empty() {
         summary.finding(format!("accepted twice: {twice:?}"));
     }
@@ -247,7 +273,8 @@ async fn crowds(options: &Options, rounds: u64) -> Result<Summary, Error> {
     let progress = Progress::new("quota", rounds);
     for round in 0..rounds {
         progress.at(round, &format!("{CROWD} concurrent creates"));
-        let [accepted, refused, failed, complete] = crowd(&mut harness, &backend, &model, round, &mut summary).await?;
+        let [accepted, refused, failed, complete] =
+            crowd(&mut harness, &backend, &model, round, &mut summary).await?;
         table.values(&[&round, &accepted, &refused, &failed, &complete]);
     }
     summary.table(table);
@@ -255,18 +282,31 @@ async fn crowds(options: &Options, rounds: u64) -> Result<Summary, Error> {
     harness.finish(Some(&backend), summary).await
 }
 
-async fn crowd(harness: &mut Harness, backend: &Backend, model: &str, round: u64, summary: &mut Summary) -> Result<[usize; 4], Error> {
+async fn crowd(
+    harness: &mut Harness,
+    backend: &Backend,
+    model: &str,
+    round: u64,
+    summary: &mut Summary,
+) -> Result<[usize; 4], Error> {
     let api_client = harness.api_client.with_retry_limit(RETRY_LIMIT);
-    let requests: Vec<_> = (0..CROWD).map(|number| bay::create(&format!("q{round}-{number}"), model, harness.rng.key())).collect();
+    let requests: Vec<_> = (0..CROWD)
+        .map(|number| bay::create(&format!("q{round}-{number}"), model, harness.rng.key()))
+        .collect();
     let answers = futures::future::join_all(requests.iter().map(|request| api_client.send(request))).await;
     let accepted = answers.iter().filter(|answer| matches!(answer, Answer::Done(_))).count();
-    let refused = answers.iter().filter(|answer| matches!(answer, Answer::Refused(reply) if reply.status == 403)).count();
+    let refused = answers
+        .iter()
+        .filter(|answer| matches!(answer, Answer::Refused(reply) if reply.status == 403))
+        .count();
     let failed = CROWD - accepted - refused;
     if accepted != QUOTA || failed > 0 {
-        let other = answers
-            .iter()
-            .find(|answer| !matches!(answer, Answer::Done(_)) && !matches!(answer, Answer::Refused(one) if one.status == 403));
-        summary.finding(format!("round {round}: {accepted} accepted, {refused} refused, {failed} failed; quota {QUOTA}; {other:?}"));
+        let other = answers.iter().find(|answer| {
+            !matches!(answer, Answer::Done(_)) && !matches!(answer, Answer::Refused(one) if one.status == 403)
+        });
+        summary.finding(format!(
+            "round {round}: {accepted} accepted, {refused} refused, {failed} failed; quota {QUOTA}; {other:?}"
+        ));
     }
     let roster = harness.api_client.roster().clone();
     let bays = complete(&roster, &format!("q{round}-"), accepted).await;

@@ -1,7 +1,8 @@
 //! Drains and restarts each member in turn under load. Clients must not be affected.
 //!
-//! The scripted backend is slow but reliable, so that calls are always in flight. Operations are listed repeatedly, because members keep
-//! finished ones only for a while. Backend effects are checked against the journal.
+//! The scripted backend is slow but reliable, so that calls are always in flight. Operations are listed
+//! repeatedly, because members keep finished ones only for a while. Backend effects are checked against the
+//! journal.
 
 use std::{
     collections::BTreeMap,
@@ -61,18 +62,26 @@ const READ: Duration = Duration::from_secs(5);
 
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
-    let slow = Script { change: (Duration::from_millis(50), Duration::from_millis(450)), ..Script::default() };
+    let slow =
+        Script { change: (Duration::from_millis(50), Duration::from_millis(450)), ..Script::default() };
     let script = (slow, Journal::of_changes());
-    let (mut harness, backend) = Harness::with_backend(options, "rolling", 3, &[("api.default_quota", "1000000")], script).await?;
+    let (mut harness, backend) =
+        Harness::with_backend(options, "rolling", 3, &[("api.default_quota", "1000000")], script).await?;
     let mut work = Work::begin(&harness, &backend, &plan).await?;
-    let names: Vec<String> = harness.cluster.names().into_iter().take(if plan.short { 1 } else { usize::MAX }).collect();
+    let names: Vec<String> =
+        harness.cluster.names().into_iter().take(if plan.short { 1 } else { usize::MAX }).collect();
     let progress = Progress::new("rolling", plan.rounds * names.len() as u64);
-    let mut table =
-        Table::new("rolling restart", &["round", "member", "bays handed over", "drain ms", "stop ms", "start ms", "owns bays again ms"]);
+    let mut table = Table::new(
+        "rolling restart",
+        &["round", "member", "bays handed over", "drain ms", "stop ms", "start ms", "owns bays again ms"],
+    );
     let mut handed = 0;
     for round in 0..plan.rounds {
         for (at, name) in names.iter().enumerate() {
-            progress.at(round * names.len() as u64 + at as u64, &format!("restarting {name}, {} actions done", work.done()));
+            progress.at(
+                round * names.len() as u64 + at as u64,
+                &format!("restarting {name}, {} actions done", work.done()),
+            );
             let (bays, times) = roll(&mut harness, name).await?;
             handed += bays;
             let [drained, stopped, started, back] = times.map(|time| time.as_millis());
@@ -84,13 +93,18 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     summary.table(table);
     judge(options, &mut harness, &backend, &work, &mut summary).await?;
     let ended = work.ledger.all().len() as u64;
-    let coverage = Coverage::default().with("bays handed over", handed, names.len() as u64).with("operations", ended, 100);
+    let coverage = Coverage::default().with("bays handed over", handed, names.len() as u64).with(
+        "operations",
+        ended,
+        100,
+    );
     summary.coverage("rolling", coverage);
     harness.cluster.stop().await?;
     Ok(summary)
 }
 
-/// Returns the member's number of bays, and the times to drain it, to stop it, to start it and until it owns bays again.
+/// Returns the member's number of bays, and the times to drain it, to stop it, to start it and until it owns
+/// bays again.
 async fn roll(harness: &mut Harness, name: &str) -> Result<(u64, [Duration; 4]), Error> {
     sleep(CALM).await;
     let bays = owned(harness, name).await?;
@@ -117,8 +131,15 @@ async fn owned(harness: &mut Harness, name: &str) -> Result<u64, Error> {
     Ok(harness.cluster.ownership().await.iter().filter(|row| row.member == number).count() as u64)
 }
 
-async fn until(harness: &mut Harness, name: &str, what: &str, done: impl Fn(u64) -> bool) -> Result<(), Error> {
-    Wait::every_ms(50, MOVED).until(&format!("{name} {what}"), async || Ok(done(owned(harness, name).await?))).await
+async fn until(
+    harness: &mut Harness,
+    name: &str,
+    what: &str,
+    done: impl Fn(u64) -> bool,
+) -> Result<(), Error> {
+    Wait::every_ms(50, MOVED)
+        .until(&format!("{name} {what}"), async || Ok(done(owned(harness, name).await?)))
+        .await
 }
 
 /// Every operation that was seen, as it was seen last.
@@ -131,8 +152,10 @@ impl Ledger {
     /// Reads the operations of these bays, each from the first member that responds.
     async fn read(&self, roster: &Roster, bays: &[String]) {
         for bay in bays {
-            let operations = roster.ask_any(|member| async move { operation::of_bay(&member, bay).await }).await;
-            lock(&self.operations).extend(operations.into_iter().flatten().map(|operation| (operation.id.clone(), operation)));
+            let operations =
+                roster.ask_any(|member| async move { operation::of_bay(&member, bay).await }).await;
+            lock(&self.operations)
+                .extend(operations.into_iter().flatten().map(|operation| (operation.id.clone(), operation)));
         }
     }
 
@@ -163,7 +186,12 @@ impl Work {
         let model = harness.api_client.create(&baymodel::create("rolling", 0, rng.key())).await?;
         let mut bays = Vec::new();
         for number in 0..plan.bays {
-            bays.push(harness.api_client.create(&bay::create(&format!("rolling-{number}"), &model, rng.key())).await?);
+            bays.push(
+                harness
+                    .api_client
+                    .create(&bay::create(&format!("rolling-{number}"), &model, rng.key()))
+                    .await?,
+            );
         }
         outside::networks_exist(backend, plan.bays, SETTLE_LIMIT).await?;
         let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);
@@ -172,11 +200,16 @@ impl Work {
         let ledger = Ledger::default();
         let mut containers = Vec::new();
         for bay in &bays {
-            let clients = Containers::new(api_client.clone(), Arc::clone(&harness.recorder), bay, "scripted:1");
+            let clients =
+                Containers::new(api_client.clone(), Arc::clone(&harness.recorder), bay, "scripted:1");
             clients.run(&mut load, plan.clients, &rng.fork(bay));
             containers.push((bay.clone(), clients));
         }
-        watch.add(ledger.clone().keep(harness.api_client.roster().clone(), bays.clone(), watch.stop_signal()));
+        watch.add(ledger.clone().keep(
+            harness.api_client.roster().clone(),
+            bays.clone(),
+            watch.stop_signal(),
+        ));
         Ok(Self { load, watch, ledger, bays, containers })
     }
 
@@ -194,30 +227,47 @@ impl Work {
     }
 }
 
-async fn judge(options: &Options, harness: &mut Harness, backend: &Backend, work: &Work, summary: &mut Summary) -> Result<(), Error> {
+async fn judge(
+    options: &Options,
+    harness: &mut Harness,
+    backend: &Backend,
+    work: &Work,
+    summary: &mut Summary,
+) -> Result<(), Error> {
     let report = undisturbed::check(&work.ledger.all());
     summary.findings(&report.findings, &[]);
     let worst = report.waits_ms.last().copied().unwrap_or(0);
     let columns = ["operations finished", "failed", "steps repeated", "wait p50 ms", "p99 ms", "longest ms"];
     let mut table = Table::new("operations during the restarts", &columns);
     let waits = &report.waits_ms;
-    let counts = [report.ended, report.failed, report.repeated, quantile(waits, 50), quantile(waits, 99), worst];
+    let counts =
+        [report.ended, report.failed, report.repeated, quantile(waits, 50), quantile(waits, 99), worst];
     table.row(&counts.map(|count| count.to_string()));
     summary.table(table);
     if let Some(longest) = &report.longest {
-        summary.note(format!("longest wait, {worst} ms: {} {} of bay {}", longest.kind, longest.id, longest.bay));
+        summary.note(format!(
+            "longest wait, {worst} ms: {} {} of bay {}",
+            longest.kind, longest.id, longest.bay
+        ));
     }
     if options.targets && u128::from(worst) > WAIT.as_millis() {
-        summary.missed(format!("an operation waited {worst} ms for its owner, target {} ms", WAIT.as_millis()));
+        summary
+            .missed(format!("an operation waited {worst} ms for its owner, target {} ms", WAIT.as_millis()));
     }
     for (bay, clients) in &work.containers {
         summary.findings(&clients.refusals(), &[]);
-        summary.findings(&outside::check_containers(harness.api_client.roster(), backend, bay, clients).await?, &[]);
+        summary.findings(
+            &outside::check_containers(harness.api_client.roster(), backend, bay, clients).await?,
+            &[],
+        );
     }
     harness.final_checks(summary).await?;
     let outside = outside::judge(backend, &harness.directory, summary)?;
     if outside.stale_attempted > 0 {
-        summary.finding(format!("{} calls came from a former owner after its handover", outside.stale_attempted));
+        summary.finding(format!(
+            "{} calls came from a former owner after its handover",
+            outside.stale_attempted
+        ));
     }
     Ok(())
 }

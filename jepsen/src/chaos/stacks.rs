@@ -1,8 +1,8 @@
 //! Runs clusters and their nodes on the scripted Heat while their owners are killed repeatedly.
 //!
-//! Stack actions are asynchronous: one that a dead owner started continues, and the successor must find it, wait for it and resume. The
-//! cloud's state must show one stack per cluster over the whole run, exactly the named nodes removed, never more nodes unavailable than
-//! allowed, and each failed node replaced once.
+//! Stack actions are asynchronous: one that a dead owner started continues, and the successor must find it,
+//! wait for it and resume. The cloud's state must show one stack per cluster over the whole run, exactly the
+//! named nodes removed, never more nodes unavailable than allowed, and each failed node replaced once.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -65,13 +65,26 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
         stack: (Duration::from_millis(1500), Duration::from_millis(4000)),
         ..Script::default()
     };
-    let tuning = [("api.default_quota", "1000000"), ("conductor.look_min", "1s"), ("conductor.look_max", "4s")];
-    let (mut harness, backend) = Harness::with_cloud(options, "stacks", 3, &tuning, (script, Journal::default())).await?;
-    let title = format!("{} clusters of {WORKERS} workers; the busiest owner is killed {} times in each phase", plan.clusters, plan.kills);
+    let tuning =
+        [("api.default_quota", "1000000"), ("conductor.look_min", "1s"), ("conductor.look_max", "4s")];
+    let (mut harness, backend) =
+        Harness::with_cloud(options, "stacks", 3, &tuning, (script, Journal::default())).await?;
+    let title = format!(
+        "{} clusters of {WORKERS} workers; the busiest owner is killed {} times in each phase",
+        plan.clusters, plan.kills
+    );
     let table = Table::new(&title, &["phase", "complete", "correct", "max unavailable", "took, ms"]);
     let api_client = harness.api_client.with_retry_limit(RETRY_LIMIT);
     let mut seen = Sampler::start(&harness);
-    let mut run = Run { harness: &mut harness, backend: &backend, api_client, clusters: Vec::new(), plan, kills: 0, table };
+    let mut run = Run {
+        harness: &mut harness,
+        backend: &backend,
+        api_client,
+        clusters: Vec::new(),
+        plan,
+        kills: 0,
+        table,
+    };
     let mut summary = Summary::default();
     run.create(&mut summary).await?;
     run.resize(&mut summary).await?;
@@ -83,8 +96,15 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let statuses = seen.stop().await;
     summary.table(run.table);
     summary.findings(statuses.findings(), &[]);
-    let coverage = Coverage::default().with("owners killed", kills, 4 * plan.kills).with("status samples", statuses.seen(), 5 * kills);
-    summary.coverage("stacks", coverage.with("updates seen in progress", statuses.updates(), 2 * plan.clusters as u64));
+    let coverage = Coverage::default().with("owners killed", kills, 4 * plan.kills).with(
+        "status samples",
+        statuses.seen(),
+        5 * kills,
+    );
+    summary.coverage(
+        "stacks",
+        coverage.with("updates seen in progress", statuses.updates(), 2 * plan.clusters as u64),
+    );
     harness.finish(Some(&backend), summary).await
 }
 
@@ -94,8 +114,12 @@ impl Run<'_> {
         let requests: Vec<Request> = (0..self.plan.clusters)
             .map(|number| {
                 let labels = json!({"auto_healing_enabled": "true", "auto_healing_after": "5"});
-                let body =
-                    json!({"name": format!("stack-{number}"), "cluster_template_id": model, "node_count": WORKERS, "labels": labels});
+                let body = json!({
+                    "name": format!("stack-{number}"),
+                    "cluster_template_id": model,
+                    "node_count": WORKERS,
+                    "labels": labels,
+                });
                 cluster::create(body, self.harness.rng.key())
             })
             .collect();
@@ -103,7 +127,9 @@ impl Run<'_> {
         self.clusters = accepted;
         let complete = self.kill_until("CREATE_COMPLETE").await?;
         let right = self.right(summary, "created exactly once", |cluster, _| {
-            self.backend.look(|world, _| world.cloud.ever(cluster) == 1 && workers(&world.cloud, cluster).len() == WORKERS)
+            self.backend.look(|world, _| {
+                world.cloud.ever(cluster) == 1 && workers(&world.cloud, cluster).len() == WORKERS
+            })
         });
         self.row("create", (complete, right), began, summary);
         Ok(())
@@ -112,18 +138,25 @@ impl Run<'_> {
     /// Removes some workers by their servers, not the youngest and not the oldest.
     async fn resize(&mut self, summary: &mut Summary) -> Result<(), Error> {
         let before = self.before();
-        let named: Before =
-            before.iter().map(|(cluster, all)| (cluster.clone(), all.iter().skip(1).take(NAMED).cloned().collect())).collect();
-        let requests = self.for_each_cluster(
-            "resize",
-            |cluster| json!({"node_count": WORKERS - NAMED, "nodes_to_remove": named.get(cluster), "max_batch_size": BATCH}),
-        );
+        let named: Before = before
+            .iter()
+            .map(|(cluster, all)| (cluster.clone(), all.iter().skip(1).take(NAMED).cloned().collect()))
+            .collect();
+        let requests = self.for_each_cluster("resize", |cluster| {
+            json!({
+                "node_count": WORKERS - NAMED,
+                "nodes_to_remove": named.get(cluster),
+                "max_batch_size": BATCH,
+            })
+        });
         let (began, _) = self.ask(&requests, summary).await;
         let complete = self.kill_until("UPDATE_COMPLETE").await?;
         let right = self.right(summary, "exactly the named nodes are gone", |cluster, now| {
             let before = before.get(cluster);
             let named = named.get(cluster);
-            before.zip(named).is_some_and(|(before, named)| *now == before.difference(named).cloned().collect())
+            before
+                .zip(named)
+                .is_some_and(|(before, named)| *now == before.difference(named).cloned().collect())
         });
         self.row("resize with named nodes", (complete, right), began, summary);
         Ok(())
@@ -132,14 +165,18 @@ impl Run<'_> {
     async fn upgrade(&mut self, summary: &mut Summary) -> Result<(), Error> {
         let before = self.before();
         let next = self.template("next", "second").await?;
-        let requests = self.for_each_cluster("upgrade", |_| json!({"cluster_template": next, "max_batch_size": BATCH}));
+        let requests =
+            self.for_each_cluster("upgrade", |_| json!({"cluster_template": next, "max_batch_size": BATCH}));
         let (began, _) = self.ask(&requests, summary).await;
         let complete = self.kill_until("UPDATE_COMPLETE").await?;
-        let right =
-            self.right(summary, "the nodes are unchanged, and all machines, including masters, have the new image", |cluster, now| {
+        let right = self.right(
+            summary,
+            "the nodes are unchanged, and all machines, including masters, have the new image",
+            |cluster, now| {
                 let images = self.backend.look(|world, _| images(&world.cloud, cluster));
                 before.get(cluster) == Some(now) && images == BTreeSet::from(["second".to_owned()])
-            });
+            },
+        );
         self.row("upgrade", (complete, right), began, summary);
         Ok(())
     }
@@ -161,14 +198,18 @@ impl Run<'_> {
         // Leave time for an erroneous second replacement.
         sleep(Duration::from_secs(15)).await;
         let right = self.right(summary, "the failed node is replaced exactly once", |cluster, now| {
-            let (Some(before), Some(failed)) = (before.get(cluster), failing.get(cluster)) else { return false };
+            let (Some(before), Some(failed)) = (before.get(cluster), failing.get(cluster)) else {
+                return false;
+            };
             let kept: BTreeSet<String> = before.iter().filter(|server| *server != failed).cloned().collect();
             now.len() == before.len() && kept.is_subset(now) && !now.contains(failed)
         });
         for (cluster, now) in self.made() {
             let more = now.saturating_sub(made.get(&cluster).copied().unwrap_or(0));
             if more != 1 {
-                summary.finding(format!("{more} machines of {cluster} were created to replace one failed machine"));
+                summary.finding(format!(
+                    "{more} machines of {cluster} were created to replace one failed machine"
+                ));
             }
         }
         self.row("healing", (complete, right), began, summary);
@@ -193,7 +234,9 @@ impl Run<'_> {
             let (began, _) = self.ask(&requests, summary).await;
             let complete = self.kill_until("UPDATE_COMPLETE").await?;
             let right = self.right(summary, phase, |cluster, now| {
-                before.get(cluster).is_some_and(|before| before.is_subset(now) && now.len() == before.len() + more)
+                before
+                    .get(cluster)
+                    .is_some_and(|before| before.is_subset(now) && now.len() == before.len() + more)
             });
             self.row(phase, (complete, right), began, summary);
         }
@@ -201,7 +244,8 @@ impl Run<'_> {
     }
 
     async fn delete(&mut self, summary: &mut Summary) -> Result<(), Error> {
-        let requests: Vec<Request> = self.clusters.iter().map(|uuid| cluster::delete(uuid, self.harness.rng.key())).collect();
+        let requests: Vec<Request> =
+            self.clusters.iter().map(|uuid| cluster::delete(uuid, self.harness.rng.key())).collect();
         let (began, _) = self.ask(&requests, summary).await;
         self.kills_during(async |run| run.backend.look(|world, _| world.cloud.stacks().is_empty())).await?;
         let left = self.backend.look(|world, _| world.cloud.stacks().len());
@@ -214,7 +258,14 @@ impl Run<'_> {
 
     /// Creates a Heat template and returns its uuid.
     async fn template(&mut self, name: &str, image: &str) -> Result<String, Error> {
-        let body = json!({"name": name, "image_id": image, "keypair_id": "chaos", "coe": "swarm", "driver": "heat", "external_network_id": "public"});
+        let body = json!({
+            "name": name,
+            "image_id": image,
+            "keypair_id": "chaos",
+            "coe": "swarm",
+            "driver": "heat",
+            "external_network_id": "public",
+        });
         self.api_client.create(&cluster::template(body, self.harness.rng.key())).await
     }
 
@@ -229,7 +280,8 @@ impl Run<'_> {
     /// Sends all requests and returns the uuids in the responses.
     async fn ask(&mut self, requests: &[Request], summary: &mut Summary) -> (Instant, Vec<String>) {
         let began = Instant::now();
-        let answers = futures::future::join_all(requests.iter().map(|request| self.api_client.send(request))).await;
+        let answers =
+            futures::future::join_all(requests.iter().map(|request| self.api_client.send(request))).await;
         let mut uuids = Vec::new();
         for answer in answers {
             match answer {
@@ -242,18 +294,28 @@ impl Run<'_> {
 
     /// Workers of all clusters now.
     fn before(&self) -> Before {
-        self.backend.look(|world, _| self.clusters.iter().map(|cluster| (cluster.clone(), workers(&world.cloud, cluster))).collect())
+        self.backend.look(|world, _| {
+            self.clusters.iter().map(|cluster| (cluster.clone(), workers(&world.cloud, cluster))).collect()
+        })
     }
 
     /// Returns the number of machines ever created, by cluster.
     fn made(&self) -> BTreeMap<String, u64> {
-        let made =
-            |fake: &cloud::Cloud, cluster: &str| fake.stacks().get(cluster).into_iter().flatten().map(|stack| stack.made()).sum::<u64>();
-        self.backend.look(|world, _| self.clusters.iter().map(|cluster| (cluster.clone(), made(&world.cloud, cluster))).collect())
+        let made = |fake: &cloud::Cloud, cluster: &str| {
+            fake.stacks().get(cluster).into_iter().flatten().map(|stack| stack.made()).sum::<u64>()
+        };
+        self.backend.look(|world, _| {
+            self.clusters.iter().map(|cluster| (cluster.clone(), made(&world.cloud, cluster))).collect()
+        })
     }
 
     /// Counts the clusters that satisfy `right`.
-    fn right(&self, summary: &mut Summary, words: &str, right: impl Fn(&str, &BTreeSet<String>) -> bool) -> usize {
+    fn right(
+        &self,
+        summary: &mut Summary,
+        words: &str,
+        right: impl Fn(&str, &BTreeSet<String>) -> bool,
+    ) -> usize {
         let now = self.before();
         let wrong: Vec<_> = now.iter().filter(|(cluster, all)| !right(cluster, all)).collect();
         for (cluster, all) in &wrong {
@@ -285,7 +347,11 @@ impl Run<'_> {
     /// Kills the owner of the most clusters, and restarts it before or after the takeover.
     async fn kill(&mut self) -> Result<(), Error> {
         sleep(Duration::from_millis(self.harness.rng.between(200, 2500))).await;
-        let most = self.harness.cluster.busiest_owner(|cluster| self.clusters.iter().any(|one| one == cluster)).await;
+        let most = self
+            .harness
+            .cluster
+            .busiest_owner(|cluster| self.clusters.iter().any(|one| one == cluster))
+            .await;
         let Some(name) = most else { return Ok(()) };
         let down = self.harness.downtime(0..1500, 7000..8000);
         self.harness.kill_for(&name, down).await?;
@@ -298,12 +364,16 @@ impl Run<'_> {
     }
 
     fn row(&mut self, phase: &str, (complete, right): (usize, usize), began: Instant, summary: &mut Summary) {
-        let most = self.backend.look(|world, _| world.cloud.stacks().values().flatten().map(|stack| stack.most_out).max().unwrap_or(0));
+        let most = self.backend.look(|world, _| {
+            world.cloud.stacks().values().flatten().map(|stack| stack.most_out).max().unwrap_or(0)
+        });
         if complete != self.clusters.len() {
             summary.finding(format!("{phase}: {complete} of {} clusters are complete", self.clusters.len()));
         }
         if most > BATCH {
-            summary.finding(format!("{phase}: {most} nodes of a cluster were unavailable at once; the limit is {BATCH}"));
+            summary.finding(format!(
+                "{phase}: {most} nodes of a cluster were unavailable at once; the limit is {BATCH}"
+            ));
         }
         self.table.values(&[&phase, &complete, &right, &most, &began.elapsed().as_millis()]);
     }
@@ -311,7 +381,13 @@ impl Run<'_> {
 
 /// Ids of a cluster's workers.
 fn workers(fake: &cloud::Cloud, cluster: &str) -> BTreeSet<String> {
-    fake.stacks().get(cluster).into_iter().flatten().flat_map(|stack| stack.minions()).map(|server| server.id.clone()).collect()
+    fake.stacks()
+        .get(cluster)
+        .into_iter()
+        .flatten()
+        .flat_map(|stack| stack.minions())
+        .map(|server| server.id.clone())
+        .collect()
 }
 
 /// Images of all of a cluster's machines.

@@ -1,11 +1,13 @@
 //! Checks that a storm of health changes does not slow down writes.
 //!
-//! Poll results are batched into log entries, so ten times as many changes should produce larger entries but hardly more of them, with
-//! unchanged commit latency and no late heartbeat. A steady write load through all members measures this.
+//! Poll results are batched into log entries, so ten times as many changes should produce larger entries but
+//! hardly more of them, with unchanged commit latency and no late heartbeat. A steady write load through all
+//! members measures this.
 //!
-//! In a calm period one poll in twenty finds a health change, in a storm one in two. Everything else is equal: the poll interval is fixed,
-//! and a warm-up storm leaves about half of the bays unhealthy. Timing on a shared machine drifts, so periods run in rounds of four (calm,
-//! storm, storm, calm) and the medians of each kind are compared.
+//! In a calm period one poll in twenty finds a health change, in a storm one in two. Everything else is
+//! equal: the poll interval is fixed, and a warm-up storm leaves about half of the bays unhealthy. Timing on
+//! a shared machine drifts, so periods run in rounds of four (calm, storm, storm, calm) and the medians of
+//! each kind are compared.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -89,8 +91,14 @@ struct Period {
 
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
-    let tuning = [("api.default_quota", "1000000"), ("conductor.look_min", INTERVAL), ("conductor.look_max", INTERVAL)];
-    let (mut harness, backend) = Harness::with_backend(options, "storm", 3, &tuning, (Script::default(), Journal::of_changes())).await?;
+    let tuning = [
+        ("api.default_quota", "1000000"),
+        ("conductor.look_min", INTERVAL),
+        ("conductor.look_max", INTERVAL),
+    ];
+    let (mut harness, backend) =
+        Harness::with_backend(options, "storm", 3, &tuning, (Script::default(), Journal::of_changes()))
+            .await?;
     let model = harness.create_template("chaos-storm").await?;
     let bays = hang::create_all(&harness.api_client, &mut harness.rng, &model, "storm-", plan.bays).await?;
     hang::all_complete(&harness, &backend, &bays.iter().collect::<BTreeSet<_>>()).await?;
@@ -136,7 +144,9 @@ async fn counts(harness: &Harness, backend: &Backend) -> Result<Counts, Error> {
     let changes = backend.health_changes();
     let mut counts = Counts { at, changes, ..Counts::default() };
     for member in harness.api_client.roster().all() {
-        let [entries, reported] = admin::counters(&member, ["conductor_reports_total", "conductor_reported_clusters_total"]).await?;
+        let [entries, reported] =
+            admin::counters(&member, ["conductor_reports_total", "conductor_reported_clusters_total"])
+                .await?;
         counts.entries += entries;
         counts.reported += reported;
         let status = admin::status(&member).await?;
@@ -148,7 +158,8 @@ async fn counts(harness: &Harness, backend: &Backend) -> Result<Counts, Error> {
 
 /// Returns the latencies of the acknowledged writes that started in a window.
 fn took(operations: &[Operation], from: u64, to: u64) -> Vec<u64> {
-    let within = operations.iter().filter(|one| one.outcome == Outcome::Ok && (from..to).contains(&one.began));
+    let within =
+        operations.iter().filter(|one| one.outcome == Outcome::Ok && (from..to).contains(&one.began));
     within.map(|one| one.ended.saturating_sub(one.began)).collect()
 }
 
@@ -187,8 +198,12 @@ fn median(periods: &[&Period], percent: usize) -> u64 {
 }
 
 fn table(intensity: Intensity, periods: &[&Period]) -> Table {
-    let title = format!("{}: one poll in {} finds a health change; commit latency in ms", intensity.name, intensity.flap);
-    let columns: Vec<&str> = ["period", "writes", "p50", "p99"].into_iter().chain(COUNTED.map(|(name, _)| name)).collect();
+    let title = format!(
+        "{}: one poll in {} finds a health change; commit latency in ms",
+        intensity.name, intensity.flap
+    );
+    let columns: Vec<&str> =
+        ["period", "writes", "p50", "p99"].into_iter().chain(COUNTED.map(|(name, _)| name)).collect();
     let mut table = Table::new(&title, &columns);
     periods.iter().enumerate().for_each(|(number, spell)| table.row(&spell.row(number)));
     let sum = |of: &dyn Fn(&Period) -> u64| periods.iter().map(|spell| of(spell)).sum::<u64>().to_string();
@@ -201,7 +216,9 @@ fn table(intensity: Intensity, periods: &[&Period]) -> Table {
 
 /// Adds both tables and checks the targets.
 fn judge(periods: &[Period], targets: bool, summary: &mut Summary) {
-    let of = |intensity: Intensity| periods.iter().filter(|spell| spell.intensity == intensity).collect::<Vec<_>>();
+    let of = |intensity: Intensity| {
+        periods.iter().filter(|spell| spell.intensity == intensity).collect::<Vec<_>>()
+    };
     let calm = of(CALM);
     let storm = of(STORM);
     summary.table(table(CALM, &calm));
@@ -209,10 +226,17 @@ fn judge(periods: &[Period], targets: bool, summary: &mut Summary) {
     let before = median(&calm, 99);
     let then = median(&storm, 99);
     let ratio = millis(then) / millis(before.max(1));
-    let words = format!("commit p99: storm {} ms, calm {} ms, ratio {ratio:.2}, target {GOAL:.0}", shown(then), shown(before));
+    let words = format!(
+        "commit p99: storm {} ms, calm {} ms, ratio {ratio:.2}, target {GOAL:.0}",
+        shown(then),
+        shown(before)
+    );
     summary.note(&words);
     // Includes elections between periods.
-    let elections = periods.first().zip(periods.last()).map_or(0, |(first, last)| last.to.term.saturating_sub(first.from.term));
+    let elections = periods
+        .first()
+        .zip(periods.last())
+        .map_or(0, |(first, last)| last.to.term.saturating_sub(first.from.term));
     summary.note(format!("elections: {elections}, target 0"));
     if targets && ratio > GOAL {
         summary.missed(words);
@@ -220,7 +244,9 @@ fn judge(periods: &[Period], targets: bool, summary: &mut Summary) {
     if targets && elections > 0 {
         summary.missed(format!("{elections} elections, target 0"));
     }
-    let sum = |periods: &[&Period], of: fn(&Counts) -> u64| periods.iter().map(|spell| spell.difference(of)).sum::<u64>();
+    let sum = |periods: &[&Period], of: fn(&Counts) -> u64| {
+        periods.iter().map(|spell| spell.difference(of)).sum::<u64>()
+    };
     let changes = |counts: &Counts| counts.changes;
     let least = periods.iter().map(|spell| spell.took.len() as u64).min().unwrap_or(0);
     let coverage = Coverage::default()
@@ -255,7 +281,11 @@ mod tests {
         let storm = |ms| spell(STORM, ms, 100, 1);
         assert_eq!(verdict(&[calm(5), storm(9), storm(9), calm(5)]), Verdict::True);
         assert_eq!(verdict(&[calm(5), storm(11), storm(11), calm(5)]), Verdict::False);
-        assert_eq!(verdict(&[calm(5), storm(50), storm(9), storm(9), calm(5), calm(5)]), Verdict::True, "one slow spell of three is noise");
+        assert_eq!(
+            verdict(&[calm(5), storm(50), storm(9), storm(9), calm(5), calm(5)]),
+            Verdict::True,
+            "one slow spell of three is noise"
+        );
         assert_eq!(verdict(&[calm(5), storm(9), storm(9), spell(CALM, 5, 10, 2)]), Verdict::False);
         assert_eq!(verdict(&[calm(5), spell(STORM, 9, 20, 1)]), Verdict::Unknown, "no storm");
         let silent = Period { took: Vec::new(), ..storm(9) };

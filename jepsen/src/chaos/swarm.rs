@@ -1,6 +1,8 @@
-//! Scales a Swarm on this host from two nodes to three and back, with containers on each, while its owner and one node are killed.
+//! Scales a Swarm on this host from two nodes to three and back, with containers on each, while its owner and
+//! one node are killed.
 //!
-//! The API must agree with the host's Docker Engine (which machines exist) and with the Swarm manager (its nodes and their tasks).
+//! The API must agree with the host's Docker Engine (which machines exist) and with the Swarm manager (its
+//! nodes and their tasks).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -54,9 +56,14 @@ struct Run<'a> {
 pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     docker::fit(&options.image).await?;
     if !docker::has_image(&plan.machines).await {
-        return Err(Error::Setup(format!("Docker has no node image {}; build it with cargo xtask node-image swarm", plan.machines)));
+        return Err(Error::Setup(format!(
+            "Docker has no node image {}; build it with cargo xtask node-image swarm",
+            plan.machines
+        )));
     }
-    let mut harness = Harness::set(options, "swarm", 3, &[("conductor.look_min", "1s"), ("conductor.look_max", "4s")]).await?;
+    let mut harness =
+        Harness::set(options, "swarm", 3, &[("conductor.look_min", "1s"), ("conductor.look_max", "4s")])
+            .await?;
     let mut summary = Summary::default();
     let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);
     let table = Table::new("Swarm on this host", &["phase", "machines", "consistent", "took, s"]);
@@ -108,10 +115,17 @@ impl Run<'_> {
 
     /// Creates a bay with a manager and a worker, and returns whether that succeeded.
     async fn make(&mut self, machines: &str, summary: &mut Summary) -> Result<bool, Error> {
-        let fields = json!({"name": "machines", "image_id": machines, "keypair_id": "chaos", "coe": "swarm-mode", "driver": "local"});
+        let fields = json!({
+            "name": "machines",
+            "image_id": machines,
+            "keypair_id": "chaos",
+            "coe": "swarm-mode",
+            "driver": "local",
+        });
         let request = cluster::template(fields, self.harness.rng.key());
         let Some(model) = self.api_client.expect_created(&request, summary).await else { return Ok(false) };
-        let fields = json!({"name": "swarm", "cluster_template_id": model, "node_count": 1, "master_count": 1});
+        let fields =
+            json!({"name": "swarm", "cluster_template_id": model, "node_count": 1, "master_count": 1});
         let began = Instant::now();
         let request = cluster::create(fields, self.harness.rng.key());
         let Some(bay) = self.api_client.expect_created(&request, summary).await else { return Ok(false) };
@@ -123,7 +137,8 @@ impl Run<'_> {
 
     /// Waits until the operation has succeeded.
     async fn wait_until_idle(&self, status: &str, summary: &mut Summary) -> Result<(), Error> {
-        let shown = cluster::wait_until_idle(self.api_client.roster(), &self.bay, WORK).await?.unwrap_or_default();
+        let shown =
+            cluster::wait_until_idle(self.api_client.roster(), &self.bay, WORK).await?.unwrap_or_default();
         if cluster::text(&shown, "status") != status {
             summary.finding(format!("the bay should be {status}: {shown}"));
         }
@@ -139,7 +154,13 @@ impl Run<'_> {
             summary.note("the killed owner restarted before another member took over");
         }
         self.wait_until_idle("UPDATE_COMPLETE", summary).await?;
-        self.phase("add a node while the owner is killed", (began, AGREED), async |run| run.unlike(3).await, summary).await
+        self.phase(
+            "add a node while the owner is killed",
+            (began, AGREED),
+            async |run| run.unlike(3).await,
+            summary,
+        )
+        .await
     }
 
     async fn inhabit(&mut self, image: &str, summary: &mut Summary) -> Result<(), Error> {
@@ -147,10 +168,13 @@ impl Run<'_> {
         for number in 0..CONTAINERS {
             let request = container::create(&format!("c{number}"), &self.bay, image, self.harness.rng.key());
             if let Some(uuid) = self.api_client.expect_created(&request, summary).await {
-                self.api_client.expect_success(&container::act(&uuid, "start", self.harness.rng.key()), summary).await;
+                self.api_client
+                    .expect_success(&container::act(&uuid, "start", self.harness.rng.key()), summary)
+                    .await;
             }
         }
-        self.phase("run containers on each node", (began, AGREED), async |run| run.crowded().await, summary).await
+        self.phase("run containers on each node", (began, AGREED), async |run| run.crowded().await, summary)
+            .await
     }
 
     /// Returns a problem unless all containers run, with some on each of three machines.
@@ -163,19 +187,33 @@ impl Run<'_> {
 
     /// Kills a worker, waits for the detection, and checks that scaling down removes that worker.
     async fn lose(&mut self, summary: &mut Summary) -> Result<(), Error> {
-        let workers: Vec<docker::Machine> = docker::machines(&self.bay).await?.into_iter().filter(|machine| !machine.master).collect();
+        let workers: Vec<docker::Machine> =
+            docker::machines(&self.bay).await?.into_iter().filter(|machine| !machine.master).collect();
         let Some(victim) = self.harness.rng.pick(&workers).cloned() else { return Ok(()) };
         let (_, tasks) = self.lives().await?;
-        let kept: BTreeSet<String> = tasks.into_iter().filter(|(_, place)| *place != victim.name).map(|(uuid, _)| uuid).collect();
+        let kept: BTreeSet<String> =
+            tasks.into_iter().filter(|(_, place)| *place != victim.name).map(|(uuid, _)| uuid).collect();
         let began = Instant::now();
         docker::kill(&victim.id).await?;
-        self.phase("a node failure is detected", (began, SEEN), async |run| run.unseen(&victim.name).await, summary).await?;
+        self.phase(
+            "a node failure is detected",
+            (began, SEEN),
+            async |run| run.unseen(&victim.name).await,
+            summary,
+        )
+        .await?;
 
         let began = Instant::now();
         let request = cluster::resize(&self.bay, 1, &[], self.harness.rng.key());
         self.api_client.expect_success(&request, summary).await;
         self.wait_until_idle("UPDATE_COMPLETE", summary).await?;
-        self.phase("scale down, removing the failed node", (began, AGREED), async |run| run.reduced(&kept).await, summary).await
+        self.phase(
+            "scale down, removing the failed node",
+            (began, AGREED),
+            async |run| run.reduced(&kept).await,
+            summary,
+        )
+        .await
     }
 
     /// Returns a problem unless the bay is unhealthy and the swarm also reports this machine as down.
@@ -194,7 +232,8 @@ impl Run<'_> {
         }
         let (told, tasks) = self.lives().await?;
         let right = told == *kept && told.iter().eq(tasks.keys());
-        Ok((!right).then(|| format!("{kept:?} should be running; the API reports {told:?}, the swarm {tasks:?}")))
+        Ok((!right)
+            .then(|| format!("{kept:?} should be running; the API reports {told:?}, the swarm {tasks:?}")))
     }
 
     async fn remove(&mut self, summary: &mut Summary) -> Result<(), Error> {
@@ -213,7 +252,11 @@ impl Run<'_> {
         let volumes = docker::volumes(&self.bay).await?;
         let networks = docker::networks(&self.bay).await?;
         let left = !(machines.is_empty() && volumes.is_empty() && networks.is_empty());
-        Ok(left.then(|| format!("the deleted bay leaked machines {machines:?}, volumes {volumes:?}, networks {networks:?}")))
+        Ok(left.then(|| {
+            format!(
+                "the deleted bay leaked machines {machines:?}, volumes {volumes:?}, networks {networks:?}"
+            )
+        }))
     }
 
     async fn shown(&self) -> Result<Value, Error> {
@@ -226,11 +269,18 @@ impl Run<'_> {
         let here: BTreeSet<String> = here.map(|machine| machine.name).collect();
         let shown = self.shown().await?;
         let rows = nodes(&shown).await?;
-        let swarm: BTreeSet<String> = rows.iter().filter_map(|row| row.strip_suffix(" Ready")).map(str::to_owned).collect();
+        let swarm: BTreeSet<String> =
+            rows.iter().filter_map(|row| row.strip_suffix(" Ready")).map(str::to_owned).collect();
         let told = ready(&shown);
         let health = cluster::text(&shown, "health_status");
-        let right = here.len() == count && rows.len() == count && swarm == here && told == here && health == "HEALTHY";
-        Ok((!right).then(|| format!("this host runs {here:?}, the swarm has {rows:?}, the API reports {told:?} and {health}")))
+        let right = here.len() == count
+            && rows.len() == count
+            && swarm == here
+            && told == here
+            && health == "HEALTHY";
+        Ok((!right).then(|| {
+            format!("this host runs {here:?}, the swarm has {rows:?}, the API reports {told:?} and {health}")
+        }))
     }
 
     /// Returns the running containers according to the API, and according to the swarm with their machines.
@@ -254,7 +304,8 @@ fn ready(shown: &Value) -> BTreeSet<String> {
 
 /// Returns the swarm's own list of nodes, with their states.
 async fn nodes(shown: &Value) -> Result<Vec<String>, Error> {
-    docker::at(cluster::text(shown, "api_address"), &["node", "ls", "--format", "{{.Hostname}} {{.Status}}"]).await
+    docker::at(cluster::text(shown, "api_address"), &["node", "ls", "--format", "{{.Hostname}} {{.Status}}"])
+        .await
 }
 
 /// Returns the machine of each running task, by container uuid.
@@ -268,7 +319,8 @@ async fn tasks(engine: &str) -> Result<BTreeMap<String, String>, Error> {
     Ok(docker::at(engine, &asked).await?.iter().filter_map(|row| task(row)).collect())
 }
 
-/// Parses a row such as `jeroboam-UUID.1 MACHINE Running 5 seconds ago`. Docker prefixes a service's former tasks with `\_`.
+/// Parses a row such as `jeroboam-UUID.1 MACHINE Running 5 seconds ago`. Docker prefixes a service's former
+/// tasks with `\_`.
 fn task(row: &str) -> Option<(String, String)> {
     let (name, machine, state) = row.trim_start_matches([' ', '\\', '_']).split_whitespace().next_tuple()?;
     let (uuid, _) = name.strip_prefix("jeroboam-")?.rsplit_once('.')?;

@@ -1,8 +1,9 @@
 //! Checks that data in container volumes survives a change of the bay's owner.
 //!
-//! In each round a container writes a word to its own volume and to the bay's shared volume. The owner is killed; its successor restarts
-//! the container, which prints both words, and a second container reads the shared volume. Docker's listing must show that a container's
-//! volume is deleted with the container, and all volumes with the bay.
+//! In each round a container writes a word to its own volume and to the bay's shared volume. The owner is
+//! killed; its successor restarts the container, which prints both words, and a second container reads the
+//! shared volume. Docker's listing must show that a container's volume is deleted with the container, and all
+//! volumes with the bay.
 
 use std::time::Duration;
 
@@ -60,7 +61,13 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     harness.finish(None, summary).await
 }
 
-async fn rounds(options: &Options, harness: &mut Harness, bay: &str, plan: Plan, summary: &mut Summary) -> Result<(), Error> {
+async fn rounds(
+    options: &Options,
+    harness: &mut Harness,
+    bay: &str,
+    plan: Plan,
+    summary: &mut Summary,
+) -> Result<(), Error> {
     let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);
     let client = Client { api_client, bay, image: &options.image };
     let progress = Progress::new("volumes", plan.kills);
@@ -70,10 +77,14 @@ async fn rounds(options: &Options, harness: &mut Harness, bay: &str, plan: Plan,
         round(harness, &client, number, &mut found, summary).await?;
     }
     let title = "volume data written before the bay's owner was killed, read after the takeover";
-    let mut table = Table::new(title, &["kills", "owner changed", "read by the container itself", "read by another container"]);
+    let mut table = Table::new(
+        title,
+        &["kills", "owner changed", "read by the container itself", "read by another container"],
+    );
     table.row(&[plan.kills, found.moved, found.own, found.shared].map(|count| count.to_string()));
     summary.table(table);
-    summary.coverage("volumes", Coverage::default().with("owner changes", found.moved, plan.kills.div_ceil(2)));
+    summary
+        .coverage("volumes", Coverage::default().with("owner changes", found.moved, plan.kills.div_ceil(2)));
     Ok(())
 }
 
@@ -88,16 +99,26 @@ struct Client<'a> {
 fn writes(number: u64, word: &str) -> String {
     let shared = format!("/shared/{number}");
     format!(
-        "sh -c 'echo \"own:$(cat /own/word 2>/dev/null) shared:$(cat {shared} 2>/dev/null)\"; echo {word} >/own/word; echo {word} >{shared}; \
-         sync; echo written; trap \"exit 0\" TERM; while :; do sleep 0.2; done'"
+        "sh -c 'echo \"own:$(cat /own/word 2>/dev/null) shared:$(cat {shared} 2>/dev/null)\"; echo {word} \
+         >/own/word; echo {word} >{shared}; sync; echo written; trap \"exit 0\" TERM; while :; do sleep \
+         0.2; done'"
     )
 }
 
-async fn round(harness: &mut Harness, client: &Client<'_>, number: u64, found: &mut Found, summary: &mut Summary) -> Result<(), Error> {
+async fn round(
+    harness: &mut Harness,
+    client: &Client<'_>,
+    number: u64,
+    found: &mut Found,
+    summary: &mut Summary,
+) -> Result<(), Error> {
     let word = harness.rng.key();
     let shared = json!({"mount_path": "/shared", "name": "shared"});
     let wish = (writes(number, &word), json!([{"mount_path": "/own"}, shared]));
-    let Some(writer) = client.begin(&format!("writer-{number}"), wish, &mut harness.rng, summary).await else { return Ok(()) };
+    let Some(writer) = client.begin(&format!("writer-{number}"), wish, &mut harness.rng, summary).await
+    else {
+        return Ok(());
+    };
     client.says(&writer, "written", summary).await;
     found.moved += u64::from(harness.fail_over(client.bay).await?);
     for action in ["stop", "start"] {
@@ -114,16 +135,30 @@ async fn round(harness: &mut Harness, client: &Client<'_>, number: u64, found: &
     }
     let left = docker::volumes(client.bay).await?;
     if left.len() != 1 {
-        summary.finding(format!("only the bay's volume should remain after its containers are deleted; Docker lists {left:?}"));
+        summary.finding(format!(
+            "only the bay's volume should remain after its containers are deleted; Docker lists {left:?}"
+        ));
     }
     Ok(())
 }
 
 impl Client<'_> {
     /// Creates and starts a container with this command and these volumes, and returns its uuid.
-    async fn begin(&self, name: &str, wish: (String, Value), rng: &mut RandomSource, summary: &mut Summary) -> Option<String> {
+    async fn begin(
+        &self,
+        name: &str,
+        wish: (String, Value),
+        rng: &mut RandomSource,
+        summary: &mut Summary,
+    ) -> Option<String> {
         let (command, volumes) = wish;
-        let body = json!({"name": name, "image": self.image, "bay_uuid": self.bay, "command": command, "volumes": volumes});
+        let body = json!({
+            "name": name,
+            "image": self.image,
+            "bay_uuid": self.bay,
+            "command": command,
+            "volumes": volumes,
+        });
         let create = Request::change(Method::POST, "/v1/containers", Some(body), rng.key());
         let uuid = self.api_client.expect_created(&create, summary).await?;
         self.api_client.expect_success(&container::act(&uuid, "start", rng.key()), summary).await?;
@@ -152,7 +187,8 @@ impl Client<'_> {
 async fn remove(harness: &mut Harness, bay: &str, summary: &mut Summary) -> Result<(), Error> {
     let request = bay::delete(bay, harness.rng.key());
     harness.api_client.expect_success(&request, summary).await;
-    let gone = async || Ok(outside::list(harness.api_client.roster()).await.is_some_and(|bays| bays.all.is_empty()));
+    let gone =
+        async || Ok(outside::list(harness.api_client.roster()).await.is_some_and(|bays| bays.all.is_empty()));
     Wait::every_ms(200, GONE).until("the bay to be deleted", gone).await?;
     let volumes = docker::volumes(bay).await?;
     let networks = docker::networks(bay).await?;

@@ -1,10 +1,10 @@
 //! Checks the effects of backend calls, using only the backend's journal.
 //!
 //! * **No duplicate**: an operation creates a resource once, and never while one of that name exists.
-//! * **Deleted stays deleted**: resource names derive from ids that are never reused, so creating a deleted name is a late call from an
-//!   operation that the deletion superseded.
-//! * **Single actor**: per cluster, the epochs of effective calls never decrease. A call from an owner that already has a successor is
-//!   *stale*. With fencing it must have no effect; without, it is counted.
+//! * **Deleted stays deleted**: resource names derive from ids that are never reused, so creating a deleted
+//!   name is a late call from an operation that the deletion superseded.
+//! * **Single actor**: per cluster, the epochs of effective calls never decrease. A call from an owner that
+//!   already has a successor is *stale*. With fencing it must have no effect; without, it is counted.
 //!
 //! Calls are ordered by when the backend evaluated them, not by when they were sent or answered.
 
@@ -77,7 +77,11 @@ impl Report {
         if call.stale() || caller.epoch < *highest {
             self.stale_effective += 1;
             if fence {
-                let words = format!("sent in epoch {} and applied in epoch {}, despite fencing", caller.epoch, call.fence.max(*highest));
+                let words = format!(
+                    "sent in epoch {} and applied in epoch {}, despite fencing",
+                    caller.epoch,
+                    call.fence.max(*highest)
+                );
                 self.found("single actor", call, words);
             }
         }
@@ -87,7 +91,8 @@ impl Report {
     fn of_names(&mut self, call: &Call, past: &mut ResourceHistory) {
         match call.outcome {
             Outcome::Made => {
-                let operation = call.caller.as_ref().and_then(|caller| caller.operation.clone()).unwrap_or_default();
+                let operation =
+                    call.caller.as_ref().and_then(|caller| caller.operation.clone()).unwrap_or_default();
                 let again = !past.made.insert((operation, Arc::clone(&call.key)));
                 if past.removed.contains(&call.key) {
                     self.resurrected += 1;
@@ -109,15 +114,18 @@ impl Report {
     fn found(&mut self, invariant: &'static str, call: &Call, words: String) {
         let who = call.caller.as_ref().map_or_else(String::new, |caller| {
             let operation = caller.operation.as_deref().unwrap_or("-");
-            format!(" by member {} in epoch {}, operation {operation}, step {}", caller.member, caller.epoch, caller.step)
+            format!(
+                " by member {} in epoch {}, operation {operation}, step {}",
+                caller.member, caller.epoch, caller.step
+            )
         });
         let words = format!("{}{who}: {words} (call {} of the journal)", call.verb, call.arrival);
         self.findings.push(Finding { invariant, words, key: Some(Arc::clone(&call.key)), at: None });
     }
 }
 
-/// Compares the backend's resources with the API's list. `networks` counts networks by cluster, and `clusters` are those with any resource.
-/// `live` are the complete bays, and `known` all listed bays.
+/// Compares the backend's resources with the API's list. `networks` counts networks by cluster, and
+/// `clusters` are those with any resource. `live` are the complete bays, and `known` all listed bays.
 pub fn check_left(
     networks: &BTreeMap<String, usize>,
     clusters: &BTreeSet<String>,
@@ -126,10 +134,16 @@ pub fn check_left(
 ) -> Vec<Finding> {
     let count = |cluster: &String| networks.get(cluster).copied().unwrap_or(0);
     let orphans = clusters.difference(known).map(|cluster| {
-        Finding::about("no orphan", cluster, format!("{} networks, and possibly containers, of a bay unknown to the API", count(cluster)))
+        Finding::about(
+            "no orphan",
+            cluster,
+            format!("{} networks, and possibly containers, of a bay unknown to the API", count(cluster)),
+        )
     });
     let wrong = live.iter().filter(|cluster| count(cluster) != 1);
-    let wrong = wrong.map(|cluster| Finding::about("exactly one", cluster, format!("a complete bay has {} networks", count(cluster))));
+    let wrong = wrong.map(|cluster| {
+        Finding::about("exactly one", cluster, format!("a complete bay has {} networks", count(cluster)))
+    });
     orphans.chain(wrong).collect()
 }
 
@@ -144,7 +158,11 @@ mod tests {
 
     #[test]
     fn lifecycle_under_rising_epochs_passes() {
-        let calls = [call(1, "a", 4, 4, Outcome::Made), call(2, "a", 6, 6, Outcome::Changed), call(3, "a", 6, 6, Outcome::Removed)];
+        let calls = [
+            call(1, "a", 4, 4, Outcome::Made),
+            call(2, "a", 6, 6, Outcome::Changed),
+            call(3, "a", 6, 6, Outcome::Removed),
+        ];
         assert!(found(&calls, true).is_empty());
         assert_eq!(check(&calls, true).effective, 3);
     }
@@ -153,7 +171,8 @@ mod tests {
     fn duplicate_create_or_create_after_delete_is_detected() {
         let made = call(1, "a", 4, 4, Outcome::Made);
         assert_eq!(found(&[made.clone(), call(2, "a", 5, 5, Outcome::Made)], false), ["no duplicate"]);
-        let resurrected = [made.clone(), call(2, "a", 5, 5, Outcome::Removed), call(3, "a", 6, 6, Outcome::Made)];
+        let resurrected =
+            [made.clone(), call(2, "a", 5, 5, Outcome::Removed), call(3, "a", 6, 6, Outcome::Made)];
         assert_eq!(found(&resurrected, false), ["deleted stays deleted"]);
         let again = [made, call(2, "a", 5, 5, Outcome::Removed), call(3, "a", 4, 5, Outcome::Made)];
         assert_eq!(found(&again, false), ["deleted stays deleted", "no duplicate"]);
@@ -161,7 +180,11 @@ mod tests {
 
     #[test]
     fn a_stale_effect_is_a_violation_behind_a_fence_and_counted_without_one() {
-        let calls = [call(1, "a", 7, 7, Outcome::Made), call(2, "a", 5, 7, Outcome::Changed), call(3, "a", 5, 7, Outcome::Fenced)];
+        let calls = [
+            call(1, "a", 7, 7, Outcome::Made),
+            call(2, "a", 5, 7, Outcome::Changed),
+            call(3, "a", 5, 7, Outcome::Fenced),
+        ];
         assert_eq!(found(&calls, true), ["single actor"]);
         let report = check(&calls, false);
         assert!(report.findings.is_empty());
@@ -183,7 +206,10 @@ mod tests {
         let set = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<BTreeSet<_>>();
         let networks = [("a".to_owned(), 1), ("b".to_owned(), 2)].into();
         let words = |live: &[&str], known: &[&str]| -> Vec<_> {
-            check_left(&networks, &set(&["a", "b"]), &set(live), &set(known)).iter().map(|one| one.invariant).collect()
+            check_left(&networks, &set(&["a", "b"]), &set(live), &set(known))
+                .iter()
+                .map(|one| one.invariant)
+                .collect()
         };
         assert!(words(&["a"], &["a", "b"]).is_empty());
         assert_eq!(words(&["a", "c"], &["a", "c"]), ["no orphan", "exactly one"]);

@@ -1,7 +1,7 @@
 //! The index checker: verifies linearizability using the product's own revisions as the witness.
 //!
-//! Every response carries the object's revision, so the product claims an order of the writes and no search is needed. The claim is checked
-//! in time linear in the history:
+//! Every response carries the object's revision, so the product claims an order of the writes and no search
+//! is needed. The claim is checked in time linear in the history:
 //!
 //! 1. No two writes have the same revision.
 //! 2. A read at revision *r* returns the value of the write at *r*, and no value has two revisions.
@@ -11,9 +11,9 @@
 //! 6. A patch of two fields is atomic.
 //! 7. The log index of linearizable responses never decreases in real time, across all objects.
 //!
-//! If 1 to 5 hold, revision order *is* a linearization, so a product that reports false revisions cannot pass. A write with an unknown
-//! outcome takes its revision from the first read of its value. So does a write whose response was an idempotent replay, because a replay
-//! returns the object's current state.
+//! If 1 to 5 hold, revision order *is* a linearization, so a product that reports false revisions cannot
+//! pass. A write with an unknown outcome takes its revision from the first read of its value. So does a write
+//! whose response was an idempotent replay, because a replay returns the object's current state.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -34,7 +34,8 @@ pub struct Report {
     pub objects: usize,
     /// Operations with an unknown outcome whose effect was observed.
     pub unknown_seen: usize,
-    /// Acknowledged writes whose response was a replay without their revision, and that were ordered by a read instead.
+    /// Acknowledged writes whose response was a replay without their revision, and that were ordered by a
+    /// read instead.
     pub replayed: usize,
     /// Reads without a revision: nothing can be proved about them.
     pub without_revision: usize,
@@ -82,7 +83,14 @@ struct Object<'a> {
 
 impl<'a> Object<'a> {
     fn new(key: &'a Arc<str>, operations: &'a [Operation], report: &'a mut Report) -> Self {
-        Self { key, operations, order: BTreeMap::new(), tried: HashMap::new(), places: HashMap::new(), report }
+        Self {
+            key,
+            operations,
+            order: BTreeMap::new(),
+            tried: HashMap::new(),
+            places: HashMap::new(),
+            report,
+        }
     }
 
     fn judge(&mut self) {
@@ -127,7 +135,8 @@ impl<'a> Object<'a> {
         if let Some(other) = self.order.get(&revision)
             && other.value != value
         {
-            let words = format!("revision {revision} was assigned to the writes of both {} and {value}", other.value);
+            let words =
+                format!("revision {revision} was assigned to the writes of both {} and {value}", other.value);
             self.found("revisions are unique", at, words);
             return;
         }
@@ -165,11 +174,16 @@ impl<'a> Object<'a> {
                     "a write is applied once",
                     one.complete,
                     format!(
-                        "value {value} was read at revision {revision}, but its write was acknowledged at {:?}",
+                        "value {value} was read at revision {revision}, but its write was acknowledged at \
+                         {:?}",
                         self.places.get(&value)
                     ),
                 ),
-                None => self.found("no phantom value", one.complete, format!("value {value} at revision {revision} was never written")),
+                None => self.found(
+                    "no phantom value",
+                    one.complete,
+                    format!("value {value} at revision {revision} was never written"),
+                ),
             }
         }
     }
@@ -223,7 +237,9 @@ impl<'a> Object<'a> {
         match (one.outcome, written(one)) {
             (Outcome::Fail, _) | (Outcome::Unknown, None) => None,
             (Outcome::Ok, None) => one.revision,
-            (Outcome::Ok | Outcome::Unknown, Some(value)) => one.revision.or(self.places.get(&value).copied()),
+            (Outcome::Ok | Outcome::Unknown, Some(value)) => {
+                one.revision.or(self.places.get(&value).copied())
+            }
         }
     }
 
@@ -238,7 +254,9 @@ impl<'a> Object<'a> {
             }
         }
         for (at, revision, expect, below) in skipped {
-            let words = format!("the update to revision {revision} required revision {expect}, but follows {below:?}");
+            let words = format!(
+                "the update to revision {revision} required revision {expect}, but follows {below:?}"
+            );
             self.found("If-Match is exact", at, words);
         }
         self.check_refusals_are_explained();
@@ -280,8 +298,12 @@ fn shown(one: &Operation) -> Option<(u64, u64)> {
     }
 }
 
-/// Pairs each operation with the highest `mark` of those that ended before it began, and the line of that end.
-fn with_floors(operations: &[Operation], mark: impl Fn(&Operation) -> Option<u64>) -> Vec<(&Operation, (u64, u64))> {
+/// Pairs each operation with the highest `mark` of those that ended before it began, and the line of that
+/// end.
+fn with_floors(
+    operations: &[Operation],
+    mark: impl Fn(&Operation) -> Option<u64>,
+) -> Vec<(&Operation, (u64, u64))> {
     let mut ended = operations.iter().sorted_by_key(|one| one.complete).peekable();
     let mut floor = (0, 0);
     let floors = operations.iter().map(|one| {
@@ -299,9 +321,17 @@ fn served_never_falls(operations: &[Operation], report: &mut Report) {
         if let Some(served) = one.served
             && served < floor.0
         {
-            let words = format!("served at log index {served} although index {} had been seen at line {}", floor.0, floor.1);
+            let words = format!(
+                "served at log index {served} although index {} had been seen at line {}",
+                floor.0, floor.1
+            );
             let at = Some(one.complete);
-            report.findings.push(Finding { invariant: "the log index never decreases", words, key: one.key.clone(), at });
+            report.findings.push(Finding {
+                invariant: "the log index never decreases",
+                words,
+                key: one.key.clone(),
+                at,
+            });
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Compares Docker's container listing with the API's.
 //!
-//! No sample may show two Docker containers for one object. In the final state, no container may be unknown to the API (an orphan), missing
-//! from Docker, or stuck (in a transitional status, or in a status that differs from Docker's).
+//! No sample may show two Docker containers for one object. In the final state, no container may be unknown
+//! to the API (an orphan), missing from Docker, or stuck (in a transitional status, or in a status that
+//! differs from Docker's).
 
 use std::collections::BTreeSet;
 
@@ -22,7 +23,11 @@ pub struct Wanted {
 /// Checks one sample: no object may have two Docker containers.
 pub fn check_sample(seen: &[Seen]) -> Vec<Finding> {
     let duplicate = |container: &String| {
-        let ids = seen.iter().filter(|one| one.container == *container).map(|one| (one.id.as_str(), one.epoch)).collect_vec();
+        let ids = seen
+            .iter()
+            .filter(|one| one.container == *container)
+            .map(|one| (one.id.as_str(), one.epoch))
+            .collect_vec();
         Finding::about("no duplicate container", container, format!("Docker lists it as (id, epoch) {ids:?}"))
     };
     seen.iter().map(|one| &one.container).duplicates().sorted().map(duplicate).collect()
@@ -48,7 +53,10 @@ pub fn check_end(seen: &[Seen], wanted: &[Wanted]) -> Vec<Finding> {
 
 /// Returns whether a final API status matches Docker's state.
 fn agree(status: &str, state: Option<&str>) -> bool {
-    matches!((status, state), ("Running", Some("running")) | ("Stopped", Some("created" | "exited")) | ("Paused", Some("paused")))
+    matches!(
+        (status, state),
+        ("Running", Some("running")) | ("Stopped", Some("created" | "exited")) | ("Paused", Some("paused"))
+    )
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Pairs history events into operations.
 //!
-//! An operation whose completion is `info`, or is missing because the harness exited, has an unknown outcome: it may take effect at any
-//! time after its invocation, even after the history ends.
+//! An operation whose completion is `info`, or is missing because the harness exited, has an unknown outcome:
+//! it may take effect at any time after its invocation, even after the history ends.
 
 use std::{collections::HashMap, sync::Arc};
 

@@ -1,7 +1,7 @@
 //! Checks that all members have the same state digest at the same applied index.
 //!
-//! Digests at different indexes are not comparable, so the caller samples until all members converge on one index, and reports *unknown* if
-//! they do not.
+//! Digests at different indexes are not comparable, so the caller samples until all members converge on one
+//! index, and reports *unknown* if they do not.
 
 use super::Finding;
 
@@ -25,7 +25,10 @@ pub fn check(replicas: &[Replica]) -> Option<Vec<Finding>> {
     }
     let differs = replicas.iter().filter(|one| one.digest != first.digest).map(|one| Finding {
         invariant: "replicas are equal",
-        words: format!("at index {} {} has {} and {} has {}", first.applied, first.member, first.digest, one.member, one.digest),
+        words: format!(
+            "at index {} {} has {} and {} has {}",
+            first.applied, first.member, first.digest, one.member, one.digest
+        ),
         key: None,
         at: None,
     });

@@ -1,14 +1,16 @@
 //! The search checker: looks for *any* linearization that explains the history.
 //!
-//! It ignores revisions and log indexes, so it also covers responses without them and cross-checks the index checker. The algorithm is
-//! just-in-time linearization. It walks the events and keeps every configuration (register value, set of pending operations already
-//! linearized) that explains them so far. When an operation completes, each configuration must linearize it, possibly after other pending
-//! operations in any order. Configurations that cannot are dropped, and if none remains, that event is a violation. Operations without an
-//! effect are linearized as soon as they fit, since waiting never helps them.
+//! It ignores revisions and log indexes, so it also covers responses without them and cross-checks the index
+//! checker. The algorithm is just-in-time linearization. It walks the events and keeps every configuration
+//! (register value, set of pending operations already linearized) that explains them so far. When an
+//! operation completes, each configuration must linearize it, possibly after other pending operations in any
+//! order. Configurations that cannot are dropped, and if none remains, that event is a violation. Operations
+//! without an effect are linearized as soon as they fit, since waiting never helps them.
 //!
-//! **Unknown outcomes** would stay pending forever, each doubling the work. As in etcd's robustness tests, a write whose unique value was
-//! read must have happened before that read completed, which becomes its end. An unobserved write is dropped. It could only explain
-//! conditional updates refused while it was pending, so those are dropped too, and counted.
+//! **Unknown outcomes** would stay pending forever, each doubling the work. As in etcd's robustness tests, a
+//! write whose unique value was read must have happened before that read completed, which becomes its end. An
+//! unobserved write is dropped. It could only explain conditional updates refused while it was pending, so
+//! those are dropped too, and counted.
 //!
 //! The cost is exponential in the concurrent operations on one object, which workloads limit to 12.
 
@@ -150,7 +152,9 @@ fn action(one: &Operation) -> Option<Action> {
     match (one.f, &one.input, &one.output, one.outcome) {
         (Verb::Read, _, Value::Number(value), Outcome::Ok) => Some(Action::Read(*value)),
         (Verb::Write, Value::Number(value), _, Outcome::Ok | Outcome::Unknown) => Some(Action::Write(*value)),
-        (Verb::Cas, Value::Swap(old, new), _, Outcome::Ok | Outcome::Unknown) => Some(Action::Swap(*old, *new)),
+        (Verb::Cas, Value::Swap(old, new), _, Outcome::Ok | Outcome::Unknown) => {
+            Some(Action::Swap(*old, *new))
+        }
         (Verb::Cas, Value::Swap(old, _), _, Outcome::Fail) => Some(Action::Refused(*old)),
         _ => None,
     }
@@ -180,7 +184,11 @@ struct Pending {
 }
 
 fn walk(steps: &[Step]) -> Walked {
-    let edges = steps.iter().enumerate().flat_map(|(place, step)| [(step.begin, place, true), (step.end, place, false)]).sorted_unstable();
+    let edges = steps
+        .iter()
+        .enumerate()
+        .flat_map(|(place, step)| [(step.begin, place, true), (step.end, place, false)])
+        .sorted_unstable();
     let mut pending = Pending { slots: [None; SLOTS], used: 0, places: HashMap::new() };
     let mut current = Set::default();
     current.insert(Configuration { value: 0, done: 0 });
@@ -305,7 +313,9 @@ mod tests {
 
     #[test]
     fn planted_bugs_are_caught() {
-        for bug in [Bug::StaleRead, Bug::LostWrite, Bug::WrittenTwice, Bug::SkippedCas, Bug::RefusedWithoutReason] {
+        for bug in
+            [Bug::StaleRead, Bug::LostWrite, Bug::WrittenTwice, Bug::SkippedCas, Bug::RefusedWithoutReason]
+        {
             let report = check(&Register { bug: Some(bug), ..Register::default() }.generate(20_000));
             assert_eq!(report.findings.len(), 1, "{bug:?} was not found");
         }

@@ -1,8 +1,9 @@
 //! Checks that no acknowledged create is lost or duplicated, and that no refused one exists.
 //!
-//! Each create has a unique name and one idempotency key for all attempts. At the end, every member is asked for the full list. An
-//! acknowledged name must appear in each list exactly once, with the acknowledged uuid. Refused and never requested names must not appear.
-//! A name with an unknown outcome may appear at most once, and all members must agree.
+//! Each create has a unique name and one idempotency key for all attempts. At the end, every member is asked
+//! for the full list. An acknowledged name must appear in each list exactly once, with the acknowledged uuid.
+//! Refused and never requested names must not appear. A name with an unknown outcome may appear at most once,
+//! and all members must agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,7 +42,8 @@ pub struct Report {
 
 /// Compares the creates of a history with the final list of each member (by member name).
 pub fn check(operations: &[Operation], lists: &BTreeMap<String, Vec<Listed>>) -> Report {
-    let asked: BTreeMap<&str, &Operation> = operations.iter().filter_map(|one| Some((one.created()?, one))).collect();
+    let asked: BTreeMap<&str, &Operation> =
+        operations.iter().filter_map(|one| Some((one.created()?, one))).collect();
     let mut report = Report { asked: asked.len(), ..Report::default() };
     for one in asked.values() {
         match one.outcome {
@@ -62,7 +64,8 @@ pub fn check(operations: &[Operation], lists: &BTreeMap<String, Vec<Listed>>) ->
                 }
                 (Outcome::Ok, Some(uuids)) if !uuids.contains(&acknowledged_uuid(one)) => {
                     lost.insert(name);
-                    let words = format!("{name} has the uuids {uuids:?} on {member}, not the acknowledged one");
+                    let words =
+                        format!("{name} has the uuids {uuids:?} on {member}, not the acknowledged one");
                     report.found("lost", one, words);
                 }
                 (Outcome::Fail, Some(_)) => {
@@ -105,11 +108,17 @@ impl Report {
     }
 
     fn members_agree(&mut self, lists: &BTreeMap<String, Vec<Listed>>) {
-        let mut uuids = lists.iter().map(|(member, list)| (member, list.iter().map(|one| &one.uuid).sorted_unstable().collect_vec()));
+        let mut uuids = lists
+            .iter()
+            .map(|(member, list)| (member, list.iter().map(|one| &one.uuid).sorted_unstable().collect_vec()));
         let Some((first, reference)) = uuids.next() else { return };
         for (member, other) in uuids {
             if other != reference {
-                let words = format!("the lists differ: {first} has {} objects and {member} has {}", reference.len(), other.len());
+                let words = format!(
+                    "the lists differ: {first} has {} objects and {member} has {}",
+                    reference.len(),
+                    other.len()
+                );
                 self.findings.push(Finding { invariant: "members agree", words, key: None, at: None });
             }
         }
@@ -170,7 +179,8 @@ mod tests {
         assert_eq!(found(&[("n1", &[("a", "A"), ("c", "C"), ("c", "D")])]), ["duplicated"]);
         assert_eq!(found(&[("n1", &[("a", "A"), ("b", "B")])]), ["refused but present"]);
         assert_eq!(found(&[("n1", &[("a", "A"), ("z", "Z")])]), ["phantom"]);
-        let disagree: [(&str, &[(&str, &str)]); 2] = [("n1", &[("a", "A"), ("c", "C")]), ("n2", &[("a", "A")])];
+        let disagree: [(&str, &[(&str, &str)]); 2] =
+            [("n1", &[("a", "A"), ("c", "C")]), ("n2", &[("a", "A")])];
         assert_eq!(found(&disagree), ["members agree"]);
     }
 }

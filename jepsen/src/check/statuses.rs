@@ -1,10 +1,11 @@
 //! Checks that statuses never go backwards.
 //!
-//! Consecutive linearizable lists must show each bay moving forward: created, possibly updated, deleted, gone. A finished operation never
-//! returns to in progress, and a deleted bay never reappears.
+//! Consecutive linearizable lists must show each bay moving forward: created, possibly updated, deleted,
+//! gone. A finished operation never returns to in progress, and a deleted bay never reappears.
 //!
-//! A bay list does not identify the running update, so the sampler also fetches the update operations of updating bays. A bay that goes
-//! from a final status to updating must have an update operation that it did not have before.
+//! A bay list does not identify the running update, so the sampler also fetches the update operations of
+//! updating bays. A bay that goes from a final status to updating must have an update operation that it did
+//! not have before.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +39,8 @@ impl Statuses {
         self.served = self.served.max(served);
         let now: BTreeMap<&str, &str> = list.into_iter().collect();
         self.seen += 1;
-        let before: Vec<String> = self.last.keys().filter(|uuid| !now.contains_key(uuid.as_str())).cloned().collect();
+        let before: Vec<String> =
+            self.last.keys().filter(|uuid| !now.contains_key(uuid.as_str())).cloned().collect();
         for uuid in before {
             self.step(&uuid, GONE);
         }
@@ -60,7 +62,8 @@ impl Statuses {
         }
     }
 
-    /// Returns the bays that were updating in the last list. Call [`Self::see_updates`] for each before fetching the next list.
+    /// Returns the bays that were updating in the last list. Call [`Self::see_updates`] for each before
+    /// fetching the next list.
     pub fn updating(&self) -> Vec<String> {
         self.last.iter().filter(|(_, status)| *status == UPDATING).map(|(uuid, _)| uuid.clone()).collect()
     }
@@ -126,7 +129,14 @@ mod tests {
 
     #[test]
     fn normal_lifecycle_passes() {
-        let life = ["CREATE_IN_PROGRESS", "CREATE_COMPLETE", "UPDATE_IN_PROGRESS", "UPDATE_COMPLETE", "DELETE_IN_PROGRESS", GONE];
+        let life = [
+            "CREATE_IN_PROGRESS",
+            "CREATE_COMPLETE",
+            "UPDATE_IN_PROGRESS",
+            "UPDATE_COMPLETE",
+            "DELETE_IN_PROGRESS",
+            GONE,
+        ];
         assert_eq!(walk(&life), 0);
         assert_eq!(walk(&["DELETE_FAILED", "DELETE_IN_PROGRESS", GONE]), 0);
     }
@@ -165,7 +175,8 @@ mod tests {
             ["UPDATE_COMPLETE", "CREATE_COMPLETE"],
         ] {
             // A bay that never existed cannot have been deleted.
-            let seen = if back[0] == GONE { walk(&["CREATE_COMPLETE", back[0], back[1]]) } else { walk(&back) };
+            let seen =
+                if back[0] == GONE { walk(&["CREATE_COMPLETE", back[0], back[1]]) } else { walk(&back) };
             assert_eq!(seen, 1, "{back:?}");
         }
         let mut seen = Statuses::default();

@@ -1,7 +1,8 @@
 //! Generates histories for testing the checkers: valid ones of any length, and ones with a planted bug.
 //!
-//! Each simulated client is idle, has invoked an operation, or has applied it and awaits completion; each step advances a random client.
-//! Effects are atomic, so the history is linearizable unless a bug is planted. Bugs start at 90 % of the history.
+//! Each simulated client is idle, has invoked an operation, or has applied it and awaits completion; each
+//! step advances a random client. Effects are atomic, so the history is linearizable unless a bug is planted.
+//! Bugs start at 90 % of the history.
 
 use std::sync::Arc;
 
@@ -75,8 +76,9 @@ impl Register {
     pub(super) fn generate(&mut self, operations: usize) -> Vec<Event> {
         let mut world = World::new();
         world.create();
-        let mut clients: Vec<Client> =
-            (0..self.clients).map(|_| Client { process: world.take_process(), state: State::Idle, read: None }).collect();
+        let mut clients: Vec<Client> = (0..self.clients)
+            .map(|_| Client { process: world.take_process(), state: State::Idle, read: None })
+            .collect();
         let mut begun = 1;
         while begun < operations || clients.iter().any(|one| !matches!(one.state, State::Idle)) {
             let place = usize::try_from(world.rng.between(0, self.clients as u64)).unwrap_or(0);
@@ -145,7 +147,9 @@ impl Register {
             // A replayed response acknowledges the write without its revision.
             draft.revision = None;
         }
-        if let (Verb::Read, Kind::Ok, Some(revision), Value::Number(value)) = (draft.f, draft.kind, draft.revision, &draft.value) {
+        if let (Verb::Read, Kind::Ok, Some(revision), Value::Number(value)) =
+            (draft.f, draft.kind, draft.revision, &draft.value)
+        {
             client.read = Some((revision, *value));
         }
         let line = world.push(draft);
@@ -205,7 +209,10 @@ impl World {
             (5..8, _) => (Verb::Write, Value::Number(self.take_value()), None),
             (_, Some((revision, old))) => (Verb::Cas, Value::Swap(old, self.take_value()), Some(revision)),
         };
-        let draft = Draft { expect, ..Draft::new(Kind::Invoke, Process::Client(client.process), verb, value).on(&self.key) };
+        let draft = Draft {
+            expect,
+            ..Draft::new(Kind::Invoke, Process::Client(client.process), verb, value).on(&self.key)
+        };
         self.push(draft.clone());
         draft
     }
@@ -247,5 +254,16 @@ pub(crate) fn call(place: u64, key: &str, epoch: u64, fence: u64, outcome: Outco
     let judged = Some(place);
     let answered = Some(place);
     let verb = "container.create";
-    Call { arrival: place, at: place, judged, answered, caller, verb, changes: true, key: key.into(), fence, outcome }
+    Call {
+        arrival: place,
+        at: place,
+        judged,
+        answered,
+        caller,
+        verb,
+        changes: true,
+        key: key.into(),
+        fence,
+        outcome,
+    }
 }

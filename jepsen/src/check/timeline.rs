@@ -13,7 +13,9 @@ pub fn around(finding: &Finding, events: &[Event]) -> String {
         .iter()
         .rev()
         .skip_while(|event| event.index > at)
-        .filter(|event| event.line.process == Process::Nemesis || finding.key.is_none() || event.line.key == finding.key)
+        .filter(|event| {
+            event.line.process == Process::Nemesis || finding.key.is_none() || event.line.key == finding.key
+        })
         .take(LINES)
         .map(row)
         .collect();

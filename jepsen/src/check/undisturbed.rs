@@ -1,7 +1,8 @@
 //! Checks that graceful owner changes do not fail an operation, repeat a step or cause a long wait.
 //!
-//! An operation is runnable once it is accepted and its predecessor on the same object has ended. Its wait lasts from then until its first
-//! call. All times are log time, which keeps advancing while a member is stopped.
+//! An operation is runnable once it is accepted and its predecessor on the same object has ended. Its wait
+//! lasts from then until its first call. All times are log time, which keeps advancing while a member is
+//! stopped.
 
 use std::collections::BTreeMap;
 
@@ -61,7 +62,11 @@ impl Report {
         }
         for step in operation.steps.iter().filter(|step| step.attempts > 1) {
             self.repeated += 1;
-            self.found("no step is repeated", operation, format!("{} was started {} times", step.name, step.attempts));
+            self.found(
+                "no step is repeated",
+                operation,
+                format!("{} was started {} times", step.name, step.attempts),
+            );
         }
     }
 

@@ -31,14 +31,17 @@ pub struct Certificate([Vec<u8>; 2]);
 impl Member {
     /// Uses the certificate in this directory, and remembers its contents.
     pub(super) fn use_certificate(&mut self, directory: PathBuf) -> Result<(), Error> {
-        let [pem, key] = CERTIFICATE_FILES.map(|file| directory.join(file)).map(|path| fs::read(&path).map_err(Error::file("read", &path)));
+        let [pem, key] = CERTIFICATE_FILES
+            .map(|file| directory.join(file))
+            .map(|path| fs::read(&path).map_err(Error::file("read", &path)));
         (self.tls, self.certificate) = (Some(directory), Certificate([pem?, key?]));
         Ok(())
     }
 
     /// Overwrites the certificate and the key on this member's host.
     pub fn install_certificate(&self, certificate: &Certificate) -> Result<(), Error> {
-        let mut files = CERTIFICATE_FILES.map(|file| self.tls_dir().join(file)).into_iter().zip(&certificate.0);
+        let mut files =
+            CERTIFICATE_FILES.map(|file| self.tls_dir().join(file)).into_iter().zip(&certificate.0);
         files.try_for_each(|(path, content)| fs::write(&path, content).map_err(Error::file("write", &path)))
     }
 
@@ -51,14 +54,20 @@ impl Cluster {
     pub(super) fn configure(&self, member: &Member, entry: &Entry) -> Result<(), Error> {
         let path = member.directory.join("config.toml");
         // Tokens come from either this file or Keystone, not both.
-        let tokens = if self.settings.token.is_none() { format!("tokens = {:?}\n", self.tokens()) } else { String::new() };
+        let tokens = if self.settings.token.is_none() {
+            format!("tokens = {:?}\n", self.tokens())
+        } else {
+            String::new()
+        };
         let lists = self.settings.tuning.iter().filter(|(_, value)| is_list(value));
         let lists: String = lists.map(|(key, value)| format!("{key} = {value}\n")).collect();
-        // The default follows the host's cores, so a small host would never test parallel workers, and a large one never a single worker.
+        // The default follows the host's cores, so a small host would never test parallel workers, and a
+        // large one never a single worker.
         let workers = if member.number.is_multiple_of(2) { 1 } else { 4 };
         let mut config = format!(
-            "{lists}[member]\nname = {:?}\ndata_dir = {:?}\n\n[api]\nlisten = {:?}\n{tokens}\n\
-             [peer]\nlisten = {:?}\ntls_dir = {:?}\n\n[runtime]\nworkers = {workers}\n\n[log]\nformat = \"human\"\n\n[cluster]\n",
+            "{lists}[member]\nname = {:?}\ndata_dir = {:?}\n\n[api]\nlisten = \
+             {:?}\n{tokens}\n[peer]\nlisten = {:?}\ntls_dir = {:?}\n\n[runtime]\nworkers = \
+             {workers}\n\n[log]\nformat = \"human\"\n\n[cluster]\n",
             member.endpoint.name,
             member.data,
             member.address,
@@ -76,7 +85,10 @@ impl Cluster {
             }
             Entry::Discovery => {
                 let peers: Vec<_> = self.members.iter().map(Member::discovery_address).collect();
-                config.push_str(&format!("\n[discovery]\npeers = {peers:?}\nlisten = {:?}\n", member.discovery_address()));
+                config.push_str(&format!(
+                    "\n[discovery]\npeers = {peers:?}\nlisten = {:?}\n",
+                    member.discovery_address()
+                ));
             }
             Entry::Nothing => {}
         }
@@ -97,19 +109,25 @@ impl Cluster {
     pub fn use_discovery(&mut self) -> Result<(), Error> {
         let pki = self.pki();
         for member in &mut self.members {
-            member.tls = Some(copy_files(&pki, &member.directory.join("ca"), &["ca.pem", "ca.key", "secrets.key"])?);
+            member.tls =
+                Some(copy_files(&pki, &member.directory.join("ca"), &["ca.pem", "ca.key", "secrets.key"])?);
         }
         self.members.iter().try_for_each(|member| self.configure(member, &Entry::Discovery))
     }
 
-    /// Prepares a second process with a member's certificate and used join token, as on a cloned host. Clients do not learn of it.
+    /// Prepares a second process with a member's certificate and used join token, as on a cloned host.
+    /// Clients do not learn of it.
     pub fn duplicate(&mut self, name: &str, host: Placement) -> Result<Member, Error> {
         let original = self.find(name)?;
         let number = original.number;
         let file = original.directory.join("token");
         let token = fs::read_to_string(&file).map_err(Error::file("read", &file))?;
         let name = format!("{name}-clone");
-        let tls = copy_files(&original.tls_dir(), &self.pki().join(&name), &[&CERTIFICATE_FILES[..], &SHARED_FILES].concat())?;
+        let tls = copy_files(
+            &original.tls_dir(),
+            &self.pki().join(&name),
+            &[&CERTIFICATE_FILES[..], &SHARED_FILES].concat(),
+        )?;
         self.place_next(host);
         let mut clone = self.make(&name, number)?;
         clone.tls = Some(tls);

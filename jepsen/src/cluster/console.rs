@@ -25,19 +25,26 @@ impl fmt::Display for StatusText {
     /// The health and the alarms, on one line.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(if self.0.is_empty() { "no report" } else { self.health() })?;
-        self.0.lines().filter(|line| line.starts_with("alarm: ")).try_for_each(|alarm| write!(formatter, " ({alarm})"))
+        self.0
+            .lines()
+            .filter(|line| line.starts_with("alarm: "))
+            .try_for_each(|alarm| write!(formatter, " ({alarm})"))
     }
 }
 
 impl StatusText {
-    /// Returns the end of the first line: `healthy`, `alarm`, `cannot write`, … Empty if the member gave no report.
+    /// Returns the end of the first line: `healthy`, `alarm`, `cannot write`, … Empty if the member gave no
+    /// report.
     pub fn health(&self) -> &str {
         self.0.lines().next().and_then(|line| line.split_once(": ")).map_or("", |(_, health)| health)
     }
 
     /// Returns the alarm that tells the operator to run `jeroboam recover`, if there is one.
     pub fn recovery_alarm(&self) -> Option<&str> {
-        self.0.lines().filter_map(|line| line.strip_prefix("alarm: ")).find(|alarm| alarm.contains("`jeroboam recover`"))
+        self.0
+            .lines()
+            .filter_map(|line| line.strip_prefix("alarm: "))
+            .find(|alarm| alarm.contains("`jeroboam recover`"))
     }
 }
 
@@ -54,7 +61,9 @@ impl Console {
     /// Runs `jeroboam status`, which prints its report even when it exits with 1.
     pub async fn status(&self, member: &str) -> StatusText {
         let output = self.cli(member).output(&["status"], STATUS).await;
-        StatusText(output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default())
+        StatusText(
+            output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default(),
+        )
     }
 }
 
@@ -66,7 +75,9 @@ mod tests {
     fn the_health_and_the_alarm_are_read_from_the_text() {
         let healthy = StatusText("Raft group 8a: healthy\nmember 1 leads term 1\n".to_owned());
         assert_eq!((healthy.health(), healthy.recovery_alarm()), ("healthy", None));
-        let alarmed = StatusText("Raft group 8a: alarm\nno leader\nalarm: low space\nalarm: run `jeroboam recover`\n".to_owned());
+        let alarmed = StatusText(
+            "Raft group 8a: alarm\nno leader\nalarm: low space\nalarm: run `jeroboam recover`\n".to_owned(),
+        );
         assert_eq!((alarmed.health(), alarmed.recovery_alarm()), ("alarm", Some("run `jeroboam recover`")));
         assert_eq!(StatusText::default().health(), "");
     }

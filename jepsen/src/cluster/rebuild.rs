@@ -1,4 +1,5 @@
-//! The two documented ways to a new Raft group with the old data: `jeroboam recover` and `jeroboam backup restore`.
+//! The two documented ways to a new Raft group with the old data: `jeroboam recover` and
+//! `jeroboam backup restore`.
 //!
 //! Both end with one running voter. The caller adds further members.
 
@@ -34,7 +35,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the term and the index of the last entry of a stopped member, or `None` if its data directory is unusable.
+    /// Returns the term and the index of the last entry of a stopped member, or `None` if its data directory
+    /// is unusable.
     pub async fn last_entry(&self, name: &str) -> Option<(u64, u64)> {
         let found: Recovered = parse("recover", &self.tell(name, &["recover", "--json"]).await.ok()?).ok()?;
         Some((found.last_term, found.last_index))
@@ -45,9 +47,11 @@ impl Cluster {
         self.find(name).is_ok_and(|member| member.data.join("CONFLICT").exists())
     }
 
-    /// Makes one member the only voter of a new group, starts it and removes the others. All members must be stopped.
+    /// Makes one member the only voter of a new group, starts it and removes the others. All members must be
+    /// stopped.
     pub async fn recover(&mut self, name: &str) -> Result<(), Error> {
-        let recovered: Recovered = parse("recover", &self.tell(name, &["recover", "--yes", "--json"]).await?)?;
+        let recovered: Recovered =
+            parse("recover", &self.tell(name, &["recover", "--yes", "--json"]).await?)?;
         self.group = Some(recovered.raft_group);
         self.start_new_group(name).await?;
         for old in self.names().into_iter().filter(|old| old != name) {
@@ -56,15 +60,24 @@ impl Cluster {
         Ok(())
     }
 
-    /// Restores a backup on a new host, by that host's clock, and starts the member. All old members must be stopped. Returns its name.
+    /// Restores a backup on a new host, by that host's clock, and starts the member. All old members must be
+    /// stopped. Returns its name.
     pub async fn restore(&mut self, backup: &Path, host: Placement) -> Result<String, Error> {
-        let number = (self.members.iter().map(|member| member.number).max().unwrap_or(0) / 1000 + 1) * 1000 + 1;
+        let number =
+            (self.members.iter().map(|member| member.number).max().unwrap_or(0) / 1000 + 1) * 1000 + 1;
         let environment = host.environment.clone();
         let name = format!("n{number}");
         self.place_next(host);
         let member = self.make(&name, number)?;
         self.configure(&member, &Entry::Nothing)?;
-        let mut command = member.cli().command(&["backup", "restore", &text(backup), "--member", &number.to_string(), "--json"]);
+        let mut command = member.cli().command(&[
+            "backup",
+            "restore",
+            &text(backup),
+            "--member",
+            &number.to_string(),
+            "--json",
+        ]);
         command.envs(environment);
         let output = stdout(command, COMMAND).await?;
         self.group = Some(parse::<Restored>("backup restore", &output)?.raft_group);
@@ -83,6 +96,8 @@ impl Cluster {
 }
 
 fn parse<T: DeserializeOwned>(command: &str, output: &str) -> Result<T, Error> {
-    serde_json::from_str(output)
-        .map_err(|error| Error::Program { program: format!("jeroboam {command}"), reason: format!("{error}: {output}") })
+    serde_json::from_str(output).map_err(|error| Error::Program {
+        program: format!("jeroboam {command}"),
+        reason: format!("{error}: {output}"),
+    })
 }

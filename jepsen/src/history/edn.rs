@@ -1,6 +1,7 @@
 //! Formats events as Jepsen's EDN, one map per line.
 //!
-//! Values of independent objects are `[key value]` tuples, as Knossos' independent checker expects. There are no floats.
+//! Values of independent objects are `[key value]` tuples, as Knossos' independent checker expects. There are
+//! no floats.
 
 use std::fmt::Debug;
 
@@ -8,7 +9,8 @@ use super::{Event, Process, Value};
 
 /// Formats an event, without a newline.
 pub(super) fn line(Event { index, time, line }: &Event) -> String {
-    let process = if let Process::Client(number) = line.process { number.to_string() } else { keyword(line.process) };
+    let process =
+        if let Process::Client(number) = line.process { number.to_string() } else { keyword(line.process) };
     let value = match &line.value {
         Value::Nil => "nil".to_owned(),
         Value::Number(number) => number.to_string(),
@@ -17,9 +19,12 @@ pub(super) fn line(Event { index, time, line }: &Event) -> String {
     };
     let value = if let Some(key) = &line.key { format!("[{} {value}]", text(key)) } else { value };
     let [node, error] = [&line.member, &line.error].map(|words| words.as_deref().map(text));
-    let [revision, expect, served] = [line.revision, line.expect, line.served].map(|number| number.map(|number| number.to_string()));
-    let optional = [("node", node), ("revision", revision), ("expect", expect), ("served", served), ("error", error)];
-    let optional: String = optional.into_iter().filter_map(|(name, value)| Some(format!(" :{name} {}", value?))).collect();
+    let [revision, expect, served] =
+        [line.revision, line.expect, line.served].map(|number| number.map(|number| number.to_string()));
+    let optional =
+        [("node", node), ("revision", revision), ("expect", expect), ("served", served), ("error", error)];
+    let optional: String =
+        optional.into_iter().filter_map(|(name, value)| Some(format!(" :{name} {}", value?))).collect();
     let kind = keyword(line.kind);
     let f = keyword(line.f);
     format!("{{:index {index} :time {time} :type {kind} :process {process} :f {f} :value {value}{optional}}}")
@@ -57,8 +62,12 @@ mod tests {
 
     #[test]
     fn strings_are_escaped() {
-        let draft = Draft::new(Kind::Info, Process::Nemesis, Verb::Break, Value::Text("a \"b\"\\\n\u{1}".into()));
+        let draft =
+            Draft::new(Kind::Info, Process::Nemesis, Verb::Break, Value::Text("a \"b\"\\\n\u{1}".into()));
         let event = Event { index: 0, time: 0, line: draft };
-        assert_eq!(line(&event), r#"{:index 0 :time 0 :type :info :process :nemesis :f :break :value "a \"b\"\\\n\u0001"}"#);
+        assert_eq!(
+            line(&event),
+            r#"{:index 0 :time 0 :type :info :process :nemesis :f :break :value "a \"b\"\\\n\u0001"}"#
+        );
     }
 }

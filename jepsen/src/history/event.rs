@@ -102,7 +102,18 @@ pub struct Draft {
 impl Draft {
     /// Creates an event with only the required fields.
     pub fn new(kind: Kind, process: Process, f: Verb, value: Value) -> Self {
-        Self { kind, process, f, key: None, value, member: None, revision: None, expect: None, served: None, error: None }
+        Self {
+            kind,
+            process,
+            f,
+            key: None,
+            value,
+            member: None,
+            revision: None,
+            expect: None,
+            served: None,
+            error: None,
+        }
     }
 
     /// Sets the object.

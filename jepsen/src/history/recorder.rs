@@ -1,7 +1,8 @@
 //! Records events as they happen.
 //!
-//! The timestamp and the index are assigned under one lock, so line order never contradicts the clock. Each line reaches the kernel before
-//! [`Recorder::record`] returns, so killing the harness loses no recorded event.
+//! The timestamp and the index are assigned under one lock, so line order never contradicts the clock. Each
+//! line reaches the kernel before [`Recorder::record`] returns, so killing the harness loses no recorded
+//! event.
 
 use std::{
     fs::File,
@@ -100,7 +101,9 @@ impl Recorder {
     pub fn finish(&self) -> Result<Vec<Event>, Error> {
         let mut inner = lock(&self.inner);
         match inner.broken.take() {
-            Some(source) => Err(Error::File { what: "write a history in", path: inner.directory.clone(), source }),
+            Some(source) => {
+                Err(Error::File { what: "write a history in", path: inner.directory.clone(), source })
+            }
             None => Ok(inner.events.clone()),
         }
     }
@@ -121,7 +124,9 @@ pub fn load(path: &Path) -> Result<Vec<Event>, Error> {
         match serde_json::from_str(json) {
             Ok(event) => events.push(event),
             Err(_) if line == text.lines().count() => {}
-            Err(error) => return Err(Error::History { path: path.to_owned(), line, reason: error.to_string() }),
+            Err(error) => {
+                return Err(Error::History { path: path.to_owned(), line, reason: error.to_string() });
+            }
         }
     }
     Ok(events)

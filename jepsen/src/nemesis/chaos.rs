@@ -31,8 +31,8 @@ fn mixture(rng: &mut RandomSource, lease: Duration) -> (Fault, Target) {
     }
 }
 
-/// Injects and heals faults until `finished`, given their number so far, returns true. At least every fourth stops the leader, starting
-/// with the first, so that a short run proves something too.
+/// Injects and heals faults until `finished`, given their number so far, returns true. At least every fourth
+/// stops the leader, starting with the first, so that a short run proves something too.
 pub async fn until(
     cluster: &mut Cluster,
     recorder: &Recorder,
@@ -44,7 +44,8 @@ pub async fn until(
     while !finished(done.len() as u64) {
         sleep(Duration::from_millis(rng.between(300, 2500))).await;
         let stops = done.iter().filter(|one| one.stopped_leader).count();
-        let (fault, target) = if stops * 4 <= done.len() { (Fault::Kill, Target::Leader) } else { mixture(rng, lease) };
+        let (fault, target) =
+            if stops * 4 <= done.len() { (Fault::Kill, Target::Leader) } else { mixture(rng, lease) };
         let member = target.find(cluster, rng).await?;
         let rest = Duration::from_millis(rng.between(300, 2500));
         let at = fault.install(cluster, &member, recorder)?;
@@ -52,7 +53,11 @@ pub async fn until(
         // Half of the members that were down come back to find their log purged, and need a snapshot.
         let compacted = !matches!(fault, Fault::Pause(_)) && rng.percent(50) && cluster.compact().await > 0;
         fault.heal(cluster, &member, recorder).await?;
-        done.push(Done { stopped_leader: target == Target::Leader && !matches!(fault, Fault::Pause(_)), at, compacted });
+        done.push(Done {
+            stopped_leader: target == Target::Leader && !matches!(fault, Fault::Pause(_)),
+            at,
+            compacted,
+        });
     }
     Ok(done)
 }

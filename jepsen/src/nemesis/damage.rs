@@ -45,7 +45,8 @@ pub enum FileKind {
 }
 
 impl FileKind {
-    /// The kind of a path relative to the data directory; `None` for lock files and RocksDB's diagnostic output.
+    /// The kind of a path relative to the data directory; `None` for lock files and RocksDB's diagnostic
+    /// output.
     fn of(path: &Path) -> Option<Self> {
         let top = path.iter().next()?.to_str()?;
         let name = path.file_name()?.to_str()?;
@@ -115,8 +116,11 @@ impl Damage {
     /// Corrupts a file and describes the change. Returns `None` if nothing changed.
     pub fn apply(self, data: &Path) -> Result<Option<String>, Error> {
         let files = files(data)?;
-        let Some((kind, _)) = files.iter().find(|(kind, _)| *kind >= self.file).or(files.first()) else { return Ok(None) };
-        let candidates: Vec<&PathBuf> = files.iter().filter(|(other, _)| other == kind).map(|(_, path)| path).collect();
+        let Some((kind, _)) = files.iter().find(|(kind, _)| *kind >= self.file).or(files.first()) else {
+            return Ok(None);
+        };
+        let candidates: Vec<&PathBuf> =
+            files.iter().filter(|(other, _)| other == kind).map(|(_, path)| path).collect();
         let Some(path) = candidates.get(self.position % candidates.len()) else { return Ok(None) };
         let name = path.strip_prefix(data).unwrap_or(path).display();
         if self.method == Method::Delete {
@@ -126,7 +130,8 @@ impl Damage {
         let mut content = fs::read(path).map_err(Error::file("read", path))?;
         let length = content.len();
         let Some(change) = self.corrupt(*kind, &mut content) else { return Ok(None) };
-        // In place: a snapshot shares its SST files with the state through hard links, and a bad sector hits both.
+        // In place: a snapshot shares its SST files with the state through hard links, and a bad sector hits
+        // both.
         fs::write(path, content).map_err(Error::file("write", path))?;
         Ok(Some(format!("{name} ({length} bytes): {change}")))
     }
@@ -143,7 +148,10 @@ impl Damage {
                 Some(format!("flipped a bit at byte {offset}"))
             }
             Method::ZeroSector => {
-                let sector = content.chunks_mut(SECTOR).nth(offset / SECTOR).filter(|sector| sector.iter().any(|byte| *byte != 0))?;
+                let sector = content
+                    .chunks_mut(SECTOR)
+                    .nth(offset / SECTOR)
+                    .filter(|sector| sector.iter().any(|byte| *byte != 0))?;
                 sector.fill(0);
                 Some(format!("zeroed sector {}", offset / SECTOR))
             }
@@ -192,7 +200,9 @@ mod tests {
         for (&file, name) in FileKind::value_variants().iter().zip(LAYOUT) {
             let data = directory(&LAYOUT);
             Damage { file, method: Method::FlipBit, position: 83 }.apply(data.path()).unwrap().unwrap();
-            let changed = LAYOUT.into_iter().filter(|name| fs::read(data.path().join(name)).unwrap() != [0xff; 2 * SECTOR]);
+            let changed = LAYOUT
+                .into_iter()
+                .filter(|name| fs::read(data.path().join(name)).unwrap() != [0xff; 2 * SECTOR]);
             assert_eq!(changed.collect::<Vec<_>>(), [name]);
         }
     }
@@ -202,7 +212,10 @@ mod tests {
         let after = |method| {
             let data = directory(&["IDENTITY"]);
             // There is no log, so the next kind that exists is damaged.
-            Damage { file: FileKind::LogWal, method, position: 8 * 5000 + 1 }.apply(data.path()).unwrap().unwrap();
+            Damage { file: FileKind::LogWal, method, position: 8 * 5000 + 1 }
+                .apply(data.path())
+                .unwrap()
+                .unwrap();
             fs::read(data.path().join("IDENTITY")).ok()
         };
         assert_eq!(after(Method::FlipBit).unwrap()[4999..5002], [0xff, 0xfd, 0xff]);
@@ -214,6 +227,9 @@ mod tests {
     #[test]
     fn diagnostic_files_do_not_count_as_damage() {
         let data = directory(&["log/LOG", "log/LOG.old.17", "LOCK"]);
-        assert_eq!(Damage { file: FileKind::Other, method: Method::Delete, position: 0 }.apply(data.path()).unwrap(), None);
+        assert_eq!(
+            Damage { file: FileKind::Other, method: Method::Delete, position: 0 }.apply(data.path()).unwrap(),
+            None
+        );
     }
 }

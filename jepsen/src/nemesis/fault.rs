@@ -73,7 +73,13 @@ impl Fault {
     }
 
     /// Injects the fault, waits and heals it.
-    pub async fn run(self, cluster: &mut Cluster, name: &str, recorder: &Recorder, rest: Duration) -> Result<u64, Error> {
+    pub async fn run(
+        self,
+        cluster: &mut Cluster,
+        name: &str,
+        recorder: &Recorder,
+        rest: Duration,
+    ) -> Result<u64, Error> {
         let moment = self.install(cluster, name, recorder)?;
         sleep(self.lasts() + rest).await;
         self.heal(cluster, name, recorder).await?;

@@ -41,7 +41,8 @@ pub enum State {
 #[derive(Debug)]
 pub struct Flood {
     states: Arc<Mutex<BTreeMap<u32, State>>>,
-    /// A thread of its own, or the flood would delay the harness's other clients, whose latency is being measured.
+    /// A thread of its own, or the flood would delay the harness's other clients, whose latency is being
+    /// measured.
     runtime: Option<Runtime>,
 }
 
@@ -59,14 +60,16 @@ impl Flood {
     pub fn start(address: &str, count: u32) -> Result<Self, Error> {
         crate::process::raise_file_limit()?;
         let head = format!(
-            "POST /v1/baymodels HTTP/1.1\r\nHost: {address}\r\nX-Auth-Token: {}\r\nContent-Type: application/json\r\n\
-             Content-Length: {BODY_BYTES}\r\n\r\n",
+            "POST /v1/baymodels HTTP/1.1\r\nHost: {address}\r\nX-Auth-Token: {}\r\nContent-Type: \
+             application/json\r\nContent-Length: {BODY_BYTES}\r\n\r\n",
             TENANT_TOKENS[0]
         );
         let request: Arc<[u8]> = [head.into_bytes(), vec![b' '; BODY_BYTES - 1]].concat().into();
-        let address = address.parse().map_err(|error| Error::Setup(format!("cannot flood {address}: {error}")))?;
+        let address =
+            address.parse().map_err(|error| Error::Setup(format!("cannot flood {address}: {error}")))?;
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
-        let runtime = runtime.map_err(|error| Error::Setup(format!("failed to start the flood's thread: {error}")))?;
+        let runtime =
+            runtime.map_err(|error| Error::Setup(format!("failed to start the flood's thread: {error}")))?;
         let states = Arc::<Mutex<BTreeMap<_, _>>>::default();
         let started = Instant::now();
         for number in 0..count {

@@ -1,6 +1,7 @@
 //! Installs and heals faults on a testbed, and records the effect of each.
 //!
-//! A fault counts as installed only on evidence: packets dropped, fsyncs delayed, a process killed, a file changed.
+//! A fault counts as installed only on evidence: packets dropped, fsyncs delayed, a process killed, a file
+//! changed.
 
 use std::{collections::BTreeMap, fs, path::Path, sync::Arc, time::Duration};
 
@@ -18,7 +19,8 @@ use crate::{
     testbed::{ShimField, Testbed},
 };
 
-/// A disk counts as filled if its free space is within this many bytes of the goal; the member may be deleting files meanwhile.
+/// A disk counts as filled if its free space is within this many bytes of the goal; the member may be
+/// deleting files meanwhile.
 const FILL_TOLERANCE: u64 = 4 << 20;
 /// The time for the threads of a suspended member to finish their system calls.
 const SUSPEND: Duration = Duration::from_millis(30);
@@ -47,7 +49,14 @@ pub struct FaultRecord {
 impl FaultRecord {
     /// A fault that has just begun.
     pub fn new(spec: FaultSpec, victims: &[String], began: u64) -> Self {
-        Self { spec, victims: victims.to_vec(), began, ended: None, evidence: None, rules_enabled: spec.impairment().is_some() }
+        Self {
+            spec,
+            victims: victims.to_vec(),
+            began,
+            ended: None,
+            evidence: None,
+            rules_enabled: spec.impairment().is_some(),
+        }
     }
 
     /// The fault and its victims.
@@ -110,9 +119,19 @@ impl Injector {
     }
 
     /// Records a procedure that ends now.
-    pub fn record_procedure(&mut self, kind: FaultKind, victims: &[String], began: u64, evidence: Option<String>) {
+    pub fn record_procedure(
+        &mut self,
+        kind: FaultKind,
+        victims: &[String],
+        began: u64,
+        evidence: Option<String>,
+    ) {
         let ended = Some(self.recorder.clock().now());
-        self.faults.push(FaultRecord { ended, evidence, ..FaultRecord::new(FaultSpec::Procedure(kind), victims, began) });
+        self.faults.push(FaultRecord {
+            ended,
+            evidence,
+            ..FaultRecord::new(FaultSpec::Procedure(kind), victims, began)
+        });
     }
 
     /// All exits that [`Self::collect_exits`] has noticed.
@@ -122,13 +141,18 @@ impl Injector {
 
     /// Whether a member was damaged, rolled back or wiped.
     pub fn has_lost_data(&self, member: &str) -> bool {
-        self.faults.iter().any(|fault| fault.spec.kind().loses_data() && fault.evidence.is_some() && fault.hits(member))
+        self.faults
+            .iter()
+            .any(|fault| fault.spec.kind().loses_data() && fault.evidence.is_some() && fault.hits(member))
     }
 
     /// Whether a member can be the victim of a fault now.
     pub fn is_eligible(&self, member: &mut Member, kind: FaultKind) -> bool {
         let name = &*member.endpoint.name;
-        let conflict = self.faults.iter().any(|fault| fault.ended.is_none() && fault.hits(name) && fault.spec.kind().conflicts_with(kind));
+        let conflict = self
+            .faults
+            .iter()
+            .any(|fault| fault.ended.is_none() && fault.hits(name) && fault.spec.kind().conflicts_with(kind));
         let second_loss = kind.loses_data() && self.has_lost_data(name);
         !conflict && !second_loss && member.program.is_running()
     }
@@ -138,7 +162,8 @@ impl Injector {
         for member in cluster.members() {
             let Some(status) = member.program.unexpected_exit() else { continue };
             let name = member.endpoint.name.to_string();
-            let was_hit_by = |kind| self.faults.iter().any(|fault| fault.spec.kind() == kind && fault.hits(&name));
+            let was_hit_by =
+                |kind| self.faults.iter().any(|fault| fault.spec.kind() == kind && fault.hits(&name));
             self.exits.push(MemberExit {
                 after_storage_fault: was_hit_by(FaultKind::FullDisk) || self.has_lost_data(&name),
                 after_wrong_certificate: was_hit_by(FaultKind::WrongCertificate),
@@ -153,7 +178,8 @@ impl Injector {
         Ok(())
     }
 
-    /// Copies a member's data directory for a later rollback. A running member is suspended meanwhile, as for a volume snapshot.
+    /// Copies a member's data directory for a later rollback. A running member is suspended meanwhile, as for
+    /// a volume snapshot.
     pub async fn back_up(&self, member: &mut Member) -> Result<(), Error> {
         if member.program.is_running() {
             member.program.pause()?;
@@ -168,9 +194,15 @@ impl Injector {
     }
 
     /// Installs a fault.
-    pub async fn begin(&mut self, cluster: &mut Cluster, spec: FaultSpec, victims: &[String]) -> Result<FaultId, Error> {
+    pub async fn begin(
+        &mut self,
+        cluster: &mut Cluster,
+        spec: FaultSpec,
+        victims: &[String],
+    ) -> Result<FaultId, Error> {
         self.collect_exits(cluster).await?;
-        let id = u16::try_from(self.faults.len()).map_err(|_| Error::Setup("too many faults in one run".to_owned()))?;
+        let id = u16::try_from(self.faults.len())
+            .map_err(|_| Error::Setup("too many faults in one run".to_owned()))?;
         let mut fault = FaultRecord::new(spec, victims, 0);
         fault.began = self.recorder.nemesis(Verb::Break, &fault.label());
         if let Some(impairment) = spec.impairment() {
@@ -184,7 +216,11 @@ impl Injector {
         } else {
             let mut evidence = Vec::new();
             for victim in victims {
-                evidence.extend(self.install(id, spec, cluster, victim).await?.map(|effect| format!("{victim}: {effect}")));
+                evidence.extend(
+                    self.install(id, spec, cluster, victim)
+                        .await?
+                        .map(|effect| format!("{victim}: {effect}")),
+                );
             }
             fault.evidence = (!evidence.is_empty()).then(|| evidence.join("; "));
         }
@@ -193,7 +229,13 @@ impl Injector {
     }
 
     /// Installs a fault on one host. Returns the evidence, if it is known at once.
-    async fn install(&mut self, id: u16, spec: FaultSpec, cluster: &mut Cluster, victim: &str) -> Result<Option<String>, Error> {
+    async fn install(
+        &mut self,
+        id: u16,
+        spec: FaultSpec,
+        cluster: &mut Cluster,
+        victim: &str,
+    ) -> Result<Option<String>, Error> {
         if spec == FaultSpec::StrayBootstrap {
             cluster.set_bootstrap(victim)?;
         }
@@ -207,7 +249,9 @@ impl Injector {
         }
         let data = host.data();
         match spec {
-            FaultSpec::SlowDisk(delay) => host.shim.set(ShimField::SyncDelay, delay.as_millis().try_into().unwrap_or(i64::MAX))?,
+            FaultSpec::SlowDisk(delay) => {
+                host.shim.set(ShimField::SyncDelay, delay.as_millis().try_into().unwrap_or(i64::MAX))?
+            }
             FaultSpec::HungDisk => host.shim.set(ShimField::SyncBlocked, 1)?,
             FaultSpec::ClockJump(seconds) => host.shim.set(ShimField::ClockOffset, seconds)?,
             FaultSpec::FullDisk { leave } => {
@@ -215,18 +259,28 @@ impl Injector {
                 return Ok((free <= leave + FILL_TOLERANCE).then(|| format!("{} KiB free", free >> 10)));
             }
             FaultSpec::Kill if was_running => return Ok(Some("killed".to_owned())),
-            FaultSpec::Pause if was_running => return member.program.pause().map(|()| Some("suspended".to_owned())),
+            FaultSpec::Pause if was_running => {
+                return member.program.pause().map(|()| Some("suspended".to_owned()));
+            }
             FaultSpec::Damage(damage) => return damage.apply(&data),
             FaultSpec::Rollback => {
                 fs::remove_dir_all(&data).map_err(Error::file("remove", &data))?;
                 return copy(&host.backup(), &data).await.map(|()| Some("older copy restored".to_owned()));
             }
-            FaultSpec::Revert => return revert(&host.backup(), &data).await.map(|()| Some("older copy restored in place".to_owned())),
+            FaultSpec::Revert => {
+                return revert(&host.backup(), &data)
+                    .await
+                    .map(|()| Some("older copy restored in place".to_owned()));
+            }
             FaultSpec::WrongCertificate => {
                 let Some((owner, certificate)) = other else { return Ok(None) };
-                return member.install_certificate(&certificate).map(|()| Some(format!("has the certificate of {owner}")));
+                return member
+                    .install_certificate(&certificate)
+                    .map(|()| Some(format!("has the certificate of {owner}")));
             }
-            FaultSpec::MemoryFlood(requests) => drop(self.floods.insert(id, Flood::start(&member.address, requests)?)),
+            FaultSpec::MemoryFlood(requests) => {
+                drop(self.floods.insert(id, Flood::start(&member.address, requests)?))
+            }
             FaultSpec::Wipe | FaultSpec::StrayBootstrap => {
                 fs::remove_dir_all(&data).map_err(Error::file("remove", &data))?;
                 return Ok(Some("data directory removed".to_owned()));
@@ -246,7 +300,10 @@ impl Injector {
     /// Heals a fault. Members that it had ended are started, but not waited for.
     pub async fn end(&mut self, cluster: &mut Cluster, FaultId(id): FaultId) -> Result<(), Error> {
         self.collect_exits(cluster).await?;
-        let Some(mut fault) = self.faults.get(usize::from(id)).filter(|fault| fault.ended.is_none()).cloned() else { return Ok(()) };
+        let Some(mut fault) = self.faults.get(usize::from(id)).filter(|fault| fault.ended.is_none()).cloned()
+        else {
+            return Ok(());
+        };
         let mut count = 0;
         let mut counted = "";
         if fault.spec.impairment().is_some() {
@@ -275,8 +332,14 @@ impl Injector {
         Ok(())
     }
 
-    /// Heals a fault on one host. For a fault of the shim, returns the number and the name of the calls that it affected.
-    fn heal(&self, id: u16, spec: FaultSpec, member: &mut Member) -> Result<Option<(u64, &'static str)>, Error> {
+    /// Heals a fault on one host. For a fault of the shim, returns the number and the name of the calls that
+    /// it affected.
+    fn heal(
+        &self,
+        id: u16,
+        spec: FaultSpec,
+        member: &mut Member,
+    ) -> Result<Option<(u64, &'static str)>, Error> {
         let host = self.testbed.host_of(member)?;
         let (setting, counter, name) = match spec {
             FaultSpec::SlowDisk(_) => (ShimField::SyncDelay, ShimField::AffectedSyncs, "fsyncs"),
@@ -284,7 +347,9 @@ impl Injector {
             FaultSpec::ClockJump(_) => (ShimField::ClockOffset, ShimField::ShiftedClockReads, "clock reads"),
             FaultSpec::FullDisk { .. } => return host.release_disk(id).map(|()| None),
             FaultSpec::Pause => return member.program.resume_if_running().map(|()| None),
-            FaultSpec::WrongCertificate => return member.install_certificate(&member.certificate).map(|()| None),
+            FaultSpec::WrongCertificate => {
+                return member.install_certificate(&member.certificate).map(|()| None);
+            }
             _ => return member.program.start().map(|()| None),
         };
         host.shim.set(setting, 0)?;

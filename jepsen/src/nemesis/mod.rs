@@ -13,7 +13,8 @@
 //! * [`damage`], [`wal`]: corruption of the files in a data directory.
 //! * [`flood`]: unfinished requests that take up a member's memory.
 //!
-//! A fault is either installed, skipped for a reason, or a harness error. A skipped fault is counted as skipped, never as survived.
+//! A fault is either installed, skipped for a reason, or a harness error. A skipped fault is counted as
+//! skipped, never as survived.
 
 pub mod chaos;
 pub mod damage;

@@ -9,7 +9,8 @@ use crate::RandomSource;
 
 /// Longer than an idempotency key lasts.
 pub const TWO_DAYS: i64 = 2 * 86_400;
-/// Clock offsets of new hosts, in seconds. A host that is more than an hour behind would reject the certificates as not yet valid.
+/// Clock offsets of new hosts, in seconds. A host that is more than an hour behind would reject the
+/// certificates as not yet valid.
 const SKEWS: [i64; 4] = [-1800, 7200, TWO_DAYS, TWO_DAYS];
 
 /// A change of the voters.
@@ -36,8 +37,12 @@ pub enum Maintenance {
 
 impl Maintenance {
     /// The kinds, each as often as its share of the runs.
-    pub(super) const KINDS: [FaultKind; 4] =
-        [FaultKind::MembershipChange, FaultKind::MembershipChange, FaultKind::SkewedJoin, FaultKind::UsedToken];
+    pub(super) const KINDS: [FaultKind; 4] = [
+        FaultKind::MembershipChange,
+        FaultKind::MembershipChange,
+        FaultKind::SkewedJoin,
+        FaultKind::UsedToken,
+    ];
 
     pub(super) fn generate(kind: FaultKind, rng: &mut RandomSource) -> Self {
         match kind {
@@ -65,7 +70,8 @@ pub enum Survivors {
     Reachable,
     /// They hold all writes, but are cut off while the victims restart.
     CutOff,
-    /// They were cut off before the victims' copies and last writes were made, and are reachable again when the victims restart.
+    /// They were cut off before the victims' copies and last writes were made, and are reachable again when
+    /// the victims restart.
     Lagging,
 }
 
@@ -91,16 +97,20 @@ pub enum Disaster {
 
 impl Disaster {
     /// The kinds, each as often as its share of the runs.
-    pub(super) const KINDS: [FaultKind; 3] = [FaultKind::MajorityLoss, FaultKind::MajorityLoss, FaultKind::Restore];
+    pub(super) const KINDS: [FaultKind; 3] =
+        [FaultKind::MajorityLoss, FaultKind::MajorityLoss, FaultKind::Restore];
 
     pub(super) fn generate(kind: FaultKind, members: usize, rng: &mut RandomSource) -> Self {
         if kind == FaultKind::Restore {
             // A restore refuses a clock that is behind the backup's time.
             let first = one_of(&[0, 7200, TWO_DAYS], rng);
-            return Self::Restore(std::iter::once(first).chain((1..members).map(|_| one_of(&SKEWS, rng))).collect());
+            return Self::Restore(
+                std::iter::once(first).chain((1..members).map(|_| one_of(&SKEWS, rng))).collect(),
+            );
         }
         let position = usize::try_from(rng.between(0, 1 << 31)).unwrap_or(0);
-        let truncate = FaultSpec::Damage(Damage { file: FileKind::LogWal, method: Method::Truncate, position });
+        let truncate =
+            FaultSpec::Damage(Damage { file: FileKind::LogWal, method: Method::Truncate, position });
         let choices = [FaultSpec::Revert, FaultSpec::Revert, FaultSpec::Rollback, truncate, FaultSpec::Wipe];
         // One cause, such as a storage outage, often hits all victims in the same way.
         let common = Some(one_of(&choices, rng)).filter(|_| rng.percent(60));
@@ -121,8 +131,9 @@ impl Disaster {
 impl MajorityLoss {
     /// Whether no member can know of the loss, whatever the product does.
     ///
-    /// The survivors must have seen none of the lost writes. Then either they form a quorum with the victims that have no trace of
-    /// their rollback, or all victims were rolled back: a majority of copied directories looks like a group that was moved.
+    /// The survivors must have seen none of the lost writes. Then either they form a quorum with the victims
+    /// that have no trace of their rollback, or all victims were rolled back: a majority of copied
+    /// directories looks like a group that was moved.
     pub fn is_undetectable(&self, members: usize) -> bool {
         let unaware = members - self.faults.iter().filter(|fault| **fault != FaultSpec::Revert).count();
         let all_rolled_back = self.faults.iter().all(|fault| fault.kind() == FaultKind::Rollback);
@@ -143,11 +154,15 @@ mod tests {
     fn a_loss_is_undetectable_only_without_any_witness() {
         use FaultSpec::{Revert, Rollback, Wipe};
         let undetectable = |faults: &[FaultSpec], survivors| {
-            MajorityLoss { faults: faults.to_vec(), survivors, hits_leader: true }.is_undetectable(2 * faults.len() - 1)
+            MajorityLoss { faults: faults.to_vec(), survivors, hits_leader: true }
+                .is_undetectable(2 * faults.len() - 1)
         };
         for faults in [&[Revert, Revert][..], &[Rollback, Rollback], &[Revert, Wipe], &[Revert, Wipe, Wipe]] {
             assert!(undetectable(faults, Survivors::Lagging), "{faults:?}");
-            assert!(!undetectable(faults, Survivors::CutOff) && !undetectable(faults, Survivors::Reachable), "{faults:?}");
+            assert!(
+                !undetectable(faults, Survivors::CutOff) && !undetectable(faults, Survivors::Reachable),
+                "{faults:?}"
+            );
         }
         for faults in [&[Wipe, Wipe][..], &[Rollback, Wipe], &[Rollback, Rollback, Wipe]] {
             assert!(!undetectable(faults, Survivors::Lagging), "{faults:?}");

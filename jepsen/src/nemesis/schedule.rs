@@ -1,8 +1,9 @@
 //! The fault schedule of one seed: a pure function of the seed, the cluster size and the permitted kinds.
 //!
-//! Faults come in bursts, so that they overlap and the cluster still makes progress in between. A whole run has no more faults that
-//! lose data than a minority has members. That is stricter than waiting until a victim is ready again: damage can stay undetected
-//! in a member that is ready. A [`Maintenance`] before the bursts or a [`Disaster`] after them takes the place of one burst.
+//! Faults come in bursts, so that they overlap and the cluster still makes progress in between. A whole run
+//! has no more faults that lose data than a minority has members. That is stricter than waiting until a
+//! victim is ready again: damage can stay undetected in a member that is ready. A [`Maintenance`] before the
+//! bursts or a [`Disaster`] after them takes the place of one burst.
 
 use std::time::Duration;
 
@@ -17,7 +18,8 @@ use crate::RandomSource;
 
 const BURSTS: u64 = 3;
 const BURST_INTERVAL_MS: u64 = 4000;
-/// The faults of a burst start within this time of each other. It is shorter than the shortest fault, so they all overlap.
+/// The faults of a burst start within this time of each other. It is shorter than the shortest fault, so they
+/// all overlap.
 const BURST_SPREAD_MS: u64 = 900;
 const DURATION_MS: (u64, u64) = (1000, 2800);
 /// The duration of the first fault: long enough for a lease to expire and for bays to move.
@@ -64,8 +66,8 @@ pub enum Action {
 pub struct Schedule {
     /// The faults, by start.
     pub faults: Vec<ScheduledFault>,
-    /// Whether all members restart once before the faults. That leaves SST files of the log to damage, and makes the copy for a
-    /// rollback one of a stopped member instead of a running one.
+    /// Whether all members restart once before the faults. That leaves SST files of the log to damage, and
+    /// makes the copy for a rollback one of a stopped member instead of a running one.
     pub restart_first: bool,
     /// The procedure before the faults.
     pub maintenance: Option<Maintenance>,
@@ -77,12 +79,23 @@ impl Schedule {
     /// Generates the schedule of a seed from the permitted kinds.
     pub fn generate(seed: u64, members: usize, kinds: &[FaultKind]) -> Self {
         let mut rng = RandomSource::seeded(seed).fork("schedule");
-        let of = |class: &[FaultKind]| -> Vec<FaultKind> { class.iter().copied().filter(|kind| kinds.contains(kind)).collect() };
-        let simple = kinds.iter().copied().filter(|kind| !Maintenance::KINDS.contains(kind) && !Disaster::KINDS.contains(kind));
+        let of = |class: &[FaultKind]| -> Vec<FaultKind> {
+            class.iter().copied().filter(|kind| kinds.contains(kind)).collect()
+        };
+        let simple = kinds
+            .iter()
+            .copied()
+            .filter(|kind| !Maintenance::KINDS.contains(kind) && !Disaster::KINDS.contains(kind));
         let (mut lossy, transient): (Vec<_>, Vec<_>) = simple.partition(|kind| kind.loses_data());
-        let maintenance = rng.pick(&of(&Maintenance::KINDS)).copied().filter(|_| transient.is_empty() || rng.percent(MAINTENANCE_PERCENT));
+        let maintenance = rng
+            .pick(&of(&Maintenance::KINDS))
+            .copied()
+            .filter(|_| transient.is_empty() || rng.percent(MAINTENANCE_PERCENT));
         let maintenance = maintenance.map(|kind| Maintenance::generate(kind, &mut rng));
-        let disaster = rng.pick(&of(&Disaster::KINDS)).copied().filter(|_| transient.is_empty() || rng.percent(DISASTER_PERCENT));
+        let disaster = rng
+            .pick(&of(&Disaster::KINDS))
+            .copied()
+            .filter(|_| transient.is_empty() || rng.percent(DISASTER_PERCENT));
         let disaster = disaster.map(|kind| Disaster::generate(kind, members, &mut rng));
         let bursts = BURSTS - u64::from(maintenance.is_some() || disaster.is_some());
         if matches!(disaster, Some(Disaster::MajorityLoss(_))) {
@@ -101,7 +114,8 @@ impl Schedule {
                 let duration = if faults.is_empty() { LONG_DURATION_MS } else { DURATION_MS };
                 let Some(mut fault) = plan(kind, start, duration, members, &mut rng) else { continue };
                 if kind == FaultKind::Kill && fault.victims == members {
-                    // No other fault finds a victim meanwhile, so this one comes last in its burst and ends before the next.
+                    // No other fault finds a victim meanwhile, so this one comes last in its burst and ends
+                    // before the next.
                     fault.start = Duration::from_millis(burst * BURST_INTERVAL_MS + BURST_SPREAD_MS);
                     fault.duration = fault.duration.min(Duration::from_millis(DURATION_MS.1));
                 }
@@ -112,22 +126,28 @@ impl Schedule {
             if let Some(&kind) = rng.pick(&lossy)
                 && (transient.is_empty() || rng.percent(85))
             {
-                // First in its burst, while a victim is still free; not in the first burst, so that there is data to lose.
+                // First in its burst, while a victim is still free; not in the first burst, so that there is
+                // data to lose.
                 let start = rng.between(1, bursts) * BURST_INTERVAL_MS;
                 faults.extend(plan(kind, start, DURATION_MS, members, &mut rng));
             }
         }
         faults.sort_by_key(|fault| fault.start);
-        let needs_tables = faults.iter().any(|fault| matches!(fault.spec, FaultSpec::Damage(damage) if damage.file == FileKind::LogTable));
+        let needs_tables = faults.iter().any(
+            |fault| matches!(fault.spec, FaultSpec::Damage(damage) if damage.file == FileKind::LogTable),
+        );
         Self { faults, restart_first: needs_tables || rng.percent(30), maintenance, disaster }
     }
 
-    /// A burst that makes up for faults without an effect, and the index of each of its faults in this schedule.
+    /// A burst that makes up for faults without an effect, and the index of each of its faults in this
+    /// schedule.
     ///
-    /// It has two transient faults, preferably missing ones, and one that loses data if none of those was installed. It starts with a
-    /// pause, in which writes get through even if the faults have blocked them all so far.
+    /// It has two transient faults, preferably missing ones, and one that loses data if none of those was
+    /// installed. It starts with a pause, in which writes get through even if the faults have blocked them
+    /// all so far.
     pub fn extra_burst(&self, is_installed: impl Fn(usize) -> bool) -> (Self, Vec<usize>) {
-        let (lossy, mut indexes): (Vec<_>, Vec<_>) = (0..self.faults.len()).partition(|index| self.faults[*index].spec.kind().loses_data());
+        let (lossy, mut indexes): (Vec<_>, Vec<_>) =
+            (0..self.faults.len()).partition(|index| self.faults[*index].spec.kind().loses_data());
         indexes.sort_by_key(|index| is_installed(*index));
         indexes.truncate(2);
         // Last, because other faults have no effect on a member that is down.
@@ -136,7 +156,11 @@ impl Schedule {
             indexes.splice(0..0, lossy.first().copied());
         }
         let replan = |(position, index): (u32, &usize)| {
-            let mut fault = ScheduledFault { start: EXTRA_STEP * position, duration: EXTRA_STEP * 4, ..self.faults[*index].clone() };
+            let mut fault = ScheduledFault {
+                start: EXTRA_STEP * position,
+                duration: EXTRA_STEP * 4,
+                ..self.faults[*index].clone()
+            };
             if let FaultSpec::Damage(damage) = &mut fault.spec {
                 // The only method that changes any file.
                 damage.method = Method::FlipBit;
@@ -172,7 +196,13 @@ fn minority(members: usize) -> usize {
     members.saturating_sub(1) / 2
 }
 
-fn plan(kind: FaultKind, start_ms: u64, (shortest, longest): (u64, u64), members: usize, rng: &mut RandomSource) -> Option<ScheduledFault> {
+fn plan(
+    kind: FaultKind,
+    start_ms: u64,
+    (shortest, longest): (u64, u64),
+    members: usize,
+    rng: &mut RandomSource,
+) -> Option<ScheduledFault> {
     let some = 1 + usize::try_from(rng.between(0, minority(members) as u64)).unwrap_or(0);
     let victims = match kind {
         _ if kind.loses_data() => 1,
@@ -216,7 +246,11 @@ fn parameters(kind: FaultKind, rng: &mut RandomSource) -> Option<FaultSpec> {
         FaultKind::StrayBootstrap => FaultSpec::StrayBootstrap,
         FaultKind::WrongCertificate => FaultSpec::WrongCertificate,
         FaultKind::MemoryFlood => FaultSpec::MemoryFlood(FLOOD_REQUESTS),
-        FaultKind::MembershipChange | FaultKind::SkewedJoin | FaultKind::UsedToken | FaultKind::MajorityLoss | FaultKind::Restore => {
+        FaultKind::MembershipChange
+        | FaultKind::SkewedJoin
+        | FaultKind::UsedToken
+        | FaultKind::MajorityLoss
+        | FaultKind::Restore => {
             return None;
         }
     })
@@ -256,8 +290,14 @@ mod tests {
     #[test]
     fn data_is_lost_on_a_minority_at_most() {
         for (members, limit) in [(3, 1), (5, 2)] {
-            let victims =
-                |seed| schedule(seed, members).faults.iter().filter(|one| one.spec.kind().loses_data()).map(|one| one.victims).sum();
+            let victims = |seed| {
+                schedule(seed, members)
+                    .faults
+                    .iter()
+                    .filter(|one| one.spec.kind().loses_data())
+                    .map(|one| one.victims)
+                    .sum()
+            };
             assert_eq!((0..1000).map(victims).max(), Some::<usize>(limit));
         }
     }
@@ -279,8 +319,12 @@ mod tests {
     #[test]
     fn an_extra_burst_repeats_missing_faults_but_never_a_second_loss() {
         for schedule in (0..100).map(|seed| schedule(seed, 5)) {
-            let lossy: Vec<usize> = (0..schedule.faults.len()).filter(|index| schedule.faults[*index].spec.kind().loses_data()).collect();
-            let losses = |(burst, _): (Schedule, _)| burst.faults.iter().filter(|fault| fault.spec.kind().loses_data()).count();
+            let lossy: Vec<usize> = (0..schedule.faults.len())
+                .filter(|index| schedule.faults[*index].spec.kind().loses_data())
+                .collect();
+            let losses = |(burst, _): (Schedule, _)| {
+                burst.faults.iter().filter(|fault| fault.spec.kind().loses_data()).count()
+            };
             assert_eq!(losses(schedule.extra_burst(|_| false)), lossy.len().min(1));
             assert_eq!(losses(schedule.extra_burst(|index| Some(&index) == lossy.last())), 0);
             let missing = (0..schedule.faults.len()).rfind(|index| !lossy.contains(index)).unwrap();
@@ -293,8 +337,9 @@ mod tests {
         for seed in 0..200 {
             let faults = schedule(seed, 3).faults;
             for fault in &faults {
-                let overlaps =
-                    |other: &&ScheduledFault| other.start < fault.start + fault.duration && fault.start < other.start + other.duration;
+                let overlaps = |other: &&ScheduledFault| {
+                    other.start < fault.start + fault.duration && fault.start < other.start + other.duration
+                };
                 assert!(faults.iter().filter(overlaps).count() >= 2, "seed {seed}: {fault:?}");
             }
         }
@@ -302,13 +347,22 @@ mod tests {
 
     #[test]
     fn two_hundred_seeds_cover_every_fault_and_every_file() {
-        let specs: Vec<FaultSpec> = (0..200).flat_map(|seed| schedule(seed, 3).faults).map(|fault| fault.spec).collect();
-        let procedures = |schedule: Schedule| [schedule.maintenance.map(Maintenance::kind), schedule.disaster.as_ref().map(Disaster::kind)];
-        let mut kinds: BTreeSet<_> = (0..200).flat_map(|seed| procedures(schedule(seed, 3))).flatten().collect();
+        let specs: Vec<FaultSpec> =
+            (0..200).flat_map(|seed| schedule(seed, 3).faults).map(|fault| fault.spec).collect();
+        let procedures = |schedule: Schedule| {
+            [schedule.maintenance.map(Maintenance::kind), schedule.disaster.as_ref().map(Disaster::kind)]
+        };
+        let mut kinds: BTreeSet<_> =
+            (0..200).flat_map(|seed| procedures(schedule(seed, 3))).flatten().collect();
         kinds.extend(specs.iter().map(|spec| spec.kind()));
-        let files: BTreeSet<_> =
-            specs.iter().filter_map(|spec| if let FaultSpec::Damage(one) = spec { Some(one.file) } else { None }).collect();
-        assert_eq!((kinds.len(), files.len()), (FaultKind::value_variants().len(), FileKind::value_variants().len()));
+        let files: BTreeSet<_> = specs
+            .iter()
+            .filter_map(|spec| if let FaultSpec::Damage(one) = spec { Some(one.file) } else { None })
+            .collect();
+        assert_eq!(
+            (kinds.len(), files.len()),
+            (FaultKind::value_variants().len(), FileKind::value_variants().len())
+        );
     }
 
     #[test]

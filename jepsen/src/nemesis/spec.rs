@@ -80,7 +80,8 @@ impl FaultKind {
         self.loses_data() || matches!(self, Self::Kill | Self::Pause)
     }
 
-    /// Whether healing one of the two faults on a member would undo the other, or installing one would prevent the other.
+    /// Whether healing one of the two faults on a member would undo the other, or installing one would
+    /// prevent the other.
     #[must_use]
     pub fn conflicts_with(self, other: Self) -> bool {
         let groups: [fn(Self) -> bool; 6] = [
@@ -191,7 +192,11 @@ impl FaultSpec {
     /// The directed links that a network fault impairs.
     pub fn links<T: Copy + PartialEq>(self, victims: &[T], others: &[T]) -> Vec<(T, T)> {
         let between = |sources: &[T], destinations: &[T]| -> Vec<(T, T)> {
-            sources.iter().flat_map(|from| destinations.iter().map(|to| (*from, *to))).filter(|(from, to)| from != to).collect()
+            sources
+                .iter()
+                .flat_map(|from| destinations.iter().map(|to| (*from, *to)))
+                .filter(|(from, to)| from != to)
+                .collect()
         };
         let both_ways = |others: &[T]| [between(victims, others), between(others, victims)].concat();
         match self {
@@ -210,7 +215,9 @@ impl fmt::Display for FaultSpec {
         formatter.write_str(&self.kind().name())?;
         match self {
             Self::OneWay { inbound } => formatter.write_str(if *inbound { " inbound" } else { " outbound" }),
-            Self::Flapping(time) | Self::Delay(time) | Self::SlowDisk(time) => write!(formatter, " {} ms", time.as_millis()),
+            Self::Flapping(time) | Self::Delay(time) | Self::SlowDisk(time) => {
+                write!(formatter, " {} ms", time.as_millis())
+            }
             Self::Loss(percent) => write!(formatter, " {percent}%"),
             Self::FullDisk { leave: leave @ 1.. } => write!(formatter, " ({} MiB left)", leave >> 20),
             Self::ClockJump(seconds) => write!(formatter, " {seconds:+} s"),
@@ -237,8 +244,14 @@ mod tests {
 
     #[test]
     fn faults_conflict_only_over_the_same_resource() {
-        assert!(FaultKind::Kill.conflicts_with(FaultKind::Pause) && FaultKind::Rollback.conflicts_with(FaultKind::FullDisk));
-        assert!(!FaultKind::Kill.conflicts_with(FaultKind::FullDisk) && !FaultKind::Partition.conflicts_with(FaultKind::Partition));
+        assert!(
+            FaultKind::Kill.conflicts_with(FaultKind::Pause)
+                && FaultKind::Rollback.conflicts_with(FaultKind::FullDisk)
+        );
+        assert!(
+            !FaultKind::Kill.conflicts_with(FaultKind::FullDisk)
+                && !FaultKind::Partition.conflicts_with(FaultKind::Partition)
+        );
     }
 
     #[test]

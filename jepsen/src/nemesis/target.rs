@@ -31,9 +31,16 @@ impl Target {
         let leader = cluster.leader(Duration::from_secs(20)).await?;
         let found = match self {
             Self::Leader => Some(leader),
-            Self::Follower => rng.pick(&cluster.names().into_iter().filter(|one| *one != leader).collect::<Vec<_>>()).cloned(),
+            Self::Follower => rng
+                .pick(&cluster.names().into_iter().filter(|one| *one != leader).collect::<Vec<_>>())
+                .cloned(),
             Self::Owner => {
-                let owners: Vec<_> = cluster.ownership().await.iter().filter_map(|owned| cluster.name_of(owned.member)).collect();
+                let owners: Vec<_> = cluster
+                    .ownership()
+                    .await
+                    .iter()
+                    .filter_map(|owned| cluster.name_of(owned.member))
+                    .collect();
                 owners.iter().find(|one| **one != leader).or(owners.first()).cloned()
             }
         };

@@ -1,8 +1,8 @@
 //! The record layout of a RocksDB write-ahead log: enough of it to corrupt a length field.
 //!
-//! The file consists of 32 KiB blocks. A record has a checksum (4 bytes), a little-endian length (2 bytes), a type (1 byte) and a
-//! payload, and never crosses a block boundary. In the last block, a length that points beyond the end of the file looks exactly
-//! like a write that a crash cut short.
+//! The file consists of 32 KiB blocks. A record has a checksum (4 bytes), a little-endian length (2 bytes), a
+//! type (1 byte) and a payload, and never crosses a block boundary. In the last block, a length that points
+//! beyond the end of the file looks exactly like a write that a crash cut short.
 
 /// The size of a block.
 pub const BLOCK: usize = 32 << 10;
@@ -10,8 +10,9 @@ pub const BLOCK: usize = 32 << 10;
 const HEADER: usize = 7;
 const LENGTH_OFFSET: usize = 4;
 
-/// Sets the highest bit in the length of the first record of the last block. Returns the offset of the changed byte and the number
-/// of records from there to the end of the file, or `None` if the block holds no complete record.
+/// Sets the highest bit in the length of the first record of the last block. Returns the offset of the
+/// changed byte and the number of records from there to the end of the file, or `None` if the block holds no
+/// complete record.
 pub fn corrupt_record_length(wal: &mut [u8]) -> Option<(usize, usize)> {
     let block = wal.len().checked_sub(1)? / BLOCK * BLOCK;
     let mut next = block;

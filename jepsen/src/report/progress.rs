@@ -1,4 +1,5 @@
-//! Shows a campaign's progress on stderr: a bar on a terminal, otherwise a line every few seconds. Results go to stdout.
+//! Shows a campaign's progress on stderr: a bar on a terminal, otherwise a line every few seconds. Results go
+//! to stdout.
 
 use crate::lock;
 use std::{io::IsTerminal, sync::Mutex, time::Duration};
@@ -24,8 +25,9 @@ impl Progress {
     pub fn new(title: &str, total: u64) -> Self {
         let bar = std::io::stderr().is_terminal().then(|| {
             let style = ProgressStyle::with_template("{prefix} {bar:30} {pos}/{len} {elapsed} {msg}");
-            let bar =
-                ProgressBar::new(total).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar())).with_prefix(title.to_owned());
+            let bar = ProgressBar::new(total)
+                .with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
+                .with_prefix(title.to_owned());
             bar.enable_steady_tick(Duration::from_millis(250));
             bar
         });

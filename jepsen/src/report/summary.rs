@@ -73,7 +73,8 @@ impl Summary {
         self.missed.push(words.into());
     }
 
-    /// Adds the error that ended a part. A timeout or an unexpected exit is a violation; any other error makes the verdict unknown.
+    /// Adds the error that ended a part. A timeout or an unexpected exit is a violation; any other error
+    /// makes the verdict unknown.
     pub fn error(&mut self, part: &str, error: &Error) {
         let words = format!("{part}: {error}");
         match error {
@@ -98,8 +99,14 @@ impl Summary {
     pub fn problems(&self) -> Vec<String> {
         let reported = self.findings.iter().chain(&self.missed).chain(&self.harness);
         let reported = reported.map(|words| words.lines().next().unwrap_or_default().to_owned());
-        let counters = self.coverage.iter().flat_map(|(_, coverage)| coverage.counters()).filter(|one| one.count < one.least);
-        reported.chain(counters.map(|one| format!("too few {}: {} of {}", one.name, one.count, one.least))).collect()
+        let counters = self
+            .coverage
+            .iter()
+            .flat_map(|(_, coverage)| coverage.counters())
+            .filter(|one| one.count < one.least);
+        reported
+            .chain(counters.map(|one| format!("too few {}: {} of {}", one.name, one.count, one.least)))
+            .collect()
     }
 
     /// Returns whether an invariant was violated.
@@ -136,7 +143,9 @@ impl fmt::Display for Summary {
             });
             writeln!(formatter, "coverage {part}: {}", counters.collect::<Vec<_>>().join(", "))?;
         }
-        for (label, lines) in [("HARNESS", &self.harness), ("TARGET MISSED", &self.missed), ("VIOLATION", &self.findings)] {
+        for (label, lines) in
+            [("HARNESS", &self.harness), ("TARGET MISSED", &self.missed), ("VIOLATION", &self.findings)]
+        {
             lines.iter().try_for_each(|words| writeln!(formatter, "{label}  {words}"))?;
         }
         if self.further > 0 {

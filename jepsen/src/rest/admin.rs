@@ -64,7 +64,10 @@ pub async fn is_ready(member: &Endpoint) -> bool {
 
 /// Asks a member for the digest of its whole state, and the index it was taken at.
 pub async fn replica(member: &Endpoint) -> Result<Replica, Error> {
-    Ok(Replica { member: member.name.to_string(), ..fetch(member, "/v1/jeroboam/digest", Duration::from_secs(30)).await? })
+    Ok(Replica {
+        member: member.name.to_string(),
+        ..fetch(member, "/v1/jeroboam/digest", Duration::from_secs(30)).await?
+    })
 }
 
 /// Asks a member to take a snapshot and purge the log entries that it covers.
@@ -77,7 +80,12 @@ pub async fn compact(member: &Endpoint) -> Result<(), Error> {
 pub async fn ownership(member: &Endpoint) -> Result<Vec<Ownership>, Error> {
     let reply = member.ask(&Request::get("/v1/jeroboam/ownership"), LIMIT).await?;
     // The row of a cluster without an owner does not parse, and is left out.
-    Ok(reply.body["ownership"].as_array().into_iter().flatten().filter_map(|row| Ownership::deserialize(row).ok()).collect())
+    Ok(reply.body["ownership"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|row| Ownership::deserialize(row).ok())
+        .collect())
 }
 
 /// Asks a member for counters of its `/metrics`, by their names without labels.
@@ -95,5 +103,6 @@ pub async fn counters<const N: usize>(member: &Endpoint, names: [&str; N]) -> Re
 
 async fn fetch<T: DeserializeOwned>(member: &Endpoint, path: &str, limit: Duration) -> Result<T, Error> {
     let request = Request::get(path);
-    T::deserialize(member.ask(&request, limit).await?.body).map_err(|error| member.unexpected(&request, error.to_string()))
+    T::deserialize(member.ask(&request, limit).await?.body)
+        .map_err(|error| member.unexpected(&request, error.to_string()))
 }

@@ -1,7 +1,8 @@
 //! An API client that retries across members.
 //!
-//! After no response, a 429 or a 5xx, the *same* request goes to the next member with the *same* idempotency key, until the deadline. A
-//! member failure therefore only delays the client, and the product must deduplicate the retries.
+//! After no response, a 429 or a 5xx, the *same* request goes to the next member with the *same* idempotency
+//! key, until the deadline. A member failure therefore only delays the client, and the product must
+//! deduplicate the retries.
 
 use std::{
     sync::{
@@ -52,7 +53,10 @@ impl Roster {
     }
 
     /// Returns the result of the first member for which `ask` succeeds.
-    pub async fn ask_any<T, F: Future<Output = Result<T, Error>>>(&self, ask: impl Fn(Endpoint) -> F) -> Option<T> {
+    pub async fn ask_any<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        ask: impl Fn(Endpoint) -> F,
+    ) -> Option<T> {
         for member in self.all() {
             if let Ok(result) = ask(member).await {
                 return Some(result);

@@ -1,7 +1,7 @@
 //! Baymodels: the smallest durable object, used as set elements and as registers.
 //!
-//! One patch writes a register's value twice, as the name (`r-<value>`) and as the label `v`. A read with two different values has seen a
-//! partial patch.
+//! One patch writes a register's value twice, as the name (`r-<value>`) and as the label `v`. A read with two
+//! different values has seen a partial patch.
 
 use reqwest::Method;
 use serde_json::json;
@@ -32,7 +32,10 @@ pub fn write(uuid: &str, value: u64, expect: Option<u64>, key: String) -> Reques
         {"op": "replace", "path": "/name", "value": register_name(value)},
         {"op": "replace", "path": "/labels/v", "value": value.to_string()},
     ]);
-    Request { if_match: expect, ..Request::change(Method::PATCH, format!("/v1/baymodels/{uuid}"), Some(body), key) }
+    Request {
+        if_match: expect,
+        ..Request::change(Method::PATCH, format!("/v1/baymodels/{uuid}"), Some(body), key)
+    }
 }
 
 /// Returns the name of a register with this value.

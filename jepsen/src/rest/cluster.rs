@@ -1,4 +1,5 @@
-//! Requests of the cluster API, for features that the bay API lacks: drivers, resizing, named nodes and health.
+//! Requests of the cluster API, for features that the bay API lacks: drivers, resizing, named nodes and
+//! health.
 
 use std::time::Duration;
 
@@ -23,7 +24,11 @@ pub fn create(fields: Value, key: String) -> Request {
 
 /// Builds a resize to `nodes` that removes the nodes in `gone`.
 pub fn resize(uuid: &str, nodes: usize, gone: &[String], key: String) -> Request {
-    let body = if gone.is_empty() { json!({"node_count": nodes}) } else { json!({"node_count": nodes, "nodes_to_remove": gone}) };
+    let body = if gone.is_empty() {
+        json!({"node_count": nodes})
+    } else {
+        json!({"node_count": nodes, "nodes_to_remove": gone})
+    };
     Request::change(Method::POST, format!("/v1/clusters/{uuid}/actions/resize"), Some(body), key).newest()
 }
 
@@ -48,7 +53,9 @@ pub async fn show(roster: &Roster, uuid: &str) -> Result<Option<Value>, Error> {
 
 /// Waits until a cluster has no operation in progress. Returns `None` if it is deleted.
 pub async fn wait_until_idle(roster: &Roster, uuid: &str, limit: Duration) -> Result<Option<Value>, Error> {
-    let is_idle = |shown: &Option<Value>| shown.as_ref().is_none_or(|shown| !text(shown, "status").ends_with("_IN_PROGRESS"));
+    let is_idle = |shown: &Option<Value>| {
+        shown.as_ref().is_none_or(|shown| !text(shown, "status").ends_with("_IN_PROGRESS"))
+    };
     // All members may be away for a moment.
     let idle = async || Ok(show(roster, uuid).await.ok().filter(is_idle));
     Wait::every_ms(200, limit).find(&format!("cluster {uuid} to reach a final status"), idle).await

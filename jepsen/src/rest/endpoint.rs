@@ -57,7 +57,8 @@ pub struct Reply {
     pub index: Option<u64>,
     /// The revision in `ETag`.
     pub revision: Option<u64>,
-    /// `Jeroboam-Replayed`: an earlier attempt had done it; the object is shown as it is now, perhaps changed since.
+    /// `Jeroboam-Replayed`: an earlier attempt had done it; the object is shown as it is now, perhaps changed
+    /// since.
     pub replayed: bool,
     /// JSON, or a string when it is not.
     pub body: Value,
@@ -100,7 +101,8 @@ impl Endpoint {
     pub fn new(name: &str, base: &str, token: &str) -> Result<Self, Error> {
         let client = Client::builder()
             .no_proxy()
-            // Members are reached by plain HTTP, and loading the host's CA certificates for each of them is slow.
+            // Members are reached by plain HTTP, and loading the host's CA certificates for each of them is
+            // slow.
             .tls_certs_only([])
             .connect_timeout(Duration::from_millis(500))
             // A pooled connection to a member that died is found out at the next use anyway.
@@ -113,7 +115,10 @@ impl Endpoint {
     /// Makes one attempt, with `limit` covering the first byte to the last.
     pub async fn send(&self, request: &Request, limit: Duration) -> Attempt {
         let url = format!("{}{}", self.base, request.path);
-        let mut sending = (self.client).request(request.method.clone(), url).header("X-Auth-Token", &*self.token).timeout(limit);
+        let mut sending = (self.client)
+            .request(request.method.clone(), url)
+            .header("X-Auth-Token", &*self.token)
+            .timeout(limit);
         if let Some(key) = &request.key {
             sending = sending.header("Idempotency-Key", key);
         }
@@ -143,7 +148,8 @@ impl Endpoint {
                 revision: number(&headers, "etag"),
                 replayed: headers.contains_key("jeroboam-replayed"),
 
-                body: serde_json::from_slice(&bytes).unwrap_or_else(|_| Value::String(String::from_utf8_lossy(&bytes).into_owned())),
+                body: serde_json::from_slice(&bytes)
+                    .unwrap_or_else(|_| Value::String(String::from_utf8_lossy(&bytes).into_owned())),
                 member: Arc::clone(&self.name),
             }),
             Err(error) => Attempt::Lost(reason(&error)),
@@ -160,10 +166,15 @@ impl Endpoint {
 
     /// Returns the error for a response that the harness cannot use.
     pub(super) fn unexpected(&self, request: &Request, reason: String) -> Error {
-        Error::Answer { member: self.name.to_string(), request: format!("{} {}", request.method, request.path), reason }
+        Error::Answer {
+            member: self.name.to_string(),
+            request: format!("{} {}", request.method, request.path),
+            reason,
+        }
     }
 
-    /// Fetches all pages of a collection. Returns the rows, and the lowest log index at which a page was served.
+    /// Fetches all pages of a collection. Returns the rows, and the lowest log index at which a page was
+    /// served.
     pub(super) async fn list<T: DeserializeOwned>(&self, collection: &str) -> Result<(Vec<T>, u64), Error> {
         let mut rows = Vec::new();
         let mut served = u64::MAX;
@@ -172,11 +183,12 @@ impl Endpoint {
             let request = Request::get(format!("/v1/{collection}?limit={PAGE}{marker}"));
             let reply = self.ask(&request, PAGE_LIMIT).await?;
             let page = &reply.body[collection];
-            rows.extend(
-                Vec::<T>::deserialize(page).map_err(|_| self.unexpected(&request, reply.body.to_string().chars().take(200).collect()))?,
-            );
+            rows.extend(Vec::<T>::deserialize(page).map_err(|_| {
+                self.unexpected(&request, reply.body.to_string().chars().take(200).collect())
+            })?);
             served = served.min(reply.index.unwrap_or(0));
-            let Some(last) = page.as_array().filter(|page| page.len() >= PAGE).and_then(|page| page.last()) else {
+            let Some(last) = page.as_array().filter(|page| page.len() >= PAGE).and_then(|page| page.last())
+            else {
                 return Ok((rows, served));
             };
             marker = format!("&marker={}", super::cluster::text(last, "uuid"));

@@ -1,8 +1,10 @@
 //! Clients of the public API.
 //!
-//! * [`endpoint`]: one attempt against one member; yields the response, or whether the request may have arrived.
+//! * [`endpoint`]: one attempt against one member; yields the response, or whether the request may have
+//!   arrived.
 //! * [`api_client`]: retries across members with one idempotency key.
-//! * [`baymodel`], [`bay`], [`cluster`], [`container`]: requests and responses of the objects that workloads use.
+//! * [`baymodel`], [`bay`], [`cluster`], [`container`]: requests and responses of the objects that workloads
+//!   use.
 //! * [`operation`]: accepted changes and their steps.
 //! * [`admin`]: a member's status, ownership and metrics.
 //!

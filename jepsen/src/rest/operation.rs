@@ -56,7 +56,8 @@ impl Operation {
 /// Fetches the retained operations of a bay from one member.
 pub async fn of_bay(member: &Endpoint, bay: &str) -> Result<Vec<Operation>, Error> {
     let request = Request::get(format!("/v1/jeroboam/operations?cluster={bay}"));
-    Vec::deserialize(&member.ask(&request, LIMIT).await?.body["operations"]).map_err(|error| member.unexpected(&request, error.to_string()))
+    Vec::deserialize(&member.ask(&request, LIMIT).await?.body["operations"])
+        .map_err(|error| member.unexpected(&request, error.to_string()))
 }
 
 #[cfg(test)]
@@ -68,8 +69,16 @@ mod tests {
     #[test]
     fn a_row_is_read() {
         let steps = json!([{"name": "container.start", "attempts": 2, "begun_ms": 7}]);
-        let row = json!({"operation": "o", "cluster": "b", "container": "c", "kind": "container.start", "state": "OPEN",
-            "accepted_ms": 5, "ended_ms": null, "steps": steps});
+        let row = json!({
+            "operation": "o",
+            "cluster": "b",
+            "container": "c",
+            "kind": "container.start",
+            "state": "OPEN",
+            "accepted_ms": 5,
+            "ended_ms": null,
+            "steps": steps,
+        });
         let read = Operation::deserialize(&row).unwrap();
         assert!(!read.updates());
         assert!(Operation { kind: "cluster.heal".to_owned(), container: None, ..read.clone() }.updates());

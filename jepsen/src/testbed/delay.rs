@@ -1,4 +1,5 @@
-//! Packet delay in user space, through NFQUEUE. Unlike `tc netem`, it needs no optional queueing discipline in the kernel.
+//! Packet delay in user space, through NFQUEUE. Unlike `tc netem`, it needs no optional queueing discipline
+//! in the kernel.
 
 use std::{
     collections::VecDeque,
@@ -20,7 +21,8 @@ use crate::Error;
 
 /// The kernel drops packets beyond this many in one queue, as a congested router does.
 const CAPACITY: u32 = 8192;
-/// The poll interval while packets are held, and so the resolution of the delay. `nfq` does not expose its socket for polling.
+/// The poll interval while packets are held, and so the resolution of the delay. `nfq` does not expose its
+/// socket for polling.
 const BUSY_POLL: Duration = Duration::from_millis(1);
 /// The poll interval of an empty queue.
 const IDLE_POLL: Duration = Duration::from_millis(4);
@@ -34,18 +36,23 @@ pub(super) struct DelayQueue {
 
 impl DelayQueue {
     pub(super) fn open(number: u16, delay: Duration) -> Result<Self, Error> {
-        let queue = bind(number).map_err(|error| Error::Setup(format!("cannot bind NFQUEUE {number}: {error}")))?;
+        let queue =
+            bind(number).map_err(|error| Error::Setup(format!("cannot bind NFQUEUE {number}: {error}")))?;
         let delayed = Arc::default();
         let mut task = JoinSet::new();
         task.spawn(forward(queue, delay, Arc::clone(&delayed)));
         Ok(Self { delayed, task })
     }
 
-    /// The number of packets delayed so far. Fails if the queue broke, which turns the delay into a partition.
+    /// The number of packets delayed so far. Fails if the queue broke, which turns the delay into a
+    /// partition.
     pub(super) fn delayed_packets(&mut self) -> Result<u64, Error> {
         match self.task.try_join_next() {
             None => Ok(self.delayed.load(Ordering::Relaxed)),
-            Some(ended) => Err(Error::Setup(format!("the packet delay failed: {}", ended.unwrap_or_else(io::Error::other)))),
+            Some(ended) => Err(Error::Setup(format!(
+                "the packet delay failed: {}",
+                ended.unwrap_or_else(io::Error::other)
+            ))),
         }
     }
 }
@@ -53,7 +60,8 @@ impl DelayQueue {
 fn bind(number: u16) -> io::Result<Queue> {
     let mut queue = Queue::open()?;
     queue.bind(number)?;
-    // Only metadata crosses the socket, and large segments stay whole: both keep its receive buffer from overflowing.
+    // Only metadata crosses the socket, and large segments stay whole: both keep its receive buffer from
+    // overflowing.
     queue.set_copy_range(number, 0)?;
     queue.set_recv_gso(number, true)?;
     queue.set_queue_max_len(number, CAPACITY)?;

@@ -1,10 +1,12 @@
-//! One simulated host per member: a network namespace, a disk, and an fsync and a wall clock that the harness controls.
+//! One simulated host per member: a network namespace, a disk, and an fsync and a wall clock that the harness
+//! controls.
 //!
-//! A testbed exists only inside a [`sandbox`]: a process with private network, mount and PID namespaces. The kernel destroys the
-//! bridge, the firewall rules, the mounts and the members when that process ends, so there is no cleanup code that could be skipped.
+//! A testbed exists only inside a [`sandbox`]: a process with private network, mount and PID namespaces. The
+//! kernel destroys the bridge, the firewall rules, the mounts and the members when that process ends, so
+//! there is no cleanup code that could be skipped.
 //!
-//! Clients and the scripted backend run in the sandbox's own namespace, at [`GATEWAY`]. Network faults apply between members only:
-//! a client that can still reach an isolated member is the one that sees stale reads.
+//! Clients and the scripted backend run in the sandbox's own namespace, at [`GATEWAY`]. Network faults apply
+//! between members only: a client that can still reach an isolated member is the one that sees stale reads.
 
 mod delay;
 mod host;
@@ -39,7 +41,8 @@ pub struct Testbed {
 }
 
 impl Testbed {
-    /// Creates a testbed without hosts in `directory`, which must be an absolute path. Fails outside a sandbox.
+    /// Creates a testbed without hosts in `directory`, which must be an absolute path. Fails outside a
+    /// sandbox.
     ///
     /// `memory_cap` limits the heap and the thread stacks of each member, in bytes.
     pub async fn create(directory: &Path, storage: Storage, memory_cap: Option<u64>) -> Result<Self, Error> {
@@ -52,7 +55,9 @@ impl Testbed {
     /// Adds a host whose wall clock is `seconds` ahead, and returns how to run a member on it.
     pub async fn add_host(&mut self, seconds: i64) -> Result<Placement, Error> {
         let number = self.hosts.len() + 1;
-        let host = Host::create(&self.directory.join(format!("host{number}")), &mut self.network, self.storage).await?;
+        let host =
+            Host::create(&self.directory.join(format!("host{number}")), &mut self.network, self.storage)
+                .await?;
         host.shim.set(ShimField::ClockOffset, seconds)?;
         let placement = host.placement(&self.shim, self.memory_cap);
         self.hosts.push(host);

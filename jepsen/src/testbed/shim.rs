@@ -1,7 +1,8 @@
 //! Slow disks, hung disks and clock jumps, through the preloaded library `shim.c`.
 //!
-//! A time namespace cannot move the wall clock, and a frozen filesystem would outlive a killed harness. The library acts on one
-//! process only, and counts the calls that it affected. It needs a dynamically linked member; with a static one the counts stay 0.
+//! A time namespace cannot move the wall clock, and a frozen filesystem would outlive a killed harness. The
+//! library acts on one process only, and counts the calls that it affected. It needs a dynamically linked
+//! member; with a static one the counts stay 0.
 
 use std::{
     fs::{self, File},
@@ -42,7 +43,19 @@ pub(crate) async fn compile(directory: &Path) -> Result<PathBuf, Error> {
     let source = directory.join("shim.c");
     let library = directory.join("shim.so");
     fs::write(&source, SOURCE).map_err(Error::file("write", &source))?;
-    run_tool("cc", &["-shared", "-fPIC", "-o", &library.display().to_string(), &source.display().to_string(), "-ldl", "-lpthread"]).await?;
+    run_tool(
+        "cc",
+        &[
+            "-shared",
+            "-fPIC",
+            "-o",
+            &library.display().to_string(),
+            &source.display().to_string(),
+            "-ldl",
+            "-lpthread",
+        ],
+    )
+    .await?;
     Ok(library)
 }
 
@@ -61,13 +74,17 @@ impl ShimControl {
 
     /// Sets a field.
     pub fn set(&self, field: ShimField, value: i64) -> Result<(), Error> {
-        self.file.write_all_at(&value.to_ne_bytes(), field as u64 * FIELD_BYTES).map_err(Error::file("write", &self.path))
+        self.file
+            .write_all_at(&value.to_ne_bytes(), field as u64 * FIELD_BYTES)
+            .map_err(Error::file("write", &self.path))
     }
 
     /// Returns the value of a counter and resets it.
     pub fn take(&self, counter: ShimField) -> Result<u64, Error> {
         let mut bytes = [0; 8];
-        self.file.read_exact_at(&mut bytes, counter as u64 * FIELD_BYTES).map_err(Error::file("read", &self.path))?;
+        self.file
+            .read_exact_at(&mut bytes, counter as u64 * FIELD_BYTES)
+            .map_err(Error::file("read", &self.path))?;
         self.set(counter, 0)?;
         Ok(u64::from_ne_bytes(bytes))
     }
@@ -91,10 +108,20 @@ mod tests {
         let control = ShimControl::create(directory.path().join("control")).unwrap();
         let command = |program: &str, argument: &str| {
             let mut command = Command::new(program);
-            command.arg(argument).current_dir(directory.path()).envs(control.environment(&library)).kill_on_drop(true);
+            command
+                .arg(argument)
+                .current_dir(directory.path())
+                .envs(control.environment(&library))
+                .kill_on_drop(true);
             command
         };
-        let now = async || String::from_utf8(command("date", "+%s").output().await.unwrap().stdout).unwrap().trim().parse::<i64>().unwrap();
+        let now = async || {
+            String::from_utf8(command("date", "+%s").output().await.unwrap().stdout)
+                .unwrap()
+                .trim()
+                .parse::<i64>()
+                .unwrap()
+        };
 
         let real = now().await;
         assert_eq!(control.take(ShimField::ShiftedClockReads).unwrap(), 0);

@@ -1,7 +1,7 @@
 //! Creates bays and deletes most of them a moment later, whether or not they are complete.
 //!
-//! A delete that overtakes its create must leak nothing. The expected final state, derived from the last acknowledged request, is kept by
-//! uuid.
+//! A delete that overtakes its create must leak nothing. The expected final state, derived from the last
+//! acknowledged request, is kept by uuid.
 
 use std::{
     collections::BTreeMap,
@@ -58,7 +58,13 @@ pub struct Bays {
 impl Bays {
     /// Creates the workload without starting it. Bays use this baymodel.
     pub fn new(api_client: ApiClient, model: &str) -> Self {
-        Self { api_client, model: model.into(), expected_states: Arc::default(), refusals: Arc::default(), unknown: Arc::default() }
+        Self {
+            api_client,
+            model: model.into(),
+            expected_states: Arc::default(),
+            refusals: Arc::default(),
+            unknown: Arc::default(),
+        }
     }
 
     /// Returns the expected state of each acknowledged bay, by uuid.
@@ -78,11 +84,17 @@ impl Bays {
 
     /// Returns the bays that are not in their expected state.
     pub fn wrong(&self, listed: &[Bay]) -> Vec<Finding> {
-        let statuses: BTreeMap<&str, &str> = listed.iter().map(|bay| (bay.uuid.as_str(), bay.status.as_str())).collect();
-        let broken = self.expected_states().into_iter().filter(|(uuid, fate)| !fate.allows(statuses.get(uuid.as_str()).copied()));
+        let statuses: BTreeMap<&str, &str> =
+            listed.iter().map(|bay| (bay.uuid.as_str(), bay.status.as_str())).collect();
+        let broken = self
+            .expected_states()
+            .into_iter()
+            .filter(|(uuid, fate)| !fate.allows(statuses.get(uuid.as_str()).copied()));
         let finding = |(uuid, fate): (String, ExpectedState)| {
             let status = statuses.get(uuid.as_str());
-            let words = format!("the client's last acknowledgement for a bay implies {fate:?}, but the API reports {status:?}");
+            let words = format!(
+                "the client's last acknowledgement for a bay implies {fate:?}, but the API reports {status:?}"
+            );
             Finding::about("as acknowledged", &uuid, words)
         };
         broken.map(finding).collect()
@@ -122,8 +134,16 @@ impl Bays {
                 Some(uuid)
             }
             Answer::Refused(reply) => {
-                let words = format!("{} {} was refused: {} {}", request.method, request.path, reply.status, reply.body);
-                let finding = Finding { invariant: "valid requests succeed", words, key: uuid.map(Arc::from), at: None };
+                let words = format!(
+                    "{} {} was refused: {} {}",
+                    request.method, request.path, reply.status, reply.body
+                );
+                let finding = Finding {
+                    invariant: "valid requests succeed",
+                    words,
+                    key: uuid.map(Arc::from),
+                    at: None,
+                };
                 lock(&self.refusals).push(finding);
                 None
             }
@@ -142,7 +162,8 @@ mod tests {
     #[test]
     fn final_state_must_match_the_responses() {
         let allowed = |fate: ExpectedState| {
-            [None, Some("CREATE_COMPLETE"), Some("CREATE_IN_PROGRESS"), Some("CREATE_FAILED")].map(|word| fate.allows(word))
+            [None, Some("CREATE_COMPLETE"), Some("CREATE_IN_PROGRESS"), Some("CREATE_FAILED")]
+                .map(|word| fate.allows(word))
         };
         assert_eq!(allowed(ExpectedState::There), [false, true, false, false]);
         assert_eq!(allowed(ExpectedState::Gone), [true, false, false, false]);

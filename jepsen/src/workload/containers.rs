@@ -1,7 +1,7 @@
 //! Creates and starts containers, then possibly stops and deletes them.
 //!
-//! Each client handles one container at a time, waits for each response, and derives the expected final state from the last acknowledged
-//! action. In the history, the key is the container's name and the value its uuid.
+//! Each client handles one container at a time, waits for each response, and derives the expected final state
+//! from the last acknowledged action. In the history, the key is the container's name and the value its uuid.
 
 use std::{
     collections::BTreeMap,
@@ -131,7 +131,10 @@ impl Containers {
         let request = container::create(&client.name, &self.bay, &self.image, client.rng.key());
         let Some(uuid) = self.act(client, Verb::Create, None, request).await else { return };
         self.fate(&uuid, ExpectedState::Made);
-        let plan = [(Verb::Start, "start", ExpectedState::Runs, 90), (Verb::Stop, "stop", ExpectedState::Stopped, 50)];
+        let plan = [
+            (Verb::Start, "start", ExpectedState::Runs, 90),
+            (Verb::Stop, "stop", ExpectedState::Stopped, 50),
+        ];
         for (verb, action, fate, likely) in plan {
             if !client.rng.percent(likely) {
                 continue;
@@ -158,7 +161,13 @@ impl Containers {
     }
 
     /// Sends one request and returns the uuid if it was acknowledged.
-    async fn act(&self, client: &mut Client, verb: Verb, uuid: Option<&str>, request: Request) -> Option<String> {
+    async fn act(
+        &self,
+        client: &mut Client,
+        verb: Verb,
+        uuid: Option<&str>,
+        request: Request,
+    ) -> Option<String> {
         let input = uuid.map_or(Value::Nil, |uuid| Value::Text(uuid.into()));
         let begin = Draft::new(Kind::Invoke, client.process, verb, input).on(&client.name);
         self.recorder.record(begin.clone());
@@ -169,16 +178,25 @@ impl Containers {
                 verbs.swap_remove(position);
             }
         });
-        let acknowledged =
-            if let Answer::Done(reply) = &response { Some(uuid.or(baymodel::uuid(reply)).unwrap_or_default().to_owned()) } else { None };
-        let value = acknowledged.as_deref().map_or_else(|| begin.value.clone(), |uuid| Value::Text(uuid.into()));
+        let acknowledged = if let Answer::Done(reply) = &response {
+            Some(uuid.or(baymodel::uuid(reply)).unwrap_or_default().to_owned())
+        } else {
+            None
+        };
+        let value =
+            acknowledged.as_deref().map_or_else(|| begin.value.clone(), |uuid| Value::Text(uuid.into()));
         let line = Draft { value, revision: None, ..completed(begin, response) };
         let (at, _) = self.recorder.record(line.clone());
         match (line.kind, line.error) {
             (Kind::Info, _) => client.process = self.recorder.process(),
             (Kind::Fail, Some(error)) => {
                 let words = format!("{verb:?} was refused: {error}");
-                lock(&self.refusals).push(Finding { invariant: "valid requests succeed", words, key: line.key, at: Some(at) });
+                lock(&self.refusals).push(Finding {
+                    invariant: "valid requests succeed",
+                    words,
+                    key: line.key,
+                    at: Some(at),
+                });
             }
             _ => {}
         }

@@ -1,7 +1,8 @@
 //! Sends creates at a fixed rate.
 //!
-//! The load is open-loop: slow or dead members do not slow the arrivals, so an outage is measured as users would see it. Each create has a
-//! unique name and one idempotency key for all attempts. A run that measures nothing can ask for backpressure instead.
+//! The load is open-loop: slow or dead members do not slow the arrivals, so an outage is measured as users
+//! would see it. Each create has a unique name and one idempotency key for all attempts. A run that measures
+//! nothing can ask for backpressure instead.
 
 use std::{
     sync::{
@@ -40,11 +41,18 @@ pub struct Creates {
 impl Creates {
     /// Creates the workload without starting it.
     pub fn new(api_client: ApiClient, recorder: Arc<Recorder>) -> Self {
-        Self { api_client, recorder, skipped: Arc::default(), in_flight: Arc::default(), acknowledged: Arc::default(), backpressure: None }
+        Self {
+            api_client,
+            recorder,
+            skipped: Arc::default(),
+            in_flight: Arc::default(),
+            acknowledged: Arc::default(),
+            backpressure: None,
+        }
     }
 
-    /// Leaves out the arrivals that find this many creates in flight. Otherwise a machine that cannot carry the rate ends up serving only
-    /// attempts that have timed out, and never recovers.
+    /// Leaves out the arrivals that find this many creates in flight. Otherwise a machine that cannot carry
+    /// the rate ends up serving only attempts that have timed out, and never recovers.
     #[must_use]
     pub fn with_backpressure(self, backpressure: Option<usize>) -> Self {
         Self { backpressure, ..self }
@@ -70,12 +78,14 @@ impl Creates {
         self.skipped.load(Ordering::Relaxed)
     }
 
-    /// Adds `rate` creates per second, named `<prefix>-<n>`, to a load. Every second create uses a short time limit per attempt.
+    /// Adds `rate` creates per second, named `<prefix>-<n>`, to a load. Every second create uses a short time
+    /// limit per attempt.
     pub fn run(&self, load: &mut Load, prefix: &str, rate: u64, rng: RandomSource) {
         load.add(self.clone().arrive(prefix.to_owned(), rate, rng, load.stop_signal()));
     }
 
-    /// Adds a client that waits for each response and then pauses, so that requests cannot pile up in a long outage.
+    /// Adds a client that waits for each response and then pauses, so that requests cannot pile up in a long
+    /// outage.
     pub fn run_serially(self, load: &mut Load, prefix: String, pause: Duration, mut rng: RandomSource) {
         let stop = load.stop_signal();
         load.add(async move {
@@ -113,7 +123,11 @@ impl Creates {
     }
 
     async fn one(self, name: String, number: u64, key: String, hasty: bool) {
-        let api_client = if hasty { self.api_client.with_attempt(self.api_client.attempt / 4) } else { self.api_client.clone() };
+        let api_client = if hasty {
+            self.api_client.with_attempt(self.api_client.attempt / 4)
+        } else {
+            self.api_client.clone()
+        };
         let request = baymodel::create(&name, number, key);
         let begin = invoke(&self.recorder, &name);
         self.in_flight.fetch_add(1, Ordering::Relaxed);
@@ -145,9 +159,12 @@ pub fn completed(begin: Draft, answer: Answer) -> Draft {
                 ..begin
             }
         }
-        Answer::Refused(reply) => {
-            Draft { kind: Kind::Fail, error: Some(format!("{} {}", reply.status, reply.body).into()), member: Some(reply.member), ..begin }
-        }
+        Answer::Refused(reply) => Draft {
+            kind: Kind::Fail,
+            error: Some(format!("{} {}", reply.status, reply.body).into()),
+            member: Some(reply.member),
+            ..begin
+        },
         Answer::Unknown(why) => Draft { kind: Kind::Info, error: Some(why.into()), ..begin },
     }
 }

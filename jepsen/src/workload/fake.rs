@@ -1,7 +1,8 @@
-//! A fake server, correct or deliberately buggy, that tests the recorder, the clients and the checkers together over real HTTP.
+//! A fake server, correct or deliberately buggy, that tests the recorder, the clients and the checkers
+//! together over real HTTP.
 //!
-//! It sometimes withholds a response until the client retries on the next address. All addresses share one state, so this exercises retries
-//! with the same idempotency key.
+//! It sometimes withholds a response until the client retries on the next address. All addresses share one
+//! state, so this exercises retries with the same idempotency key.
 
 use std::{
     collections::HashMap,
@@ -40,7 +41,8 @@ pub(super) enum Behavior {
     TearsPatches,
 }
 
-/// Attempts are given up after this, and some creates after a quarter of it. A busy machine must still respond in time.
+/// Attempts are given up after this, and some creates after a quarter of it. A busy machine must still
+/// respond in time.
 const ATTEMPT: Duration = Duration::from_secs(2);
 
 struct Object {
@@ -83,7 +85,8 @@ impl Fake {
     /// Returns the name and uuid of all objects.
     pub(super) fn list(&self) -> Vec<crate::check::sets::Listed> {
         let world = lock(&self.world);
-        let listed = |one: &Object| crate::check::sets::Listed { name: one.name.clone(), uuid: one.uuid.clone() };
+        let listed =
+            |one: &Object| crate::check::sets::Listed { name: one.name.clone(), uuid: one.uuid.clone() };
         world.objects.iter().map(listed).collect()
     }
 }
@@ -94,7 +97,9 @@ pub(crate) async fn serve(routers: [Router; 3]) -> (Roster, JoinSet<()>) {
     let mut servers = JoinSet::new();
     for (name, router) in ["n1", "n2", "n3"].into_iter().zip(routers) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        members.push(Endpoint::new(name, &format!("http://{}", listener.local_addr().unwrap()), "token").unwrap());
+        members.push(
+            Endpoint::new(name, &format!("http://{}", listener.local_addr().unwrap()), "token").unwrap(),
+        );
         servers.spawn(async move { axum::serve(listener, router).await.unwrap_or(()) });
     }
     (Roster::of(members), servers)
@@ -104,7 +109,12 @@ async fn create(State(world): State<Shared>, headers: HeaderMap, Json(body): Jso
     change(&world, &headers, |world| world.create(&body)).await
 }
 
-async fn write(State(world): State<Shared>, Path(uuid): Path<String>, headers: HeaderMap, Json(body): Json<Value>) -> Response {
+async fn write(
+    State(world): State<Shared>,
+    Path(uuid): Path<String>,
+    headers: HeaderMap,
+    Json(body): Json<Value>,
+) -> Response {
     let torn = lock(&world).behavior == Behavior::TearsPatches;
     if torn {
         lock(&world).tear(&uuid, &body);
@@ -122,7 +132,11 @@ async fn read(State(world): State<Shared>, Path(uuid): Path<String>) -> Response
 }
 
 /// Applies a change under its idempotency key, delaying every 40th response past the client's limit.
-async fn change(world: &Shared, headers: &HeaderMap, act: impl FnOnce(&mut World) -> (StatusCode, u64, u64, Value)) -> Response {
+async fn change(
+    world: &Shared,
+    headers: &HeaderMap,
+    act: impl FnOnce(&mut World) -> (StatusCode, u64, u64, Value),
+) -> Response {
     let (outcome, late) = {
         let mut world = lock(world);
         world.requests += 1;
@@ -240,7 +254,8 @@ mod tests {
         let client = api_client(&fake);
         let mut load = Load::default();
         Creates::new(client.clone(), recorder.clone()).run(&mut load, "x", 200, RandomSource::seeded(1));
-        // A create has two events at most. Counting responses would keep up the load on a machine that is too busy to give any in time.
+        // A create has two events at most. Counting responses would keep up the load on a machine that is too
+        // busy to give any in time.
         let sent = async {
             while recorder.len() < 400 {
                 sleep(Duration::from_millis(10)).await;

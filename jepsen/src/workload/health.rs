@@ -1,4 +1,5 @@
-//! Takes the samples for [`check::health`](crate::check::health): what a member lists when it reports "healthy".
+//! Takes the samples for [`check::health`](crate::check::health): what a member lists when it reports
+//! "healthy".
 
 use std::{
     sync::{Arc, Mutex},

@@ -1,8 +1,8 @@
 //! Reads, writes and conditional updates of registers.
 //!
-//! The load is closed-loop: each client waits for its response. Groups of clients share a few registers, which bounds the concurrency per
-//! register for the search checker. Every value is written once. After a few thousand operations a register is replaced by a new one, whose
-//! creation is its first write.
+//! The load is closed-loop: each client waits for its response. Groups of clients share a few registers,
+//! which bounds the concurrency per register for the search checker. Every value is written once. After a few
+//! thousand operations a register is replaced by a new one, whose creation is its first write.
 
 use std::{
     collections::HashMap,
@@ -74,7 +74,15 @@ struct Client {
 impl Registers {
     /// Creates the workload without starting it.
     pub fn new(api_client: ApiClient, recorder: Arc<Recorder>, shape: Shape) -> Self {
-        Self { api_client, recorder, shape, begun: Arc::default(), values: Arc::default(), keys: Arc::default(), all: Arc::default() }
+        Self {
+            api_client,
+            recorder,
+            shape,
+            begun: Arc::default(),
+            values: Arc::default(),
+            keys: Arc::default(),
+            all: Arc::default(),
+        }
     }
 
     /// Operations begun so far.
@@ -94,7 +102,11 @@ impl Registers {
             let client = Client {
                 process: self.recorder.process(),
                 rng: rng.fork(&format!("client {number}")),
-                api_client: if hasty { self.api_client.with_attempt(self.api_client.attempt / 8) } else { self.api_client.clone() },
+                api_client: if hasty {
+                    self.api_client.with_attempt(self.api_client.attempt / 8)
+                } else {
+                    self.api_client.clone()
+                },
                 seen: HashMap::new(),
             };
             load.add(self.clone().live(client, Arc::clone(&slots), load.stop_signal()));
@@ -123,7 +135,8 @@ impl Registers {
         {
             return Some(register);
         }
-        // Several clients may come here at once; the last one's register stays, each of them is a valid history.
+        // Several clients may come here at once; the last one's register stays, each of them is a valid
+        // history.
         let register = self.create(client).await?;
         *lock(slot) = Some(register.clone());
         Some(register)
@@ -139,7 +152,8 @@ impl Registers {
         Some(register)
     }
 
-    /// Reads every register once more from each member, to expose lost writes. Returns the number of completed reads.
+    /// Reads every register once more from each member, to expose lost writes. Returns the number of
+    /// completed reads.
     pub async fn read_all(&self, rng: &RandomSource) -> u64 {
         let all = lock(&self.all).clone();
         let mut answered = 0;
@@ -147,12 +161,17 @@ impl Registers {
             let mut client = Client {
                 process: self.recorder.process(),
                 rng: rng.fork(&member.name),
-                api_client: ApiClient::new(Roster::of(vec![member]), self.api_client.attempt, self.api_client.retry_limit),
+                api_client: ApiClient::new(
+                    Roster::of(vec![member]),
+                    self.api_client.attempt,
+                    self.api_client.retry_limit,
+                ),
                 seen: HashMap::new(),
             };
             for register in &all {
                 let request = baymodel::read(&register.uuid);
-                let begin = Draft::new(Kind::Invoke, client.process, Verb::Read, Value::Nil).on(&register.key);
+                let begin =
+                    Draft::new(Kind::Invoke, client.process, Verb::Read, Value::Nil).on(&register.key);
                 answered += u64::from(self.perform(&mut client, begin, &request).await.is_some());
             }
         }
@@ -172,10 +191,13 @@ impl Registers {
             (_, Some((revision, old))) => (Verb::Cas, Value::Swap(old, self.value()), Some(revision)),
         };
         let request = match &input {
-            Value::Number(new) | Value::Swap(_, new) => baymodel::write(&register.uuid, *new, expect, client.rng.key()),
+            Value::Number(new) | Value::Swap(_, new) => {
+                baymodel::write(&register.uuid, *new, expect, client.rng.key())
+            }
             Value::Nil | Value::Text(_) => baymodel::read(&register.uuid),
         };
-        let begin = Draft { expect, ..Draft::new(Kind::Invoke, client.process, verb, input).on(&register.key) };
+        let begin =
+            Draft { expect, ..Draft::new(Kind::Invoke, client.process, verb, input).on(&register.key) };
         self.perform(client, begin, &request).await;
     }
 
@@ -195,7 +217,8 @@ impl Registers {
             }
         };
         if let (Kind::Ok, Some(key), Some(revision)) = (line.kind, &line.key, line.revision)
-            && let (Verb::Read | Verb::Write, Value::Number(value)) | (Verb::Cas, Value::Swap(_, value)) = (line.f, &line.value)
+            && let (Verb::Read | Verb::Write, Value::Number(value)) | (Verb::Cas, Value::Swap(_, value)) =
+                (line.f, &line.value)
         {
             client.seen.insert(Arc::clone(key), (revision, *value));
         }
@@ -204,7 +227,8 @@ impl Registers {
     }
 }
 
-/// Builds the event of a success. A read of a partial patch is recorded as a swap, which the index checker reports.
+/// Builds the event of a success. A read of a partial patch is recorded as a swap, which the index checker
+/// reports.
 fn done(begin: Draft, reply: &Reply) -> Draft {
     let shown = baymodel::values(reply);
     let (value, error) = match (begin.f, shown) {
@@ -215,10 +239,19 @@ fn done(begin: Draft, reply: &Reply) -> Draft {
     };
     // A replay returns the object's current state, so its revision may belong to a later write.
     let revision = reply.revision.filter(|_| begin.f == Verb::Read || !reply.replayed);
-    Draft { kind: Kind::Ok, value, error, member: Some(Arc::clone(&reply.member)), revision, served: reply.index, ..begin }
+    Draft {
+        kind: Kind::Ok,
+        value,
+        error,
+        member: Some(Arc::clone(&reply.member)),
+        revision,
+        served: reply.index,
+        ..begin
+    }
 }
 
-/// Builds the event of a refusal. Any cause other than `If-Match` keeps its message, which the index checker reports.
+/// Builds the event of a refusal. Any cause other than `If-Match` keeps its message, which the index checker
+/// reports.
 fn refused(begin: Draft, reply: Reply) -> Draft {
     let expected = begin.f == Verb::Cas && reply.status == 412;
     Draft {

@@ -1,4 +1,5 @@
-//! The description of a running cluster that the operator's command sends to the members. Their driver builds its records from it.
+//! The description of a running cluster that the operator's command sends to the members. Their driver builds
+//! its records from it.
 #![expect(missing_docs, reason = "fields without a comment are OpenStack's IDs, names and addresses")]
 
 use std::{collections::BTreeMap, fmt, net::Ipv4Addr};
@@ -112,7 +113,8 @@ pub struct Node {
     pub zone: Option<String>,
 }
 
-/// The settings with which new nodes work beside the old ones. Ledgers store it, so a new field needs a default.
+/// The settings with which new nodes work beside the old ones. Ledgers store it, so a new field needs a
+/// default.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Kubeadm {
     /// kubeadm's `ClusterConfiguration`, with the flags that were patched in after kubeadm had run.
@@ -155,9 +157,18 @@ pub struct File {
 impl File {
     /// Whether new nodes need the file at this path. Our boot scripts replace the drivers' other files.
     pub fn is_inherited(path: &str) -> bool {
-        let directories = ["containerd/certs.d/", "kubernetes/admission/", "kubernetes/audit-policy/", "kubernetes/webhooks/"];
-        let is_plain = path.chars().all(|char| char.is_ascii_alphanumeric() || "/._-:".contains(char)) && !path.contains("..");
-        is_plain && path.strip_prefix("/etc/").is_some_and(|rest| directories.iter().any(|directory| rest.starts_with(directory)))
+        let directories = [
+            "containerd/certs.d/",
+            "kubernetes/admission/",
+            "kubernetes/audit-policy/",
+            "kubernetes/webhooks/",
+        ];
+        let is_plain = path.chars().all(|char| char.is_ascii_alphanumeric() || "/._-:".contains(char))
+            && !path.contains("..");
+        is_plain
+            && path
+                .strip_prefix("/etc/")
+                .is_some_and(|rest| directories.iter().any(|directory| rest.starts_with(directory)))
     }
 }
 

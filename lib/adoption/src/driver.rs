@@ -1,4 +1,5 @@
-//! Tells which of Magnum's drivers has created a cluster. A template need not name one, so this goes by the objects.
+//! Tells which of Magnum's drivers has created a cluster. A template need not name one, so this goes by the
+//! objects.
 
 use serde::Serialize;
 use serde_json::Value;
@@ -34,7 +35,8 @@ impl Driver {
 
     /// Fails unless the objects carry the cluster's UUID.
     pub(crate) fn of(evidence: &Evidence) -> Result<Self, String> {
-        let backend = evidence.backend_name().ok_or("Magnum has recorded neither a stack nor a Cluster for it")?;
+        let backend =
+            evidence.backend_name().ok_or("Magnum has recorded neither a stack nor a Cluster for it")?;
         let cluster = evidence.only("Cluster");
         let uuid = text(&evidence.cluster, "/uuid");
         match (evidence.all("Cluster").count(), evidence.resource(Resource::Stack, backend)) {
@@ -44,14 +46,19 @@ impl Driver {
             _ => return Err(format!("several clusters have the name {backend}")),
         }
         let ca = evidence.all("Secret").find(|secret| name(secret) == format!("{backend}-ca"));
-        let is_chart = label(cluster, "helm.sh/chart").is_some_and(|chart| chart.starts_with("openstack-cluster-"));
-        let is_class = text(cluster, "/spec/topology/class").is_some_and(|class| class.starts_with("magnum-"));
+        let is_chart =
+            label(cluster, "helm.sh/chart").is_some_and(|chart| chart.starts_with("openstack-cluster-"));
+        let is_class =
+            text(cluster, "/spec/topology/class").is_some_and(|class| class.starts_with("magnum-"));
         if is_chart && agree(ca.and_then(|ca| label(ca, "magnum.openstack.org/cluster-uuid")), uuid) {
             Ok(Self::CapiHelm)
         } else if is_class && agree(label(cluster, "cluster-uuid"), uuid) {
             Ok(Self::ClusterApi)
         } else {
-            Err(format!("neither the Cluster {backend} nor the Secret of its CA has this cluster's UUID in a known driver's label"))
+            Err(format!(
+                "neither the Cluster {backend} nor the Secret of its CA has this cluster's UUID in a known \
+                 driver's label"
+            ))
         }
     }
 
@@ -61,7 +68,9 @@ impl Driver {
             return label(deployment, "topology.cluster.x-k8s.io/deployment-name") == Some(group);
         }
         let lowercase = group.to_lowercase();
-        let words = Vec::from_iter(lowercase.split(|char: char| !char.is_ascii_alphanumeric()).filter(|word| !word.is_empty()));
+        let words = Vec::from_iter(
+            lowercase.split(|char: char| !char.is_ascii_alphanumeric()).filter(|word| !word.is_empty()),
+        );
         label(deployment, "capi.stackhpc.com/node-group") == Some(&words.join("-"))
     }
 }

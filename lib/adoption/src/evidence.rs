@@ -16,12 +16,12 @@ use crate::{
 pub const KEYS: [&str; 4] = ["ca", "etcd", "proxy", "sa"];
 
 /// Labels may hold passwords, and Nova shows an administrator the user data, which has the CAs' keys.
-const OPENSTACK_FIELDS: &str = "id uuid name project_id tenant_id status cluster_id stack_id api_address role node_count \
-    stack_status provisioning_status locked OS-EXT-STS:task_state device_id network_id port_id vip_port_id floating_ip_address \
-    fixed_ips vip_address provider OS-EXT-AZ:availability_zone policy policies";
+const OPENSTACK_FIELDS: &str = "id uuid name project_id tenant_id status cluster_id stack_id api_address role node_count stack_status \
+     provisioning_status locked OS-EXT-STS:task_state device_id network_id port_id vip_port_id \
+     floating_ip_address fixed_ips vip_address provider OS-EXT-AZ:availability_zone policy policies";
 
-const STATUS_FIELDS: &str = "phase ready observedGeneration updatedReplicas nodeRef network router controlPlaneSecurityGroup \
-    workerSecurityGroup apiServerLoadBalancer";
+const STATUS_FIELDS: &str = "phase ready observedGeneration updatedReplicas nodeRef network router \
+                             controlPlaneSecurityGroup workerSecurityGroup apiServerLoadBalancer";
 
 /// A kind of cloud resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -75,27 +75,34 @@ impl Evidence {
 
     /// Adds an object of the management cluster.
     pub fn add_object(&mut self, object: &Value) {
-        let mut metadata = pick(&object["metadata"], "name namespace labels finalizers generation deletionTimestamp");
+        let mut metadata =
+            pick(&object["metadata"], "name namespace labels finalizers generation deletionTimestamp");
         // An annotation may hold a copy of the whole object.
         let annotations = object["metadata"]["annotations"].as_object().into_iter().flat_map(Map::keys);
         metadata["annotations"] = annotations.map(|name| (name.clone(), "")).collect();
         let (spec, status) = match text(object, "/kind") {
-            Some("HelmRelease" | "Manifests") => (pick(&object["spec"], "paused"), pick(&object["status"], "phase")),
+            Some("HelmRelease" | "Manifests") => {
+                (pick(&object["spec"], "paused"), pick(&object["status"], "phase"))
+            }
             Some("CustomResourceDefinition") => {
-                let paused = object.pointer("/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/paused");
+                let paused = object
+                    .pointer("/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/paused");
                 (json!({"kind": object["spec"]["names"]["kind"], "can_pause": paused.is_some()}), Value::Null)
             }
             _ => (without_secrets(&object["spec"]), pick(&object["status"], STATUS_FIELDS)),
         };
-        self.objects.push(json!({"kind": object["kind"], "metadata": metadata, "spec": spec, "status": status}));
+        self.objects
+            .push(json!({"kind": object["kind"], "metadata": metadata, "spec": spec, "status": status}));
     }
 
     /// Adds one of the cluster's own Nodes.
     pub fn add_node(&mut self, node: &Value) {
         let ready = items(node, "/status/conditions").iter().find(|condition| condition["type"] == "Ready");
         self.nodes.push(json!({
-            "name": node["metadata"]["name"], "provider_id": node["spec"]["providerID"],
-            "version": node["status"]["nodeInfo"]["kubeletVersion"], "ready": ready.map(|ready| &ready["status"]),
+            "name": node["metadata"]["name"],
+            "provider_id": node["spec"]["providerID"],
+            "version": node["status"]["nodeInfo"]["kubeletVersion"],
+            "ready": ready.map(|ready| &ready["status"]),
         }));
     }
 
@@ -145,7 +152,10 @@ impl Evidence {
     /// The IDs of the server groups that new servers join.
     pub fn server_groups(&self) -> BTreeSet<String> {
         let templates = self.all("OpenStackMachineTemplate");
-        templates.filter_map(|template| text(template, "/spec/template/spec/serverGroup/id")).map(str::to_owned).collect()
+        templates
+            .filter_map(|template| text(template, "/spec/template/spec/serverGroup/id"))
+            .map(str::to_owned)
+            .collect()
     }
 
     /// The IDs of the resources that the whole cluster uses.
@@ -166,7 +176,11 @@ impl Evidence {
 
 /// Returns the ID of the server of a Machine or a Node.
 pub fn server_of(machine: &Value) -> Option<&str> {
-    text(machine, "/spec/providerID")?.strip_prefix("openstack://")?.rsplit('/').next().filter(|id| !id.is_empty())
+    text(machine, "/spec/providerID")?
+        .strip_prefix("openstack://")?
+        .rsplit('/')
+        .next()
+        .filter(|id| !id.is_empty())
 }
 
 fn pick(object: &Value, fields: &str) -> Value {
@@ -179,17 +193,25 @@ fn known_fields(resource: &Value) -> Value {
 
 /// Keeps the shape, so that an unknown setting is still noticed. A command is known by its digest.
 fn without_secrets(value: &Value) -> Value {
-    let digest = |command: &Value| format!("sha256:{:.16}", HEXLOWER.encode(&Sha256::digest(command.as_str().unwrap_or_default())));
+    let digest = |command: &Value| {
+        format!("sha256:{:.16}", HEXLOWER.encode(&Sha256::digest(command.as_str().unwrap_or_default())))
+    };
     let field = |name: &str, value: &Value| match (name, value) {
         (_, Value::Array(commands)) if name.ends_with("Commands") => commands.iter().map(digest).collect(),
-        ("content" | "token" | "tlsBootstrapToken" | "passwd" | "additionalConfig" | "variables" | "overrides", _) => {
+        (
+            "content" | "token" | "tlsBootstrapToken" | "passwd" | "additionalConfig" | "variables"
+            | "overrides",
+            _,
+        ) => {
             json!("(not recorded)")
         }
         _ => without_secrets(value),
     };
     match value {
         Value::Array(values) => values.iter().map(without_secrets).collect(),
-        Value::Object(fields) => fields.iter().map(|(name, value)| (name.clone(), field(name, value))).collect(),
+        Value::Object(fields) => {
+            fields.iter().map(|(name, value)| (name.clone(), field(name, value))).collect()
+        }
         _ => value.clone(),
     }
 }

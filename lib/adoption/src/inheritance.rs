@@ -11,11 +11,14 @@ use crate::{
     json::{items, text},
 };
 
-/// Both drivers add the Keystone webhook to the API server's manifest after kubeadm has run, so kubeadm's configuration lacks it.
-const WEBHOOK_FLAGS: [&str; 3] = ["authentication-token-webhook-config-file", "authorization-webhook-config-file", "authorization-mode"];
+/// Both drivers add the Keystone webhook to the API server's manifest after kubeadm has run, so kubeadm's
+/// configuration lacks it.
+const WEBHOOK_FLAGS: [&str; 3] =
+    ["authentication-token-webhook-config-file", "authorization-webhook-config-file", "authorization-mode"];
 const WEBHOOKS: &str = "/etc/kubernetes/webhooks";
 /// Cluster API copies the labels of these domains from a Machine to its Node.
-const SYNCED_DOMAINS: [&str; 3] = ["node-role.kubernetes.io", "node-restriction.kubernetes.io", "node.cluster.x-k8s.io"];
+const SYNCED_DOMAINS: [&str; 3] =
+    ["node-role.kubernetes.io", "node-restriction.kubernetes.io", "node.cluster.x-k8s.io"];
 const NODE_LABELS: &str = "node-labels";
 
 fn of_kind<'a>(originals: &'a Originals, kind: &'a str) -> impl Iterator<Item = &'a Value> {
@@ -23,7 +26,9 @@ fn of_kind<'a>(originals: &'a Originals, kind: &'a str) -> impl Iterator<Item = 
 }
 
 fn masters(originals: &Originals) -> &Value {
-    of_kind(originals, "KubeadmControlPlane").next().map_or(&Value::Null, |found| &found["spec"]["kubeadmConfigSpec"])
+    of_kind(originals, "KubeadmControlPlane")
+        .next()
+        .map_or(&Value::Null, |found| &found["spec"]["kubeadmConfigSpec"])
 }
 
 fn kubelet_flags(kubeadm: &Value) -> impl Iterator<Item = (&str, &str)> {
@@ -39,7 +44,8 @@ fn secret_value(originals: &Originals, name: &str, key: &str) -> Result<Vec<u8>,
 
 fn pem(originals: &Originals, suffix: &str, key: &str) -> Result<String, String> {
     let name = format!("{}-{suffix}", required(&originals.cluster, "/stack_id")?);
-    String::from_utf8(secret_value(originals, &name, key)?).map_err(|_| format!("{key} in the Secret {name} is no text"))
+    String::from_utf8(secret_value(originals, &name, key)?)
+        .map_err(|_| format!("{key} in the Secret {name} is no text"))
 }
 
 pub(crate) fn key_pair(originals: &Originals, suffix: &str) -> Result<KeyPair, String> {
@@ -48,7 +54,9 @@ pub(crate) fn key_pair(originals: &Originals, suffix: &str) -> Result<KeyPair, S
 
 pub(crate) fn secrets(originals: &Originals) -> Result<Secrets, String> {
     // The drivers give all groups the same files.
-    let workers = of_kind(originals, "KubeadmConfigTemplate").next().map_or(&Value::Null, |found| &found["spec"]["template"]["spec"]);
+    let workers = of_kind(originals, "KubeadmConfigTemplate")
+        .next()
+        .map_or(&Value::Null, |found| &found["spec"]["template"]["spec"]);
     Ok(Secrets {
         etcd: key_pair(originals, "etcd")?,
         front_proxy: key_pair(originals, "proxy")?,
@@ -72,30 +80,42 @@ fn files(originals: &Originals, kubeadm: &Value) -> Result<Vec<File>, String> {
             _ => None,
         };
         let mode = u16::from_str_radix(text(file, "/permissions").unwrap_or("644"), 8).ok();
-        let (content, mode) =
-            content.zip(mode).ok_or_else(|| format!("the file {path} has an unknown encoding or mode, or is appended to"))?;
+        let (content, mode) = content
+            .zip(mode)
+            .ok_or_else(|| format!("the file {path} has an unknown encoding or mode, or is appended to"))?;
         Ok(File { path, mode, base64: BASE64.encode(&content) })
     };
-    items(kubeadm, "/files").iter().filter(|file| text(file, "/path").is_some_and(File::is_inherited)).map(file).collect()
+    items(kubeadm, "/files")
+        .iter()
+        .filter(|file| text(file, "/path").is_some_and(File::is_inherited))
+        .map(file)
+        .collect()
 }
 
 pub(crate) fn kubeadm(originals: &Originals) -> Result<Kubeadm, String> {
     let mut cluster = originals.cluster_configuration.clone();
-    if cluster["apiVersion"] != "kubeadm.k8s.io/v1beta4" || !(cluster["apiServer"].is_object() || cluster["apiServer"].is_null()) {
+    if cluster["apiVersion"] != "kubeadm.k8s.io/v1beta4"
+        || !(cluster["apiServer"].is_object() || cluster["apiServer"].is_null())
+    {
         return Err("its ConfigMap kubeadm-config lacks a ClusterConfiguration of version v1beta4".to_owned());
     }
     let command = items(&originals.api_server, "/spec/containers/0/command");
     if command.is_empty() {
         return Err("no pod shows the flags of its API server".to_owned());
     }
-    let value = |name: &str| command.iter().rev().find_map(|word| word.as_str()?.strip_prefix(&format!("--{name}=")));
+    let value =
+        |name: &str| command.iter().rev().find_map(|word| word.as_str()?.strip_prefix(&format!("--{name}=")));
     if WEBHOOK_FLAGS[..2].iter().any(|name| value(name).is_some()) {
         let mut flags = items(&cluster, "/apiServer/extraArgs").to_vec();
         flags.retain(|flag| WEBHOOK_FLAGS.iter().all(|name| flag["name"] != *name));
-        flags.extend(WEBHOOK_FLAGS.iter().filter_map(|name| Some(json!({"name": name, "value": value(name)?}))));
+        flags.extend(
+            WEBHOOK_FLAGS.iter().filter_map(|name| Some(json!({"name": name, "value": value(name)?}))),
+        );
         let mut volumes = items(&cluster, "/apiServer/extraVolumes").to_vec();
         if volumes.iter().all(|volume| volume["mountPath"] != WEBHOOKS) {
-            volumes.push(json!({"name": "webhooks", "hostPath": WEBHOOKS, "mountPath": WEBHOOKS, "readOnly": true}));
+            volumes.push(
+                json!({"name": "webhooks", "hostPath": WEBHOOKS, "mountPath": WEBHOOKS, "readOnly": true}),
+            );
         }
         cluster["apiServer"]["extraArgs"] = flags.into();
         cluster["apiServer"]["extraVolumes"] = volumes.into();
@@ -107,11 +127,16 @@ pub(crate) fn kubeadm(originals: &Originals) -> Result<Kubeadm, String> {
 
 /// Returns the labels that a group's Nodes get from their Machines and from their kubelets.
 pub(crate) fn node_labels(of_machines: &Value, kubeadm: &Value) -> BTreeMap<String, String> {
-    let is_synced =
-        |name: &str| name.split_once('/').is_some_and(|(domain, _)| SYNCED_DOMAINS.iter().any(|synced| domain.ends_with(synced)));
+    let is_synced = |name: &str| {
+        name.split_once('/')
+            .is_some_and(|(domain, _)| SYNCED_DOMAINS.iter().any(|synced| domain.ends_with(synced)))
+    };
     let synced = of_machines.as_object().into_iter().flatten().filter(|(name, _)| is_synced(name));
-    let flags = kubelet_flags(kubeadm).filter(|(name, _)| *name == NODE_LABELS).flat_map(|(_, labels)| labels.split(','));
-    let all =
-        synced.filter_map(|(name, value)| Some((name.as_str(), value.as_str()?))).chain(flags.filter_map(|label| label.split_once('=')));
+    let flags = kubelet_flags(kubeadm)
+        .filter(|(name, _)| *name == NODE_LABELS)
+        .flat_map(|(_, labels)| labels.split(','));
+    let all = synced
+        .filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)))
+        .chain(flags.filter_map(|label| label.split_once('=')));
     all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }

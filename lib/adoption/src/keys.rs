@@ -11,10 +11,14 @@ pub(crate) fn check(evidence: &Evidence, report: &mut Report) {
         match evidence.keys.get(suffix) {
             None => report.refuse(Code::Keys, format!("{secret} does not exist")),
             Some(Err(reason)) => report.refuse(Code::Keys, format!("{secret} cannot be used: {reason}")),
-            Some(Ok(Some(until_s))) if *until_s <= evidence.now_s => report.refuse(Code::Keys, format!("the CA in {secret} has expired")),
+            Some(Ok(Some(until_s))) if *until_s <= evidence.now_s => {
+                report.refuse(Code::Keys, format!("the CA in {secret} has expired"))
+            }
             Some(Ok(Some(until_s))) => {
                 let days = until_s.saturating_sub(evidence.now_s) / DAY_S;
-                report.notes.extend((days < WARNING_DAYS).then(|| format!("the CA in {secret} expires in {days} days")));
+                report.notes.extend(
+                    (days < WARNING_DAYS).then(|| format!("the CA in {secret} expires in {days} days")),
+                );
             }
             Some(Ok(None)) => {}
         }

@@ -1,8 +1,10 @@
-//! Judges whether a running cluster of Magnum can be adopted. Pure: the caller reads the [`Evidence`], and [`inspect`] returns a [`Report`].
+//! Judges whether a running cluster of Magnum can be adopted. Pure: the caller reads the [`Evidence`], and
+//! [`inspect`] returns a [`Report`].
 //!
-//! Magnum, Cluster API, the cloud and the cluster's Nodes must agree (`groups`, `machines`, `infrastructure`), nothing may be under way
-//! (`activity`), and each setting must be one that a driver writes (`settings`). For a cluster that passes,
-//! [`import_request`] writes the [`description`] that the members take.
+//! Magnum, Cluster API, the cloud and the cluster's Nodes must agree (`groups`, `machines`,
+//! `infrastructure`), nothing may be under way (`activity`), and each setting must be one that a driver
+//! writes (`settings`). For a cluster that passes, [`import_request`] writes the [`description`] that the
+//! members take.
 //!
 //! # Invariants
 //! * A missing field, a failed read and an unknown setting are obstacles. No default stands in for them.

@@ -23,10 +23,16 @@ pub(crate) fn check(evidence: &Evidence, report: &mut Report) {
     for machine in evidence.all("Machine") {
         let name = name(machine);
         let phase = shown(machine, "/status/phase");
-        report.require(phase == "Running", Code::Machine, || format!("the phase of the Machine {name} is {phase}"));
-        for (kind, pointer) in [("KubeadmConfig", "/spec/bootstrap/configRef"), ("OpenStackMachine", "/spec/infrastructureRef")] {
+        report.require(phase == "Running", Code::Machine, || {
+            format!("the phase of the Machine {name} is {phase}")
+        });
+        for (kind, pointer) in
+            [("KubeadmConfig", "/spec/bootstrap/configRef"), ("OpenStackMachine", "/spec/infrastructureRef")]
+        {
             let part = machine.pointer(pointer).and_then(|reference| evidence.referenced(reference));
-            report.require(part.is_some_and(|part| part["kind"] == kind), Code::Machine, || format!("the Machine {name} has no {kind}"));
+            report.require(part.is_some_and(|part| part["kind"] == kind), Code::Machine, || {
+                format!("the Machine {name} has no {kind}")
+            });
         }
         match server_of(machine) {
             Some(id) => check_server(evidence, &format!("the server {id} of the Machine {name}"), id, report),
@@ -37,7 +43,9 @@ pub(crate) fn check(evidence: &Evidence, report: &mut Report) {
             None => report.refuse(Code::Machine, format!("the Machine {name} has no Node")),
         }
     }
-    for node in evidence.nodes.iter().filter(|node| !evidence.all("Machine").any(|machine| is_node_of(node, machine))) {
+    for node in
+        evidence.nodes.iter().filter(|node| !evidence.all("Machine").any(|machine| is_node_of(node, machine)))
+    {
         report.refuse(Code::Machine, format!("the Node {} has no Machine", shown(node, "/name")));
     }
 }
@@ -55,7 +63,9 @@ fn check_node(node: &Value, machine: &Value, report: &mut Report) {
     report.require(minor(version).is_some() && minor(version) == minor(wanted), Code::Mismatch, || {
         format!("the Node {name} runs {version}, but its Machine has {wanted}")
     });
-    report.require(minor(version) >= Some(OLDEST_MINOR), Code::Version, || format!("the Node {name} runs {version}"));
+    report.require(minor(version) >= Some(OLDEST_MINOR), Code::Version, || {
+        format!("the Node {name} runs {version}")
+    });
 }
 
 fn check_server(evidence: &Evidence, title: &str, id: &str, report: &mut Report) {
@@ -64,17 +74,23 @@ fn check_server(evidence: &Evidence, title: &str, id: &str, report: &mut Report)
     };
     let status = text(server, "/OS-EXT-STS:task_state").unwrap_or_else(|| shown(server, "/status"));
     report.require(status == "ACTIVE", Code::Resource, || format!("the status of {title} is {status}"));
-    report.require(agree(text(server, "/tenant_id"), text(&evidence.cluster, "/project_id")), Code::Mismatch, || {
-        format!("{title} is in the project {}", shown(server, "/tenant_id"))
-    });
+    report.require(
+        agree(text(server, "/tenant_id"), text(&evidence.cluster, "/project_id")),
+        Code::Mismatch,
+        || format!("{title} is in the project {}", shown(server, "/tenant_id")),
+    );
     if server["locked"] == true {
         report.notes.push(format!("{title} is locked, so it cannot be replaced"));
     }
     // Neutron also knows the ports that were attached by hand.
     let network = text(evidence.only("OpenStackCluster"), "/status/network/id");
-    match Vec::from_iter(evidence.resources(Resource::Port).iter().filter(|port| port["device_id"] == id))[..] {
+    match Vec::from_iter(evidence.resources(Resource::Port).iter().filter(|port| port["device_id"] == id))[..]
+    {
         [port] if agree(text(port, "/network_id"), network) => {}
         [] | [_] => report.refuse(Code::Resource, format!("{title} has no port on the cluster's network")),
-        ref ports => report.refuse(Code::Setting, format!("{title} has {} ports, and extra networks cannot be adopted", ports.len())),
+        ref ports => report.refuse(
+            Code::Setting,
+            format!("{title} has {} ports, and extra networks cannot be adopted", ports.len()),
+        ),
     }
 }

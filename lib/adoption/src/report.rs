@@ -45,7 +45,9 @@ impl Code {
             Self::Resource => "repair the resource, or let Cluster API replace it",
             Self::Version => "upgrade the cluster through Magnum",
             Self::Keys => "restore the Secret in the management cluster; an expired CA needs a new cluster",
-            Self::Setting => "remove the setting and let Cluster API replace the nodes, or leave the cluster with Magnum",
+            Self::Setting => {
+                "remove the setting and let Cluster API replace the nodes, or leave the cluster with Magnum"
+            }
             Self::Controller => "upgrade or remove that controller",
         }
     }
@@ -106,13 +108,23 @@ pub struct Report {
 
 impl Report {
     pub(crate) fn new(evidence: &Evidence) -> Self {
-        let [uuid, name, project_id] =
-            ["/uuid", "/name", "/project_id"].map(|field| text(&evidence.cluster, field).unwrap_or_default().to_owned());
+        let [uuid, name, project_id] = ["/uuid", "/name", "/project_id"]
+            .map(|field| text(&evidence.cluster, field).unwrap_or_default().to_owned());
         let version = text(evidence.only("KubeadmControlPlane"), "/spec/version").map(str::to_owned);
         let groups = Vec::new();
         let obstacles = evidence.failures.clone();
         let notes = Vec::new();
-        Self { uuid, name, project_id, driver: None, verdict: Verdict::Refused, version, groups, obstacles, notes }
+        Self {
+            uuid,
+            name,
+            project_id,
+            driver: None,
+            verdict: Verdict::Refused,
+            version,
+            groups,
+            obstacles,
+            notes,
+        }
     }
 
     pub(crate) fn refuse(&mut self, code: Code, reason: String) {

@@ -1,4 +1,5 @@
-//! Compares each setting of Cluster API's objects with `known-settings.txt`, which lists those that the two drivers write.
+//! Compares each setting of Cluster API's objects with `known-settings.txt`, which lists those that the two
+//! drivers write.
 //!
 //! A new node must work beside the old ones, so a setting that is not listed is an obstacle.
 
@@ -62,7 +63,8 @@ fn sections(object: &Value) -> Vec<(&'static str, &Value)> {
 
 fn patterns(section: &str) -> Vec<&'static str> {
     let header = format!("[{section}]");
-    let lines = KNOWN.lines().skip_while(|line| *line != header).skip(1).take_while(|line| !line.starts_with('['));
+    let lines =
+        KNOWN.lines().skip_while(|line| *line != header).skip(1).take_while(|line| !line.starts_with('['));
     lines.filter_map(|line| line.split('#').next()).flat_map(str::split_whitespace).collect()
 }
 
@@ -82,7 +84,9 @@ fn visit(value: &Value, path: &str, leaf: &mut impl FnMut(&str, &str)) {
 
 fn matches(pattern: &str, path: &str, value: &str) -> bool {
     let fits = |pattern: &str, text: &str| match pattern.split_once('*') {
-        Some((start, end)) => text.strip_prefix(start).is_some_and(|rest| rest.ends_with(end) && !rest.contains("..")),
+        Some((start, end)) => {
+            text.strip_prefix(start).is_some_and(|rest| rest.ends_with(end) && !rest.contains(".."))
+        }
         None => pattern == text,
     };
     match pattern.split_once('=') {
@@ -94,10 +98,16 @@ fn matches(pattern: &str, path: &str, value: &str) -> bool {
 /// Quotes a value only if the list restricts it. That of an unknown setting may be a secret.
 fn describe(path: &str, value: &str, patterns: &[&str]) -> String {
     let setting = format!("{path}={value}");
-    if let Some((_, reason)) = UNSUPPORTED.iter().find(|(part, _)| path.contains(part) || setting == format!("format={part}")) {
+    if let Some((_, reason)) =
+        UNSUPPORTED.iter().find(|(part, _)| path.contains(part) || setting == format!("format={part}"))
+    {
         return (*reason).to_owned();
     }
-    if patterns.iter().filter_map(|pattern| pattern.split_once('=')).any(|(paths, _)| matches(paths, path, value)) {
+    if patterns
+        .iter()
+        .filter_map(|pattern| pattern.split_once('='))
+        .any(|(paths, _)| matches(paths, path, value))
+    {
         return format!("{path} has the unknown value {value:.MAX_EXCERPT$}");
     }
     format!("the setting {path} is unknown")

@@ -1,8 +1,12 @@
-//! A certificate authority (CA): either the peer CA of a Raft group, created by `jeroboam pki`, or a CA of a tenant's cluster.
+//! A certificate authority (CA): either the peer CA of a Raft group, created by `jeroboam pki`, or a CA of a
+//! tenant's cluster.
 
 use std::time::Duration;
 
-use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyUsagePurpose, PublicKeyData};
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyUsagePurpose,
+    PublicKeyData,
+};
 use x509_parser::pem::{Pem, parse_x509_pem};
 
 use crate::{Error, PrivateKey, key::Signer, validity_period::ValidityPeriod};
@@ -20,7 +24,8 @@ pub struct CertificateAuthority {
 }
 
 impl CertificateAuthority {
-    /// Creates a self-signed CA with the common name `name`, valid for ten years from `now_ms` (Unix time in milliseconds).
+    /// Creates a self-signed CA with the common name `name`, valid for ten years from `now_ms` (Unix time in
+    /// milliseconds).
     pub fn new(name: &str, now_ms: u64) -> Result<Self, Error> {
         Self::with_validity(name, now_ms, VALID)
     }
@@ -30,7 +35,8 @@ impl CertificateAuthority {
         Self::self_signed(name, Signer::new()?, now_ms, valid)
     }
 
-    /// Creates a CA for an existing key (PEM). It verifies the same certificates as every other CA with this name and key.
+    /// Creates a CA for an existing key (PEM). It verifies the same certificates as every other CA with this
+    /// name and key.
     pub fn with_key(name: &str, key: &str, now_ms: u64) -> Result<Self, Error> {
         Self::self_signed(name, Signer::from_pem(key)?, now_ms, VALID)
     }
@@ -90,15 +96,27 @@ fn invalid_certificate(why: impl std::fmt::Display) -> Error {
 
 fn pem_of(certificate: &str) -> Result<Pem, Error> {
     let (_, pem) = parse_x509_pem(certificate.as_bytes()).map_err(invalid_certificate)?;
-    if pem.label == "CERTIFICATE" { Ok(pem) } else { Err(invalid_certificate(format!("it is a {}", pem.label))) }
+    if pem.label == "CERTIFICATE" {
+        Ok(pem)
+    } else {
+        Err(invalid_certificate(format!("it is a {}", pem.label)))
+    }
 }
 
-/// Checks that the certificate is a CA certificate for `key`, and returns its validity period and common name.
+/// Checks that the certificate is a CA certificate for `key`, and returns its validity period and common
+/// name.
 fn check(certificate: &str, key: &Signer) -> Result<(ValidityPeriod, String), Error> {
     let pem = pem_of(certificate)?;
     let parsed = pem.parse_x509().map_err(invalid_certificate)?;
-    let name = parsed.subject().iter_common_name().next().and_then(|name| name.as_str().ok()).unwrap_or("nobody").to_owned();
-    let may_sign = parsed.key_usage().map_err(invalid_certificate)?.is_none_or(|usage| usage.value.key_cert_sign());
+    let name = parsed
+        .subject()
+        .iter_common_name()
+        .next()
+        .and_then(|name| name.as_str().ok())
+        .unwrap_or("nobody")
+        .to_owned();
+    let may_sign =
+        parsed.key_usage().map_err(invalid_certificate)?.is_none_or(|usage| usage.value.key_cert_sign());
     if !parsed.is_ca() || !may_sign {
         return Err(Error::NotCa { name });
     }

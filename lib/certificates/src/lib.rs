@@ -1,9 +1,9 @@
 //! Creates CAs and issues X.509 certificates.
 //!
-//! A [`CertificateAuthority`] issues certificates for mutual TLS and for clients, and signs certificate signing requests
-//! ([`SigningRequest`]). Input and output are PEM; storage and encryption are up to the caller. The current time is a parameter, so no
-//! clock is read. Keys come from the cryptographic library's RNG even in simulations, which stay deterministic because no decision depends
-//! on a key.
+//! A [`CertificateAuthority`] issues certificates for mutual TLS and for clients, and signs certificate
+//! signing requests ([`SigningRequest`]). Input and output are PEM; storage and encryption are up to the
+//! caller. The current time is a parameter, so no clock is read. Keys come from the cryptographic library's
+//! RNG even in simulations, which stay deterministic because no decision depends on a key.
 //!
 //! # Invariants
 //! * Generated keys are ECDSA P-256.

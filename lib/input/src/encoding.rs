@@ -15,7 +15,9 @@ const END_OF_FILE: char = '\u{1a}';
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
     let text = match transcode(bytes)? {
         Some(text) => Cow::Owned(strip(&text).to_owned()),
-        None => Cow::Borrowed(strip(std::str::from_utf8(bytes).map_err(|error| not_utf8(bytes, error.valid_up_to()))?)),
+        None => Cow::Borrowed(strip(
+            std::str::from_utf8(bytes).map_err(|error| not_utf8(bytes, error.valid_up_to()))?,
+        )),
     };
     if text.contains('\0') { Err(has_nul()) } else { Ok(text) }
 }
@@ -24,7 +26,8 @@ pub(crate) fn decode_wiped(bytes: &[u8]) -> Result<Text, Error> {
     decode(bytes).map(|text| Text::new(text.into_owned()))
 }
 
-/// Turns CRLF and CR into LF, and removes byte order marks at the start of lines, where concatenating files leaves them.
+/// Turns CRLF and CR into LF, and removes byte order marks at the start of lines, where concatenating files
+/// leaves them.
 pub fn normalize(text: &str) -> Text {
     let mut result = Text::new(String::with_capacity(text.len()));
     let mut previous = '\n';
@@ -54,12 +57,19 @@ pub(crate) fn transcode(bytes: &[u8]) -> Result<Option<Text>, Error> {
         [0xfe, 0xff, ..] => (2, true),
         _ => return Ok(None),
     };
-    let invalid = || Error(format!("it has the byte order mark of UTF-{0} but is not valid UTF-{0}; save it as UTF-8", width * 8));
+    let invalid = || {
+        Error(format!(
+            "it has the byte order mark of UTF-{0} but is not valid UTF-{0}; save it as UTF-8",
+            width * 8
+        ))
+    };
     if !bytes.len().is_multiple_of(width) {
         return Err(invalid());
     }
     let shift = |unit: u32, byte: &u8| unit << 8 | u32::from(*byte);
-    let units = bytes.chunks(width).map(|unit| if big_endian { unit.iter().fold(0, shift) } else { unit.iter().rev().fold(0, shift) });
+    let units = bytes
+        .chunks(width)
+        .map(|unit| if big_endian { unit.iter().fold(0, shift) } else { unit.iter().rev().fold(0, shift) });
     // Large enough for the worst case, so that no reallocation leaves a copy of a secret.
     let mut text = Text::new(String::with_capacity(bytes.len() / 2 * 3));
     if width == 2 {
@@ -82,11 +92,16 @@ fn not_utf8(bytes: &[u8], offset: usize) -> Error {
         return has_nul();
     }
     let line = 1 + bytes.iter().take(offset).filter(|byte| **byte == b'\n').count();
-    Error(format!("line {line} is not valid UTF-8 (it may be Latin-1 or a Windows code page); save it as UTF-8"))
+    Error(format!(
+        "line {line} is not valid UTF-8 (it may be Latin-1 or a Windows code page); save it as UTF-8"
+    ))
 }
 
 pub(crate) fn has_nul() -> Error {
-    Error("it contains NUL bytes, so it is binary or UTF-16 without a byte order mark; save it as UTF-8".to_owned())
+    Error(
+        "it contains NUL bytes, so it is binary or UTF-16 without a byte order mark; save it as UTF-8"
+            .to_owned(),
+    )
 }
 
 #[cfg(test)]

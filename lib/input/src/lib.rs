@@ -1,7 +1,8 @@
 //! Decodes user-supplied text: files, request bodies and downloads.
 //!
-//! Editors and shells add byte order marks (BOMs), choose UTF-16 and change line endings. This crate undoes that, or says what it cannot
-//! undo. [`pem`] and [`yaml`] do the same for the two formats that several crates read. [`percent`] encodes such text for URLs.
+//! Editors and shells add byte order marks (BOMs), choose UTF-16 and change line endings. This crate undoes
+//! that, or says what it cannot undo. [`pem`] and [`yaml`] do the same for the two formats that several
+//! crates read. [`percent`] encodes such text for URLs.
 //!
 //! # Invariants
 //! * A file is read up to [`FILE_MAX`] bytes, and an error about it starts with its path.
@@ -43,7 +44,8 @@ pub fn read(path: &Path) -> Result<Text, Error> {
     read_with(path, |bytes| Ok(normalize(&encoding::decode_wiped(bytes)?)))
 }
 
-/// Reads a password without the white space around it. Line breaks inside it are part of the password and stay as they are.
+/// Reads a password without the white space around it. Line breaks inside it are part of the password and
+/// stay as they are.
 ///
 /// # Errors
 /// As [`read`].
@@ -57,7 +59,9 @@ pub fn read_password(path: &Path) -> Result<Text, Error> {
 /// As [`read`], or the file has several lines.
 pub fn read_token(path: &Path) -> Result<Text, Error> {
     read_with(path, |bytes| match trimmed(bytes)? {
-        token if token.contains(['\n', '\r']) => Err(Error("the file has several lines; it must contain only the token".to_owned())),
+        token if token.contains(['\n', '\r']) => {
+            Err(Error("the file has several lines; it must contain only the token".to_owned()))
+        }
         token => Ok(token),
     })
 }
@@ -87,17 +91,22 @@ fn trimmed(bytes: &[u8]) -> Result<Text, Error> {
     Ok(Text::new(encoding::decode_wiped(bytes)?.trim().to_owned()))
 }
 
-/// Explains a syntax error that is caused by a character which looks right on the screen. `rest` is the text from the position of the
-/// error. The result is appended to the parser's message, and is empty if there is nothing to explain.
+/// Explains a syntax error that is caused by a character which looks right on the screen. `rest` is the text
+/// from the position of the error. The result is appended to the parser's message, and is empty if there is
+/// nothing to explain.
 pub fn syntax_hint(rest: &str) -> &'static str {
     match rest.trim_start_matches([' ', '\t']).chars().next() {
         Some('“' | '”' | '„' | '‘' | '’') => "; replace the typographic quotes with straight ones",
-        Some('\u{a0}' | '\u{202f}' | '\u{3000}') => "; replace the non-breaking or wide space with a plain one",
+        Some('\u{a0}' | '\u{202f}' | '\u{3000}') => {
+            "; replace the non-breaking or wide space with a plain one"
+        }
         Some('\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}') => {
             "; remove the invisible character (a zero-width space or byte order mark)"
         }
         Some('`') if rest.trim_start().starts_with("```") => "; remove the Markdown code fence",
-        Some('/') if ["//", "/*"].iter().any(|start| rest.trim_start().starts_with(start)) => "; // and /* */ comments are not allowed",
+        Some('/') if ["//", "/*"].iter().any(|start| rest.trim_start().starts_with(start)) => {
+            "; // and /* */ comments are not allowed"
+        }
         _ => "",
     }
 }
@@ -116,7 +125,9 @@ pub fn json_hint(text: &str) -> &'static str {
     let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or_default();
     match line.get(error.column().saturating_sub(1)..).unwrap_or_default() {
         rest if rest.starts_with('\'') => "; JSON strings need double quotes",
-        rest if rest.starts_with("NaN") || rest.starts_with("Infinity") => "; JSON has no NaN and no Infinity",
+        rest if rest.starts_with("NaN") || rest.starts_with("Infinity") => {
+            "; JSON has no NaN and no Infinity"
+        }
         rest if rest.starts_with('#') => "; JSON has no comments",
         rest => syntax_hint(rest),
     }
@@ -147,7 +158,10 @@ mod tests {
     fn errors_name_the_file_and_the_cause() {
         let latin1 = file(b"a\nhunter\xe4");
         let error = read(latin1.path()).unwrap_err().0;
-        assert!(error.starts_with(&format!("{}: line 2 is not valid UTF-8", latin1.path().display())), "{error}");
+        assert!(
+            error.starts_with(&format!("{}: line 2 is not valid UTF-8", latin1.path().display())),
+            "{error}"
+        );
         let large = file(b"");
         large.as_file().set_len(FILE_MAX as u64 + 1).unwrap();
         assert!(read(large.path()).unwrap_err().0.contains("longer than"));
@@ -155,9 +169,12 @@ mod tests {
 
     #[test]
     fn lookalike_characters_in_json_are_explained() {
-        for (text, hint) in
-            [("{“a”: 1}", "typographic"), ("{\n\u{a0}\"a\": 1}", "non-breaking"), ("{// a\n}", "comments"), ("{'a': 1}", "double")]
-        {
+        for (text, hint) in [
+            ("{“a”: 1}", "typographic"),
+            ("{\n\u{a0}\"a\": 1}", "non-breaking"),
+            ("{// a\n}", "comments"),
+            ("{'a': 1}", "double"),
+        ] {
             assert!(json_hint(text).contains(hint), "{text}");
         }
         assert_eq!(locate("a\n```toml\n", 9), (2, "; remove the Markdown code fence"));

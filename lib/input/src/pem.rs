@@ -1,6 +1,8 @@
-//! PEM as it arrives after mail, copy and paste, or a Windows editor: indented, rewrapped, on one line, or in UTF-16.
+//! PEM as it arrives after mail, copy and paste, or a Windows editor: indented, rewrapped, on one line, or in
+//! UTF-16.
 //!
-//! The functions return normalized PEM that every parser accepts. Callers validate the contents of the blocks.
+//! The functions return normalized PEM that every parser accepts. Callers validate the contents of the
+//! blocks.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use zeroize::Zeroizing;
@@ -21,7 +23,8 @@ struct Block<'a> {
     body: &'a str,
 }
 
-/// Returns the certificates in a file or bundle. The result may be published: it never has a key that was beside them.
+/// Returns the certificates in a file or bundle. The result may be published: it never has a key that was
+/// beside them.
 ///
 /// # Errors
 /// There is no certificate, or one is damaged.
@@ -29,7 +32,8 @@ pub fn certificates(bytes: &[u8]) -> Result<String, Error> {
     let text = text(bytes)?;
     let blocks = select(&text, "certificate", |label| label == "CERTIFICATE")?;
     let standard = blocks.iter().map(Block::standard).collect::<Result<Vec<_>, _>>()?;
-    // A CA bundle is a parameter of Heat stacks, where any change updates the machines. So a file that needs no repair stays as it is.
+    // A CA bundle is a parameter of Heat stacks, where any change updates the machines. So a file that needs
+    // no repair stays as it is.
     if let Ok(original) = std::str::from_utf8(bytes)
         && !original.contains(BOM)
         && !original.contains("PRIVATE KEY")
@@ -48,10 +52,17 @@ pub fn certificates(bytes: &[u8]) -> Result<String, Error> {
 /// There is no key, or it is encrypted or damaged.
 pub fn private_key(bytes: &[u8]) -> Result<Text, Error> {
     let text = text(bytes)?;
-    let blocks = select(&text, "private key", |label| label.ends_with("PRIVATE KEY") && !label.starts_with("OPENSSH"))?;
-    match blocks.iter().find(|block| !block.label.starts_with("ENCRYPTED") && !block.body.contains("Proc-Type:")) {
+    let blocks = select(&text, "private key", |label| {
+        label.ends_with("PRIVATE KEY") && !label.starts_with("OPENSSH")
+    })?;
+    match blocks
+        .iter()
+        .find(|block| !block.label.starts_with("ENCRYPTED") && !block.body.contains("Proc-Type:"))
+    {
         Some(block) => block.standard(),
-        None => Err(Error("the private key is encrypted; remove the passphrase with `openssl pkey -in FILE`".to_owned())),
+        None => Err(Error(
+            "the private key is encrypted; remove the passphrase with `openssl pkey -in FILE`".to_owned(),
+        )),
     }
 }
 
@@ -61,7 +72,9 @@ pub fn private_key(bytes: &[u8]) -> Result<Text, Error> {
 /// There is no request, or it is damaged.
 pub fn request(bytes: &[u8]) -> Result<Text, Error> {
     let text = text(bytes)?;
-    let blocks = select(&text, "certificate request", |label| matches!(label, "CERTIFICATE REQUEST" | "NEW CERTIFICATE REQUEST"))?;
+    let blocks = select(&text, "certificate request", |label| {
+        matches!(label, "CERTIFICATE REQUEST" | "NEW CERTIFICATE REQUEST")
+    })?;
     blocks.first().map_or_else(|| Ok(Text::default()), Block::standard)
 }
 
@@ -71,7 +84,11 @@ fn text(bytes: &[u8]) -> Result<Text, Error> {
     }
     // An ASN.1 sequence with a long length.
     if matches!(bytes, [0x30, 0x81..=0x83, ..]) {
-        return Err(Error("it is binary (DER or PKCS #12), not PEM; convert it, for example with `openssl x509 -inform der`".to_owned()));
+        return Err(Error(
+            "it is binary (DER or PKCS #12), not PEM; convert it, for example with `openssl x509 -inform \
+             der`"
+                .to_owned(),
+        ));
     }
     // Only the blocks matter, so the comments around them may be in any encoding.
     Ok(normalize(&Text::new(String::from_utf8_lossy(bytes).into_owned())))
@@ -84,7 +101,9 @@ fn select<'a>(text: &'a str, what: &str, wanted: fn(&str) -> bool) -> Result<Vec
         _ if !found.is_empty() => Ok(found),
         Some(other) => Err(Error(format!("there is no {what} in it: it is a {}", other.label))),
         None if text.contains('\0') => Err(encoding::has_nul()),
-        None => Err(Error(format!("there is no {what} in it: it is not in PEM form, as no line starts with -----BEGIN"))),
+        None => Err(Error(format!(
+            "there is no {what} in it: it is not in PEM form, as no line starts with -----BEGIN"
+        ))),
     }
 }
 
@@ -120,7 +139,9 @@ impl Block<'_> {
         base64.extend(self.body.split("\\n").flat_map(str::chars).filter(|char| !char.is_whitespace()));
         let mut der = Zeroizing::new(Vec::with_capacity(base64.len() + 3));
         if base64.is_empty() || STANDARD.decode_vec(base64.as_bytes(), &mut der).is_err() {
-            return Err(Error(format!("the {label} block is not valid base64; copy it again from its source")));
+            return Err(Error(format!(
+                "the {label} block is not valid base64; copy it again from its source"
+            )));
         }
         let mut pem = Text::new(String::with_capacity(2 * (base64.len() + LABEL_MAX + LINE_LENGTH)));
         pem.extend([BEGIN, label, DASHES]);
@@ -172,7 +193,9 @@ mod tests {
     fn certificates_never_include_a_key() {
         let one = block("CERTIFICATE");
         let key = block("EC PRIVATE KEY");
-        for file in [format!("{one}{key}"), format!("{key}{one}"), format!("{one}# {}", key.replace('\n', "\n# "))] {
+        for file in
+            [format!("{one}{key}"), format!("{key}{one}"), format!("{one}# {}", key.replace('\n', "\n# "))]
+        {
             assert_eq!(certificates(file.as_bytes()).unwrap(), one);
         }
     }

@@ -4,7 +4,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// Percent-encodes a query value or a path segment. A segment that is `.` or `..` stays as it is, so the caller must refuse those.
+/// Percent-encodes a query value or a path segment. A segment that is `.` or `..` stays as it is, so the
+/// caller must refuse those.
 pub fn encoded(text: &str) -> String {
     utf8_percent_encode(text, RESERVED).to_string()
 }

@@ -233,13 +233,18 @@ const AFFINITIES: &[&str] = &["soft-anti-affinity", "anti-affinity", "soft-affin
 const ALGORITHMS: &[&str] = &["ROUND_ROBIN", "LEAST_CONNECTIONS", "SOURCE_IP", "SOURCE_IP_PORT"];
 
 const OWN_NETWORK: Condition = ("without `fixed_network`", |subject| subject.cluster.fixed_network.is_none());
-const BALANCERS: Condition = ("with `master_lb_enabled` on Octavia, or `cloud_provider_enabled`", |Subject { cluster, template }| {
-    (cluster.master_lb_enabled && !crate::uses_keepalived(cluster))
-        || (template.coe == "kubernetes" && CLOUD_PROVIDER_ENABLED.is_on(&cluster.labels))
+const BALANCERS: Condition =
+    ("with `master_lb_enabled` on Octavia, or `cloud_provider_enabled`", |Subject { cluster, template }| {
+        (cluster.master_lb_enabled && !crate::uses_keepalived(cluster))
+            || (template.coe == "kubernetes" && CLOUD_PROVIDER_ENABLED.is_on(&cluster.labels))
+    });
+const OIDC: Condition =
+    ("with `oidc_issuer_url`", |subject| OIDC_ISSUER_URL.given(&subject.cluster.labels).is_some());
+const AUDIT: Condition =
+    ("with `audit_log_enabled`", |subject| AUDIT_LOG_ENABLED.is_on(&subject.cluster.labels));
+const NO_POOL: Condition = ("unless `calico_ipv4pool` or `cilium_ipv4pool` applies", |subject| {
+    sets_pods(subject, FLANNEL_NETWORK_CIDR)
 });
-const OIDC: Condition = ("with `oidc_issuer_url`", |subject| OIDC_ISSUER_URL.given(&subject.cluster.labels).is_some());
-const AUDIT: Condition = ("with `audit_log_enabled`", |subject| AUDIT_LOG_ENABLED.is_on(&subject.cluster.labels));
-const NO_POOL: Condition = ("unless `calico_ipv4pool` or `cilium_ipv4pool` applies", |subject| sets_pods(subject, FLANNEL_NETWORK_CIDR));
 const CALICO: Condition = ("with `network_driver=calico`", |subject| sets_pods(subject, CALICO_IPV4POOL));
 const CILIUM: Condition = ("with `network_driver=cilium`", |subject| sets_pods(subject, CILIUM_IPV4POOL));
 

@@ -1,6 +1,7 @@
 //! The types of labels' values.
 //!
-//! Boot scripts paste some values into kubeadm's YAML and into file names, so those are checked against the characters that they may have.
+//! Boot scripts paste some values into kubeadm's YAML and into file names, so those are checked against the
+//! characters that they may have.
 
 use std::{
     collections::BTreeSet,
@@ -56,7 +57,9 @@ pub enum Kind {
     Address,
     #[display("1 to {_0} different names, separated by commas or spaces")]
     Names(usize),
-    #[display("1 to {MAX_ITEMS} different lowercase DNS names or IP addresses, separated by commas or spaces")]
+    #[display(
+        "1 to {MAX_ITEMS} different lowercase DNS names or IP addresses, separated by commas or spaces"
+    )]
     Hosts,
     #[display("amounts such as nvidia.com/gpu:2, separated by commas or spaces")]
     Resources,
@@ -84,14 +87,19 @@ impl Kind {
             Self::Integer(min, max) => text.parse().is_ok_and(|number| (min..=max).contains(&number)),
             Self::Share => MaxUnhealthy::parse(text).is_some(),
             Self::Choice(values) => values.contains(&text),
-            Self::Network(min, max) => network::parse(text).is_some_and(|cidr| (min..=max).contains(&cidr.prefix_len())),
-            Self::Ipv6Network(min, max) => ipv6_cidr(text).is_some_and(|cidr| (min..=max).contains(&cidr.prefix_len())),
+            Self::Network(min, max) => {
+                network::parse(text).is_some_and(|cidr| (min..=max).contains(&cidr.prefix_len()))
+            }
+            Self::Ipv6Network(min, max) => {
+                ipv6_cidr(text).is_some_and(|cidr| (min..=max).contains(&cidr.prefix_len()))
+            }
             Self::Networks => cidrs(text).is_some(),
             Self::NetworksOrNone => text == "none" || cidrs(text).is_some(),
             Self::Address => text.parse::<Ipv4Addr>().is_ok(),
             Self::Names(max) => is_list(text, max, |name| (!name.contains(char::is_control)).then_some(name)),
             Self::Hosts => is_list(text, MAX_ITEMS, |host| {
-                (host.parse::<IpAddr>().is_ok() || is_dns_name(host.strip_prefix("*.").unwrap_or(host))).then_some(host)
+                (host.parse::<IpAddr>().is_ok() || is_dns_name(host.strip_prefix("*.").unwrap_or(host)))
+                    .then_some(host)
             }),
             Self::Resources => is_list(text, MAX_ITEMS, |item| Some(resource(item)?.0)),
             Self::Options => flags(text).is_some(),
@@ -100,7 +108,9 @@ impl Kind {
             Self::Version => KubeVersion::parse(text).is_some(),
             Self::Hours => Window::parse(text).is_some(),
             // The kubelet would expand `$(NAME)` in the API server's command.
-            Self::Line => text.len() <= MAX_LINE_BYTES && !text.contains(|char: char| char.is_control() || char == '$'),
+            Self::Line => {
+                text.len() <= MAX_LINE_BYTES && !text.contains(|char: char| char.is_control() || char == '$')
+            }
         }
     }
 }
@@ -111,19 +121,26 @@ fn consists_of(text: &str, punctuation: &str) -> bool {
 
 /// Splits a list. With commas, its items may have spaces.
 pub(crate) fn items(text: &str) -> Vec<&str> {
-    text.split(if text.contains(',') { ',' } else { ' ' }).map(str::trim).filter(|item| !item.is_empty()).collect()
+    text.split(if text.contains(',') { ',' } else { ' ' })
+        .map(str::trim)
+        .filter(|item| !item.is_empty())
+        .collect()
 }
 
 /// `key` returns the part of a valid item that must be unique.
 fn is_list(text: &str, max: usize, key: fn(&str) -> Option<&str>) -> bool {
     let all = items(text);
-    let keys = BTreeSet::from_iter(all.iter().filter(|item| item.len() <= MAX_NAME_BYTES).filter_map(|item| key(item)));
+    let keys = BTreeSet::from_iter(
+        all.iter().filter(|item| item.len() <= MAX_NAME_BYTES).filter_map(|item| key(item)),
+    );
     (1..=max).contains(&all.len()) && keys.len() == all.len()
 }
 
 /// kubeadm refuses all others.
 fn is_dns_name(text: &str) -> bool {
-    let is_part = |part: &str| (1..=63).contains(&part.len()) && consists_of(part, "-") && part.trim_matches('-') == part;
+    let is_part = |part: &str| {
+        (1..=63).contains(&part.len()) && consists_of(part, "-") && part.trim_matches('-') == part
+    };
     text.split('.').all(is_part) && !text.contains(char::is_uppercase)
 }
 
@@ -131,7 +148,8 @@ fn is_dns_name(text: &str) -> bool {
 pub fn resource(item: &str) -> Option<(&str, u32)> {
     let (name, amount) = item.split_once([':', '='])?;
     let (domain, rest) = name.split_once('/')?;
-    (is_dns_name(domain) && !rest.is_empty() && consists_of(rest, "-_.")).then_some((name, amount.parse().ok()?))
+    (is_dns_name(domain) && !rest.is_empty() && consists_of(rest, "-_."))
+        .then_some((name, amount.parse().ok()?))
 }
 
 /// Parses [`Kind::Ipv6Network`].
@@ -142,21 +160,25 @@ pub(crate) fn ipv6_cidr(text: &str) -> Option<Ipv6Cidr> {
 
 /// Parses [`Kind::Networks`].
 pub fn cidrs(text: &str) -> Option<Vec<Cidr>> {
-    let cidrs: Option<Vec<Cidr>> = text.split([',', ';', ' ']).filter(|part| !part.is_empty()).map(network::parse).collect();
+    let cidrs: Option<Vec<Cidr>> =
+        text.split([',', ';', ' ']).filter(|part| !part.is_empty()).map(network::parse).collect();
     cidrs.filter(|cidrs| (1..=MAX_CIDRS).contains(&cidrs.len()))
 }
 
 /// Parses [`Kind::Options`]: `--name=value --name value --name`.
 pub fn flags(text: &str) -> Option<Vec<Flag>> {
     // Heat would replace this placeholder with the node's index.
-    let words = shlex::split(text).filter(|_| text.len() <= MAX_OPTIONS_BYTES && !text.contains("%index%"))?;
+    let words =
+        shlex::split(text).filter(|_| text.len() <= MAX_OPTIONS_BYTES && !text.contains("%index%"))?;
     let mut words = words.into_iter().peekable();
     let mut flags = Vec::new();
     while let Some(word) = words.next() {
         let option = word.strip_prefix("--")?;
         let (name, value) = match option.split_once('=') {
             Some((name, value)) => (name, value.to_owned()),
-            None => (option, words.next_if(|next| !next.starts_with("--")).unwrap_or_else(|| "true".to_owned())),
+            None => {
+                (option, words.next_if(|next| !next.starts_with("--")).unwrap_or_else(|| "true".to_owned()))
+            }
         };
         if name.is_empty() || !consists_of(name, "-_") || !consists_of(&value, "!%()*+,-./:;<=>?@[]^_{|}~") {
             return None;

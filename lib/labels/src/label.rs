@@ -43,7 +43,8 @@ pub struct Label {
     pub change: Change,
     /// Whether a node group can have another value than its cluster.
     pub is_per_group: bool,
-    /// Whether the API validates it for all drivers, and in templates. Otherwise the drivers that honour it do.
+    /// Whether the API validates it for all drivers, and in templates. Otherwise the drivers that honour it
+    /// do.
     pub is_always_checked: bool,
     /// The response where it has no effect.
     pub if_ignored: IfIgnored,
@@ -90,7 +91,8 @@ impl Drivers {
     }
 }
 
-/// The result of changing a label. One that replaces nodes is part of the digests that ledgers store, so it must keep its variant.
+/// The result of changing a label. One that replaces nodes is part of the digests that ledgers store, so it
+/// must keep its variant.
 #[derive(Clone, Copy, Debug, Display, PartialEq, Eq)]
 #[expect(missing_docs, reason = "each variant has its text")]
 pub enum Change {
@@ -126,9 +128,11 @@ pub enum IfIgnored {
 }
 
 impl Label {
-    /// Whether the cluster is older than the label. A change can adopt the newer labels, except those that only a creation reads.
+    /// Whether the cluster is older than the label. A change can adopt the newer labels, except those that
+    /// only a creation reads.
     pub fn is_dormant(&self, cluster: &ClusterSpec) -> bool {
-        self.since > if self.change == Change::Fixed { cluster.created_version } else { cluster.label_version }
+        self.since
+            > if self.change == Change::Fixed { cluster.created_version } else { cluster.label_version }
     }
 
     /// Whether the cluster knows the label, and meets its condition.

@@ -1,7 +1,8 @@
 //! The labels of templates, clusters and node groups. Each is declared once, in `declared`.
 //!
-//! Validation, warnings, the digests of nodes, the console and the manual's table follow that declaration. Labels that neither Jeroboam
-//! nor Magnum defines are the user's own. Apply reads a few labels itself, because its rules change only with the cluster version.
+//! Validation, warnings, the digests of nodes, the console and the manual's table follow that declaration.
+//! Labels that neither Jeroboam nor Magnum defines are the user's own. Apply reads a few labels itself,
+//! because its rules change only with the cluster version.
 
 mod declared;
 mod kind;
@@ -64,7 +65,9 @@ pub fn check_ipv6_ranges(labels: &Labels, subnet: Option<Ipv6Cidr>) -> Result<()
     let mut taken = Vec::from_iter(subnet.map(|range| ("the nodes' subnet", range)));
     for label in [POD_IPV6_CIDR, SERVICE_IPV6_CIDR] {
         let range = label.ipv6_cidr(labels)?;
-        if let Some((name, other)) = taken.iter().find(|(_, other)| other.contains(&range) || range.contains(other)) {
+        if let Some((name, other)) =
+            taken.iter().find(|(_, other)| other.contains(&range) || range.contains(other))
+        {
             return Err(label.invalid(format_args!("outside {name}, {other}, but is {range}")));
         }
         taken.push((label.name, range));
@@ -72,9 +75,12 @@ pub fn check_ipv6_ranges(labels: &Labels, subnet: Option<Ipv6Cidr>) -> Result<()
     Ok(())
 }
 
-/// Whether a change of labels makes an older cluster adopt the newer ones: it sets one of those, or changes the API's ranges.
+/// Whether a change of labels makes an older cluster adopt the newer ones: it sets one of those, or changes
+/// the API's ranges.
 pub fn adopts_newer(before: &Labels, after: &Labels) -> bool {
-    let set = ALL.iter().filter(|label| label.since > 0 && label.change != Change::Fixed && label.given(after).is_some());
+    let set = ALL
+        .iter()
+        .filter(|label| label.since > 0 && label.change != Change::Fixed && label.given(after).is_some());
     set.chain(&API_RANGES).any(|label| label.given(before) != label.given(after))
 }
 
@@ -88,13 +94,17 @@ pub fn honours(driver: &str, subject: Subject<'_>, setting: Setting<'_>) -> bool
     label.is_some_and(|label| label.drivers.include(driver, &subject.template.coe) && label.applies(subject))
 }
 
-/// The labels that must not be ignored silently. An empty value and a feature that is switched off ask for nothing.
+/// The labels that must not be ignored silently. An empty value and a feature that is switched off ask for
+/// nothing.
 pub fn requested(labels: &Labels) -> impl Iterator<Item = (&str, &str)> {
     let is_magnums = |name| ignored_names().any(|known| known == name);
-    labels.keys().filter_map(|name| Some((name.as_str(), get(labels, name)?))).filter(move |&(name, value)| {
-        let is_off = name.ends_with("_enabled") && defaults::boolean(value) == Some(false);
-        !is_off && find(name).map_or_else(|| is_magnums(name), |label| label.if_ignored != IfIgnored::Accept)
-    })
+    labels.keys().filter_map(|name| Some((name.as_str(), get(labels, name)?))).filter(
+        move |&(name, value)| {
+            let is_off = name.ends_with("_enabled") && defaults::boolean(value) == Some(false);
+            !is_off
+                && find(name).map_or_else(|| is_magnums(name), |label| label.if_ignored != IfIgnored::Accept)
+        },
+    )
 }
 
 /// Whether ignoring this label would leave a cluster less protected than its user believes.

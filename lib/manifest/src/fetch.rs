@@ -1,8 +1,9 @@
 //! Downloads a manifest from a user-supplied URL.
 //!
-//! The server is untrusted, so the download is limited to [`TIMEOUT`], [`MANIFEST_MAX`] bytes and [`MAX_REDIRECTS`] redirects. Each hop's
-//! host is resolved once, all its addresses must be allowed, and the connection is pinned to them, which defeats DNS rebinding. Proxy
-//! variables are ignored and no credentials are sent.
+//! The server is untrusted, so the download is limited to [`TIMEOUT`], [`MANIFEST_MAX`] bytes and
+//! [`MAX_REDIRECTS`] redirects. Each hop's host is resolved once, all its addresses must be allowed, and the
+//! connection is pinned to them, which defeats DNS rebinding. Proxy variables are ignored and no credentials
+//! are sent.
 
 use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
@@ -27,7 +28,8 @@ const MAX_ADDRESSES: usize = 32;
 /// Downloads the text at `url`.
 ///
 /// # Errors
-/// Fails if the URL is not HTTP(S), resolves to a forbidden address, does not respond, or returns anything but text within the size limit.
+/// Fails if the URL is not HTTP(S), resolves to a forbidden address, does not respond, or returns anything
+/// but text within the size limit.
 pub async fn fetch(url: &str, reach: &AddressPolicy) -> Result<String, Error> {
     match timeout(TIMEOUT, follow(url, reach)).await {
         Ok(text) => text,
@@ -42,8 +44,14 @@ async fn follow(url: &str, reach: &AddressPolicy) -> Result<String, Error> {
         if !response.status().is_redirection() {
             return text(response).await;
         }
-        let next = response.headers().get(header::LOCATION).and_then(|next| next.to_str().ok()).map(|next| url.join(next));
-        let Some(Ok(next)) = next else { return fail("manifest_url redirects without a valid Location header") };
+        let next = response
+            .headers()
+            .get(header::LOCATION)
+            .and_then(|next| next.to_str().ok())
+            .map(|next| url.join(next));
+        let Some(Ok(next)) = next else {
+            return fail("manifest_url redirects without a valid Location header");
+        };
         url = next;
     }
     fail(format!("manifest_url redirects more than {MAX_REDIRECTS} times"))
@@ -54,12 +62,18 @@ async fn request(url: &Url, reach: &AddressPolicy) -> Result<Response, Error> {
     if !matches!(url.scheme(), "http" | "https") {
         return fail("manifest_url must begin with http:// or https://");
     }
-    let (Some(host), Some(port)) = (url.host_str(), url.port_or_known_default()) else { return fail("manifest_url has no host") };
+    let (Some(host), Some(port)) = (url.host_str(), url.port_or_known_default()) else {
+        return fail("manifest_url has no host");
+    };
     let name = host.trim_matches(['[', ']']);
-    let found = lookup_host((name, port)).await.map_err(|_| Error("failed to resolve the host of manifest_url".to_owned()))?;
+    let found = lookup_host((name, port))
+        .await
+        .map_err(|_| Error("failed to resolve the host of manifest_url".to_owned()))?;
     let addresses: Vec<SocketAddr> = found.take(MAX_ADDRESSES).collect();
     if addresses.is_empty() || !addresses.iter().all(|address| is_allowed(reach, address.ip())) {
-        return fail("manifest_url resolves to an address that is not allowed; send the manifest inline instead");
+        return fail(
+            "manifest_url resolves to an address that is not allowed; send the manifest inline instead",
+        );
     }
     let client = Client::builder()
         .connect_timeout(CONNECT_TIMEOUT)
@@ -79,9 +93,11 @@ fn is_allowed(reach: &AddressPolicy, address: IpAddr) -> bool {
     reach.allows(address) && (reach.allows_explicitly(address) || !is_local(address))
 }
 
-/// Whether an address belongs to this machine, in which case it is the source of the route to itself. No packet is sent.
+/// Whether an address belongs to this machine, in which case it is the source of the route to itself. No
+/// packet is sent.
 fn is_local(address: IpAddr) -> bool {
-    let any = if address.is_ipv4() { IpAddr::V4(Ipv4Addr::UNSPECIFIED) } else { IpAddr::V6(Ipv6Addr::UNSPECIFIED) };
+    let any =
+        if address.is_ipv4() { IpAddr::V4(Ipv4Addr::UNSPECIFIED) } else { IpAddr::V6(Ipv6Addr::UNSPECIFIED) };
     let source = UdpSocket::bind((any, 0)).and_then(|socket| {
         socket.connect((address, 9))?;
         socket.local_addr()
@@ -100,7 +116,8 @@ async fn text(mut response: Response) -> Result<String, Error> {
             return fail(format!("the file at manifest_url is longer than {MANIFEST_MAX} bytes"));
         }
     }
-    let text = input::decode(&bytes).map_err(|error| Error(format!("the file at manifest_url cannot be read: {error}")))?;
+    let text = input::decode(&bytes)
+        .map_err(|error| Error(format!("the file at manifest_url cannot be read: {error}")))?;
     let start = text.trim_start().get(..5).unwrap_or_default();
     if start.eq_ignore_ascii_case("<!doc") || start.eq_ignore_ascii_case("<html") {
         return fail("manifest_url leads to an HTML page; use the URL of the raw file");

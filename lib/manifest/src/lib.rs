@@ -1,9 +1,11 @@
 //! Parses, validates and downloads Kubernetes manifests.
 //!
-//! A manifest is one pod, service or replication controller, as JSON or YAML. [`spec`] validates it and returns the fields to store;
-//! [`object`] returns the object to send to an engine. Both parse as kubectl does, so an accepted manifest can be applied.
+//! A manifest is one pod, service or replication controller, as JSON or YAML. [`spec`] validates it and
+//! returns the fields to store; [`object`] returns the object to send to an engine. Both parse as kubectl
+//! does, so an accepted manifest can be applied.
 //!
-//! [`fetch()`] downloads a manifest, with limits on time, size, redirects and target addresses ([`AddressPolicy`]).
+//! [`fetch()`] downloads a manifest, with limits on time, size, redirects and target addresses
+//! ([`AddressPolicy`]).
 //!
 //! Full schema validation is left to the cluster's engine.
 

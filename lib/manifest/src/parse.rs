@@ -25,7 +25,8 @@ pub fn object(text: &str) -> Result<Map<String, Value>, Error> {
     parse(text).or_else(|error| parse_as_first_release(text).ok_or(error))
 }
 
-/// The first release accepted some YAML that kubectl refuses, and the workloads that it stored must keep working.
+/// The first release accepted some YAML that kubectl refuses, and the workloads that it stored must keep
+/// working.
 fn parse_as_first_release(text: &str) -> Option<Map<String, Value>> {
     if text.len() > MANIFEST_MAX {
         return None;
@@ -39,12 +40,16 @@ pub(crate) fn parse(text: &str) -> Result<Map<String, Value>, Error> {
     if text.len() > MANIFEST_MAX {
         return fail(format!("a manifest may have {MANIFEST_MAX} bytes at most"));
     }
-    let objects: Vec<Value> = documents(text.trim_start_matches('\u{feff}'))?.into_iter().flat_map(list_items).collect();
+    let objects: Vec<Value> =
+        documents(text.trim_start_matches('\u{feff}'))?.into_iter().flat_map(list_items).collect();
     let mut object = match <[Value; 1]>::try_from(objects) {
         Ok([object]) => object,
         Err(objects) if objects.is_empty() => return fail("the manifest contains no object"),
         Err(objects) => {
-            return fail(format!("the manifest contains {} documents or list items; send one object per request", objects.len()));
+            return fail(format!(
+                "the manifest contains {} documents or list items; send one object per request",
+                objects.len()
+            ));
         }
     };
     apply_defaults(&mut object);
@@ -61,10 +66,10 @@ fn documents(text: &str) -> Result<Vec<Value>, Error> {
             documents.iter_mut().for_each(floats_to_integers);
             Ok(documents)
         }
-        // Flow-style YAML starts with a brace too. If the text is neither, the first key shows which was meant.
-        Err(error) if after_brace.trim_start().starts_with('"') => {
-            yaml_documents(text).or_else(|_| fail(format!("the manifest is not valid JSON: {error}{}", input::json_hint(text))))
-        }
+        // Flow-style YAML starts with a brace too. If the text is neither, the first key shows which was
+        // meant.
+        Err(error) if after_brace.trim_start().starts_with('"') => yaml_documents(text)
+            .or_else(|_| fail(format!("the manifest is not valid JSON: {error}{}", input::json_hint(text)))),
         Err(_) => yaml_documents(text),
     }
 }
@@ -76,7 +81,10 @@ fn yaml_documents(text: &str) -> Result<Vec<Value>, Error> {
         // The last duplicate key wins, which would silently drop the first of two concatenated objects.
         let second = |name| pairs.iter().filter(|(key, _)| key.text() == Some(name)).nth(1);
         if let (Some((kind, _)), Some(_)) = (second("kind"), second("metadata")) {
-            return fail(format!("the manifest has a second kind on line {}; send one object per request", kind.line));
+            return fail(format!(
+                "the manifest has a second kind on line {}; send one object per request",
+                kind.line
+            ));
         }
     }
     documents.iter().map(|document| document.to_json().map_err(invalid)).collect()
@@ -99,7 +107,9 @@ fn floats_to_integers(value: &mut Value) {
 fn list_items(mut document: Value) -> Vec<Value> {
     let is_list = document.get("kind").and_then(Value::as_str).is_some_and(|kind| kind.ends_with("List"));
     match document.get_mut("items") {
-        Some(Value::Array(items)) if is_list => std::mem::take(items).into_iter().flat_map(list_items).collect(),
+        Some(Value::Array(items)) if is_list => {
+            std::mem::take(items).into_iter().flat_map(list_items).collect()
+        }
         _ => vec![document],
     }
 }
@@ -107,12 +117,16 @@ fn list_items(mut document: Value) -> Vec<Value> {
 /// The defaults of the API server that every engine needs.
 fn apply_defaults(object: &mut Value) {
     for pointer in STRING_MAPS {
-        let values = object.pointer_mut(pointer).and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut);
+        let values =
+            object.pointer_mut(pointer).and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut);
         values.filter(|value| value.is_null()).for_each(|value| *value = "".into());
     }
-    let labels = object.pointer("/spec/template/metadata/labels").filter(|labels| labels.is_object()).cloned();
+    let labels =
+        object.pointer("/spec/template/metadata/labels").filter(|labels| labels.is_object()).cloned();
     if let (Some(labels), Some(Value::Object(spec))) = (labels, object.get_mut("spec"))
-        && spec.get("selector").is_none_or(|selector| selector.is_null() || selector.as_object().is_some_and(Map::is_empty))
+        && spec
+            .get("selector")
+            .is_none_or(|selector| selector.is_null() || selector.as_object().is_some_and(Map::is_empty))
     {
         spec.insert("selector".to_owned(), labels);
     }
@@ -126,7 +140,8 @@ mod tests {
     use super::*;
     use crate::spec;
 
-    const POD: &str = "kind: Pod\nmetadata: {name: web}\nspec: {containers: [{image: i}], volumes: [{secret: {defaultMode: 0400}}]}\n";
+    const POD: &str = "kind: Pod\nmetadata: {name: web}\nspec: {containers: [{image: i}], volumes: \
+                       [{secret: {defaultMode: 0400}}]}\n";
 
     #[test]
     fn every_form_of_a_manifest_gives_the_same_object() {
@@ -148,7 +163,9 @@ mod tests {
             json!({"kind": "PodList", "items": [expected]}).to_string(),
             flow,
         ] {
-            let stored = spec(WorkloadKind::Pod, &text, None).unwrap_or_else(|error| panic!("{text}: {error}")).manifest;
+            let stored = spec(WorkloadKind::Pod, &text, None)
+                .unwrap_or_else(|error| panic!("{text}: {error}"))
+                .manifest;
             assert_eq!(Value::Object(object(&stored).unwrap()), expected, "{text}");
         }
     }
@@ -169,14 +186,27 @@ mod tests {
     #[test]
     fn a_manifest_gets_the_defaults_of_kubernetes() {
         for selector in ["", "selector: {}, ", "selector: null, "] {
-            let template = "template: {metadata: {labels: {app: web, empty: null}}, spec: {containers: [{image: i}]}}";
+            let template =
+                "template: {metadata: {labels: {app: web, empty: null}}, spec: {containers: [{image: i}]}}";
             let text = format!("metadata: {{name: r, namespace: ''}}\nspec: {{{selector}{template}}}");
             let controller = spec(WorkloadKind::ReplicationController, &text, None).unwrap();
-            assert_eq!((&controller.selector, controller.namespace.as_str()), (&controller.labels, "default"));
+            assert_eq!(
+                (&controller.selector, controller.namespace.as_str()),
+                (&controller.labels, "default")
+            );
             assert_eq!(object(&text).unwrap()["spec"]["selector"], json!({"app": "web", "empty": ""}));
         }
-        for body in ["{clusterIP: None}", "{clusterIPs: [None], ports: []}", "{type: ExternalName, externalName: db.example}"] {
-            assert!(spec(WorkloadKind::Service, &format!("metadata: {{name: s}}\nspec: {body}"), None).unwrap().ports.is_empty());
+        for body in [
+            "{clusterIP: None}",
+            "{clusterIPs: [None], ports: []}",
+            "{type: ExternalName, externalName: db.example}",
+        ] {
+            assert!(
+                spec(WorkloadKind::Service, &format!("metadata: {{name: s}}\nspec: {body}"), None)
+                    .unwrap()
+                    .ports
+                    .is_empty()
+            );
         }
     }
 

@@ -1,11 +1,12 @@
 //! The addresses that a member may contact for a user-supplied URL (SSRF protection).
 //!
-//! Without this, any user who can create a pod could make a member read the cloud's metadata service, which hands out credentials, or a
-//! service on the member's own machine. Loopback, link-local and metadata addresses are refused in every notation, unless an operator
-//! allows their range. Other private ranges are allowed, because clusters and their users live there.
+//! Without this, any user who can create a pod could make a member read the cloud's metadata service, which
+//! hands out credentials, or a service on the member's own machine. Loopback, link-local and metadata
+//! addresses are refused in every notation, unless an operator allows their range. Other private ranges are
+//! allowed, because clusters and their users live there.
 //!
-//! An IPv6 address may embed IPv4 addresses that a host or gateway translates it to ([`embedded_ipv4`]). It is allowed only if all of them
-//! are.
+//! An IPv6 address may embed IPv4 addresses that a host or gateway translates it to ([`embedded_ipv4`]). It
+//! is allowed only if all of them are.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -25,7 +26,9 @@ const METADATA: [IpNet; 5] = [
 /// Parses a range of addresses, such as `10.0.0.0/8` or `::1`.
 pub fn parse_range(text: &str) -> Result<IpNet, Error> {
     let (address, bits) = text.split_once('/').map_or((text, None), |(address, bits)| (address, Some(bits)));
-    let Ok(address) = address.parse::<IpAddr>() else { return fail(format!("{text:?} is not an IP address or CIDR range")) };
+    let Ok(address) = address.parse::<IpAddr>() else {
+        return fail(format!("{text:?} is not an IP address or CIDR range"));
+    };
     let range = bits.map_or(Some(address.into()), |bits| IpNet::new(address, bits.parse().ok()?).ok());
     range.map_or_else(|| fail(format!("{text:?} has an invalid prefix length")), Ok)
 }
@@ -74,8 +77,8 @@ fn embedded_ipv4(address: IpAddr) -> Vec<Ipv4Addr> {
     found
 }
 
-/// Returns the NAT64 translations of an address in `64:ff9b:1::/48` for each prefix length (RFC 6052). Bits 64 to 71 are reserved, and no
-/// translation starts with a zero octet.
+/// Returns the NAT64 translations of an address in `64:ff9b:1::/48` for each prefix length (RFC 6052). Bits
+/// 64 to 71 are reserved, and no translation starts with a zero octet.
 fn nat64_candidates(address: Ipv6Addr) -> Vec<Ipv4Addr> {
     let [_, _, _, _, _, _, a, b, _, c, d, e, f, g, h, i] = address.octets();
     let found = [[a, b, c, d], [b, c, d, e], [c, d, e, f], [f, g, h, i]];
@@ -88,7 +91,9 @@ fn is_restricted(address: IpAddr) -> bool {
     special
         || METADATA.iter().any(|range| range.contains(&address))
         || match address {
-            IpAddr::V4(address) => address.is_link_local() || address.is_broadcast() || address.octets()[0] == 0,
+            IpAddr::V4(address) => {
+                address.is_link_local() || address.is_broadcast() || address.octets()[0] == 0
+            }
             IpAddr::V6(address) => address.is_unicast_link_local() || is_ipv4_compatible(address),
         }
 }
@@ -136,7 +141,16 @@ mod tests {
         ] {
             assert!(!allows(&reach, is_restricted), "{is_restricted}");
         }
-        for other in ["8.8.8.8", "10.0.0.1", "192.168.1.1", "172.17.0.2", "2001:db8::1", "fd12::1", "::ffff:10.0.0.1", "168.63.129.17"] {
+        for other in [
+            "8.8.8.8",
+            "10.0.0.1",
+            "192.168.1.1",
+            "172.17.0.2",
+            "2001:db8::1",
+            "fd12::1",
+            "::ffff:10.0.0.1",
+            "168.63.129.17",
+        ] {
             assert!(allows(&reach, other), "{other}");
         }
     }
@@ -169,10 +183,17 @@ mod tests {
     #[test]
     fn an_operator_allows_ranges() {
         let reach = AddressPolicy {
-            allowed: vec!["127.0.0.0/8".parse().unwrap(), "fe80::/10".parse().unwrap(), parse_range("169.254.1.1").unwrap()],
+            allowed: vec![
+                "127.0.0.0/8".parse().unwrap(),
+                "fe80::/10".parse().unwrap(),
+                parse_range("169.254.1.1").unwrap(),
+            ],
         };
         assert!(
-            allows(&reach, "127.3.4.5") && allows(&reach, "::ffff:127.0.0.1") && allows(&reach, "fe80::7") && allows(&reach, "169.254.1.1")
+            allows(&reach, "127.3.4.5")
+                && allows(&reach, "::ffff:127.0.0.1")
+                && allows(&reach, "fe80::7")
+                && allows(&reach, "169.254.1.1")
         );
         assert!(!allows(&reach, "169.254.1.2") && !allows(&reach, "::1"));
         assert!(allows(&AddressPolicy { allowed: vec!["0.0.0.0/0".parse().unwrap()] }, "169.254.169.254"));

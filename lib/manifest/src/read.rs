@@ -18,14 +18,18 @@ const PORT_NAME: &str = "k8s-service";
 /// The most characters of a manifest that an error repeats.
 const QUOTED_MAX: usize = 200;
 
-/// Validates a manifest of this `kind` and returns the spec to store. `url` is its source, if it was downloaded.
+/// Validates a manifest of this `kind` and returns the spec to store. `url` is its source, if it was
+/// downloaded.
 ///
 /// # Errors
 /// Fails if the manifest is malformed, is of another kind, or lacks a required field.
 pub fn spec(kind: WorkloadKind, text: &str, url: Option<String>) -> Result<WorkloadSpec, Error> {
     let root = Value::Object(parse(text)?);
     if root.pointer("/metadata/name").is_none() && root.pointer("/metadata/generateName").is_some() {
-        return fail("metadata.generateName is not supported, because a workload is addressed by its name; set metadata.name");
+        return fail(
+            "metadata.generateName is not supported, because a workload is addressed by its name; set \
+             metadata.name",
+        );
     }
     expect_value(&root, "/kind", kind.word())?;
     expect_value(&root, "/apiVersion", VERSION)?;
@@ -57,7 +61,10 @@ pub fn spec(kind: WorkloadKind, text: &str, url: Option<String>) -> Result<Workl
             spec.labels = texts_at(&root, "/spec/template/metadata/labels")?;
             spec.replicas = replicas(&root)?;
             if spec.labels.is_empty() {
-                return fail("a replication controller needs spec.template.metadata.labels, which are also its default spec.selector");
+                return fail(
+                    "a replication controller needs spec.template.metadata.labels, which are also its \
+                     default spec.selector",
+                );
             }
         }
     }
@@ -79,19 +86,24 @@ fn expect_value(root: &Value, pointer: &str, word: &str) -> Result<(), Error> {
     match root.pointer(pointer) {
         None | Some(Value::Null) => Ok(()),
         Some(Value::String(found)) if found == word => Ok(()),
-        Some(found) => fail(format!("{} of the manifest is {}, not {word}", field_path(pointer), excerpt(found))),
+        Some(found) => {
+            fail(format!("{} of the manifest is {}, not {word}", field_path(pointer), excerpt(found)))
+        }
     }
 }
 
 fn text_at(root: &Value, pointer: &str) -> Result<String, Error> {
     match root.pointer(pointer) {
         Some(Value::String(text)) => Ok(text.clone()),
-        Some(_) => fail(format!("{} of the manifest must be a string; write it in quotes", field_path(pointer))),
+        Some(_) => {
+            fail(format!("{} of the manifest must be a string; write it in quotes", field_path(pointer)))
+        }
         None => fail(format!("the manifest has no {}", field_path(pointer))),
     }
 }
 
-/// Reads an optional map of strings. Like Kubernetes, it rejects values that YAML parses as numbers or booleans.
+/// Reads an optional map of strings. Like Kubernetes, it rejects values that YAML parses as numbers or
+/// booleans.
 fn texts_at(root: &Value, pointer: &str) -> Result<BTreeMap<String, String>, Error> {
     let map = match root.pointer(pointer) {
         None | Some(Value::Null) => return Ok(BTreeMap::new()),
@@ -102,9 +114,14 @@ fn texts_at(root: &Value, pointer: &str) -> Result<BTreeMap<String, String>, Err
         .map(|(key, value)| match value {
             Value::String(text) => Ok((key.clone(), text.clone())),
             Value::Object(_) | Value::Array(_) if pointer == "/spec/selector" => fail(
-                "spec.selector of the manifest must map labels to values; matchLabels and matchExpressions are not valid for this kind",
+                "spec.selector of the manifest must map labels to values; matchLabels and matchExpressions \
+                 are not valid for this kind",
             ),
-            _ => fail(format!("{}.{} of the manifest must be a string; write it in quotes", field_path(pointer), excerpt(key))),
+            _ => fail(format!(
+                "{}.{} of the manifest must be a string; write it in quotes",
+                field_path(pointer),
+                excerpt(key)
+            )),
         })
         .collect()
 }
@@ -112,7 +129,10 @@ fn texts_at(root: &Value, pointer: &str) -> Result<BTreeMap<String, String>, Err
 fn list_at<'a>(root: &'a Value, pointer: &str) -> Result<&'a [Value], Error> {
     match root.pointer(pointer) {
         Some(Value::Array(list)) if !list.is_empty() => Ok(list),
-        Some(Value::Object(_)) => fail(format!("{} of the manifest must be a list; start each item with \"- \"", field_path(pointer))),
+        Some(Value::Object(_)) => fail(format!(
+            "{} of the manifest must be a list; start each item with \"- \"",
+            field_path(pointer)
+        )),
         _ => fail(format!("the manifest needs at least one of {}", field_path(pointer))),
     }
 }
@@ -130,12 +150,19 @@ fn images(root: &Value, pointer: &str) -> Result<Vec<String>, Error> {
 
 fn ports(root: &Value) -> Result<Vec<String>, Error> {
     let is = |pointer, word: &str| root.pointer(pointer).is_some_and(|value| value == word);
-    let dns_only = is("/spec/clusterIP", "None") || is("/spec/clusterIPs/0", "None") || is("/spec/type", "ExternalName");
-    if dns_only && root.pointer("/spec/ports").is_none_or(|ports| ports.is_null() || ports.as_array().is_some_and(Vec::is_empty)) {
+    let dns_only =
+        is("/spec/clusterIP", "None") || is("/spec/clusterIPs/0", "None") || is("/spec/type", "ExternalName");
+    if dns_only
+        && root
+            .pointer("/spec/ports")
+            .is_none_or(|ports| ports.is_null() || ports.as_array().is_some_and(Vec::is_empty))
+    {
         return Ok(Vec::new());
     }
     let port = |port: &Value| {
-        let Value::Object(port) = port else { return fail("each item of spec.ports must be a mapping, such as {port: 80}") };
+        let Value::Object(port) = port else {
+            return fail("each item of spec.ports must be a mapping, such as {port: 80}");
+        };
         if !port.get("port").and_then(Value::as_u64).is_some_and(|number| (1..=65_535).contains(&number)) {
             return fail("each item of spec.ports needs a port: a number from 1 to 65535, without quotes");
         }
@@ -157,7 +184,8 @@ fn replicas(root: &Value) -> Result<Option<u32>, Error> {
     }
 }
 
-/// Validates a Kubernetes name: lowercase letters, digits, inner dashes, and the characters that `besides` accepts.
+/// Validates a Kubernetes name: lowercase letters, digits, inner dashes, and the characters that `besides`
+/// accepts.
 fn validate_name(name: &str, what: &str, max: usize, besides: fn(u8) -> bool) -> Result<(), Error> {
     let edge = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let inner = |byte: u8| edge(byte) || byte == b'-' || besides(byte);
@@ -167,7 +195,9 @@ fn validate_name(name: &str, what: &str, max: usize, besides: fn(u8) -> bool) ->
         return Ok(());
     }
     let name = excerpt(&name.escape_default());
-    fail(format!("{what} \"{name}\" is not a valid name: use up to {max} lowercase letters, digits and inner dashes"))
+    fail(format!(
+        "{what} \"{name}\" is not a valid name: use up to {max} lowercase letters, digits and inner dashes"
+    ))
 }
 
 #[cfg(test)]
@@ -180,8 +210,8 @@ mod tests {
     use super::*;
     use crate::object;
 
-    const POD: &str =
-        "apiVersion: v1\nkind: Pod\nmetadata:\n  name: web\n  labels: {name: web}\nspec:\n  containers:\n  - {name: web, image: nginx}\n";
+    const POD: &str = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: web\n  labels: {name: web}\nspec:\n  \
+                       containers:\n  - {name: web, image: nginx}\n";
 
     fn parse_error_of(kind: WorkloadKind, text: &str) -> String {
         spec(kind, text, None).unwrap_err().to_string()
@@ -192,7 +222,10 @@ mod tests {
         let yaml = spec(WorkloadKind::Pod, POD, None).unwrap();
         let text = Value::Object(object(POD).unwrap()).to_string();
         let json = spec(WorkloadKind::Pod, &text, None).unwrap();
-        assert_eq!(WorkloadSpec { manifest: String::new(), ..yaml.clone() }, WorkloadSpec { manifest: String::new(), ..json });
+        assert_eq!(
+            WorkloadSpec { manifest: String::new(), ..yaml.clone() },
+            WorkloadSpec { manifest: String::new(), ..json }
+        );
         assert_eq!(
             (yaml.name.as_str(), yaml.namespace.as_str(), yaml.images.as_slice()),
             ("web", "default", ["nginx".to_owned()].as_slice())
@@ -206,9 +239,13 @@ mod tests {
         let service = spec(WorkloadKind::Service, service, Some("http://h/s".to_owned())).unwrap();
         assert_eq!(service.ports, [r#"{"port":88,"targetPort":6379,"name":"k8s-service","protocol":"TCP"}"#]);
         assert_eq!(service.manifest_url.as_deref(), Some("http://h/s"));
-        let rc = "metadata: {name: r}\nspec:\n  replicas: 20\n  selector: {a: b}\n  template:\n    metadata: {labels: {a: b}}\n    spec: {containers: [{image: i}]}\n";
+        let rc = "metadata: {name: r}\nspec:\n  replicas: 20\n  selector: {a: b}\n  template:\n    \
+                  metadata: {labels: {a: b}}\n    spec: {containers: [{image: i}]}\n";
         let rc = spec(WorkloadKind::ReplicationController, rc, None).unwrap();
-        assert_eq!((rc.replicas, rc.images.as_slice(), rc.labels.len()), (Some(20), ["i".to_owned()].as_slice(), 1));
+        assert_eq!(
+            (rc.replicas, rc.images.as_slice(), rc.labels.len()),
+            (Some(20), ["i".to_owned()].as_slice(), 1)
+        );
         for (kind, text, field_path) in [
             (WorkloadKind::Pod, "[1, 2]", "must be a mapping"),
             (WorkloadKind::Pod, "{\"a\": ", "not valid JSON"),
@@ -220,8 +257,16 @@ mod tests {
             (WorkloadKind::Pod, "metadata: {name: 5}", "must be a string"),
             (WorkloadKind::Pod, "metadata: {name: a}", "spec.containers"),
             (WorkloadKind::Pod, "metadata: {name: a}\nspec: {containers: [{name: c}]}", "no image"),
-            (WorkloadKind::Pod, "metadata: {name: A_b}\nspec: {containers: [{image: i}]}", "not a valid name"),
-            (WorkloadKind::Pod, "metadata: {name: a, namespace: a.b}\nspec: {containers: [{image: i}]}", "metadata.namespace"),
+            (
+                WorkloadKind::Pod,
+                "metadata: {name: A_b}\nspec: {containers: [{image: i}]}",
+                "not a valid name",
+            ),
+            (
+                WorkloadKind::Pod,
+                "metadata: {name: a, namespace: a.b}\nspec: {containers: [{image: i}]}",
+                "metadata.namespace",
+            ),
             (WorkloadKind::Pod, "metadata: {name: a, labels: {version: 1}}", "quotes"),
             (WorkloadKind::Service, "kind: Pod\nmetadata: {name: a}", "not Service"),
             (WorkloadKind::Pod, "apiVersion: v1beta3\nmetadata: {name: a}", "not v1"),
@@ -233,7 +278,11 @@ mod tests {
                 "spec.selector",
             ),
         ] {
-            assert!(parse_error_of(kind, text).contains(field_path), "{text}: {}", parse_error_of(kind, text));
+            assert!(
+                parse_error_of(kind, text).contains(field_path),
+                "{text}: {}",
+                parse_error_of(kind, text)
+            );
         }
     }
 
@@ -249,7 +298,10 @@ mod tests {
         assert!(object(&laughs).is_err());
         let long = "x".repeat(100_000);
         assert!(object(&format!("a: &a {long}\nb: [{}]", "*a, ".repeat(90))).is_err());
-        for text in [format!("kind: {long}"), format!(r#"{{"metadata": {{"name": "a", "labels": {{"{long}": 1}}}}}}"#)] {
+        for text in [
+            format!("kind: {long}"),
+            format!(r#"{{"metadata": {{"name": "a", "labels": {{"{long}": 1}}}}}}"#),
+        ] {
             assert!(parse_error_of(WorkloadKind::Pod, &text).len() < 2 * QUOTED_MAX);
         }
     }

@@ -1,6 +1,7 @@
 //! Barbican (key manager) calls.
 //!
-//! Barbican identifies a secret by a URL. Only the ID in it is kept, so that our token is sent only to the catalog's endpoint.
+//! Barbican identifies a secret by a URL. Only the ID in it is kept, so that our token is sent only to the
+//! catalog's endpoint.
 
 use http::{HeaderValue, Method, StatusCode, header};
 use input::percent::encoded;
@@ -49,7 +50,8 @@ struct Row {
     secret_ref: String,
 }
 
-/// Returns the IDs of the project's secrets with this name, newest first. Barbican does not enforce unique names.
+/// Returns the IDs of the project's secrets with this name, newest first. Barbican does not enforce unique
+/// names.
 ///
 /// # Errors
 /// Fails if the request to Barbican fails.
@@ -59,19 +61,24 @@ pub async fn named(session: &Session, name: &str) -> Result<Vec<String>, Error> 
     let found: Vec<Row> = page::all(session, TARGET, &path, "secrets").await?;
     // Barbican treats the name as a pattern.
     let ours = found.into_iter().filter(|row| row.name.as_deref() == Some(name));
-    let mut ours: Vec<(String, String)> = ours.map(|row| id(&row.secret_ref).map(|id| (row.created, id))).collect::<Result<_, Error>>()?;
+    let mut ours: Vec<(String, String)> =
+        ours.map(|row| id(&row.secret_ref).map(|id| (row.created, id))).collect::<Result<_, Error>>()?;
     // Ties are broken by ID, so that all members see the same order.
     ours.sort_unstable();
     Ok(ours.into_iter().rev().map(|(_, id)| id).collect())
 }
 
-/// Stores a secret and returns its ID. Secrets are immutable, so use a name for one payload only and look it up first.
+/// Stores a secret and returns its ID. Secrets are immutable, so use a name for one payload only and look it
+/// up first.
 ///
 /// # Errors
 /// Fails if the request to Barbican fails.
 pub async fn store(session: &Session, name: &str, kind: Kind, payload: &Secret) -> Result<String, Error> {
     let body = json!({
-        "name": name, "secret_type": kind.as_str(), "payload": payload.expose(), "payload_content_type": "text/plain",
+        "name": name,
+        "secret_type": kind.as_str(),
+        "payload": payload.expose(),
+        "payload_content_type": "text/plain",
     });
     let response = session.call(TARGET, Method::POST, "/secrets", Some(&body)).await?;
     id(&read_at::<String>(TARGET.name, &response, "secret_ref")?)
@@ -89,7 +96,8 @@ pub async fn payload(session: &Session, id: &str) -> Result<Option<Secret>, Erro
         return Ok(None);
     }
     let response = ensure_success(TARGET.name, response)?;
-    let text = std::str::from_utf8(&response.body).map_err(|_| invalid_response(TARGET.name, "the secret is not UTF-8 text"))?;
+    let text = std::str::from_utf8(&response.body)
+        .map_err(|_| invalid_response(TARGET.name, "the secret is not UTF-8 text"))?;
     Ok(Some(Secret::new(text)))
 }
 

@@ -74,15 +74,19 @@ impl Catalog {
 
     /// Returns the regions in which a service has an endpoint, sorted.
     pub fn regions(&self, kinds: &[&str], interface: Interface) -> Vec<&str> {
-        let endpoints = self.0.iter().filter(|service| kinds.contains(&service.kind.as_str())).flat_map(|service| &service.endpoints);
+        let endpoints = self
+            .0
+            .iter()
+            .filter(|service| kinds.contains(&service.kind.as_str()))
+            .flat_map(|service| &service.endpoints);
         let regions = endpoints
             .filter(|found| found.interface == interface.as_str())
             .filter_map(|found| found.region_id.as_deref().or(found.region.as_deref()));
         std::collections::BTreeSet::from_iter(regions).into_iter().collect()
     }
 
-    /// Returns the first matching endpoint, without a trailing slash. `kinds` are tried in order, because services were renamed over the
-    /// years (`block-storage`, `volumev3`).
+    /// Returns the first matching endpoint, without a trailing slash. `kinds` are tried in order, because
+    /// services were renamed over the years (`block-storage`, `volumev3`).
     pub fn endpoint(&self, kinds: &[&str], interface: Interface, region: Option<&str>) -> Option<&str> {
         kinds.iter().find_map(|kind| {
             let services = self.0.iter().filter(|service| service.kind == *kind);

@@ -73,7 +73,8 @@ pub struct Spec<'a> {
 /// # Errors
 /// Fails if the request to Cinder fails.
 pub async fn marked(session: &Session, key: &str, value: &str) -> Result<Vec<Volume>, Error> {
-    let mut volumes = list(session, &format!("metadata={}", encoded(&json!({ key: value }).to_string()))).await?;
+    let mut volumes =
+        list(session, &format!("metadata={}", encoded(&json!({ key: value }).to_string()))).await?;
     // The results get deleted, so filter again in case the server ignores the query.
     volumes.retain(|volume| volume.metadata.get(key).is_some_and(|existing| existing == value));
     Ok(volumes)
@@ -123,8 +124,11 @@ pub async fn error_message(session: &Session, id: &str) -> Result<Option<String>
         resource_uuid: Option<String>,
         user_message: String,
     }
-    let version = [(HeaderName::from_static("openstack-api-version"), HeaderValue::from_static("volume 3.5"))];
-    let response = session.ask(TARGET, Method::GET, &format!("/messages?resource_uuid={}", encoded(id)), None, &version).await?;
+    let version =
+        [(HeaderName::from_static("openstack-api-version"), HeaderValue::from_static("volume 3.5"))];
+    let response = session
+        .ask(TARGET, Method::GET, &format!("/messages?resource_uuid={}", encoded(id)), None, &version)
+        .await?;
     let response: Answer = read(TARGET.name, &ensure_success(TARGET.name, response)?)?;
     let own = response.messages.into_iter().find(|message| message.resource_uuid.as_deref() == Some(id));
     Ok(own.map(|message| message.user_message))
@@ -138,7 +142,9 @@ pub async fn remove(session: &Session, id: &str) -> Result<Removal, Error> {
     let Some(encoded_id) = segment(id) else { return Ok(Removal::Gone) };
     let response = session.ask(TARGET, Method::DELETE, &format!("/volumes/{encoded_id}"), None, &[]).await?;
     // Cinder also returns 400 for a volume that is already being deleted.
-    if response.status == StatusCode::BAD_REQUEST && show(session, id).await?.is_none_or(|volume| volume.status == "deleting") {
+    if response.status == StatusCode::BAD_REQUEST
+        && show(session, id).await?.is_none_or(|volume| volume.status == "deleting")
+    {
         return Ok(Removal::Going);
     }
     Removal::of(TARGET, &response, Removal::Going, &[StatusCode::BAD_REQUEST])
@@ -154,7 +160,8 @@ pub async fn zones(session: &Session) -> Result<Vec<String>, Error> {
         #[serde(rename = "zoneName")]
         name: String,
     }
-    let zones: Vec<Zone> = page::all(session, TARGET, "/os-availability-zone?", "availabilityZoneInfo").await?;
+    let zones: Vec<Zone> =
+        page::all(session, TARGET, "/os-availability-zone?", "availabilityZoneInfo").await?;
     Ok(zones.into_iter().map(|zone| zone.name).collect())
 }
 

@@ -30,23 +30,30 @@ impl Collection {
     pub const ROUTERS: Self = Self { target: Target::NEUTRON, path: "/routers", key: "router" };
     pub const PORTS: Self = Self { target: Target::NEUTRON, path: "/ports", key: "port" };
     pub const FLOATING_IPS: Self = Self { target: Target::NEUTRON, path: "/floatingips", key: "floatingip" };
-    pub const SECURITY_GROUPS: Self = Self { target: Target::NEUTRON, path: "/security-groups", key: "security_group" };
-    pub const RULES: Self = Self { target: Target::NEUTRON, path: "/security-group-rules", key: "security_group_rule" };
+    pub const SECURITY_GROUPS: Self =
+        Self { target: Target::NEUTRON, path: "/security-groups", key: "security_group" };
+    pub const RULES: Self =
+        Self { target: Target::NEUTRON, path: "/security-group-rules", key: "security_group_rule" };
     pub const NETWORK_QUOTAS: Self = Self { target: Target::NEUTRON, path: "/quotas", key: "quota" };
     pub const SERVERS: Self = Self { target: Target::NOVA, path: "/servers", key: "server" };
-    pub const SERVER_GROUPS: Self = Self { target: Target::NOVA, path: "/os-server-groups", key: "server_group" };
+    pub const SERVER_GROUPS: Self =
+        Self { target: Target::NOVA, path: "/os-server-groups", key: "server_group" };
     pub const SNAPSHOTS: Self = Self { target: Target::CINDER, path: "/snapshots", key: "snapshot" };
     pub const VOLUMES: Self = Self { target: Target::CINDER, path: "/volumes", key: "volume" };
-    pub const BALANCERS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/loadbalancers", key: "loadbalancer" };
+    pub const BALANCERS: Self =
+        Self { target: Target::OCTAVIA, path: "/lbaas/loadbalancers", key: "loadbalancer" };
     pub const LISTENERS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/listeners", key: "listener" };
-    pub const BALANCER_FLAVORS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/flavors", key: "flavor" };
+    pub const BALANCER_FLAVORS: Self =
+        Self { target: Target::OCTAVIA, path: "/lbaas/flavors", key: "flavor" };
     pub const PROVIDERS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/providers", key: "provider" };
     pub const POOLS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/pools", key: "pool" };
 }
 
-/// Every method fails if the request fails, or if the service responds with an error that the method does not name.
+/// Every method fails if the request fails, or if the service responds with an error that the method does not
+/// name.
 impl Collection {
-    /// Lists the resources that match the query, from all pages. A service may ignore a filter that it does not know.
+    /// Lists the resources that match the query, from all pages. A service may ignore a filter that it does
+    /// not know.
     pub async fn list(self, session: &Session, query: &[(&str, &str)]) -> Result<Vec<Value>, Error> {
         let detail = if matches!(self.key, "server" | "volume") { "/detail" } else { "" };
         let query: Vec<_> = query.iter().map(|(name, value)| format!("{name}={}", encoded(value))).collect();
@@ -56,7 +63,12 @@ impl Collection {
 
     /// Lists the resources whose `field` has this value.
     pub async fn with(self, session: &Session, field: &str, value: &str) -> Result<Vec<Value>, Error> {
-        Ok(self.list(session, &[(field, value)]).await?.into_iter().filter(|found| found[field] == value).collect())
+        Ok(self
+            .list(session, &[(field, value)])
+            .await?
+            .into_iter()
+            .filter(|found| found[field] == value)
+            .collect())
     }
 
     /// Lists the resources of Neutron or Octavia with this ID, or else this name.
@@ -70,7 +82,8 @@ impl Collection {
         page::all(session, self.target, &format!("{}/{name}?", self.path_of(id)?), name).await
     }
 
-    /// Returns a resource; `None` on 404. `suffix` is empty, or a further part of the path such as `/details`.
+    /// Returns a resource; `None` on 404. `suffix` is empty, or a further part of the path such as
+    /// `/details`.
     pub async fn show(self, session: &Session, id: &str, suffix: &str) -> Result<Option<Value>, Error> {
         match self.send(session, Method::GET, &(self.path_of(id)? + suffix), None).await {
             Err(error) if error.status() == Some(StatusCode::NOT_FOUND.as_u16()) => Ok(None),
@@ -78,17 +91,24 @@ impl Collection {
         }
     }
 
-    /// Creates a resource, and returns its ID. `body` has the fields beside the resource's, such as Nova's scheduler hints.
+    /// Creates a resource, and returns its ID. `body` has the fields beside the resource's, such as Nova's
+    /// scheduler hints.
     pub async fn create(self, session: &Session, resource: Value, mut body: Value) -> Result<String, Error> {
         body[self.key] = resource;
-        let created: Value = read_at(self.target.name, &self.send(session, Method::POST, self.path, Some(&body)).await?, self.key)?;
+        let created: Value = read_at(
+            self.target.name,
+            &self.send(session, Method::POST, self.path, Some(&body)).await?,
+            self.key,
+        )?;
         let id = created["id"].as_str().filter(|id| segment(id).is_some());
         id.map(str::to_owned).ok_or_else(|| invalid_response(self.target.name, "the new resource has no ID"))
     }
 
     /// Creates several resources in Neutron, either all or none.
     pub async fn create_all(self, session: &Session, resources: Vec<Value>) -> Result<(), Error> {
-        self.send(session, Method::POST, self.path, Some(&json!({format!("{}s", self.key): resources}))).await.map(drop)
+        self.send(session, Method::POST, self.path, Some(&json!({format!("{}s", self.key): resources})))
+            .await
+            .map(drop)
     }
 
     /// Sends a `PUT` to a resource, or with a `suffix` such as `/members` to a path below it.
@@ -106,16 +126,25 @@ impl Collection {
     }
 
     fn path_of(self, id: &str) -> Result<String, Error> {
-        segment(id).map(|id| format!("{}/{id}", self.path)).ok_or_else(|| Error::Settings(format!("{id:?} is no ID of a {}", self.key)))
+        segment(id)
+            .map(|id| format!("{}/{id}", self.path))
+            .ok_or_else(|| Error::Settings(format!("{id:?} is no ID of a {}", self.key)))
     }
 
     /// Nova accepts tags for a new server from microversion 2.52 (Pike).
     fn headers(self) -> Vec<(HeaderName, HeaderValue)> {
-        let version = (HeaderName::from_static("openstack-api-version"), HeaderValue::from_static("compute 2.52"));
+        let version =
+            (HeaderName::from_static("openstack-api-version"), HeaderValue::from_static("compute 2.52"));
         Vec::from_iter((self.target.name == Target::NOVA.name).then_some(version))
     }
 
-    async fn send(self, session: &Session, method: Method, path: &str, body: Option<&Value>) -> Result<HttpResponse, Error> {
+    async fn send(
+        self,
+        session: &Session,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<HttpResponse, Error> {
         ensure_success(self.target.name, session.ask(self.target, method, path, body, &self.headers()).await?)
     }
 }

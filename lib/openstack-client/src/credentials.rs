@@ -101,7 +101,9 @@ impl Scope {
         Some(match self {
             Self::None => return None,
             Self::Project(id) => json!({ "project": { "id": id } }),
-            Self::ProjectNamed { name, domain } => json!({ "project": { "name": name, "domain": domain.body() } }),
+            Self::ProjectNamed { name, domain } => {
+                json!({ "project": { "name": name, "domain": domain.body() } })
+            }
             Self::Domain(domain) => json!({ "domain": domain.body() }),
             Self::System => json!({ "system": { "all": true } }),
             Self::Trust(id) => json!({ "OS-TRUST:trust": { "id": id } }),
@@ -150,7 +152,11 @@ impl Credentials {
     /// Returns the same login for the project with this ID; `None` if it is bound to its own.
     pub fn in_project(&self, project: &str) -> Option<Self> {
         let Self::Password { user, password, .. } = self else { return None };
-        Some(Self::Password { user: user.clone(), password: password.clone(), scope: Scope::Project(project.to_owned()) })
+        Some(Self::Password {
+            user: user.clone(),
+            password: password.clone(),
+            scope: Scope::Project(project.to_owned()),
+        })
     }
 
     /// Returns the request body.
@@ -171,7 +177,9 @@ impl Credentials {
                 let body = json!({ "name": name, "user": user.body(), "secret": secret.expose() });
                 (json!({ "methods": ["application_credential"], "application_credential": body }), None)
             }
-            Self::Token { token, scope } => (json!({ "methods": ["token"], "token": { "id": token.expose() } }), scope.body()),
+            Self::Token { token, scope } => {
+                (json!({ "methods": ["token"], "token": { "id": token.expose() } }), scope.body())
+            }
         };
         let mut auth = json!({ "identity": identity });
         if let (Some(scope), Some(auth)) = (scope, auth.as_object_mut()) {
@@ -188,7 +196,8 @@ mod tests {
     #[test]
     fn each_auth_method_has_its_request_body() {
         let user = User::Name { name: "jeroboam".to_owned(), domain: DomainRef::Id("default".to_owned()) };
-        let scope = Scope::ProjectNamed { name: "service".to_owned(), domain: DomainRef::Name("Default".to_owned()) };
+        let scope =
+            Scope::ProjectNamed { name: "service".to_owned(), domain: DomainRef::Name("Default".to_owned()) };
         let password = Credentials::Password { user, password: Secret::new("pw"), scope };
         assert_eq!(
             password.body(),

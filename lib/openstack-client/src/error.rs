@@ -13,7 +13,8 @@ pub enum Error {
         /// The cause.
         reason: String,
     },
-    /// The connection broke before the response was complete. The request may have taken effect, or still may.
+    /// The connection broke before the response was complete. The request may have taken effect, or still
+    /// may.
     #[error("the connection to {service} was lost: {reason}")]
     Lost {
         /// The service's name.
@@ -77,9 +78,11 @@ impl Error {
     /// Whether the error is transient, so that the same request may succeed later.
     pub fn is_transient(&self) -> bool {
         match self {
-            Self::Unreachable { .. } | Self::Lost { .. } | Self::TimedOut { .. } | Self::InvalidResponse { .. } | Self::Credentials(_) => {
-                true
-            }
+            Self::Unreachable { .. }
+            | Self::Lost { .. }
+            | Self::TimedOut { .. }
+            | Self::InvalidResponse { .. }
+            | Self::Credentials(_) => true,
             Self::Refused { status, .. } => *status >= 500 || *status == 429,
             Self::NoEndpoint { .. } | Self::Settings(_) => false,
         }

@@ -61,7 +61,8 @@ impl Image {
 /// Fails if the request fails or the project may not see the image (403).
 pub async fn images(session: &Session, ident: &str) -> Result<Vec<Image>, Error> {
     if is_id(ident) {
-        let response = session.ask(Target::GLANCE, Method::GET, &format!("/images/{ident}"), None, &[]).await?;
+        let response =
+            session.ask(Target::GLANCE, Method::GET, &format!("/images/{ident}"), None, &[]).await?;
         if response.status != StatusCode::NOT_FOUND {
             let response = ensure_success(Target::GLANCE.name, response)?;
             return Ok(vec![read(Target::GLANCE.name, &response)?]);

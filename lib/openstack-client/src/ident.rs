@@ -2,7 +2,8 @@
 
 use input::percent::encoded;
 
-/// Percent-encodes a path segment. Returns `None` for an empty text, `.` and `..`, which would change the path even when encoded.
+/// Percent-encodes a path segment. Returns `None` for an empty text, `.` and `..`, which would change the
+/// path even when encoded.
 pub(crate) fn segment(text: &str) -> Option<String> {
     (!matches!(text, "" | "." | "..")).then(|| encoded(text))
 }
@@ -27,6 +28,10 @@ mod tests {
     #[test]
     fn ids_are_distinguished_from_names() {
         assert!(is_id("11111111-2222-3333-4444-55555555555F") && is_id("111111112222333344445555555555ff"));
-        assert!(!is_id("11111111-2222-3333-4444-5555555555") && !is_id("") && !is_id("zz111111-2222-3333-4444-555555555555"));
+        assert!(
+            !is_id("11111111-2222-3333-4444-5555555555")
+                && !is_id("")
+                && !is_id("zz111111-2222-3333-4444-555555555555")
+        );
     }
 }

@@ -1,7 +1,7 @@
 //! Stores private keys in Barbican, one secret per key.
 //!
-//! The caller keeps a *reference*, `barbican:` plus the secret's ID, instead of the key. All secrets of a cluster share one name, so they
-//! can be found even if a reference was never recorded.
+//! The caller keeps a *reference*, `barbican:` plus the secret's ID, instead of the key. All secrets of a
+//! cluster share one name, so they can be found even if a reference was never recorded.
 
 use crate::{
     barbican::{self, Kind},
@@ -59,8 +59,17 @@ impl KeyStore {
     /// Fails if no store is configured, the secret does not exist (404), or the request fails.
     pub async fn resolve(store: Option<&Self>, text: &str) -> Result<Option<Secret>, Error> {
         let Some(id) = text.strip_prefix(SCHEME) else { return Ok(None) };
-        let unknown = || Error::Settings("its key is in Barbican: set secrets.certificate_store = \"barbican\" on all members".to_owned());
-        let gone = || Error::Refused { service: Target::BARBICAN.name.to_owned(), status: 404, message: format!("secret {id} not found") };
+        let unknown = || {
+            Error::Settings(
+                "its key is in Barbican: set secrets.certificate_store = \"barbican\" on all members"
+                    .to_owned(),
+            )
+        };
+        let gone = || Error::Refused {
+            service: Target::BARBICAN.name.to_owned(),
+            status: 404,
+            message: format!("secret {id} not found"),
+        };
         barbican::payload(&store.ok_or_else(unknown)?.session, id).await?.ok_or_else(gone).map(Some)
     }
 }

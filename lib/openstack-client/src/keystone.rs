@@ -13,8 +13,8 @@ const SUBJECT: HeaderName = HeaderName::from_static("x-subject-token");
 
 /// Validates a user's token; `None` if it is unknown, expired or revoked, or its project is disabled.
 ///
-/// Sends `GET /v3/auth/tokens?nocatalog` with the session's own token. Keystone reports a token of an application credential with access
-/// rules as unknown, because we do not declare that we enforce them.
+/// Sends `GET /v3/auth/tokens?nocatalog` with the session's own token. Keystone reports a token of an
+/// application credential with access rules as unknown, because we do not declare that we enforce them.
 ///
 /// # Errors
 /// Fails if the request fails or Keystone rejects the session's own credentials.
@@ -22,8 +22,8 @@ pub async fn validate(session: &Session, subject: &str) -> Result<Option<Token>,
     examine(session, subject, "/auth/tokens?nocatalog").await
 }
 
-/// As [`validate`], but includes the token's catalog. The holder cannot always fetch that itself: by Keystone's policy, a trustee that
-/// impersonates a user is not the token's subject.
+/// As [`validate`], but includes the token's catalog. The holder cannot always fetch that itself: by
+/// Keystone's policy, a trustee that impersonates a user is not the token's subject.
 ///
 /// # Errors
 /// Fails if the request fails or Keystone rejects the session's own credentials.
@@ -40,10 +40,14 @@ async fn examine(session: &Session, subject: &str, path: &str) -> Result<Option<
         StatusCode::OK => read::<Envelope>(name, &response).map(|envelope| Some(envelope.token)),
         StatusCode::NOT_FOUND => Ok(None),
         // The service user lacks a role. That is a configuration error, not the caller's.
-        StatusCode::FORBIDDEN => {
-            Err(Error::Credentials("the service user may not validate tokens (give it the role admin or service)".to_owned()))
-        }
-        status => Err(Error::Refused { service: name.to_owned(), status: status.as_u16(), message: status.to_string() }),
+        StatusCode::FORBIDDEN => Err(Error::Credentials(
+            "the service user may not validate tokens (give it the role admin or service)".to_owned(),
+        )),
+        status => Err(Error::Refused {
+            service: name.to_owned(),
+            status: status.as_u16(),
+            message: status.to_string(),
+        }),
     }
 }
 
@@ -74,7 +78,11 @@ pub async fn has_project(session: &Session, id: &str) -> Result<bool, Error> {
     match response.status {
         StatusCode::OK | StatusCode::FORBIDDEN => Ok(true),
         StatusCode::NOT_FOUND => Ok(false),
-        status => Err(Error::Refused { service: Target::KEYSTONE.name.to_owned(), status: status.as_u16(), message: status.to_string() }),
+        status => Err(Error::Refused {
+            service: Target::KEYSTONE.name.to_owned(),
+            status: status.as_u16(),
+            message: status.to_string(),
+        }),
     }
 }
 
@@ -83,7 +91,11 @@ pub async fn has_project(session: &Session, id: &str) -> Result<bool, Error> {
 /// # Errors
 /// Fails unless the session's user is `user` or an administrator.
 pub async fn delete_application_credential(session: &Session, user: &str, id: &str) -> Result<(), Error> {
-    let path = format!("/users/{}/application_credentials/{}", input::percent::encoded(user), input::percent::encoded(id));
+    let path = format!(
+        "/users/{}/application_credentials/{}",
+        input::percent::encoded(user),
+        input::percent::encoded(id)
+    );
     match session.call(Target::KEYSTONE, Method::DELETE, &path, None).await {
         Err(error) if error.status() != Some(404) => Err(error),
         _ => Ok(()),

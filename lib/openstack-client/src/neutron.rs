@@ -59,7 +59,9 @@ pub async fn ports_of_network(session: &Session, network: &str) -> Result<Vec<Po
 /// # Errors
 /// Fails if the request to Neutron fails.
 pub async fn ports_of_security_group(session: &Session, group: &str) -> Result<Vec<Port>, Error> {
-    let mut ports: Vec<Port> = page::all(session, Target::NEUTRON, &format!("/ports?security_groups={}", encoded(group)), "ports").await?;
+    let mut ports: Vec<Port> =
+        page::all(session, Target::NEUTRON, &format!("/ports?security_groups={}", encoded(group)), "ports")
+            .await?;
     // The filter is an extension, and is ignored without it.
     ports.retain(|port| port.security_groups.iter().any(|id| id == group));
     Ok(ports)
@@ -89,21 +91,29 @@ pub async fn subnets(session: &Session, ident: &str) -> Result<Vec<Resource>, Er
     by_id_or_name(session, "subnets", ident, "").await
 }
 
-/// Deletes the floating IPs of a port that a Kubernetes cluster's cloud provider created, recognized by the cluster name at the end of
-/// their description. User-supplied floating IPs are kept.
+/// Deletes the floating IPs of a port that a Kubernetes cluster's cloud provider created, recognized by the
+/// cluster name at the end of their description. User-supplied floating IPs are kept.
 pub(crate) async fn remove_floating_ips(session: &Session, port: &str, cluster: &str) -> Result<(), Error> {
     let ending = format!("from cluster {cluster}");
     let all = list(session, "floatingips", &format!("port_id={}", encoded(port))).await?;
-    let made = all.iter().filter(|address| address.description.as_deref().is_some_and(|description| description.ends_with(&ending)));
+    let made = all.iter().filter(|address| {
+        address.description.as_deref().is_some_and(|description| description.ends_with(&ending))
+    });
     for id in made.filter_map(|address| segment(&address.id)) {
-        let response = session.ask(Target::NEUTRON, Method::DELETE, &format!("/floatingips/{id}"), None, &[]).await?;
+        let response =
+            session.ask(Target::NEUTRON, Method::DELETE, &format!("/floatingips/{id}"), None, &[]).await?;
         Removal::of(Target::NEUTRON, &response, Removal::Gone, &[StatusCode::CONFLICT])?;
     }
     Ok(())
 }
 
 /// Looks up by ID if `ident` has that form, and falls back to the name.
-async fn by_id_or_name(session: &Session, kind: &str, ident: &str, filter: &str) -> Result<Vec<Resource>, Error> {
+async fn by_id_or_name(
+    session: &Session,
+    kind: &str,
+    ident: &str,
+    filter: &str,
+) -> Result<Vec<Resource>, Error> {
     if is_id(ident) {
         let found = list(session, kind, &format!("id={ident}{filter}")).await?;
         if !found.is_empty() {

@@ -61,12 +61,19 @@ impl Server {
     }
 }
 
-/// Lists the servers whose name starts with `prefix`, which is part of a regular expression. Nova leaves out those of a cell that is down.
+/// Lists the servers whose name starts with `prefix`, which is part of a regular expression. Nova leaves out
+/// those of a cell that is down.
 ///
 /// # Errors
 /// Fails if the request to Nova fails.
 pub async fn servers(session: &Session, prefix: &str) -> Result<Vec<Server>, Error> {
-    page::all(session, Target::NOVA, &format!("/servers/detail?name={}", encoded(&format!("^{prefix}"))), "servers").await
+    page::all(
+        session,
+        Target::NOVA,
+        &format!("/servers/detail?name={}", encoded(&format!("^{prefix}"))),
+        "servers",
+    )
+    .await
 }
 
 /// Returns a server by ID; `None` if it does not exist.
@@ -80,8 +87,8 @@ pub async fn server(session: &Session, id: &str) -> Result<Option<Server>, Error
 
 /// Starts deleting a server, which also frees its ports and volumes. A locked one is [`Removal::Held`].
 ///
-/// A request for a host that has just died stays in the host's queue. It takes effect when it is repeated after Nova has marked the host as
-/// down; see also [`would_queue_deletion`].
+/// A request for a host that has just died stays in the host's queue. It takes effect when it is repeated
+/// after Nova has marked the host as down; see also [`would_queue_deletion`].
 ///
 /// # Errors
 /// Fails if the request to Nova fails.
@@ -89,7 +96,8 @@ pub async fn delete_server(session: &Session, id: &str) -> Result<Removal, Error
     let Some(id) = segment(id) else { return Ok(Removal::Gone) };
     // On a cloud that defers deletions, a plain one would keep the ports and volumes attached.
     let forced = json!({"forceDelete": null});
-    let mut response = session.ask(Target::NOVA, Method::POST, &format!("/servers/{id}/action"), Some(&forced), &[]).await?;
+    let mut response =
+        session.ask(Target::NOVA, Method::POST, &format!("/servers/{id}/action"), Some(&forced), &[]).await?;
     if response.status == StatusCode::FORBIDDEN {
         response = session.ask(Target::NOVA, Method::DELETE, &format!("/servers/{id}"), None, &[]).await?;
     }
@@ -101,33 +109,50 @@ pub async fn delete_server(session: &Session, id: &str) -> Result<Removal, Error
 /// # Errors
 /// Fails if the request to Nova fails; with 409 if the server is locked, or is stopping already.
 pub async fn stop_server(session: &Session, id: &str) -> Result<(), Error> {
-    session.call(Target::NOVA, Method::POST, &format!("/servers/{}/action", encoded(id)), Some(&json!({"os-stop": null}))).await.map(drop)
+    session
+        .call(
+            Target::NOVA,
+            Method::POST,
+            &format!("/servers/{}/action", encoded(id)),
+            Some(&json!({"os-stop": null})),
+        )
+        .await
+        .map(drop)
 }
 
-/// Whether the `nova-compute` of a server fails to answer a request for its console log. The guest may still run.
+/// Whether the `nova-compute` of a server fails to answer a request for its console log. The guest may still
+/// run.
 ///
 /// # Errors
 /// Fails if the request to Nova fails in another way.
 pub async fn host_is_silent(session: &Session, id: &str) -> Result<bool, Error> {
-    let (Some(id), body) = (segment(id), json!({"os-getConsoleOutput": {"length": 1}})) else { return Ok(false) };
+    let (Some(id), body) = (segment(id), json!({"os-getConsoleOutput": {"length": 1}})) else {
+        return Ok(false);
+    };
     match session.ask(Target::NOVA, Method::POST, &format!("/servers/{id}/action"), Some(&body), &[]).await {
         Err(Error::TimedOut { .. }) => Ok(true),
-        response => response.map(|response| response.status.is_server_error() && response.status != StatusCode::NOT_IMPLEMENTED),
+        response => response.map(|response| {
+            response.status.is_server_error() && response.status != StatusCode::NOT_IMPLEMENTED
+        }),
     }
 }
 
 /// Whether the host of a server is silent, but not marked as down yet.
 ///
-/// A deletion would then wait in the host's queue. When the host returns, it unbinds the ports that the server had, even if they belong to
-/// another server by then. Tenants may not see a host's state, so two requests without an effect reveal it: reading the console needs the
-/// host, and Nova checks that the host is up before it rejects a resize to an unknown flavor with 400.
+/// A deletion would then wait in the host's queue. When the host returns, it unbinds the ports that the
+/// server had, even if they belong to another server by then. Tenants may not see a host's state, so two
+/// requests without an effect reveal it: reading the console needs the host, and Nova checks that the host is
+/// up before it rejects a resize to an unknown flavor with 400.
 ///
 /// # Errors
 /// Fails if a request to Nova fails, other than by the host's silence.
 pub async fn would_queue_deletion(session: &Session, id: &str) -> Result<bool, Error> {
     let (Some(id), true) = (segment(id), host_is_silent(session, id).await?) else { return Ok(false) };
     let resize = json!({"resize": {"flavorRef": format!("no-such-flavor-{id}")}});
-    let status = session.ask(Target::NOVA, Method::POST, &format!("/servers/{id}/action"), Some(&resize), &[]).await?.status;
+    let status = session
+        .ask(Target::NOVA, Method::POST, &format!("/servers/{id}/action"), Some(&resize), &[])
+        .await?
+        .status;
     Ok(status == StatusCode::BAD_REQUEST || status.is_server_error())
 }
 
@@ -158,7 +183,8 @@ pub async fn any_flavor(session: &Session, ident: &str) -> Result<Option<Flavor>
 /// # Errors
 /// Fails if the request to Nova fails.
 pub async fn zones(session: &Session) -> Result<Vec<String>, Error> {
-    let zones: Vec<Value> = page::all(session, Target::NOVA, "/os-availability-zone?", "availabilityZoneInfo").await?;
+    let zones: Vec<Value> =
+        page::all(session, Target::NOVA, "/os-availability-zone?", "availabilityZoneInfo").await?;
     let available = zones.iter().filter(|zone| zone["zoneState"]["available"] == true);
     Ok(available.filter_map(|zone| zone["zoneName"].as_str()).map(str::to_owned).collect())
 }
@@ -194,7 +220,10 @@ pub async fn public_key(session: &Session, name: &str) -> Result<Option<String>,
         public_key: String,
     }
     let Some(name) = segment(name) else { return Ok(None) };
-    Ok(session.find::<Pair>(Target::NOVA, &format!("/os-keypairs/{name}"), "keypair").await?.map(|pair| pair.public_key))
+    Ok(session
+        .find::<Pair>(Target::NOVA, &format!("/os-keypairs/{name}"), "keypair")
+        .await?
+        .map(|pair| pair.public_key))
 }
 
 /// Lists the flavors that the session's project may use; for an administrator, the public ones.
@@ -205,7 +234,8 @@ pub async fn flavors(session: &Session) -> Result<Vec<Flavor>, Error> {
     page::all(session, Target::NOVA, "/flavors/detail?", "flavors").await
 }
 
-/// Returns the flavor with this ID, or else this name. Nova cannot look up by name, so this searches `GET /flavors/detail`.
+/// Returns the flavor with this ID, or else this name. Nova cannot look up by name, so this searches
+/// `GET /flavors/detail`.
 ///
 /// # Errors
 /// Fails if the request to Nova fails.
@@ -216,23 +246,27 @@ pub async fn flavor(session: &Session, ident: &str) -> Result<Option<Flavor>, Er
     Ok(index.map(|index| flavors.swap_remove(index)))
 }
 
-/// Starts attaching a volume to a server: `POST /servers/{id}/os-volume_attachments`. The volume's status shows the progress.
+/// Starts attaching a volume to a server: `POST /servers/{id}/os-volume_attachments`. The volume's status
+/// shows the progress.
 ///
 /// # Errors
-/// Fails if the request fails or Nova rejects it (404: unknown server; 409: server busy; 400: volume not available).
+/// Fails if the request fails or Nova rejects it (404: unknown server; 409: server busy; 400: volume not
+/// available).
 pub async fn attach(session: &Session, server: &str, volume: &str) -> Result<(), Error> {
     let body = json!({ "volumeAttachment": { "volumeId": volume } });
     session.call(Target::NOVA, Method::POST, &attachments(server), Some(&body)).await.map(|_| ())
 }
 
-/// Starts detaching a volume. Returns [`Removal::Gone`] if it is not attached or the server does not exist, and [`Removal::Held`] while
-/// either is busy (409, 400).
+/// Starts detaching a volume. Returns [`Removal::Gone`] if it is not attached or the server does not exist,
+/// and [`Removal::Held`] while either is busy (409, 400).
 ///
 /// # Errors
 /// Fails if the request to Nova fails.
 pub async fn detach(session: &Session, server: &str, volume: &str) -> Result<Removal, Error> {
     let Some(volume) = segment(volume) else { return Ok(Removal::Gone) };
-    let response = session.ask(Target::NOVA, Method::DELETE, &format!("{}/{volume}", attachments(server)), None, &[]).await?;
+    let response = session
+        .ask(Target::NOVA, Method::DELETE, &format!("{}/{volume}", attachments(server)), None, &[])
+        .await?;
     Removal::of(Target::NOVA, &response, Removal::Going, &[StatusCode::CONFLICT, StatusCode::BAD_REQUEST])
 }
 

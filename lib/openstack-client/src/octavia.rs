@@ -1,7 +1,8 @@
 //! Octavia (load balancer) calls: finds and deletes load balancers that clusters leave behind.
 //!
-//! Nothing is created here. Stacks create the masters' load balancers, and Kubernetes those of its services and ingresses. The latter belong
-//! to no stack, have the cluster's name in their description, and must be deleted before its network.
+//! Nothing is created here. Stacks create the masters' load balancers, and Kubernetes those of its services
+//! and ingresses. The latter belong to no stack, have the cluster's name in their description, and must be
+//! deleted before its network.
 
 use http::{Method, StatusCode};
 use input::percent::encoded;
@@ -41,7 +42,9 @@ pub struct Balancer {
 /// Fails if the request to Octavia fails.
 pub async fn of_cluster(session: &Session, cluster: &str) -> Result<Vec<Balancer>, Error> {
     let mut balancers = list(session, "").await?;
-    balancers.retain(|balancer| balancer.description.as_deref().is_some_and(|description| names_cluster(description, cluster)));
+    balancers.retain(|balancer| {
+        balancer.description.as_deref().is_some_and(|description| names_cluster(description, cluster))
+    });
     Ok(balancers)
 }
 
@@ -55,9 +58,13 @@ pub async fn described(session: &Session, description: &str) -> Result<Vec<Balan
     Ok(balancers)
 }
 
-/// Whether a description ends with this cluster's name. The ingress controller appends the version of the Ingress.
+/// Whether a description ends with this cluster's name. The ingress controller appends the version of the
+/// Ingress.
 fn names_cluster(description: &str, cluster: &str) -> bool {
-    description.rsplit_once(", version: ").map_or(description, |(rest, _)| rest).ends_with(&format!("from cluster {cluster}"))
+    description
+        .rsplit_once(", version: ")
+        .map_or(description, |(rest, _)| rest)
+        .ends_with(&format!("from cluster {cluster}"))
 }
 
 /// Returns a load balancer by ID; `None` if it does not exist.
@@ -75,16 +82,22 @@ pub async fn show(session: &Session, id: &str) -> Result<Option<Balancer>, Error
 /// Fails if the request to Octavia fails.
 pub async fn remove(session: &Session, id: &str) -> Result<Removal, Error> {
     let Some(id) = segment(id) else { return Ok(Removal::Gone) };
-    let response = session.ask(TARGET, Method::DELETE, &format!("/lbaas/loadbalancers/{id}?cascade=true"), None, &[]).await?;
+    let response = session
+        .ask(TARGET, Method::DELETE, &format!("/lbaas/loadbalancers/{id}?cascade=true"), None, &[])
+        .await?;
     Removal::of(TARGET, &response, Removal::Going, &[StatusCode::CONFLICT])
 }
 
-/// Starts deleting a load balancer created by a Kubernetes cluster's cloud provider. Its floating IPs go first, because they can be found
-/// only through its port.
+/// Starts deleting a load balancer created by a Kubernetes cluster's cloud provider. Its floating IPs go
+/// first, because they can be found only through its port.
 ///
 /// # Errors
 /// Fails if a request to Octavia or Neutron fails.
-pub async fn remove_of_cluster(session: &Session, cluster: &str, balancer: &Balancer) -> Result<Removal, Error> {
+pub async fn remove_of_cluster(
+    session: &Session,
+    cluster: &str,
+    balancer: &Balancer,
+) -> Result<Removal, Error> {
     if let Some(port) = &balancer.vip_port_id {
         neutron::remove_floating_ips(session, port, cluster).await?;
     }

@@ -1,7 +1,7 @@
 //! Pagination of lists.
 //!
-//! The server chooses the page size and signals more pages with a `next` link. That link is not followed, because it could point to another
-//! host; the next page is requested with the last row's ID as marker.
+//! The server chooses the page size and signals more pages with a `next` link. That link is not followed,
+//! because it could point to another host; the next page is requested with the last row's ID as marker.
 
 use http::{HeaderName, HeaderValue, Method};
 use input::percent::encoded;
@@ -16,8 +16,14 @@ use crate::{
 /// Most pages fetched for one list.
 const MAX_PAGES: usize = 50;
 
-/// Returns the rows under `key` from all pages. `path` must end in a query, which may be empty: `/flavors/detail?`.
-pub(crate) async fn all<T: DeserializeOwned>(session: &Session, target: Target, path: &str, key: &str) -> Result<Vec<T>, Error> {
+/// Returns the rows under `key` from all pages. `path` must end in a query, which may be empty:
+/// `/flavors/detail?`.
+pub(crate) async fn all<T: DeserializeOwned>(
+    session: &Session,
+    target: Target,
+    path: &str,
+    key: &str,
+) -> Result<Vec<T>, Error> {
     all_with_headers(session, target, path, key, &[]).await
 }
 
@@ -38,7 +44,10 @@ pub(crate) async fn all_with_headers<T: DeserializeOwned>(
         };
         let last = page.last().and_then(|row| row.get("id")).and_then(Value::as_str).map(encoded);
         for row in page {
-            rows.push(serde_json::from_value(row).map_err(|error| invalid_response(target.name, &error.to_string()))?);
+            rows.push(
+                serde_json::from_value(row)
+                    .map_err(|error| invalid_response(target.name, &error.to_string()))?,
+            );
         }
         match last.filter(|_| has_next_page(&body, key)) {
             Some(last) => marker = format!("&marker={last}"),
@@ -50,5 +59,6 @@ pub(crate) async fn all_with_headers<T: DeserializeOwned>(
 
 fn has_next_page(body: &Map<String, Value>, key: &str) -> bool {
     let links = body.get(&format!("{key}_links")).and_then(Value::as_array);
-    links.is_some_and(|links| links.iter().any(|link| link.get("rel").and_then(Value::as_str) == Some("next")))
+    links
+        .is_some_and(|links| links.iter().any(|link| link.get("rel").and_then(Value::as_str) == Some("next")))
 }

@@ -16,13 +16,23 @@ pub enum Removal {
 }
 
 impl Removal {
-    /// Interprets the response to a `DELETE`. Success maps to `begun`; `held` lists the statuses that mean "in use".
-    pub(crate) fn of(target: Target, response: &HttpResponse, begun: Self, held: &[StatusCode]) -> Result<Self, Error> {
+    /// Interprets the response to a `DELETE`. Success maps to `begun`; `held` lists the statuses that mean
+    /// "in use".
+    pub(crate) fn of(
+        target: Target,
+        response: &HttpResponse,
+        begun: Self,
+        held: &[StatusCode],
+    ) -> Result<Self, Error> {
         match response.status {
             status if status.is_success() => Ok(begun),
             StatusCode::NOT_FOUND => Ok(Self::Gone),
             status if held.contains(&status) => Ok(Self::Held(response.message())),
-            status => Err(Error::Refused { service: target.name.to_owned(), status: status.as_u16(), message: response.message() }),
+            status => Err(Error::Refused {
+                service: target.name.to_owned(),
+                status: status.as_u16(),
+                message: response.message(),
+            }),
         }
     }
 }

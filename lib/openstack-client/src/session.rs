@@ -30,7 +30,8 @@ pub struct Target {
     pub name: &'static str,
     /// Its types in catalogs, the preferred one first.
     pub kinds: &'static [&'static str],
-    /// The path prefix for endpoints that do not end in a version. Empty if the service's endpoints always do.
+    /// The path prefix for endpoints that do not end in a version. Empty if the service's endpoints always
+    /// do.
     pub version: &'static str,
 }
 
@@ -52,10 +53,13 @@ impl Target {
     /// Secrets.
     pub const BARBICAN: Self = Self { name: "Barbican", kinds: &["key-manager"], version: "/v1" };
 
-    /// Returns the version prefix that this endpoint needs: some clouds include it in the catalog, others do not.
+    /// Returns the version prefix that this endpoint needs: some clouds include it in the catalog, others do
+    /// not.
     fn version_prefix(self, endpoint: &str) -> &'static str {
         let last = endpoint.rsplit('/').next().unwrap_or_default();
-        let version = |number: &str| !number.is_empty() && number.chars().all(|char| char.is_ascii_digit() || char == '.');
+        let version = |number: &str| {
+            !number.is_empty() && number.chars().all(|char| char.is_ascii_digit() || char == '.')
+        };
         if last.strip_prefix('v').is_some_and(version) { "" } else { self.version }
     }
 }
@@ -109,9 +113,15 @@ impl Session {
         Self::of(auth_url, TokenSource::Own(credentials), None, transport)
     }
 
-    /// Creates a short-lived session that acts with a user's token, and so with exactly that user's permissions. `known` is the token's
-    /// recent validation result; without it, Keystone is first asked for the token's catalog.
-    pub fn guest(auth_url: &str, secret: Secret, known: Option<Arc<Token>>, transport: Arc<dyn Transport>) -> Self {
+    /// Creates a short-lived session that acts with a user's token, and so with exactly that user's
+    /// permissions. `known` is the token's recent validation result; without it, Keystone is first asked for
+    /// the token's catalog.
+    pub fn guest(
+        auth_url: &str,
+        secret: Secret,
+        known: Option<Arc<Token>>,
+        transport: Arc<dyn Transport>,
+    ) -> Self {
         let current = known.map(|token| CachedToken::new(Instant::now(), secret.clone(), token));
         Self::of(auth_url, TokenSource::Guest(secret), current, transport)
     }
@@ -128,7 +138,12 @@ impl Session {
         self
     }
 
-    fn of(auth_url: &str, source: TokenSource, current: Option<CachedToken>, transport: Arc<dyn Transport>) -> Self {
+    fn of(
+        auth_url: &str,
+        source: TokenSource,
+        current: Option<CachedToken>,
+        transport: Arc<dyn Transport>,
+    ) -> Self {
         let auth_url = with_version(auth_url);
         let interface = Interface::default();
         Self {
@@ -146,19 +161,22 @@ impl Session {
     /// Returns a session with other credentials for the same cloud, sharing the connection pool.
     #[must_use]
     pub fn with_credentials(&self, credentials: Credentials) -> Self {
-        Self::new(&self.auth_url, credentials, Arc::clone(&self.transport)).at(self.interface, self.region.clone())
+        Self::new(&self.auth_url, credentials, Arc::clone(&self.transport))
+            .at(self.interface, self.region.clone())
     }
 
     /// Returns a [guest](Self::guest) session for the same cloud, sharing the connection pool.
     #[must_use]
     pub fn with_guest_token(&self, secret: Secret, known: Arc<Token>) -> Self {
-        Self::guest(&self.auth_url, secret, Some(known), Arc::clone(&self.transport)).at(self.interface, self.region.clone())
+        Self::guest(&self.auth_url, secret, Some(known), Arc::clone(&self.transport))
+            .at(self.interface, self.region.clone())
     }
 
     /// Returns a session for another region, which starts with this one's token.
     pub async fn in_region(&self, region: &str) -> Self {
         let current = self.current.lock().await.clone();
-        Self::of(&self.auth_url, self.source.clone(), current, Arc::clone(&self.transport)).at(self.interface, Some(region.to_owned()))
+        Self::of(&self.auth_url, self.source.clone(), current, Arc::clone(&self.transport))
+            .at(self.interface, Some(region.to_owned()))
     }
 
     /// Selects the interface and region of endpoints.
@@ -192,7 +210,11 @@ impl Session {
     /// Fails if authentication fails.
     pub async fn public_auth_url(&self) -> Result<Option<String>, Error> {
         let granted = self.granted().await?;
-        Ok(granted.token.catalog.endpoint(Target::KEYSTONE.kinds, Interface::Public, self.region.as_deref()).map(with_version))
+        Ok(granted
+            .token
+            .catalog
+            .endpoint(Target::KEYSTONE.kinds, Interface::Public, self.region.as_deref())
+            .map(with_version))
     }
 
     /// Returns a valid token, fetching one if necessary.
@@ -225,7 +247,9 @@ impl Session {
         let (secret, token) = match &self.source {
             TokenSource::Own(credentials) => self.log_in(credentials).await?,
             TokenSource::Guest(secret) => (secret.clone(), self.validate_own(secret).await?),
-            TokenSource::Static(_) => return Err(Error::Settings("auth_type admin_token cannot log in to Keystone".to_owned())),
+            TokenSource::Static(_) => {
+                return Err(Error::Settings("auth_type admin_token cannot log in to Keystone".to_owned()));
+            }
         };
         Ok(CachedToken::new(asked, secret, Arc::new(token)))
     }
@@ -233,7 +257,8 @@ impl Session {
     /// `POST /v3/auth/tokens`: 201, the token in `X-Subject-Token`.
     async fn log_in(&self, credentials: &Credentials) -> Result<(Secret, Token), Error> {
         let body = Bytes::from(credentials.body().to_string());
-        let request = self.request(&Method::POST, &format!("{}/auth/tokens", self.auth_url), Some(body), &[])?;
+        let request =
+            self.request(&Method::POST, &format!("{}/auth/tokens", self.auth_url), Some(body), &[])?;
         let name = Target::KEYSTONE.name;
         let response = self.transport.send(name, request).await?;
         if matches!(response.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
@@ -241,30 +266,36 @@ impl Session {
         }
         let response = ensure_success(name, response)?;
         let secret = response.headers.get(&SUBJECT).and_then(|value| value.to_str().ok());
-        let secret = Secret::new(secret.ok_or_else(|| invalid_response(name, "the header X-Subject-Token is missing"))?);
+        let secret = Secret::new(
+            secret.ok_or_else(|| invalid_response(name, "the header X-Subject-Token is missing"))?,
+        );
         let Envelope { token } = read(name, &response)?;
         tracing::debug!(user = token.user.id, life_s = token.life().as_secs(), "obtained a Keystone token");
         Ok((secret, token))
     }
 
-    /// Validates a token with itself to get its catalog: `GET /v3/auth/tokens`. Keystone returns 403 for a trust token with impersonation.
+    /// Validates a token with itself to get its catalog: `GET /v3/auth/tokens`. Keystone returns 403 for a
+    /// trust token with impersonation.
     async fn validate_own(&self, secret: &Secret) -> Result<Token, Error> {
         let token = token_header(secret)?;
         let headers = [(TOKEN, token.clone()), (SUBJECT, token)];
-        let request = self.request(&Method::GET, &format!("{}/auth/tokens", self.auth_url), None, &headers)?;
+        let request =
+            self.request(&Method::GET, &format!("{}/auth/tokens", self.auth_url), None, &headers)?;
         let name = Target::KEYSTONE.name;
         let response = self.transport.send(name, request).await?;
-        if matches!(response.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND) {
+        if matches!(response.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND)
+        {
             return Err(Error::Credentials(response.message()));
         }
         read(name, &ensure_success(name, response)?).map(|Envelope { token }| token)
     }
 
-    /// Sends an authenticated request, and retries once with a new token after a 401. `path` starts with a slash and is appended to the
-    /// endpoint.
+    /// Sends an authenticated request, and retries once with a new token after a 401. `path` starts with a
+    /// slash and is appended to the endpoint.
     ///
     /// # Errors
-    /// Fails without a token, an endpoint or a response. Statuses other than 401 are returned; use [`call`](Self::call) to require success.
+    /// Fails without a token, an endpoint or a response. Statuses other than 401 are returned; use
+    /// [`call`](Self::call) to require success.
     pub async fn ask(
         &self,
         target: Target,
@@ -314,7 +345,11 @@ impl Session {
             }
             self.invalidate(&granted).await;
             if !again {
-                return Err(Error::Credentials(format!("{} answered 401: {}", target.name, response.message())));
+                return Err(Error::Credentials(format!(
+                    "{} answered 401: {}",
+                    target.name,
+                    response.message()
+                )));
             }
             again = false;
         }
@@ -324,7 +359,13 @@ impl Session {
     ///
     /// # Errors
     /// Also returns [`Error::Refused`] with the service's message.
-    pub async fn call(&self, target: Target, method: Method, path: &str, body: Option<&Value>) -> Result<HttpResponse, Error> {
+    pub async fn call(
+        &self,
+        target: Target,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<HttpResponse, Error> {
         ensure_success(target.name, self.ask(target, method, path, body, &[]).await?)
     }
 
@@ -332,7 +373,13 @@ impl Session {
     ///
     /// # Errors
     /// As [`call`](Self::call).
-    pub async fn upload(&self, target: Target, path: &str, length: u64, body: BodyStream) -> Result<(), Error> {
+    pub async fn upload(
+        &self,
+        target: Target,
+        path: &str,
+        length: u64,
+        body: BodyStream,
+    ) -> Result<(), Error> {
         let granted = self.granted().await?;
         let endpoint = self.endpoint(target, &granted)?;
         let headers = [
@@ -340,8 +387,14 @@ impl Session {
             (header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream")),
             (header::CONTENT_LENGTH, length.into()),
         ];
-        let request = self.request(&Method::PUT, &format!("{endpoint}{}{path}", target.version_prefix(endpoint)), None, &headers)?;
-        ensure_success(target.name, self.transport.upload(target.name, request.map(|_| body)).await?).map(drop)
+        let request = self.request(
+            &Method::PUT,
+            &format!("{endpoint}{}{path}", target.version_prefix(endpoint)),
+            None,
+            &headers,
+        )?;
+        ensure_success(target.name, self.transport.upload(target.name, request.map(|_| body)).await?)
+            .map(drop)
     }
 
     /// Sends a `GET` and parses the JSON response.
@@ -353,7 +406,12 @@ impl Session {
     }
 
     /// Sends a `GET` and parses the value under `key`; `None` on 404.
-    pub(crate) async fn find<T: DeserializeOwned>(&self, target: Target, path: &str, key: &str) -> Result<Option<T>, Error> {
+    pub(crate) async fn find<T: DeserializeOwned>(
+        &self,
+        target: Target,
+        path: &str,
+        key: &str,
+    ) -> Result<Option<T>, Error> {
         let response = self.ask(target, Method::GET, path, None, &[]).await?;
         if response.status == StatusCode::NOT_FOUND {
             return Ok(None);
@@ -362,7 +420,13 @@ impl Session {
     }
 
     /// Sends a `POST` and parses the value under `key`.
-    pub(crate) async fn make<T: DeserializeOwned>(&self, target: Target, path: &str, body: &Value, key: &str) -> Result<T, Error> {
+    pub(crate) async fn make<T: DeserializeOwned>(
+        &self,
+        target: Target,
+        path: &str,
+        body: &Value,
+        key: &str,
+    ) -> Result<T, Error> {
         read_at(target.name, &self.call(target, Method::POST, path, Some(body)).await?, key)
     }
 
@@ -379,10 +443,12 @@ impl Session {
             return Ok(endpoint);
         }
         let region = self.region.as_deref();
-        granted.token.catalog.endpoint(target.kinds, self.interface, region).ok_or_else(|| Error::NoEndpoint {
-            service: target.name.to_owned(),
-            region: region.map(|region| format!(" in region {region}")).unwrap_or_default(),
-            interface: self.interface.as_str(),
+        granted.token.catalog.endpoint(target.kinds, self.interface, region).ok_or_else(|| {
+            Error::NoEndpoint {
+                service: target.name.to_owned(),
+                region: region.map(|region| format!(" in region {region}")).unwrap_or_default(),
+                interface: self.interface.as_str(),
+            }
         })
     }
 
@@ -420,7 +486,11 @@ pub(crate) fn ensure_success(service: &str, response: HttpResponse) -> Result<Ht
     if response.status.is_success() {
         return Ok(response);
     }
-    Err(Error::Refused { service: service.to_owned(), status: response.status.as_u16(), message: response.message() })
+    Err(Error::Refused {
+        service: service.to_owned(),
+        status: response.status.as_u16(),
+        message: response.message(),
+    })
 }
 
 /// Parses a JSON body.
@@ -429,16 +499,21 @@ pub(crate) fn read<T: DeserializeOwned>(service: &str, response: &HttpResponse) 
 }
 
 /// Parses the value under `key` of a JSON body.
-pub(crate) fn read_at<T: DeserializeOwned>(service: &str, response: &HttpResponse, key: &str) -> Result<T, Error> {
+pub(crate) fn read_at<T: DeserializeOwned>(
+    service: &str,
+    response: &HttpResponse,
+    key: &str,
+) -> Result<T, Error> {
     let mut body: Map<String, Value> = read(service, response)?;
-    let value = body.remove(key).ok_or_else(|| invalid_response(service, &format!("the field {key} is missing")))?;
+    let value =
+        body.remove(key).ok_or_else(|| invalid_response(service, &format!("the field {key} is missing")))?;
     serde_json::from_value(value).map_err(|error| invalid_response(service, &error.to_string()))
 }
 
 /// Converts a token to a sensitive header value.
 fn token_header(secret: &Secret) -> Result<HeaderValue, Error> {
-    let mut value =
-        HeaderValue::try_from(secret.expose()).map_err(|_| invalid_response("Keystone", "the token is not a valid header value"))?;
+    let mut value = HeaderValue::try_from(secret.expose())
+        .map_err(|_| invalid_response("Keystone", "the token is not a valid header value"))?;
     value.set_sensitive(true);
     Ok(value)
 }

@@ -21,10 +21,14 @@ impl Subnets {
 
     /// Returns the IPv4 subnet with the name or ID `wanted`, or else the only one.
     pub fn only_ipv4(&self, wanted: Option<&str>) -> Result<&Value, String> {
-        let matches = |subnet: &&Value| wanted.is_none_or(|wanted| subnet["id"] == wanted || subnet["name"] == wanted);
+        let matches =
+            |subnet: &&Value| wanted.is_none_or(|wanted| subnet["id"] == wanted || subnet["name"] == wanted);
         match Vec::from_iter(self.ipv4().filter(matches))[..] {
             [subnet] => Ok(subnet),
-            ref all => Err(format!("{} IPv4 subnets of fixed_network match; set fixed_subnet to the ID of one", all.len())),
+            ref all => Err(format!(
+                "{} IPv4 subnets of fixed_network match; set fixed_subnet to the ID of one",
+                all.len()
+            )),
         }
     }
 
@@ -32,7 +36,9 @@ impl Subnets {
     pub fn only_ipv6(&self) -> Result<&Value, String> {
         match Vec::from_iter(self.0.iter().filter(|subnet| subnet["ip_version"] == 6))[..] {
             [subnet] => Ok(subnet),
-            ref all => Err(format!("dual_stack needs one IPv6 subnet in fixed_network, which has {}", all.len())),
+            ref all => {
+                Err(format!("dual_stack needs one IPv6 subnet in fixed_network, which has {}", all.len()))
+            }
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Bounds the requests to each service, and honours `Retry-After`.
 //!
-//! A request that cannot start in time fails as [`Error::Unreachable`], because it was certainly not received. Only a request that got a
-//! 429 is sent again: a 503 may come from a proxy whose backend has acted.
+//! A request that cannot start in time fails as [`Error::Unreachable`], because it was certainly not
+//! received. Only a request that got a 429 is sent again: a 503 may come from a proxy whose backend has
+//! acted.
 
 use std::{
     collections::BTreeMap,
@@ -77,7 +78,8 @@ impl Service {
                 return None;
             }
             if start <= now {
-                // Timers are late by up to a tick; that must not add up, and an idle time must not become a burst.
+                // Timers are late by up to a tick; that must not add up, and an idle time must not become a
+                // burst.
                 *next_start = (start + interval).max(now + interval / 2);
                 return Some(permit);
             }
@@ -98,7 +100,13 @@ impl Throttle {
             let now = Instant::now();
             Arc::new(Service { in_flight, next_start: AsyncMutex::new(now), paused_until: Mutex::new(now) })
         };
-        Arc::clone(self.services.lock().unwrap_or_else(PoisonError::into_inner).entry(name.to_owned()).or_insert_with(new))
+        Arc::clone(
+            self.services
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .entry(name.to_owned())
+                .or_insert_with(new),
+        )
     }
 }
 
@@ -114,19 +122,29 @@ impl Transport for Throttle {
             let delay = retry_after(&response.headers);
             if response.status != StatusCode::TOO_MANY_REQUESTS {
                 // Cinder uses 413 for its rate limit, and also for quotas, with a delay of 0.
-                let asks_for_pause = matches!(response.status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::PAYLOAD_TOO_LARGE);
-                delay.filter(|delay| asks_for_pause && !delay.is_zero()).inspect(|delay| service.pause(*delay));
+                let asks_for_pause = matches!(
+                    response.status,
+                    StatusCode::SERVICE_UNAVAILABLE | StatusCode::PAYLOAD_TOO_LARGE
+                );
+                delay
+                    .filter(|delay| asks_for_pause && !delay.is_zero())
+                    .inspect(|delay| service.pause(*delay));
                 return Ok(response);
             }
             service.pause(delay.unwrap_or_default());
             rejection = Some(response);
         }
-        let reason = if service.paused_until() > Instant::now() { "it has asked for a pause" } else { "too many requests are waiting" };
+        let reason = if service.paused_until() > Instant::now() {
+            "it has asked for a pause"
+        } else {
+            "too many requests are waiting"
+        };
         rejection.ok_or_else(|| Error::Unreachable { service: name.to_owned(), reason: reason.to_owned() })
     }
 }
 
-/// Reads `Retry-After` as seconds, or as a date relative to the response's own, so that the local clock does not matter.
+/// Reads `Retry-After` as seconds, or as a date relative to the response's own, so that the local clock does
+/// not matter.
 fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let text = |name| headers.get(name)?.to_str().ok().map(str::trim);
     let date = |name| httpdate::parse_http_date(text(name)?).ok();
@@ -157,18 +175,26 @@ mod tests {
             self.arrivals_ms.lock().unwrap().push(self.began.elapsed().as_millis());
             let (status, headers) = self.replies.lock().unwrap().next().unwrap_or((200, &[]));
             tokio::time::sleep(Duration::from_millis(self.latency_ms)).await;
-            let headers = headers.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
+            let headers =
+                headers.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
             Ok(HttpResponse { status: status.try_into().unwrap(), headers, body: Bytes::new() })
         }
     }
 
-    /// Sends a request to each service at once. Returns their statuses, with 0 for an unsent one, and the arrival times.
+    /// Sends a request to each service at once. Returns their statuses, with 0 for an unsent one, and the
+    /// arrival times.
     async fn run(replies: &[Reply], latency_ms: u64, services: &[&str]) -> (Vec<u16>, Vec<u128>) {
         let replies = Mutex::new(Vec::from(replies).into_iter());
-        let script = Arc::new(Script { replies, latency_ms, began: Instant::now(), arrivals_ms: Mutex::default() });
-        let rate = Rate { per_second: 10.try_into().unwrap(), concurrent: 2.try_into().unwrap(), max_wait: Duration::from_secs(10) };
+        let script =
+            Arc::new(Script { replies, latency_ms, began: Instant::now(), arrivals_ms: Mutex::default() });
+        let rate = Rate {
+            per_second: 10.try_into().unwrap(),
+            concurrent: 2.try_into().unwrap(),
+            max_wait: Duration::from_secs(10),
+        };
         let throttle = Throttle::new(script.clone(), rate);
-        let results = join_all(services.iter().map(|service| throttle.send(service, Request::default()))).await;
+        let results =
+            join_all(services.iter().map(|service| throttle.send(service, Request::default()))).await;
         let status = |result: Result<HttpResponse, Error>| match result {
             Err(Error::Unreachable { .. }) => 0,
             result => result.unwrap().status.as_u16(),
@@ -179,25 +205,44 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn each_service_has_its_own_rate_and_concurrency() {
         assert_eq!(run(&[], 0, &["Nova", "Nova", "Neutron", "Nova"]).await.1, [0, 0, 100, 200]);
-        assert_eq!(run(&[], 6000, &["Nova"; 5]).await, (vec![200, 200, 200, 200, 0], vec![0, 100, 6000, 6100]));
+        assert_eq!(
+            run(&[], 6000, &["Nova"; 5]).await,
+            (vec![200, 200, 200, 200, 0], vec![0, 100, 6000, 6100])
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_429_pauses_the_whole_service_and_is_sent_again() {
-        assert_eq!(run(&[(429, &[("retry-after", "3")])], 0, &["Nova"; 2]).await, (vec![200, 200], vec![0, 3000, 3100]));
-        let date = &[("date", "Wed, 21 Oct 2015 07:28:00 GMT"), ("retry-after", "Wed, 21 Oct 2015 07:28:05 GMT")];
+        assert_eq!(
+            run(&[(429, &[("retry-after", "3")])], 0, &["Nova"; 2]).await,
+            (vec![200, 200], vec![0, 3000, 3100])
+        );
+        let date =
+            &[("date", "Wed, 21 Oct 2015 07:28:00 GMT"), ("retry-after", "Wed, 21 Oct 2015 07:28:05 GMT")];
         assert_eq!(run(&[(429, date)], 0, &["Nova"]).await.1, [0, 5000]);
-        assert_eq!(run(&[(429, &[]), (429, &[("retry-after", "soon")])], 0, &["Nova"]).await.1, [0, 1000, 2000]);
+        assert_eq!(
+            run(&[(429, &[]), (429, &[("retry-after", "soon")])], 0, &["Nova"]).await.1,
+            [0, 1000, 2000]
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_long_pause_fails_requests_without_sending_them() {
-        assert_eq!(run(&[(429, &[("retry-after", "18446744073709551615")])], 0, &["Nova"; 2]).await, (vec![429, 0], vec![0]));
+        assert_eq!(
+            run(&[(429, &[("retry-after", "18446744073709551615")])], 0, &["Nova"; 2]).await,
+            (vec![429, 0], vec![0])
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_503_pauses_the_service_but_is_not_sent_again() {
-        assert_eq!(run(&[(503, &[("retry-after", "2")])], 0, &["Nova"; 2]).await, (vec![503, 200], vec![0, 2000]));
-        assert_eq!(run(&[(413, &[("retry-after", "0")])], 0, &["Cinder"; 2]).await, (vec![413, 200], vec![0, 100]));
+        assert_eq!(
+            run(&[(503, &[("retry-after", "2")])], 0, &["Nova"; 2]).await,
+            (vec![503, 200], vec![0, 2000])
+        );
+        assert_eq!(
+            run(&[(413, &[("retry-after", "0")])], 0, &["Cinder"; 2]).await,
+            (vec![413, 200], vec![0, 100])
+        );
     }
 }

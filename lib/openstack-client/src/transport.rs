@@ -1,7 +1,7 @@
 //! The HTTP transport.
 //!
-//! [`HttpTransport`] is the real one; tests and simulations supply their own. All layers above use `http` types with complete
-//! bodies, except for the few responses that last.
+//! [`HttpTransport`] is the real one; tests and simulations supply their own. All layers above use `http`
+//! types with complete bodies, except for the few responses that last.
 
 use std::{fmt::Debug, time::Duration};
 
@@ -34,9 +34,10 @@ pub struct HttpResponse {
 }
 
 impl HttpResponse {
-    /// Extracts the error message. The format depends on the service: `{error: {message}}` (Keystone, Heat), `{KindOfError: {message}}`
-    /// (Neutron, Cinder, Nova), `{faultstring}` (Octavia), `{errors: [{detail}]}` (Magnum), `{description}` (Barbican), `{message}`
-    /// (middleware) or plain text (Glance). Falls back to the status.
+    /// Extracts the error message. The format depends on the service: `{error: {message}}` (Keystone, Heat),
+    /// `{KindOfError: {message}}` (Neutron, Cinder, Nova), `{faultstring}` (Octavia), `{errors: [{detail}]}`
+    /// (Magnum), `{description}` (Barbican), `{message}` (middleware) or plain text (Glance). Falls back to
+    /// the status.
     pub fn message(&self) -> String {
         let message = serde_json::from_slice::<Value>(&self.body).ok().and_then(|body| {
             let body = body.as_object()?;
@@ -63,11 +64,16 @@ pub trait Transport: Debug + Send + Sync + 'static {
     /// Fails only if there is no response; error statuses are returned as responses.
     async fn send(&self, service: &str, request: Request<Bytes>) -> Result<HttpResponse, Error>;
 
-    /// Like [`Self::send`], but may return a successful response before its body, which then has no limits. The caller sets a timeout.
+    /// Like [`Self::send`], but may return a successful response before its body, which then has no limits.
+    /// The caller sets a timeout.
     ///
     /// # Errors
     /// Fails only if there is no response.
-    async fn open(&self, service: &str, request: Request<Bytes>) -> Result<(HttpResponse, BodyStream), Error> {
+    async fn open(
+        &self,
+        service: &str,
+        request: Request<Bytes>,
+    ) -> Result<(HttpResponse, BodyStream), Error> {
         Ok((self.send(service, request).await?, stream::empty().boxed()))
     }
 
@@ -104,11 +110,13 @@ pub(crate) struct TlsOptions<'a> {
     pub(crate) authorities: Option<&'a [u8]>,
     /// A client certificate and its key, as PEM.
     pub(crate) identity: Option<&'a [u8]>,
-    /// Accept any server certificate. Only a user's own `clouds.yaml` or variables can ask for this, never a member's configuration.
+    /// Accept any server certificate. Only a user's own `clouds.yaml` or variables can ask for this, never a
+    /// member's configuration.
     pub(crate) insecure: bool,
 }
 
-/// The real transport, with a connection pool. It trusts the system's CAs and any additional ones, and ignores proxy variables.
+/// The real transport, with a connection pool. It trusts the system's CAs and any additional ones, and
+/// ignores proxy variables.
 #[derive(Debug)]
 pub struct HttpTransport {
     client: reqwest::Client,
@@ -133,13 +141,19 @@ impl HttpTransport {
             .pool_idle_timeout(Duration::from_secs(30))
             .user_agent(concat!("jeroboam/", env!("CARGO_PKG_VERSION")));
         if let Some(pem) = tls.identity {
-            let unusable = |error| Error::Settings(format!("the client certificate cannot be used: {}", error_chain(&error)));
+            let unusable = |error| {
+                Error::Settings(format!("the client certificate cannot be used: {}", error_chain(&error)))
+            };
             builder = builder.identity(reqwest::Identity::from_pem(pem).map_err(unusable)?);
         }
         if let Some(pem) = tls.authorities {
             let found = reqwest::Certificate::from_pem_bundle(pem);
-            let found =
-                found.map_err(|error| Error::Settings(format!("failed to parse the cloud's CA certificates: {}", error_chain(&error))))?;
+            let found = found.map_err(|error| {
+                Error::Settings(format!(
+                    "failed to parse the cloud's CA certificates: {}",
+                    error_chain(&error)
+                ))
+            })?;
             builder = builder.tls_certs_merge(found);
         }
         let client = builder.build().map_err(|error| Error::Settings(error_chain(&error)))?;
@@ -153,7 +167,11 @@ impl HttpTransport {
         if error.is_connect() {
             return Error::Unreachable { service, reason };
         }
-        if error.is_timeout() { Error::TimedOut { service, limit: self.limits.whole } } else { Error::Lost { service, reason } }
+        if error.is_timeout() {
+            Error::TimedOut { service, limit: self.limits.whole }
+        } else {
+            Error::Lost { service, reason }
+        }
     }
 
     async fn execute(
@@ -162,7 +180,8 @@ impl HttpTransport {
         request: Request<impl Into<reqwest::Body>>,
         timeout: Option<Duration>,
     ) -> Result<reqwest::Response, Error> {
-        let mut request = reqwest::Request::try_from(request).map_err(|error| Error::Settings(error_chain(&error.without_url())))?;
+        let mut request = reqwest::Request::try_from(request)
+            .map_err(|error| Error::Settings(error_chain(&error.without_url())))?;
         *request.timeout_mut() = timeout;
         self.client.execute(request).await.map_err(|error| self.classify(service, error))
     }
@@ -189,14 +208,25 @@ impl Transport for HttpTransport {
         self.read(service, self.execute(service, request, Some(self.limits.whole)).await?).await
     }
 
-    async fn open(&self, service: &str, request: Request<Bytes>) -> Result<(HttpResponse, BodyStream), Error> {
+    async fn open(
+        &self,
+        service: &str,
+        request: Request<Bytes>,
+    ) -> Result<(HttpResponse, BodyStream), Error> {
         let response = self.execute(service, request, None).await?;
         if !response.status().is_success() {
             return Ok((self.read(service, response).await?, stream::empty().boxed()));
         }
-        let head = HttpResponse { status: response.status(), headers: response.headers().clone(), body: Bytes::new() };
+        let head = HttpResponse {
+            status: response.status(),
+            headers: response.headers().clone(),
+            body: Bytes::new(),
+        };
         let service = service.to_owned();
-        let lost = move |error: reqwest::Error| Error::Lost { service: service.clone(), reason: error_chain(&error.without_url()) };
+        let lost = move |error: reqwest::Error| Error::Lost {
+            service: service.clone(),
+            reason: error_chain(&error.without_url()),
+        };
         Ok((head, response.bytes_stream().map(move |part| part.map_err(&lost)).boxed()))
     }
 
@@ -205,7 +235,8 @@ impl Transport for HttpTransport {
     }
 }
 
-/// Formats an error and its sources, truncated to a fixed length. Public because other HTTP clients need the same.
+/// Formats an error and its sources, truncated to a fixed length. Public because other HTTP clients need the
+/// same.
 pub fn error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
@@ -234,10 +265,26 @@ mod tests {
     #[test]
     fn error_format_of_each_service_is_parsed() {
         assert_eq!(message(r#"{"error": {"code": 401, "message": "no", "title": "Unauthorized"}}"#), "no");
-        assert_eq!(message(r#"{"NeutronError": {"type": "NetworkInUse", "message": "in use", "detail": ""}}"#), "in use");
-        assert_eq!(message(r#"{"code": 409, "title": "Conflict", "error": {"type": "StackExists", "message": "exists"}}"#), "exists");
-        assert_eq!(message(r#"{"faultcode": "Client", "faultstring": "immutable", "debuginfo": null}"#), "immutable");
-        assert_eq!(message(r#"{"code": "503 Service Unavailable", "message": "later", "title": "Service Unavailable"}"#), "later");
+        assert_eq!(
+            message(r#"{"NeutronError": {"type": "NetworkInUse", "message": "in use", "detail": ""}}"#),
+            "in use"
+        );
+        assert_eq!(
+            message(
+                r#"{"code": 409, "title": "Conflict", "error": {"type": "StackExists", "message": "exists"}}"#
+            ),
+            "exists"
+        );
+        assert_eq!(
+            message(r#"{"faultcode": "Client", "faultstring": "immutable", "debuginfo": null}"#),
+            "immutable"
+        );
+        assert_eq!(
+            message(
+                r#"{"code": "503 Service Unavailable", "message": "later", "title": "Service Unavailable"}"#
+            ),
+            "later"
+        );
         assert_eq!(message(r#"{"errors": [{"status": 403, "detail": "not allowed"}]}"#), "not allowed");
         assert_eq!(message(" 404 Not Found\n"), "404 Not Found");
         assert_eq!(message(""), "409 Conflict");
@@ -246,8 +293,11 @@ mod tests {
     /// Sends one request to a server that replies with `response` and closes; with `None` it never replies.
     async fn sent(response: Option<&str>) -> Error {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let request = Request::get(format!("http://{}/", listener.local_addr().unwrap())).body(Bytes::new()).unwrap();
-        let wire = HttpTransport::new(Limits { whole: Duration::from_millis(500), ..Limits::default() }, None).unwrap();
+        let request =
+            Request::get(format!("http://{}/", listener.local_addr().unwrap())).body(Bytes::new()).unwrap();
+        let wire =
+            HttpTransport::new(Limits { whole: Duration::from_millis(500), ..Limits::default() }, None)
+                .unwrap();
         let serve = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             let mut head = [0; 4];
@@ -270,7 +320,10 @@ mod tests {
     async fn lost_response_differs_from_unsent_request() {
         let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
         let wire = HttpTransport::new(Limits::default(), None).unwrap();
-        let nobody = wire.send("Heat", Request::get(format!("http://{closed}/")).body(Bytes::new()).unwrap()).await.unwrap_err();
+        let nobody = wire
+            .send("Heat", Request::get(format!("http://{closed}/")).body(Bytes::new()).unwrap())
+            .await
+            .unwrap_err();
         assert!(matches!(nobody, Error::Unreachable { .. }), "{nobody}");
         for cut in ["", "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhalf"] {
             let lost = sent(Some(cut)).await;

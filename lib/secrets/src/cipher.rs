@@ -1,4 +1,5 @@
-//! AES-256-GCM encryption. A ciphertext consists of a version byte, the nonce, the encrypted bytes and the tag.
+//! AES-256-GCM encryption. A ciphertext consists of a version byte, the nonce, the encrypted bytes and the
+//! tag.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
@@ -27,7 +28,11 @@ impl Cipher {
         // Encrypted in place. Reserve the full size, so that no reallocation leaves a plaintext copy behind.
         let mut body = Vec::with_capacity(secret.bytes().len() + TAG_LEN);
         body.extend_from_slice(secret.bytes());
-        let encrypted = self.0.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(associated_data), &mut body);
+        let encrypted = self.0.seal_in_place_append_tag(
+            Nonce::assume_unique_for_key(nonce),
+            Aad::from(associated_data),
+            &mut body,
+        );
         if encrypted.is_err() {
             drop(Secret::new(body));
             return Err(Error::Library);
@@ -44,7 +49,8 @@ impl Cipher {
         let rest = encrypted.strip_prefix(&[LAYOUT]).ok_or(Error::Damaged)?;
         let (nonce, body) = rest.split_first_chunk::<NONCE_LEN>().ok_or(Error::Damaged)?;
         let mut body = body.to_vec();
-        let opened = self.0.open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::from(associated_data), &mut body);
+        let opened =
+            self.0.open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::from(associated_data), &mut body);
         let length = opened.map_err(|_| Error::Damaged)?.len();
         body.truncate(length);
         Ok(Secret::new(body))

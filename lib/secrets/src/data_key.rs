@@ -13,7 +13,8 @@ pub struct DataKey {
 }
 
 impl DataKey {
-    /// Derives a key from a secret that never changes, for data that a rotation cannot encrypt again. Each `purpose` gives another.
+    /// Derives a key from a secret that never changes, for data that a rotation cannot encrypt again. Each
+    /// `purpose` gives another.
     ///
     /// # Errors
     /// Fails if the cryptographic library does.

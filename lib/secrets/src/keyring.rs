@@ -1,7 +1,8 @@
-//! The members' key-encryption keys. All members have the same set: one key wraps new data keys, and any unwraps those it wrapped.
+//! The members' key-encryption keys. All members have the same set: one key wraps new data keys, and any
+//! unwraps those it wrapped.
 //!
-//! A key file has one key per line, `jeroboam-key-1:` and 32 bytes in Base64; empty lines and `#` comments are ignored. A key's *name* is
-//! derived from its hash, so members can compare keys without revealing them.
+//! A key file has one key per line, `jeroboam-key-1:` and 32 bytes in Base64; empty lines and `#` comments
+//! are ignored. A key's *name* is derived from its hash, so members can compare keys without revealing them.
 
 use std::{
     fmt,
@@ -24,7 +25,8 @@ const PREFIX: &str = "jeroboam-key-1:";
 /// Number of digest bytes in a key's name.
 const NAME_LEN: usize = 8;
 
-/// A non-empty set of key-encryption keys. Clones share the set and see replacements. `Debug` shows only names.
+/// A non-empty set of key-encryption keys. Clones share the set and see replacements. `Debug` shows only
+/// names.
 #[derive(Clone)]
 pub struct Keyring {
     keys: Arc<RwLock<Arc<[Key]>>>,
@@ -110,7 +112,8 @@ impl Keyring {
         self.keys().iter().map(|key| key.name.clone()).collect()
     }
 
-    /// Generates a data key for `owner` and wraps it with the key named `by`; an empty name selects the first key.
+    /// Generates a data key for `owner` and wraps it with the key named `by`; an empty name selects the first
+    /// key.
     ///
     /// # Errors
     /// Fails if there is no such key, or the cryptographic library fails.
@@ -134,8 +137,15 @@ impl Keyring {
     ///
     /// # Errors
     /// As [`data_key`](Self::data_key).
-    pub fn cluster_key(&self, cluster: ClusterId, stored: &cluster_secrets::DataKey) -> Result<DataKey, Error> {
-        self.data_key(*cluster.bytes(), &Wrapped { by: stored.wrapped_by.clone(), bytes: stored.key.bytes.clone() })
+    pub fn cluster_key(
+        &self,
+        cluster: ClusterId,
+        stored: &cluster_secrets::DataKey,
+    ) -> Result<DataKey, Error> {
+        self.data_key(
+            *cluster.bytes(),
+            &Wrapped { by: stored.wrapped_by.clone(), bytes: stored.key.bytes.clone() },
+        )
     }
 
     /// Rewraps a data key with the key named `by`.
@@ -193,7 +203,10 @@ mod tests {
         assert_ne!(encrypted, key.encrypt("f", &secret()).unwrap(), "a nonce was used twice");
         let again = keyring.data_key(OWNER, &wrapped).unwrap();
         assert_eq!(again.decrypt("f", &encrypted).unwrap(), secret());
-        assert_eq!(again.decrypt("f", &again.encrypt("f", &Secret::new(Vec::new())).unwrap()).unwrap().bytes(), b"");
+        assert_eq!(
+            again.decrypt("f", &again.encrypt("f", &Secret::new(Vec::new())).unwrap()).unwrap().bytes(),
+            b""
+        );
         assert!(!encrypted.windows(4).any(|part| part == b"answ"));
     }
 
@@ -203,7 +216,11 @@ mod tests {
         let (key, wrapped) = keyring.new_data_key("", OWNER).unwrap();
         let encrypted = key.encrypt("f", &secret()).unwrap();
         assert_eq!(key.decrypt("g", &encrypted).unwrap_err(), Error::Damaged);
-        assert_eq!(keyring.data_key([8; 16], &wrapped).unwrap_err(), Error::Damaged, "a data key is one owner's");
+        assert_eq!(
+            keyring.data_key([8; 16], &wrapped).unwrap_err(),
+            Error::Damaged,
+            "a data key is one owner's"
+        );
         let (other, _) = keyring.new_data_key("", OWNER).unwrap();
         assert_eq!(other.decrypt("f", &encrypted).unwrap_err(), Error::Damaged);
         let stranger = DataKey { owner: [8; 16], ..keyring.data_key(OWNER, &wrapped).unwrap() };
@@ -245,15 +262,25 @@ mod tests {
         let (key, wrapped) = keyring.new_data_key("", OWNER).unwrap();
         let encrypted = key.encrypt("f", &secret()).unwrap();
         let clone = keyring.clone();
-        let both = Keyring::read(&format!("# since spring\n{}\n{}", new.text().unwrap(), old.text().unwrap())).unwrap();
+        let both =
+            Keyring::read(&format!("# since spring\n{}\n{}", new.text().unwrap(), old.text().unwrap()))
+                .unwrap();
         keyring.replace(&both);
         assert_eq!(clone.names(), [both.name(), wrapped.by.clone()], "clones share their keys");
         assert_eq!(clone.data_key(OWNER, &wrapped).unwrap().decrypt("f", &encrypted).unwrap(), secret());
         assert_eq!(clone.new_data_key("", OWNER).unwrap().1.by, both.name());
-        assert_eq!(clone.new_data_key(&wrapped.by, OWNER).unwrap().1.by, wrapped.by, "the one that is asked for");
+        assert_eq!(
+            clone.new_data_key(&wrapped.by, OWNER).unwrap().1.by,
+            wrapped.by,
+            "the one that is asked for"
+        );
         let anew = clone.rewrap(&both.name(), OWNER, &wrapped).unwrap();
         let alone = Keyring::read(new.text().unwrap()).unwrap();
-        assert_eq!(alone.data_key(OWNER, &anew).unwrap().decrypt("f", &encrypted).unwrap(), secret(), "the old key is not needed any more");
+        assert_eq!(
+            alone.data_key(OWNER, &anew).unwrap().decrypt("f", &encrypted).unwrap(),
+            secret(),
+            "the old key is not needed any more"
+        );
         let error = alone.data_key(OWNER, &wrapped).unwrap_err();
         assert_eq!(error, Error::OtherKey { encrypted: wrapped.by, present: both.name() });
     }
@@ -264,10 +291,22 @@ mod tests {
         let good = good.text().unwrap().trim();
         let short = good.get(..good.len() - 4).unwrap();
         let besides = format!("{good}\nnonsense");
-        for bad in ["", "# none", &besides, "jeroboam-key-1:", "jeroboam-key-2:AAAA", "nonsense", short, &good.replace(':', ": ")] {
+        for bad in [
+            "",
+            "# none",
+            &besides,
+            "jeroboam-key-1:",
+            "jeroboam-key-2:AAAA",
+            "nonsense",
+            short,
+            &good.replace(':', ": "),
+        ] {
             assert_eq!(Keyring::read(bad).unwrap_err(), Error::Key, "{bad}");
         }
-        assert_eq!(Keyring::read(good).unwrap().name(), Keyring::read(&format!("\u{feff}# new\r {good}\r\n\n")).unwrap().name());
+        assert_eq!(
+            Keyring::read(good).unwrap().name(),
+            Keyring::read(&format!("\u{feff}# new\r {good}\r\n\n")).unwrap().name()
+        );
     }
 
     #[test]

@@ -20,7 +20,8 @@ impl Secret {
         Self(Zeroizing::new(bytes))
     }
 
-    /// Generates a random password. A fixed prefix adds both letter cases, a digit and a symbol, which some services require.
+    /// Generates a random password. A fixed prefix adds both letter cases, a digit and a symbol, which some
+    /// services require.
     ///
     /// # Errors
     /// Fails if the system's RNG does.

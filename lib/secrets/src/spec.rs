@@ -1,4 +1,5 @@
-//! Encrypts and decrypts the confidential parts of containers and workloads; see [`model::cluster_secrets::envelope`].
+//! Encrypts and decrypts the confidential parts of containers and workloads; see
+//! [`model::cluster_secrets::envelope`].
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use model::{
@@ -43,7 +44,8 @@ pub fn data_key(
     if let Some(stored) = cluster_secrets::query::of(view, cluster)? {
         return Ok((keyring.cluster_key(cluster, &stored.data_key)?, stored.data_key));
     }
-    let (key, wrapped) = keyring.new_data_key(&cluster_secrets::query::wrapped_by(view)?, *cluster.bytes())?;
+    let (key, wrapped) =
+        keyring.new_data_key(&cluster_secrets::query::wrapped_by(view)?, *cluster.bytes())?;
     Ok((key, cluster_secrets::DataKey { wrapped_by: wrapped.by, key: Encrypted { bytes: wrapped.bytes } }))
 }
 
@@ -56,20 +58,31 @@ pub fn encrypt(data_key: &DataKey, object: &[u8], spec: &mut impl Confidential) 
     let field = format!("spec.{}", URL_SAFE_NO_PAD.encode(random::<12>()?));
     let mut plaintext = Plaintext::default();
     spec.swap(&mut plaintext);
-    let contents = Encrypted { bytes: Cipher::new(key.bytes())?.encrypt(object, &Secret::new(plaintext.encode_to_vec()))? };
-    *spec.envelope() = Some(Envelope { key: Encrypted { bytes: data_key.encrypt(&field, &key)? }, field, contents });
+    let contents = Encrypted {
+        bytes: Cipher::new(key.bytes())?.encrypt(object, &Secret::new(plaintext.encode_to_vec()))?,
+    };
+    *spec.envelope() =
+        Some(Envelope { key: Encrypted { bytes: data_key.encrypt(&field, &key)? }, field, contents });
     Ok(())
 }
 
-/// Returns a record with plain text in place of its envelope. It must come from `view`, because a new data key changes envelopes.
+/// Returns a record with plain text in place of its envelope. It must come from `view`, because a new data
+/// key changes envelopes.
 ///
 /// # Errors
 /// Fails if it has an envelope, and this member lacks the key or the envelope is corrupt.
-pub fn decrypt<H: Holder>(view: &(impl View + ?Sized), keyring: Option<&Keyring>, mut holder: H) -> Result<H, Error> {
+pub fn decrypt<H: Holder>(
+    view: &(impl View + ?Sized),
+    keyring: Option<&Keyring>,
+    mut holder: H,
+) -> Result<H, Error> {
     let Some(envelope) = holder.spec().envelope().take() else { return Ok(holder) };
     let (cluster, ..) = holder.place();
     let stored = cluster_secrets::query::of(view, cluster)?.ok_or(crate::Error::Damaged)?;
-    let key = keyring.ok_or(Error::NoKey)?.cluster_key(cluster, &stored.data_key)?.decrypt(&envelope.field, &envelope.key.bytes)?;
+    let key = keyring
+        .ok_or(Error::NoKey)?
+        .cluster_key(cluster, &stored.data_key)?
+        .decrypt(&envelope.field, &envelope.key.bytes)?;
     let contents = Cipher::new(key.bytes())?.decrypt(&holder.key(), &envelope.contents.bytes)?;
     holder.spec().swap(&mut Plaintext::decode(contents.bytes()).map_err(|_| crate::Error::Damaged)?);
     Ok(holder)
@@ -92,13 +105,18 @@ mod tests {
         let mut tables = MemoryTables::default();
         let mut plain = Container::default();
         plain.spec.environment.insert("NAME".to_owned(), "first secret".to_owned());
-        plain.spec.registry = Some(RegistryLogin { username: "user".to_owned(), password: "second secret".to_owned() });
+        plain.spec.registry =
+            Some(RegistryLogin { username: "user".to_owned(), password: "second secret".to_owned() });
         let (key, stored_key) = data_key(&tables, Some(&keyring), plain.cluster).unwrap();
-        record::put(&mut tables, &ClusterSecrets { data_key: stored_key, ..ClusterSecrets::default() }).unwrap();
+        record::put(&mut tables, &ClusterSecrets { data_key: stored_key, ..ClusterSecrets::default() })
+            .unwrap();
 
         let mut stored = plain.clone();
         encrypt(&key, plain.id.bytes(), &mut stored.spec).unwrap();
-        assert!(!String::from_utf8_lossy(&stored.encode_to_vec()).contains("secret") && !stored.spec.has_plaintext());
+        assert!(
+            !String::from_utf8_lossy(&stored.encode_to_vec()).contains("secret")
+                && !stored.spec.has_plaintext()
+        );
         assert_eq!(decrypt(&tables, Some(&keyring), stored.clone()).unwrap(), plain);
         assert_eq!(decrypt(&tables, None, plain.clone()).unwrap(), plain);
         assert!(matches!(decrypt(&tables, None, stored.clone()), Err(Error::NoKey)));

@@ -21,21 +21,27 @@ pub(crate) struct SpanContext {
 }
 
 impl SpanContext {
-    /// Returns the root span of a request's own trace. A UUID's variant bits keep both IDs from being zero, which would be invalid.
+    /// Returns the root span of a request's own trace. A UUID's variant bits keep both IDs from being zero,
+    /// which would be invalid.
     pub(crate) const fn of_request(id: Uuid) -> Self {
         Self { trace: id.as_u128(), span: id.as_u64_pair().1 }
     }
 
-    /// Returns the caller's span and whether it is sampled. As the standard requires, an invalid or repeated header starts a new trace.
+    /// Returns the caller's span and whether it is sampled. As the standard requires, an invalid or repeated
+    /// header starts a new trace.
     pub(crate) fn of_caller(headers: &HeaderMap) -> Option<(Self, bool)> {
         let mut values = headers.get_all(TRACEPARENT).iter();
         let (Some(value), None) = (values.next(), values.next()) else { return None };
         // The propagator would pad IDs that are too short.
         let value = value.to_str().ok().filter(|value| value.len() >= TRACEPARENT_LENGTH)?;
         let carrier = HashMap::from([(TRACEPARENT.to_string(), value.to_owned())]);
-        let context = TraceContextPropagator::new().extract_with_context(&opentelemetry::Context::new(), &carrier);
+        let context =
+            TraceContextPropagator::new().extract_with_context(&opentelemetry::Context::new(), &carrier);
         let caller = context.span().span_context().clone();
-        let ids = Self { trace: u128::from_be_bytes(caller.trace_id().to_bytes()), span: u64::from_be_bytes(caller.span_id().to_bytes()) };
+        let ids = Self {
+            trace: u128::from_be_bytes(caller.trace_id().to_bytes()),
+            span: u64::from_be_bytes(caller.span_id().to_bytes()),
+        };
         caller.is_valid().then_some((ids, caller.is_sampled()))
     }
 
@@ -45,7 +51,11 @@ impl SpanContext {
     }
 
     pub(crate) fn link(self) -> Link {
-        Link { trace_id: self.trace.to_be_bytes().into(), span_id: self.span.to_be_bytes().into(), ..Link::default() }
+        Link {
+            trace_id: self.trace.to_be_bytes().into(),
+            span_id: self.span.to_be_bytes().into(),
+            ..Link::default()
+        }
     }
 }
 

@@ -41,7 +41,8 @@ impl Queue {
             return None;
         }
         let count = spans.len();
-        let attributes = resource.iter().map(|(key, value)| attribute(key, Value::StringValue(value.clone()))).collect();
+        let attributes =
+            resource.iter().map(|(key, value)| attribute(key, Value::StringValue(value.clone()))).collect();
         let scope = InstrumentationScope { name: "jeroboam".to_owned(), ..InstrumentationScope::default() };
         let resource_spans = vec![ResourceSpans {
             resource: Some(Resource { attributes, ..Resource::default() }),
@@ -54,9 +55,11 @@ impl Queue {
 }
 
 impl Batch {
-    /// Reads the body of a successful response, and returns how many of this batch's spans the collector rejected nevertheless.
+    /// Reads the body of a successful response, and returns how many of this batch's spans the collector
+    /// rejected nevertheless.
     pub fn rejected(&self, response: &[u8]) -> u64 {
-        let partial = ExportTraceServiceResponse::decode(response).ok().and_then(|response| response.partial_success);
+        let partial =
+            ExportTraceServiceResponse::decode(response).ok().and_then(|response| response.partial_success);
         partial.and_then(|partial| u64::try_from(partial.rejected_spans).ok()).unwrap_or(0).min(self.spans)
     }
 }

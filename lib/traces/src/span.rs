@@ -28,7 +28,8 @@ tokio::task_local! {
 struct Parent {
     recorder: Arc<Recorder>,
     context: SpanContext,
-    /// One moment on both clocks. Later times are measured from it, so a child lies within its parent even if the wall clock is set.
+    /// One moment on both clocks. Later times are measured from it, so a child lies within its parent even if
+    /// the wall clock is set.
     origin: (u64, Instant),
 }
 
@@ -39,19 +40,27 @@ impl Parent {
     }
 }
 
-/// A span in progress. It does nothing unless its trace is sampled. If it is dropped without [`Span::end`], it ends as cancelled.
+/// A span in progress. It does nothing unless its trace is sampled. If it is dropped without [`Span::end`],
+/// it ends as cancelled.
 #[derive(Debug, Default)]
 #[must_use]
 pub struct Span(Option<Box<(Parent, otlp::Span)>>);
 
 impl Span {
     /// Starts the first span of a trace on this member.
-    pub(crate) fn root(recorder: &Arc<Recorder>, context: SpanContext, parent: Option<u64>, kind: Kind, name: String) -> Self {
+    pub(crate) fn root(
+        recorder: &Arc<Recorder>,
+        context: SpanContext,
+        parent: Option<u64>,
+        kind: Kind,
+        name: String,
+    ) -> Self {
         let origin = (recorder.environment.now_ms().saturating_mul(1_000_000), Instant::now());
         Self::start(Parent { recorder: Arc::clone(recorder), context, origin }, parent, kind, name)
     }
 
-    /// Starts a child of the current task's span, if there is one. The name must not contain IDs or users' text.
+    /// Starts a child of the current task's span, if there is one. The name must not contain IDs or users'
+    /// text.
     pub fn child(kind: Kind, name: impl FnOnce() -> String) -> Self {
         let Some(parent) = CURRENT.try_with(Clone::clone).ok().flatten() else { return Self::default() };
         let parent_id = parent.context.span;
@@ -87,7 +96,8 @@ impl Span {
     /// Adds a numeric attribute.
     pub fn number(&mut self, key: &str, value: impl Into<u64>) {
         if let Some((_, span)) = self.0.as_deref_mut() {
-            span.attributes.push(attribute(key, Value::IntValue(i64::try_from(value.into()).unwrap_or(i64::MAX))));
+            span.attributes
+                .push(attribute(key, Value::IntValue(i64::try_from(value.into()).unwrap_or(i64::MAX))));
         }
     }
 
@@ -111,8 +121,8 @@ impl Span {
         self.finish();
     }
 
-    /// Ends the span of a request that started an operation. If the span is in its caller's trace, this also records the root of the
-    /// operation's trace, and links the two.
+    /// Ends the span of a request that started an operation. If the span is in its caller's trace, this also
+    /// records the root of the operation's trace, and links the two.
     pub fn end_with_operation(mut self, request: Uuid, operation: Uuid) {
         self.text("jeroboam.operation.id", operation);
         let root = SpanContext::of_request(request);

@@ -28,13 +28,20 @@ fn tracer(percent: u8) -> (Tracer, Queue) {
 }
 
 fn request(tracer: &Tracer, random: Uuid, traceparents: &[&str]) -> (Uuid, Span) {
-    let headers: HeaderMap = traceparents.iter().map(|value| (context::TRACEPARENT, value.parse().unwrap())).collect();
+    let headers: HeaderMap =
+        traceparents.iter().map(|value| (context::TRACEPARENT, value.parse().unwrap())).collect();
     tracer.request(random, &headers, || "POST /v1/clusters".to_owned())
 }
 
 fn finished(queue: &mut Queue) -> Vec<otlp::Span> {
     let Some(batch) = queue.take(&[]) else { return Vec::new() };
-    ExportTraceServiceRequest::decode(&*batch.body).unwrap().resource_spans.remove(0).scope_spans.remove(0).spans
+    ExportTraceServiceRequest::decode(&*batch.body)
+        .unwrap()
+        .resource_spans
+        .remove(0)
+        .scope_spans
+        .remove(0)
+        .spans
 }
 
 #[tokio::test]
@@ -54,11 +61,16 @@ async fn another_member_continues_the_trace_from_the_request_id_alone() {
     .await;
     step.end();
 
-    let ([root], [call, step]) = (&finished(&mut received)[..], &finished(&mut owned)[..]) else { panic!("other spans") };
+    let ([root], [call, step]) = (&finished(&mut received)[..], &finished(&mut owned)[..]) else {
+        panic!("other spans")
+    };
     assert!([root, step, call].iter().all(|span| span.trace_id == id.as_bytes()));
     assert!(root.parent_span_id.is_empty() && root.links.is_empty());
     assert_eq!((&step.parent_span_id, &call.parent_span_id), (&root.span_id, &step.span_id));
-    assert!(step.start_time_unix_nano <= call.start_time_unix_nano && call.end_time_unix_nano <= step.end_time_unix_nano);
+    assert!(
+        step.start_time_unix_nano <= call.start_time_unix_nano
+            && call.end_time_unix_nano <= step.end_time_unix_nano
+    );
     assert_eq!(headers["traceparent"], format!("00-{}-0000000000000002-01", id.simple()));
     assert_eq!((step.status.as_ref(), call.status.as_ref().unwrap().message.len()), (None, span::TEXT_CHARS));
 }
@@ -82,7 +94,8 @@ fn a_callers_trace_and_the_operations_trace_link_to_each_other() {
 #[test]
 fn an_unsampled_request_has_no_spans_on_any_member() {
     let (tracer, mut queue) = tracer(100);
-    let (id, span) = request(&tracer, Uuid::from_u128(RANDOM.as_u128() | 1), &[&CALLER.replace("-01", "-00")]);
+    let (id, span) =
+        request(&tracer, Uuid::from_u128(RANDOM.as_u128() | 1), &[&CALLER.replace("-01", "-00")]);
     span.end_with_operation(id, OPERATION);
     tracer.step(&format!("req-{id}"), OPERATION, "provision.create").end();
     assert_eq!(finished(&mut queue), []);
@@ -95,7 +108,9 @@ fn an_invalid_traceparent_starts_a_new_trace() {
     let upper = CALLER.to_uppercase();
     let longer = format!("{CALLER}-more");
     let reserved = CALLER.replacen("00", "ff", 1);
-    for values in [&[""][..], &["00-1-1-01"], &[&zero_trace], &[&upper], &[&longer], &[&reserved], &[CALLER, CALLER]] {
+    for values in
+        [&[""][..], &["00-1-1-01"], &[&zero_trace], &[&upper], &[&longer], &[&reserved], &[CALLER, CALLER]]
+    {
         let (id, span) = request(&tracer, RANDOM, values);
         span.end();
         let span = finished(&mut queue).remove(0);
@@ -119,7 +134,8 @@ fn the_percentage_applies_to_requests_and_to_operations_without_one() {
 fn a_full_queue_drops_and_counts() {
     let (tracer, mut queue) = tracer(100);
     (0..1_003).for_each(|_| request(&tracer, RANDOM, &[]).1.end());
-    let batches: Vec<_> = std::iter::from_fn(|| queue.take(&[])).map(|batch| (batch.spans, batch.full)).collect();
+    let batches: Vec<_> =
+        std::iter::from_fn(|| queue.take(&[])).map(|batch| (batch.spans, batch.full)).collect();
     assert_eq!((batches, tracer.dropped()), (vec![(512, true), (488, false)], 3));
 }
 

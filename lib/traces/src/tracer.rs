@@ -58,15 +58,17 @@ impl Recorder {
 pub struct Tracer(Option<Arc<Recorder>>);
 
 impl Tracer {
-    /// Creates a tracer that samples `percent` of the traces, and the queue in which up to `capacity` finished spans wait.
+    /// Creates a tracer that samples `percent` of the traces, and the queue in which up to `capacity`
+    /// finished spans wait.
     pub fn new(environment: impl Environment, percent: u8, capacity: usize) -> (Self, Queue) {
         let (queue, finished) = mpsc::channel(capacity.max(1));
-        let recorder = Recorder { environment: Box::new(environment), percent, queue, dropped: AtomicU64::new(0) };
+        let recorder =
+            Recorder { environment: Box::new(environment), percent, queue, dropped: AtomicU64::new(0) };
         (Self(Some(Arc::new(recorder))), Queue::new(finished))
     }
 
-    /// Starts the span of a REST request. Takes a random UUID and returns the one to use as the request ID, which holds the sampling
-    /// decision. A caller's `traceparent` overrides the percentage.
+    /// Starts the span of a REST request. Takes a random UUID and returns the one to use as the request ID,
+    /// which holds the sampling decision. A caller's `traceparent` overrides the percentage.
     pub fn request(&self, random: Uuid, headers: &HeaderMap, name: impl FnOnce() -> String) -> (Uuid, Span) {
         let Some(recorder) = &self.0 else { return (random, Span::default()) };
         let caller = SpanContext::of_caller(headers);
@@ -83,8 +85,8 @@ impl Tracer {
         (id, span)
     }
 
-    /// Starts the span of one attempt at a step, below the request that started the operation. An operation without a request, such as
-    /// a healing, has a trace with its own ID.
+    /// Starts the span of one attempt at a step, below the request that started the operation. An operation
+    /// without a request, such as a healing, has a trace with its own ID.
     pub fn step(&self, request_id: &str, operation: Uuid, name: &str) -> Span {
         let Some(recorder) = &self.0 else { return Span::default() };
         let request = request_id.strip_prefix("req-").and_then(|id| Uuid::try_parse(id).ok());
@@ -92,7 +94,13 @@ impl Tracer {
             return Span::default();
         }
         let own = SpanContext { trace: request.unwrap_or(operation).as_u128(), span: recorder.span_id() };
-        Span::root(recorder, own, request.map(|id| SpanContext::of_request(id).span), Kind::Consumer, name.to_owned())
+        Span::root(
+            recorder,
+            own,
+            request.map(|id| SpanContext::of_request(id).span),
+            Kind::Consumer,
+            name.to_owned(),
+        )
     }
 
     /// The number of spans that were dropped because the queue was full.

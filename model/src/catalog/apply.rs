@@ -16,8 +16,12 @@ use crate::{
 const MAX_ENTRIES: usize = 1000;
 
 fn find(context: &Context<'_>, id: TemplateId) -> Result<Template, Abort> {
-    let found = template::query::by_id(context.tables, id)?.filter(|template| template::query::visible(template, context.scope()));
-    found.map_or_else(|| refuse(Class::Missing, "template-missing", format!("template {id} could not be found")), Ok)
+    let found = template::query::by_id(context.tables, id)?
+        .filter(|template| template::query::visible(template, context.scope()));
+    found.map_or_else(
+        || refuse(Class::Missing, "template-missing", format!("template {id} could not be found")),
+        Ok,
+    )
 }
 
 pub(crate) fn set(context: &mut Context<'_>, command: &CatalogSet) -> CommandResult {
@@ -25,15 +29,24 @@ pub(crate) fn set(context: &mut Context<'_>, command: &CatalogSet) -> CommandRes
     let all = entries(context.tables)?;
     let previous = all.iter().find(|entry| entry.template == template.id);
     if previous.is_none() && all.len() >= MAX_ENTRIES {
-        return refuse(Class::Conflict, "catalog-full", format!("the catalog has {MAX_ENTRIES} entries; delete unused templates"));
+        return refuse(
+            Class::Conflict,
+            "catalog-full",
+            format!("the catalog has {MAX_ENTRIES} entries; delete unused templates"),
+        );
     }
     if let Some(id) = command.successor {
         let successor = find(context, id)?;
         let next = |id: &TemplateId| all.iter().find(|entry| entry.template == *id)?.successor;
         if std::iter::successors(Some(id), next).take(MAX_ENTRIES + 1).any(|id| id == template.id) {
-            return refuse(Class::Invalid, "successor-circular", "a template cannot be its own successor, directly or through others");
+            return refuse(
+                Class::Invalid,
+                "successor-circular",
+                "a template cannot be its own successor, directly or through others",
+            );
         }
-        let is_visible = successor.spec.public || (!template.spec.public && successor.project_id == template.project_id);
+        let is_visible =
+            successor.spec.public || (!template.spec.public && successor.project_id == template.project_id);
         if !is_visible || successor.spec.coe != template.spec.coe {
             return refuse(
                 Class::Invalid,
@@ -42,10 +55,16 @@ pub(crate) fn set(context: &mut Context<'_>, command: &CatalogSet) -> CommandRes
             );
         }
     }
-    let fleet = previous.filter(|previous| previous.successor == command.successor).and_then(|previous| previous.fleet.clone());
+    let fleet = previous
+        .filter(|previous| previous.successor == command.successor)
+        .and_then(|previous| previous.fleet.clone());
     let support = command.support;
     let successor = command.successor;
-    record::replace(context.tables, previous, &CatalogEntry { template: template.id, revision: context.index, support, successor, fleet });
+    record::replace(
+        context.tables,
+        previous,
+        &CatalogEntry { template: template.id, revision: context.index, support, successor, fleet },
+    );
     context.event(EventDraft::template(&template, "updated").detail(command.support().word()));
     done_to(template.id.bytes(), context.index)
 }
@@ -54,27 +73,38 @@ pub(crate) fn set(context: &mut Context<'_>, command: &CatalogSet) -> CommandRes
 pub(crate) fn remove(context: &mut Context<'_>, template: TemplateId) -> Result<(), Abort> {
     let all = entries(context.tables)?;
     if let Some(predecessor) = all.iter().find(|entry| entry.successor == Some(template)) {
-        let message = format!("the version catalog names template {template} as the successor of {}", predecessor.template);
+        let message = format!(
+            "the version catalog names template {template} as the successor of {}",
+            predecessor.template
+        );
         return refuse(Class::Invalid, "template-referenced", message);
     }
-    all.iter().filter(|entry| entry.template == template).for_each(|entry| record::delete(context.tables, entry));
+    all.iter()
+        .filter(|entry| entry.template == template)
+        .for_each(|entry| record::delete(context.tables, entry));
     Ok(())
 }
 
 /// Describes a template that has this state.
 fn describe(context: &Context<'_>, template: TemplateId, support: Support) -> Result<Option<String>, Fault> {
     let describe = |entry: CatalogEntry| {
-        let advice = entry.successor.map(|successor| format!("; its successor is {successor}")).unwrap_or_default();
+        let advice =
+            entry.successor.map(|successor| format!("; its successor is {successor}")).unwrap_or_default();
         format!("template {template} is {}{advice}", support.word())
     };
     Ok(entry(context.tables, template)?.filter(|entry| entry.support() == support).map(describe))
 }
 
 pub(crate) fn ensure_not_expired(context: &Context<'_>, template: TemplateId) -> Result<(), Abort> {
-    describe(context, template, Support::Expired)?.map_or(Ok(()), |message| refuse(Class::Invalid, "template-expired", message))
+    describe(context, template, Support::Expired)?
+        .map_or(Ok(()), |message| refuse(Class::Invalid, "template-expired", message))
 }
 
-pub(crate) fn warn_if_deprecated(context: &mut Context<'_>, cluster: &Cluster, template: TemplateId) -> Result<(), Fault> {
+pub(crate) fn warn_if_deprecated(
+    context: &mut Context<'_>,
+    cluster: &Cluster,
+    template: TemplateId,
+) -> Result<(), Fault> {
     let warning = describe(context, template, Support::Deprecated)?;
     context.warn(cluster, warning.as_deref());
     Ok(())

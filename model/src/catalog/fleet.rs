@@ -1,11 +1,13 @@
-//! Fleet upgrades: the clusters of a template go to its successor in waves, each inside its [maintenance window](crate::cluster::window).
+//! Fleet upgrades: the clusters of a template go to its successor in waves, each inside its [maintenance
+//! window](crate::cluster::window).
 //!
-//! The leader only proposes candidates. Apply checks each one again, starts a wave only after the last has ended, and halts on failures,
-//! so neither a change of leaders nor a repeated proposal can exceed a limit. A wave is at most as large as the number of upgrades that
-//! have succeeded.
+//! The leader only proposes candidates. Apply checks each one again, starts a wave only after the last has
+//! ended, and halts on failures, so neither a change of leaders nor a repeated proposal can exceed a limit. A
+//! wave is at most as large as the number of upgrades that have succeeded.
 //!
-//! A tenant is root on its nodes, and can imitate any failure of an image. So failures are judged by their projects, not by their
-//! reasons: those of one project stop only that project, and its slow or paused upgrades delay no other.
+//! A tenant is root on its nodes, and can imitate any failure of an image. So failures are judged by their
+//! projects, not by their reasons: those of one project stop only that project, and its slow or paused
+//! upgrades delay no other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +50,8 @@ pub struct Limits {
     /// The size of the largest wave.
     #[prost(uint32, tag = "2")]
     pub max_wave: u32,
-    /// The number of failed upgrades that does not stop a project yet, or, without the project that has most, all projects.
+    /// The number of failed upgrades that does not stop a project yet, or, without the project that has most,
+    /// all projects.
     #[prost(uint32, tag = "3")]
     pub max_failures: u32,
 }
@@ -120,7 +123,8 @@ impl Fleet {
         self.succeeded.max(self.limits.first_wave).min(self.limits.max_wave) as usize
     }
 
-    /// Whether an upgrade has ended and is not counted yet, or the wave can stop waiting for one at this log time.
+    /// Whether an upgrade has ended and is not counted yet, or the wave can stop waiting for one at this log
+    /// time.
     pub fn has_results(&self, view: &(impl View + ?Sized), now_ms: u64) -> Result<bool, Fault> {
         let mut counted = self.clone();
         counted.count(view, now_ms)?;
@@ -143,7 +147,9 @@ impl Fleet {
         }
         for id in clusters(view, entry)? {
             let Some(cluster) = cluster::query::by_id(view, id)? else { continue };
-            if !self.has_stopped(&cluster.project_id) && eligibility(view, entry, &cluster, 0)? != Eligibility::Done {
+            if !self.has_stopped(&cluster.project_id)
+                && eligibility(view, entry, &cluster, 0)? != Eligibility::Done
+            {
                 return Ok(false);
             }
         }
@@ -157,29 +163,43 @@ impl Fleet {
         let mut wave = self.count_ended(view, wave, isolates)?;
         let mut delayed = self.count_ended(view, delayed, isolates)?;
         // Upgrades that hang in several projects may be the image's fault, and are waited for.
-        let active = BTreeSet::from_iter(wave.iter().chain(&delayed).filter(|open| !open.is_paused).map(|open| &open.project));
-        let is_late = |open: &Open| open.is_paused || (active.len() == 1 && now_ms >= open.accepted_ms.saturating_add(PATIENCE_MS));
+        let active = BTreeSet::from_iter(
+            wave.iter().chain(&delayed).filter(|open| !open.is_paused).map(|open| &open.project),
+        );
+        let is_late = |open: &Open| {
+            open.is_paused || (active.len() == 1 && now_ms >= open.accepted_ms.saturating_add(PATIENCE_MS))
+        };
         if isolates && wave.iter().all(is_late) && wave.len() + delayed.len() <= MAX_DELAYED {
             delayed.append(&mut wave);
         }
         [self.wave, self.delayed] = [&wave, &delayed].map(|all| all.iter().map(|open| open.member).collect());
-        self.delayed_projects = Vec::from_iter(BTreeSet::from_iter(delayed.into_iter().map(|open| open.project)));
+        self.delayed_projects =
+            Vec::from_iter(BTreeSet::from_iter(delayed.into_iter().map(|open| open.project)));
         let excused = self.failures.values().copied().max().unwrap_or_default();
-        if self.state() == State::Running && self.failed.len() > self.limits.max_failures.saturating_add(excused) as usize {
+        if self.state() == State::Running
+            && self.failed.len() > self.limits.max_failures.saturating_add(excused) as usize
+        {
             self.set_state(State::Halted);
         }
         Ok(())
     }
 
     /// Counts the upgrades that have ended, and returns the others.
-    fn count_ended(&mut self, view: &(impl View + ?Sized), members: Vec<WaveMember>, isolates: bool) -> Result<Vec<Open>, Fault> {
+    fn count_ended(
+        &mut self,
+        view: &(impl View + ?Sized),
+        members: Vec<WaveMember>,
+        isolates: bool,
+    ) -> Result<Vec<Open>, Fault> {
         let mut open = Vec::new();
         for member in members {
             // An operation that has been pruned from the history leaves no evidence of success.
             let Some(operation) = operation::query::by_id(view, member.operation)? else {
                 match cluster::query::by_id(view, member.cluster)? {
                     None if isolates => {}
-                    cluster => self.fail(member, cluster.filter(|_| isolates).map(|cluster| cluster.project_id)),
+                    cluster => {
+                        self.fail(member, cluster.filter(|_| isolates).map(|cluster| cluster.project_id))
+                    }
                 }
                 continue;
             };
@@ -196,10 +216,16 @@ impl Fleet {
                 operation::State::Succeeded if group.is_some_and(|group| group.is_default) => {
                     self.succeeded = self.succeeded.saturating_add(1)
                 }
-                // A pause until the deadline, a cancellation or a deletion is the tenant's decision, and says nothing about the template.
-                operation::State::Failed if isolates && operation.paused() && operation.ended_ms >= Some(operation.deadline_ms) => {}
+                // A pause until the deadline, a cancellation or a deletion is the tenant's decision, and says
+                // nothing about the template.
+                operation::State::Failed
+                    if isolates
+                        && operation.paused()
+                        && operation.ended_ms >= Some(operation.deadline_ms) => {}
                 operation::State::Succeeded | operation::State::Cancelled | operation::State::Superseded => {}
-                operation::State::Failed | operation::State::Unknown => self.fail(member, isolates.then_some(operation.owner_id)),
+                operation::State::Failed | operation::State::Unknown => {
+                    self.fail(member, isolates.then_some(operation.owner_id))
+                }
             }
         }
         Ok(open)
@@ -236,16 +262,28 @@ pub enum Eligibility {
 pub fn clusters(view: &(impl View + ?Sized), entry: &CatalogEntry) -> Result<Vec<ClusterId>, Fault> {
     let mut ids = BTreeSet::new();
     for template in entry.successor.into_iter().chain([entry.template]) {
-        let keys = record::keys_by::<Cluster>(view, Index::ClusterByTemplate, template.bytes(), 16, usize::MAX)?;
+        let keys =
+            record::keys_by::<Cluster>(view, Index::ClusterByTemplate, template.bytes(), 16, usize::MAX)?;
         ids.extend(keys.iter().filter_map(|key| uuid::Uuid::from_slice(key).ok()).map(ClusterId::new));
     }
     Ok(Vec::from_iter(ids))
 }
 
-/// Decides whether a cluster may be upgraded at this Unix time. Additional groups with the template's image follow one at a time.
-pub fn eligibility(view: &(impl View + ?Sized), entry: &CatalogEntry, cluster: &Cluster, wall_ms: u64) -> Result<Eligibility, Fault> {
-    let image =
-        |id: Option<TemplateId>| Ok(id.map(|id| template::query::by_id(view, id)).transpose()?.flatten().map(|found| found.spec.image_id));
+/// Decides whether a cluster may be upgraded at this Unix time. Additional groups with the template's image
+/// follow one at a time.
+pub fn eligibility(
+    view: &(impl View + ?Sized),
+    entry: &CatalogEntry,
+    cluster: &Cluster,
+    wall_ms: u64,
+) -> Result<Eligibility, Fault> {
+    let image = |id: Option<TemplateId>| {
+        Ok(id
+            .map(|id| template::query::by_id(view, id))
+            .transpose()?
+            .flatten()
+            .map(|found| found.spec.image_id))
+    };
     let old: Option<String> = image(Some(entry.template))?;
     let new: Option<String> = image(entry.successor)?;
     let mut groups = nodegroup::query::of_cluster(view, cluster.id)?;
@@ -259,42 +297,89 @@ pub fn eligibility(view: &(impl View + ?Sized), entry: &CatalogEntry, cluster: &
     let observed = cluster.observed.as_ref();
     let running = observed.and_then(|observed| KubeVersion::parse(observed.coe_version.as_deref()?));
     let target = entry.fleet.as_ref().and_then(|fleet| KubeVersion::parse(&fleet.kube_version));
-    Ok(Eligibility::Waiting(match cluster.wanted.labels.get(window::LABEL).and_then(|text| Window::parse(text)) {
-        None => "has no maintenance window",
-        Some(_) if !cluster.permits(cluster::adoption::Need::Whole) => "is being adopted from Magnum",
-        Some(_) if cluster.status().in_progress() => "has an operation in progress",
-        Some(_) if cluster.status().failed() => "has a failed operation",
-        Some(_) if observed.and_then(|observed| observed.health) != Some(Health::Healthy.into()) => "is not healthy",
-        Some(_) if running.zip(target).is_none_or(|(from, to)| skew::check_upgrade(from, to).is_err()) => "runs an unsuitable version",
-        Some(_) if group.is_none() && groups.iter().any(|group| group.image_id != old) => "has a node group with another image",
-        Some(_) if entry.fleet.as_ref().is_some_and(|fleet| fleet.has_stopped(&cluster.project_id)) => {
-            "is in a project with too many failed upgrades"
-        }
-        Some(_) if entry.fleet.as_ref().is_some_and(|fleet| fleet.delayed_projects.contains(&cluster.project_id)) => {
-            "is in a project with a paused or slow upgrade"
-        }
-        Some(window) if !window.admits(wall_ms) => "is outside its window",
-        Some(_) => return Ok(Eligibility::Due(group)),
-    }))
+    Ok(Eligibility::Waiting(
+        match cluster.wanted.labels.get(window::LABEL).and_then(|text| Window::parse(text)) {
+            None => "has no maintenance window",
+            Some(_) if !cluster.permits(cluster::adoption::Need::Whole) => "is being adopted from Magnum",
+            Some(_) if cluster.status().in_progress() => "has an operation in progress",
+            Some(_) if cluster.status().failed() => "has a failed operation",
+            Some(_) if observed.and_then(|observed| observed.health) != Some(Health::Healthy.into()) => {
+                "is not healthy"
+            }
+            Some(_)
+                if running.zip(target).is_none_or(|(from, to)| skew::check_upgrade(from, to).is_err()) =>
+            {
+                "runs an unsuitable version"
+            }
+            Some(_) if group.is_none() && groups.iter().any(|group| group.image_id != old) => {
+                "has a node group with another image"
+            }
+            Some(_) if entry.fleet.as_ref().is_some_and(|fleet| fleet.has_stopped(&cluster.project_id)) => {
+                "is in a project with too many failed upgrades"
+            }
+            Some(_)
+                if entry
+                    .fleet
+                    .as_ref()
+                    .is_some_and(|fleet| fleet.delayed_projects.contains(&cluster.project_id)) =>
+            {
+                "is in a project with a paused or slow upgrade"
+            }
+            Some(window) if !window.admits(wall_ms) => "is outside its window",
+            Some(_) => return Ok(Eligibility::Due(group)),
+        },
+    ))
 }
 
-fn find(context: &Context<'_>, template: TemplateId, revision: u64) -> Result<(CatalogEntry, TemplateId), Abort> {
-    let Some((successor, entry)) = entry(context.tables, template)?.and_then(|entry| Some((entry.successor?, entry))) else {
-        return refuse(Class::Conflict, "successor-missing", format!("the version catalog names no successor of template {template}"));
+fn find(
+    context: &Context<'_>,
+    template: TemplateId,
+    revision: u64,
+) -> Result<(CatalogEntry, TemplateId), Abort> {
+    let Some((successor, entry)) =
+        entry(context.tables, template)?.and_then(|entry| Some((entry.successor?, entry)))
+    else {
+        return refuse(
+            Class::Conflict,
+            "successor-missing",
+            format!("the version catalog names no successor of template {template}"),
+        );
     };
     check_revision(revision, entry.revision)?;
     Ok((entry, successor))
 }
 
 fn store(context: &mut Context<'_>, previous: &CatalogEntry, fleet: Fleet) -> CommandResult {
-    let has_failure = previous.fleet.as_ref().is_some_and(|before| !fleet.failures.is_empty() && before.failures != fleet.failures);
-    if has_failure || previous.fleet.as_ref().is_none_or(|before| (before.state, before.waves) != (fleet.state, fleet.waves)) {
-        let detail =
-            format!("{}: {} waves, {} succeeded, {} failed", fleet.state().word(), fleet.waves, fleet.succeeded, fleet.failed.len());
-        let verdict = if has_failure || fleet.state() == State::Halted { Verdict::Failure } else { Verdict::Success };
-        context.event(EventDraft::operators("fleet", previous.template.to_string(), "updated").detail(detail).verdict(verdict));
+    let has_failure = previous
+        .fleet
+        .as_ref()
+        .is_some_and(|before| !fleet.failures.is_empty() && before.failures != fleet.failures);
+    if has_failure
+        || previous
+            .fleet
+            .as_ref()
+            .is_none_or(|before| (before.state, before.waves) != (fleet.state, fleet.waves))
+    {
+        let detail = format!(
+            "{}: {} waves, {} succeeded, {} failed",
+            fleet.state().word(),
+            fleet.waves,
+            fleet.succeeded,
+            fleet.failed.len()
+        );
+        let verdict =
+            if has_failure || fleet.state() == State::Halted { Verdict::Failure } else { Verdict::Success };
+        context.event(
+            EventDraft::operators("fleet", previous.template.to_string(), "updated")
+                .detail(detail)
+                .verdict(verdict),
+        );
     }
-    record::replace(context.tables, Some(previous), &CatalogEntry { revision: context.index, fleet: Some(fleet), ..previous.clone() });
+    record::replace(
+        context.tables,
+        Some(previous),
+        &CatalogEntry { revision: context.index, fleet: Some(fleet), ..previous.clone() },
+    );
     done_to(previous.template.bytes(), context.index)
 }
 
@@ -303,13 +388,25 @@ pub(crate) fn set(context: &mut Context<'_>, command: FleetSet) -> CommandResult
     let FleetSet { template, expected_revision, limits, resolved_image, kube_version } = command;
     let (entry, successor) = find(context, template, expected_revision)?;
     let fleet = match (limits, entry.fleet.clone()) {
-        (None, None) => return refuse(Class::Missing, "fleet-missing", format!("template {template} has no fleet upgrade")),
+        (None, None) => {
+            return refuse(
+                Class::Missing,
+                "fleet-missing",
+                format!("template {template} has no fleet upgrade"),
+            );
+        }
         (None, Some(fleet)) => Fleet { state: State::Stopped.into(), ..fleet },
         (Some(_), Some(fleet)) if !fleet.wave.is_empty() => {
-            return refuse(Class::Conflict, "wave-running", "a wave is still running; try again when it has ended");
+            return refuse(
+                Class::Conflict,
+                "wave-running",
+                "a wave is still running; try again when it has ended",
+            );
         }
         (Some(limits), _)
-            if limits.first_wave == 0 || limits.first_wave > limits.max_wave || limits.max_wave.max(limits.max_failures) > MAX_LIMIT =>
+            if limits.first_wave == 0
+                || limits.first_wave > limits.max_wave
+                || limits.max_wave.max(limits.max_failures) > MAX_LIMIT =>
         {
             return refuse(
                 Class::Invalid,
@@ -335,7 +432,9 @@ pub(crate) fn advance(context: &mut Context<'_>, command: &FleetAdvance) -> Comm
     let counted = CatalogEntry { fleet: Some(fleet.clone()), ..entry.clone() };
     if fleet.state() == State::Running && fleet.wave.is_empty() {
         for candidate in &command.candidates {
-            if fleet.wave.len() < fleet.wave_size() && start(context, (&counted, successor), candidate.cluster, candidate.operation)? {
+            if fleet.wave.len() < fleet.wave_size()
+                && start(context, (&counted, successor), candidate.cluster, candidate.operation)?
+            {
                 fleet.wave.push(*candidate);
             }
         }
@@ -352,13 +451,23 @@ fn start(
     operation: OperationId,
 ) -> Result<bool, Fault> {
     let Some(cluster) = cluster::query::by_id(context.tables, id)? else { return Ok(false) };
-    let Eligibility::Due(group) = eligibility(context.tables, entry, &cluster, context.wall_ms)? else { return Ok(false) };
+    let Eligibility::Due(group) = eligibility(context.tables, entry, &cluster, context.wall_ms)? else {
+        return Ok(false);
+    };
     let resolved_image = match group {
         // An additional group follows the masters to the very image that they run.
         Some(_) => cluster.resolved.and_then(|ids| ids.image),
         None => entry.fleet.as_ref().and_then(|fleet| fleet.resolved_image.clone()),
     };
-    let command = ClusterUpgrade { id, template, group, max_batch_size: 1, operation, resolved_image, ..ClusterUpgrade::default() };
+    let command = ClusterUpgrade {
+        id,
+        template,
+        group,
+        max_batch_size: 1,
+        operation,
+        resolved_image,
+        ..ClusterUpgrade::default()
+    };
     match cluster::upgrade::upgrade(context, &command) {
         Err(Abort::Fault(fault)) => Err(fault),
         result => Ok(result.is_ok()),

@@ -1,4 +1,5 @@
-//! The version catalog: the operator's verdict on templates, and their successors. A template without an entry counts as current.
+//! The version catalog: the operator's verdict on templates, and their successors. A template without an
+//! entry counts as current.
 
 use prost::Message;
 

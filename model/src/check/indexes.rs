@@ -1,4 +1,5 @@
-//! Invariants of the key space: records are stored under their own keys, index rows match the records, and no other keys exist.
+//! Invariants of the key space: records are stored under their own keys, index rows match the records, and no
+//! other keys exist.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +58,9 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
     view.scan(KeyRange::prefix(&[table::INDEX]), &mut |row, value| {
         match rows.remove(row) {
             None => violations.push(format!("index row {row:?} belongs to no record")),
-            Some(covered) if covered != value => violations.push(format!("index row {row:?} does not match its record")),
+            Some(covered) if covered != value => {
+                violations.push(format!("index row {row:?} does not match its record"))
+            }
             Some(_) => {}
         }
         Visit::Continue
@@ -67,7 +70,8 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
     known_tables(view, violations)
 }
 
-/// The name indexes, each with the number of leading bytes and the number of texts before the serial and the ID.
+/// The name indexes, each with the number of leading bytes and the number of texts before the serial and the
+/// ID.
 const NAMES: [(Index, usize, usize); 12] = [
     (Index::TemplateByName, 0, 1),
     (Index::TemplatePublicByName, 0, 1),
@@ -83,7 +87,8 @@ const NAMES: [(Index, usize, usize); 12] = [
     (Index::WorkloadByProjectName, 1, 2),
 ];
 
-/// Checks that indexed texts contain no zero byte. It is their terminator, so another one would break the sort order.
+/// Checks that indexed texts contain no zero byte. It is their terminator, so another one would break the
+/// sort order.
 fn texts(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Result<(), Fault> {
     for (index, first, texts) in NAMES {
         view.scan(KeyRange::prefix(&index_prefix(index, &[])), &mut |row, _| {
@@ -110,7 +115,8 @@ fn check_table<R: Record>(
                 violations.push(format!("the record under {key:?} has another key"));
             }
             for row in index_rows(&record) {
-                let value = if record::clustered::<R>(&row) { record.encode_to_vec() } else { record.covered() };
+                let value =
+                    if record::clustered::<R>(&row) { record.encode_to_vec() } else { record.covered() };
                 rows.insert(row, value);
             }
             Visit::Continue
@@ -161,14 +167,21 @@ fn known_tables(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Re
 }
 
 /// Checks that serials are unique and do not exceed their counter.
-pub(super) fn serials(kind: &str, counter: u64, serials: impl Iterator<Item = u64>, violations: &mut Vec<String>) {
+pub(super) fn serials(
+    kind: &str,
+    counter: u64,
+    serials: impl Iterator<Item = u64>,
+    violations: &mut Vec<String>,
+) {
     let mut seen = BTreeMap::new();
     for serial in serials {
         *seen.entry(serial).or_insert(0_u32) += 1;
     }
     for (serial, times) in seen {
         if times > 1 || serial == 0 || serial > counter {
-            violations.push(format!("serial {serial} of a {kind} is there {times} times, the counter is at {counter}"));
+            violations.push(format!(
+                "serial {serial} of a {kind} is there {times} times, the counter is at {counter}"
+            ));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The invariants of the state, as executable checks.
 //!
-//! They read the whole state, so use them in tests, in simulations and on a stopped member, never in a request. Quota limits are not
-//! checked, because a limit may be lowered below the current usage.
+//! They read the whole state, so use them in tests, in simulations and on a stopped member, never in a
+//! request. Quota limits are not checked, because a limit may be lowered below the current usage.
 
 mod clusters;
 mod counters;

@@ -30,7 +30,10 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
             violations.push(format!("operation {} has a duplicate queue position", operation.id));
         }
         if ids.contains(&operation.cluster) == (operation.forget_ms != 0) {
-            violations.push(format!("operation {} must have an expiry exactly when its cluster is deleted", operation.id));
+            violations.push(format!(
+                "operation {} must have an expiry exactly when its cluster is deleted",
+                operation.id
+            ));
         }
         if operation.open() {
             of_container(operation, &containers, violations);
@@ -44,8 +47,13 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
     for cluster in &clusters {
         in_progress(cluster, &operations, violations);
         check_credentials(cluster, &operations, violations);
-        if groups.iter().any(|group| group.cluster == cluster.id && group.status().in_progress()) != cluster.status().in_progress() {
-            violations.push(format!("cluster {} and its node groups disagree on whether something is in progress", cluster.id));
+        if groups.iter().any(|group| group.cluster == cluster.id && group.status().in_progress())
+            != cluster.status().in_progress()
+        {
+            violations.push(format!(
+                "cluster {} and its node groups disagree on whether something is in progress",
+                cluster.id
+            ));
         }
     }
     Ok(())
@@ -63,10 +71,17 @@ fn kind_matches_subject(operation: &Operation) -> bool {
 /// Checks the invariants that involve no other record.
 fn check_operation(operation: &Operation, violations: &mut Vec<String>) {
     if !kind_matches_subject(operation) {
-        violations.push(format!("operation {} has the wrong subject for {}", operation.id, operation.kind().word()));
+        violations.push(format!(
+            "operation {} has the wrong subject for {}",
+            operation.id,
+            operation.kind().word()
+        ));
     }
     if operation.kind().renews() == (operation.credentials == 0) {
-        violations.push(format!("operation {} must have a credentials number exactly when it is a rotation", operation.id));
+        violations.push(format!(
+            "operation {} must have a credentials number exactly when it is a rotation",
+            operation.id
+        ));
     }
     if operation.open() == operation.ended_ms.is_some() || (operation.open() && operation.forget_ms != 0) {
         violations.push(format!("operation {} is both open and ended", operation.id));
@@ -85,17 +100,22 @@ fn check_operation(operation: &Operation, violations: &mut Vec<String>) {
         violations.push(format!("operation {} is forced but is not a cluster deletion", operation.id));
     }
     if !operation.left.is_empty() && (!operation.force || operation.state() != State::Succeeded) {
-        violations.push(format!("operation {} has leftovers but is not a successful forced deletion", operation.id));
+        violations.push(format!(
+            "operation {} has leftovers but is not a successful forced deletion",
+            operation.id
+        ));
     }
     if operation.state() == State::Succeeded && operation.failure() != Failure::None {
         violations.push(format!("operation {} has succeeded and failed", operation.id));
     }
-    if operation
-        .steps
-        .iter()
-        .any(|step| step.troubles.len() > MAX_FAILED_ATTEMPTS || (step.outcome() == StepOutcome::Begun && step.retry_ms != 0))
-    {
-        violations.push(format!("a step of operation {} has too many failed attempts, or a backoff while running", operation.id));
+    if operation.steps.iter().any(|step| {
+        step.troubles.len() > MAX_FAILED_ATTEMPTS
+            || (step.outcome() == StepOutcome::Begun && step.retry_ms != 0)
+    }) {
+        violations.push(format!(
+            "a step of operation {} has too many failed attempts, or a backoff while running",
+            operation.id
+        ));
     }
     if let Some(words) = operation.roll.as_ref().and_then(Rollout::violation) {
         violations.push(format!("operation {} {words}", operation.id));
@@ -104,7 +124,10 @@ fn check_operation(operation: &Operation, violations: &mut Vec<String>) {
         violations.push(format!("operation {} has a rollout but its kind does not", operation.id));
     }
     if operation.trustor.as_ref().is_some_and(|trustor| operation.open() == trustor.wiped()) {
-        violations.push(format!("operation {} must hold its trustor's token exactly while it is open", operation.id));
+        violations.push(format!(
+            "operation {} must hold its trustor's token exactly while it is open",
+            operation.id
+        ));
     }
     if operation.retry_of == Some(operation.id) {
         violations.push(format!("operation {} is its own retry", operation.id));
@@ -115,35 +138,58 @@ fn check_operation(operation: &Operation, violations: &mut Vec<String>) {
     }
 }
 
-/// Checks that an open operation's container exists, and that a container marked for deletion has no other open operation.
-fn of_container(operation: &Operation, containers: &BTreeMap<ContainerId, Container>, violations: &mut Vec<String>) {
+/// Checks that an open operation's container exists, and that a container marked for deletion has no other
+/// open operation.
+fn of_container(
+    operation: &Operation,
+    containers: &BTreeMap<ContainerId, Container>,
+    violations: &mut Vec<String>,
+) {
     let Some(id) = operation.container else {
         return;
     };
     match containers.get(&id) {
-        None => violations.push(format!("operation {} waits for container {id}, which is gone", operation.id)),
+        None => {
+            violations.push(format!("operation {} waits for container {id}, which is gone", operation.id))
+        }
         Some(container) if container.cluster != operation.cluster => {
             violations.push(format!("operation {} targets a container of another cluster", operation.id));
         }
-        Some(container) if container.wanted() == Wanted::Deleted && operation.kind() != Kind::ContainerDelete => {
-            violations.push(format!("operation {} waits for container {id}, which is marked for deletion", operation.id));
+        Some(container)
+            if container.wanted() == Wanted::Deleted && operation.kind() != Kind::ContainerDelete =>
+        {
+            violations.push(format!(
+                "operation {} waits for container {id}, which is marked for deletion",
+                operation.id
+            ));
         }
         Some(_) => {}
     }
 }
 
-/// Checks that an open operation's workload exists, and that a workload marked for deletion has no other open operation.
-fn of_workload(operation: &Operation, workloads: &BTreeMap<WorkloadId, Workload>, violations: &mut Vec<String>) {
+/// Checks that an open operation's workload exists, and that a workload marked for deletion has no other open
+/// operation.
+fn of_workload(
+    operation: &Operation,
+    workloads: &BTreeMap<WorkloadId, Workload>,
+    violations: &mut Vec<String>,
+) {
     let Some(id) = operation.workload else {
         return;
     };
     match workloads.get(&id) {
         None => violations.push(format!("operation {} waits for workload {id}, which is gone", operation.id)),
         Some(workload) if workload.cluster != operation.cluster || operation.container.is_some() => {
-            violations.push(format!("operation {} targets a workload of another cluster, or two objects", operation.id));
+            violations.push(format!(
+                "operation {} targets a workload of another cluster, or two objects",
+                operation.id
+            ));
         }
         Some(workload) if workload.leaving && operation.kind() != Kind::WorkloadDelete => {
-            violations.push(format!("operation {} waits for workload {id}, which is marked for deletion", operation.id));
+            violations.push(format!(
+                "operation {} waits for workload {id}, which is marked for deletion",
+                operation.id
+            ));
         }
         Some(_) => {}
     }
@@ -158,19 +204,35 @@ fn of_group(operation: &Operation, groups: &[NodeGroup], violations: &mut Vec<St
     }
 }
 
-/// Checks that a cluster is in progress exactly while one operation on it runs, and that it refers to that operation.
+/// Checks that a cluster is in progress exactly while one operation on it runs, and that it refers to that
+/// operation.
 fn in_progress(cluster: &Cluster, operations: &[Operation], violations: &mut Vec<String>) {
-    let own = |operation: &&Operation| operation.cluster == cluster.id && operation.open() && operation.subject() == Subject::Cluster;
-    let ids =
-        |queued: bool| operations.iter().filter(own).filter(|operation| operation.queued == queued).map(|operation| operation.id).collect();
+    let own = |operation: &&Operation| {
+        operation.cluster == cluster.id && operation.open() && operation.subject() == Subject::Cluster
+    };
+    let ids = |queued: bool| {
+        operations
+            .iter()
+            .filter(own)
+            .filter(|operation| operation.queued == queued)
+            .map(|operation| operation.id)
+            .collect()
+    };
     let open: Vec<_> = ids(false);
     let queued: Vec<_> = ids(true);
     if queued != Vec::from_iter(cluster.queued_operation) || (open.is_empty() && !queued.is_empty()) {
-        violations.push(format!("cluster {} names {:?} as queued, but {queued:?} wait for {open:?}", cluster.id, cluster.queued_operation));
+        violations.push(format!(
+            "cluster {} names {:?} as queued, but {queued:?} wait for {open:?}",
+            cluster.id, cluster.queued_operation
+        ));
     }
     let named: Vec<_> = cluster.operation.into_iter().collect();
     if open != named || cluster.status().in_progress() == open.is_empty() {
-        violations.push(format!("cluster {} is {}, names {named:?}, and these are open: {open:?}", cluster.id, cluster.status().word()));
+        violations.push(format!(
+            "cluster {} is {}, names {named:?}, and these are open: {open:?}",
+            cluster.id,
+            cluster.status().word()
+        ));
     }
 }
 
@@ -178,8 +240,12 @@ fn in_progress(cluster: &Cluster, operations: &[Operation], violations: &mut Vec
 fn check_credentials(cluster: &Cluster, operations: &[Operation], violations: &mut Vec<String>) {
     let next = cluster.credentials.saturating_add(1);
     let numbers = next..=cluster.credentials_last.max(next);
-    let comes = |operation: &&Operation| operation.cluster == cluster.id && operation.open() && operation.kind().renews();
-    for operation in operations.iter().filter(comes).filter(|operation| !numbers.contains(&operation.credentials)) {
+    let comes = |operation: &&Operation| {
+        operation.cluster == cluster.id && operation.open() && operation.kind().renews()
+    };
+    for operation in
+        operations.iter().filter(comes).filter(|operation| !numbers.contains(&operation.credentials))
+    {
         violations.push(format!(
             "operation {} has credentials number {} of cluster {}, not {numbers:?}",
             operation.id, operation.credentials, cluster.id
@@ -187,19 +253,24 @@ fn check_credentials(cluster: &Cluster, operations: &[Operation], violations: &m
     }
 }
 
-/// Checks that an unready node records since when, and that at most one open operation, the one it refers to, replaces it.
+/// Checks that an unready node records since when, and that at most one open operation, the one it refers to,
+/// replaces it.
 fn check_healing(node: &Node, operations: &[Operation], violations: &mut Vec<String>) {
     if node.not_ready == (node.not_ready_ms == 0) || (node.healed_by.is_some() && !node.not_ready) {
         violations.push(format!("node {} has inconsistent readiness fields", node.id));
     }
     let replaces = |operation: &&Operation| {
-        let roll = operation.roll.as_ref().filter(|_| operation.open() && operation.kind() == Kind::ClusterHeal);
+        let roll =
+            operation.roll.as_ref().filter(|_| operation.open() && operation.kind() == Kind::ClusterHeal);
         Some(operation.cluster) == node.cluster
             && roll.is_some_and(|roll| roll.batch.iter().chain(&roll.waiting).any(|machine| machine.is(node)))
     };
     let open: Vec<_> = operations.iter().filter(replaces).map(|operation| operation.id).collect();
     if open.len() > 1
-        || (node.not_ready && open.first().is_some_and(|open| node.healed_by.is_some_and(|check_healing| check_healing != *open)))
+        || (node.not_ready
+            && open
+                .first()
+                .is_some_and(|open| node.healed_by.is_some_and(|check_healing| check_healing != *open)))
     {
         violations.push(format!("node {} is replaced by {open:?}, and names {:?}", node.id, node.healed_by));
     }

@@ -29,23 +29,35 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
         };
         // The key may differ from the active one while a key rotation is in progress.
         if stored.data_key.wrapped_by.is_empty() || meta.wrapped_by.is_empty() {
-            violations.push(format!("the data key of cluster {} is wrapped by an unknown key", stored.cluster));
+            violations
+                .push(format!("the data key of cluster {} is wrapped by an unknown key", stored.cluster));
         }
-        let turns: BTreeSet<u32> = stored.trust.iter().chain(&stored.pending_trust).map(|trust| trust.turn).collect();
+        let turns: BTreeSet<u32> =
+            stored.trust.iter().chain(&stored.pending_trust).map(|trust| trust.turn).collect();
         let trusts = usize::from(stored.trust.is_some()) + usize::from(stored.pending_trust.is_some());
         if stored.trustees > 2 || turns.len() != trusts || turns.iter().any(|turn| *turn >= stored.trustees) {
             violations.push(format!("cluster {} has an inconsistent trustee count", stored.cluster));
         }
         for authorities in [&stored.authorities, &stored.coming] {
             if !authorities.is_empty() && !covers_purposes(authorities, Purpose::of(coe)) {
-                violations.push(format!("cluster {} does not have one CA for each purpose of its COE", stored.cluster));
+                violations.push(format!(
+                    "cluster {} does not have one CA for each purpose of its COE",
+                    stored.cluster
+                ));
             }
         }
     }
-    let containers = record::all::<Container>(view)?.into_iter().map(|container| (container.cluster, container.spec.envelope));
-    let workloads = record::all::<Workload>(view)?.into_iter().map(|workload| (workload.cluster, workload.spec.envelope));
-    for (cluster, _) in containers.chain(workloads).filter(|(cluster, envelope)| envelope.is_some() && !all_secrets.contains_key(cluster)) {
-        violations.push(format!("a spec in cluster {cluster} cannot be decrypted: the cluster has no data key"));
+    let containers = record::all::<Container>(view)?
+        .into_iter()
+        .map(|container| (container.cluster, container.spec.envelope));
+    let workloads =
+        record::all::<Workload>(view)?.into_iter().map(|workload| (workload.cluster, workload.spec.envelope));
+    for (cluster, _) in containers
+        .chain(workloads)
+        .filter(|(cluster, envelope)| envelope.is_some() && !all_secrets.contains_key(cluster))
+    {
+        violations
+            .push(format!("a spec in cluster {cluster} cannot be decrypted: the cluster has no data key"));
     }
     for row in record::all::<LedgerRow>(view)?.iter().filter(|row| !clusters.contains_key(&row.cluster)) {
         violations.push(format!("deleted cluster {} still has the ledger row {}", row.cluster, row.name));
@@ -59,7 +71,10 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
             violations.push(format!("key pair {} belongs to a cluster that is gone", pair.id));
         }
         if pair.spec.private_key.is_some() && !all_secrets.contains_key(&pair.cluster) {
-            violations.push(format!("the private key of key pair {} cannot be decrypted: its cluster has no data key", pair.id));
+            violations.push(format!(
+                "the private key of key pair {} cannot be decrypted: its cluster has no data key",
+                pair.id
+            ));
         }
     }
     for (cluster, _) in counts.into_iter().filter(|(_, count)| *count > PER_CLUSTER) {

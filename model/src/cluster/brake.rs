@@ -1,8 +1,10 @@
-//! Plans automatic healing, and holds it back where it would only destroy nodes. The cluster's owner follows the plan.
+//! Plans automatic healing, and holds it back where it would only destroy nodes. The cluster's owner follows
+//! the plan.
 //!
-//! * **Many workers are down at once.** They probably share a cause that a new server does not cure, so nothing is replaced.
-//! * **A group's last replacement failed.** Only that replacement is repeated, with backoff, until one works. A cause that breaks every new
-//!   node thus costs a group one node. Other groups are not affected.
+//! * **Many workers are down at once.** They probably share a cause that a new server does not cure, so
+//!   nothing is replaced.
+//! * **A group's last replacement failed.** Only that replacement is repeated, with backoff, until one works.
+//!   A cause that breaks every new node thus costs a group one node. Other groups are not affected.
 //!
 //! Both follow from the records alone, so they bind every owner and end by themselves.
 
@@ -47,7 +49,9 @@ impl MaxUnhealthy {
     /// Parses a positive number, or a share from `1%` to `100%`.
     pub fn parse(text: &str) -> Option<Self> {
         match text.trim().strip_suffix('%') {
-            Some(percent) => percent.parse().ok().filter(|percent| (1..=100).contains(percent)).map(Self::Percent),
+            Some(percent) => {
+                percent.parse().ok().filter(|percent| (1..=100).contains(percent)).map(Self::Percent)
+            }
             None => text.trim().parse().ok().filter(|count| *count > 0).map(Self::Count),
         }
     }
@@ -67,12 +71,13 @@ pub enum Action {
     Replace(NodeId),
     /// Retry this healing. The node is the one that it was to replace, if that still exists.
     Retry(OperationId, Option<NodeId>),
-    /// Resize this group to its size, which creates the worker that a failed healing has removed. A retry would wait for the group's other
-    /// nodes to be ready.
+    /// Resize this group to its size, which creates the worker that a failed healing has removed. A retry
+    /// would wait for the group's other nodes to be ready.
     Refill(NodeGroupId, u32),
 }
 
-/// The reason why healing is held back. Its text changes only with the facts, because it is stored in the cluster's health.
+/// The reason why healing is held back. Its text changes only with the facts, because it is stored in the
+/// cluster's health.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Brake {
     /// Too many workers are down.
@@ -91,11 +96,15 @@ impl fmt::Display for Brake {
         match self {
             Self::Outage { down, limit } => write!(
                 f,
-                "paused: {down} workers are not ready, and the limit is {limit} ({MAX_UNHEALTHY}); healing resumes when they recover, or \
-                 when a resize with nodes_to_remove has replaced the lost ones"
+                "paused: {down} workers are not ready, and the limit is {limit} ({MAX_UNHEALTHY}); healing \
+                 resumes when they recover, or when a resize with nodes_to_remove has replaced the lost ones"
             ),
             Self::FailedReplacement(group) => {
-                write!(f, "paused for node group {group}: its last replacement is not ready, and is repeated with backoff")
+                write!(
+                    f,
+                    "paused for node group {group}: its last replacement is not ready, and is repeated with \
+                     backoff"
+                )
             }
         }
     }
@@ -104,7 +113,8 @@ impl fmt::Display for Brake {
 /// The next steps of healing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// The permitted requests, each with the log time from which it is due. The plan is outdated once one is made.
+    /// The permitted requests, each with the log time from which it is due. The plan is outdated once one is
+    /// made.
     pub actions: Vec<(u64, Action)>,
     /// Why others are not permitted.
     pub brake: Option<Brake>,
@@ -113,12 +123,22 @@ pub struct Plan {
 /// Plans the healing of a cluster with these nodes.
 pub fn plan(view: &(impl View + ?Sized), cluster: &Cluster, nodes: &[Node]) -> Result<Plan, Fault> {
     let troubled = nodes.iter().any(|node| node.not_ready) || cluster.status() == Status::UpdateFailed;
-    let Some(delay_ms) = heal::policy(cluster).filter(|_| troubled && cluster.status().changeable()) else { return Ok(Plan::default()) };
+    let Some(delay_ms) = heal::policy(cluster).filter(|_| troubled && cluster.status().changeable()) else {
+        return Ok(Plan::default());
+    };
     let groups = nodegroup::query::of_cluster(view, cluster.id)?;
     let mut operations = operation::query::of_cluster(view, cluster.id, usize::MAX)?;
     operations.retain(|operation| operation.subject() == Subject::Cluster);
     let backoff_ms = delay_ms.saturating_mul(2).max(MIN_BACKOFF_MS);
-    Ok(Records { cluster, groups: &groups, nodes, operations: &operations, version: meta::cluster_version(view)?, backoff_ms }.plan())
+    Ok(Records {
+        cluster,
+        groups: &groups,
+        nodes,
+        operations: &operations,
+        version: meta::cluster_version(view)?,
+        backoff_ms,
+    }
+    .plan())
 }
 
 struct Records<'a> {
@@ -146,11 +166,16 @@ impl<'a> Records<'a> {
         let mut plan = Plan::default();
         let mut down = 0_usize;
         for group in self.groups.iter().filter(|group| !group.leaves()) {
-            let due: Vec<(u64, &Node)> = self.of_group(group).filter_map(|node| Some((self.due_ms(node)?, node))).collect();
+            let due: Vec<(u64, &Node)> =
+                self.of_group(group).filter_map(|node| Some((self.due_ms(node)?, node))).collect();
             let failed = self.failed_healing(group);
-            // A replacement that never worked does not recover with the others, so it must not keep the brake on after an outage.
-            let unused = failed.as_ref().and_then(|failed| failed.replacement.filter(|node| !failed.was_in_service(node)));
-            down = down.saturating_add(due.iter().filter(|(_, node)| !node.master && Some(*node) != unused).count());
+            // A replacement that never worked does not recover with the others, so it must not keep the brake
+            // on after an outage.
+            let unused = failed
+                .as_ref()
+                .and_then(|failed| failed.replacement.filter(|node| !failed.was_in_service(node)));
+            down = down
+                .saturating_add(due.iter().filter(|(_, node)| !node.master && Some(*node) != unused).count());
             let until_ms = failed.as_ref().map_or(0, |failed| failed.until_ms);
             let actions = match failed.and_then(|failed| self.repetition(group, &failed)) {
                 Some(action) => {
@@ -161,9 +186,19 @@ impl<'a> Records<'a> {
             };
             plan.actions.extend(actions.into_iter().map(|(due_ms, action)| (due_ms.max(until_ms), action)));
         }
-        let max = self.cluster.wanted.labels.get(MAX_UNHEALTHY).and_then(|text| MaxUnhealthy::parse(text)).unwrap_or(MaxUnhealthy::DEFAULT);
+        let max = self
+            .cluster
+            .wanted
+            .labels
+            .get(MAX_UNHEALTHY)
+            .and_then(|text| MaxUnhealthy::parse(text))
+            .unwrap_or(MaxUnhealthy::DEFAULT);
         let limit = max.among(self.nodes.iter().filter(|node| !node.master).count());
-        if down > limit { Plan { actions: Vec::new(), brake: Some(Brake::Outage { down, limit }) } } else { plan }
+        if down > limit {
+            Plan { actions: Vec::new(), brake: Some(Brake::Outage { down, limit }) }
+        } else {
+            plan
+        }
     }
 
     fn of_group(&self, group: &'a NodeGroup) -> impl Iterator<Item = &'a Node> + use<'a> {
@@ -175,13 +210,18 @@ impl<'a> Records<'a> {
     }
 
     fn failed_healing(&self, group: &'a NodeGroup) -> Option<FailedHealing<'a>> {
-        let healings = || self.operations.iter().rev().filter(|other| heals(other) && other.group == Some(group.id));
+        let healings =
+            || self.operations.iter().rev().filter(|other| heals(other) && other.group == Some(group.id));
         let operation = healings().next()?;
         let ended_ms = operation.ended_ms?;
-        // While the API is down, a node that never joined can be recorded much later. Its record is then still unchanged.
-        let early = |node: &Node| node.not_ready_ms <= ended_ms.saturating_add(self.backoff_ms) || node.updated_ms.is_none();
+        // While the API is down, a node that never joined can be recorded much later. Its record is then
+        // still unchanged.
+        let early = |node: &Node| {
+            node.not_ready_ms <= ended_ms.saturating_add(self.backoff_ms) || node.updated_ms.is_none()
+        };
         let newest = self.of_group(group).max_by_key(|node| node.serial);
-        let replacement = newest.filter(|node| node.not_ready && node.not_ready_ms > operation.accepted_ms && early(node));
+        let replacement =
+            newest.filter(|node| node.not_ready && node.not_ready_ms > operation.accepted_ms && early(node));
         let failures = healings().take_while(|other| other.state() != State::Succeeded).count();
         let backoff_ms = self.backoff_ms.saturating_mul(1 << failures.saturating_sub(1).min(MAX_DOUBLINGS));
         let until_ms = ended_ms.saturating_add(backoff_ms);
@@ -213,9 +253,12 @@ impl<'a> Records<'a> {
     }
 }
 
-/// Whether an operation is a healing, or the resize of an [`Action::Refill`]. Only a rollback is another resize without a user.
+/// Whether an operation is a healing, or the resize of an [`Action::Refill`]. Only a rollback is another
+/// resize without a user.
 fn heals(operation: &Operation) -> bool {
-    let refills = operation.kind() == Kind::ClusterResize && operation.user_id.is_empty() && operation.rollback_of.is_none();
+    let refills = operation.kind() == Kind::ClusterResize
+        && operation.user_id.is_empty()
+        && operation.rollback_of.is_none();
     refills || operation.kind() == Kind::ClusterHeal
 }
 
@@ -232,7 +275,10 @@ mod tests {
     #[test]
     fn limit_is_a_count_or_a_share_of_at_least_one() {
         let among = |text: &str, workers| MaxUnhealthy::parse(text).map(|max| max.among(workers));
-        assert_eq!([among("3", 2), among(" 50% ", 5), among("1%", 5), among("100%", 7)], [3, 2, 1, 7].map(Some));
+        assert_eq!(
+            [among("3", 2), among(" 50% ", 5), among("1%", 5), among("100%", 7)],
+            [3, 2, 1, 7].map(Some)
+        );
         assert_eq!([1, 2, 4, 5, 10].map(|workers| MaxUnhealthy::DEFAULT.among(workers)), [1, 1, 1, 2, 4]);
         for wrong in ["", "0", "0%", "101%", "-1", "1.5", "%", "half"] {
             assert_eq!(MaxUnhealthy::parse(wrong), None, "{wrong}");

@@ -1,8 +1,9 @@
-//! Changes to a running cluster: its flavors, its labels, the definition of a node group, or its number of masters.
+//! Changes to a running cluster: its flavors, its labels, the definition of a node group, or its number of
+//! masters.
 //!
-//! The cluster keeps its spec until the change succeeds, so that healing and resizing never spread a spec that has failed. Only the
-//! running operation sees the [`Target`]. The driver has selected the nodes that differ from it, so a change back to the stored spec
-//! undoes one that has failed halfway.
+//! The cluster keeps its spec until the change succeeds, so that healing and resizing never spread a spec
+//! that has failed. Only the running operation sees the [`Target`]. The driver has selected the nodes that
+//! differ from it, so a change back to the stored spec undoes one that has failed halfway.
 
 use prost::Message;
 
@@ -27,7 +28,8 @@ use crate::{
 /// The key in a cluster's health that tells of nodes which differ from its settings.
 pub const DIVERGENCE: &str = "warning.nodes";
 
-/// Returns whether the owner has found nodes of an unfinished change or upgrade. The status tells that only until the next operation.
+/// Returns whether the owner has found nodes of an unfinished change or upgrade. The status tells that only
+/// until the next operation.
 pub fn has_diverged(cluster: &Cluster) -> bool {
     cluster.observed.as_ref().is_some_and(|observed| observed.health_reason.contains_key(DIVERGENCE))
 }
@@ -49,7 +51,8 @@ pub struct Target {
     /// The number of masters.
     #[prost(uint32, tag = "3")]
     pub master_count: u32,
-    /// A group with other node labels and taints or, unless it is a default group, another flavor, image and labels.
+    /// A group with other node labels and taints or, unless it is a default group, another flavor, image and
+    /// labels.
     #[prost(message, optional, tag = "4")]
     pub group: Option<NodeGroup>,
 }
@@ -65,16 +68,34 @@ impl Target {
     /// Edits the records of a cluster and its groups.
     pub fn apply(&self, cluster: &mut Cluster, groups: &mut [NodeGroup]) {
         let ClusterSpec { labels, label_version, flavor_id, master_flavor_id, .. } = self.spec.clone();
-        cluster.wanted = ClusterSpec { labels, label_version, flavor_id, master_flavor_id, ..cluster.wanted.clone() };
+        cluster.wanted =
+            ClusterSpec { labels, label_version, flavor_id, master_flavor_id, ..cluster.wanted.clone() };
         let ResolvedIds { flavor, master_flavor, .. } = self.resolved.clone();
-        let resolved = ResolvedIds { flavor, master_flavor, ..cluster.resolved.as_deref().cloned().unwrap_or_default() };
+        let resolved =
+            ResolvedIds { flavor, master_flavor, ..cluster.resolved.as_deref().cloned().unwrap_or_default() };
         cluster.resolved = (resolved != ResolvedIds::default()).then(|| Box::new(resolved));
         for group in groups {
             if let Some(new) = self.group.clone().filter(|new| new.id == group.id) {
-                let NodeGroup { node_labels, node_taints, labels, flavor_id, resolved_flavor, image_id, resolved_image, .. } = new;
+                let NodeGroup {
+                    node_labels,
+                    node_taints,
+                    labels,
+                    flavor_id,
+                    resolved_flavor,
+                    image_id,
+                    resolved_image,
+                    ..
+                } = new;
                 *group = NodeGroup { node_labels, node_taints, ..group.clone() };
                 if !group.is_default {
-                    *group = NodeGroup { labels, flavor_id, resolved_flavor, image_id, resolved_image, ..group.clone() };
+                    *group = NodeGroup {
+                        labels,
+                        flavor_id,
+                        resolved_flavor,
+                        image_id,
+                        resolved_image,
+                        ..group.clone()
+                    };
                 }
             }
             if group.is_default {
@@ -110,7 +131,13 @@ pub(crate) fn change(context: &mut Context<'_>, command: ClusterChange) -> Comma
 /// Resumes an unfinished change, starting with the interrupted batch.
 pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId) -> CommandResult {
     let cluster = visible(context, old.cluster)?;
-    start(context, &cluster, old.target.clone().unwrap_or_default(), &old.roll.clone().unwrap_or_default(), (id, Some(old.id)))
+    start(
+        context,
+        &cluster,
+        old.target.clone().unwrap_or_default(),
+        &old.roll.clone().unwrap_or_default(),
+        (id, Some(old.id)),
+    )
 }
 
 fn start(
@@ -129,7 +156,11 @@ fn start(
     };
     let groups = nodegroup::query::of_cluster(context.tables, previous.id)?;
     if !groups.iter().any(includes) {
-        return refuse(Class::Missing, "nodegroup-missing", "the cluster has no such node group, or it is being deleted");
+        return refuse(
+            Class::Missing,
+            "nodegroup-missing",
+            "the cluster has no such node group, or it is being deleted",
+        );
     }
     let roll = Rollout::new(roll.batch_max, remaining(context, previous, roll, includes)?);
     let cluster = begin(context, previous, Status::UpdateInProgress, id);
@@ -140,7 +171,11 @@ fn start(
 }
 
 /// Stores the groups of a change that has succeeded, and edits the cluster.
-pub(super) fn commit(context: &mut Context<'_>, cluster: &mut Cluster, operation: &Operation) -> Result<(), Fault> {
+pub(super) fn commit(
+    context: &mut Context<'_>,
+    cluster: &mut Cluster,
+    operation: &Operation,
+) -> Result<(), Fault> {
     let Some(target) = &operation.target else { return Ok(()) };
     let before = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let mut after = before.clone();

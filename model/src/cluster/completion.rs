@@ -1,4 +1,5 @@
-//! Applies the end of an operation to its cluster: sets the final status, or removes the records after a deletion.
+//! Applies the end of an operation to its cluster: sets the final status, or removes the records after a
+//! deletion.
 
 use crate::{
     Change,
@@ -38,19 +39,34 @@ pub(crate) fn apply(context: &mut Context<'_>, operation: &Operation, end: &End)
         conclude(context, &cluster, operation, end)?;
         return rollback::follow(context, operation);
     };
-    // No rollback is needed: the queued operation reconciles all groups, including those whose size is restored here.
+    // No rollback is needed: the queued operation reconciles all groups, including those whose size is
+    // restored here.
     queue::revert(context, &queued)?;
     conclude(context, &cluster, operation, end)?;
     queue::promote(context, &queued, operation)
 }
 
 /// Sets the final status, and the sizes after a failed resize.
-fn conclude(context: &mut Context<'_>, cluster: &Cluster, operation: &Operation, end: &End) -> Result<(), Fault> {
+fn conclude(
+    context: &mut Context<'_>,
+    cluster: &Cluster,
+    operation: &Operation,
+    end: &End,
+) -> Result<(), Fault> {
     let succeeded = end.state == State::Succeeded;
     if operation.rollback_of.is_some() {
-        let (status, reason) =
-            if succeeded { (Status::RollbackComplete, &cluster.status_reason) } else { (Status::RollbackFailed, &end.reason) };
-        return set_final_status(context, cluster, operation, status, &End { reason: reason.clone(), ..end.clone() });
+        let (status, reason) = if succeeded {
+            (Status::RollbackComplete, &cluster.status_reason)
+        } else {
+            (Status::RollbackFailed, &end.reason)
+        };
+        return set_final_status(
+            context,
+            cluster,
+            operation,
+            status,
+            &End { reason: reason.clone(), ..end.clone() },
+        );
     }
     let status = match (operation.kind(), succeeded) {
         (kind, true) if kind.updates() => Status::UpdateComplete,
@@ -61,7 +77,8 @@ fn conclude(context: &mut Context<'_>, cluster: &Cluster, operation: &Operation,
     };
     if status == Status::UpdateFailed {
         sizes::settle(context, operation)?;
-        if let Some(node_count) = operation.previous_node_count.filter(|_| operation.group_changes.is_empty()) {
+        if let Some(node_count) = operation.previous_node_count.filter(|_| operation.group_changes.is_empty())
+        {
             resize::set_node_count(context, cluster, operation.group, node_count)?;
         }
     }
@@ -69,7 +86,13 @@ fn conclude(context: &mut Context<'_>, cluster: &Cluster, operation: &Operation,
 }
 
 /// Sets the final status of the cluster and of the node groups that the operation changed.
-fn set_final_status(context: &mut Context<'_>, previous: &Cluster, operation: &Operation, status: Status, end: &End) -> Result<(), Fault> {
+fn set_final_status(
+    context: &mut Context<'_>,
+    previous: &Cluster,
+    operation: &Operation,
+    status: Status,
+    end: &End,
+) -> Result<(), Fault> {
     let earlier_failure = operation.earlier_failure.clone().filter(|_| end.state == State::Succeeded);
     let mut cluster = Cluster {
         revision: context.index,
@@ -91,7 +114,8 @@ fn set_final_status(context: &mut Context<'_>, previous: &Cluster, operation: &O
             }
             Kind::ClusterCredentials => {
                 cluster.credentials = operation.credentials;
-                // The nodes act as this user now, so the rules that only the creator passes must apply to them too.
+                // The nodes act as this user now, so the rules that only the creator passes must apply to
+                // them too.
                 if operation.project_id == cluster.project_id && context.is_open(Gate::RotationChangesUser) {
                     cluster.user_id.clone_from(&operation.user_id);
                 }
@@ -101,16 +125,28 @@ fn set_final_status(context: &mut Context<'_>, previous: &Cluster, operation: &O
     }
     record::replace(context.tables, Some(previous), &cluster);
     context.changes.push(Change::Cluster(cluster.id));
-    context.event(EventDraft::cluster(&cluster, "status").of(operation).because(cluster.status_reason.as_deref()).epoch(end.epoch));
+    context.event(
+        EventDraft::cluster(&cluster, "status")
+            .of(operation)
+            .because(cluster.status_reason.as_deref())
+            .epoch(end.epoch),
+    );
     if operation.rollback_of.is_none() && (operation.kind().groups() || !operation.group_changes.is_empty()) {
-        return nodegroup::apply::finish_changes(context, &cluster, end.state == State::Succeeded, end.reason.as_deref());
+        return nodegroup::apply::finish_changes(
+            context,
+            &cluster,
+            end.state == State::Succeeded,
+            end.reason.as_deref(),
+        );
     }
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let target = groups.iter().find(|group| resize::is_target(operation.group, group));
     let is_target = |group: &NodeGroup| match operation.kind() {
         Kind::ClusterUpgrade => target.is_some_and(|target| upgrade::is_target(target, group)),
         Kind::ClusterChange | Kind::ClusterRestore => group.status().in_progress(),
-        _ if !operation.group_changes.is_empty() => operation.group_changes.iter().any(|change| change.group == group.id),
+        _ if !operation.group_changes.is_empty() => {
+            operation.group_changes.iter().any(|change| change.group == group.id)
+        }
         kind if kind.rolls() => target.is_some_and(|target| target.id == group.id),
         _ => group.status().in_progress(),
     };
@@ -119,7 +155,12 @@ fn set_final_status(context: &mut Context<'_>, previous: &Cluster, operation: &O
 }
 
 /// Removes the records of a cluster whose resources are deleted. Its operations are retained for a while.
-fn remove(context: &mut Context<'_>, cluster: &Cluster, operation: &Operation, epoch: u64) -> Result<(), Fault> {
+fn remove(
+    context: &mut Context<'_>,
+    cluster: &Cluster,
+    operation: &Operation,
+    epoch: u64,
+) -> Result<(), Fault> {
     supersede(context, cluster, "the cluster is gone", |_| true)?;
     for container in container::query::of_cluster(context.tables, cluster.id, &crate::Page::ALL)? {
         record::delete(context.tables, &container);

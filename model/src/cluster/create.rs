@@ -1,4 +1,5 @@
-//! Cluster creation. One entry writes the cluster, its two default node groups, its ownership row and its create operation.
+//! Cluster creation. One entry writes the cluster, its two default node groups, its ownership row and its
+//! create operation.
 
 use crate::{
     Change,
@@ -32,10 +33,16 @@ pub(crate) fn timeout_ms(spec: &ClusterSpec) -> u64 {
 }
 
 /// Retries a failed creation. The new operation adopts the resources of the first attempt.
-pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId, secrets: Option<&Secrets>) -> CommandResult {
+pub(crate) fn retry(
+    context: &mut Context<'_>,
+    old: &Operation,
+    id: OperationId,
+    secrets: Option<&Secrets>,
+) -> CommandResult {
     let previous = visible(context, old.cluster)?;
     if previous.status() != Status::CreateFailed {
-        let message = Message::ClusterAlreadyCreated { cluster: previous.id, status: previous.status().word() };
+        let message =
+            Message::ClusterAlreadyCreated { cluster: previous.id, status: previous.status().word() };
         return refuse(Class::Conflict, "cluster-made", message);
     }
     let cluster = begin(context, &previous, Status::CreateInProgress, id);
@@ -47,7 +54,12 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId,
 }
 
 /// Sets an in-progress status for an operation that the caller accepts in the same entry.
-pub(crate) fn begin(context: &mut Context<'_>, previous: &Cluster, status: Status, operation: OperationId) -> Cluster {
+pub(crate) fn begin(
+    context: &mut Context<'_>,
+    previous: &Cluster,
+    status: Status,
+    operation: OperationId,
+) -> Cluster {
     let cluster = Cluster {
         revision: context.index,
         status: status.into(),
@@ -67,7 +79,12 @@ pub(crate) fn begin(context: &mut Context<'_>, previous: &Cluster, status: Statu
 
 /// Returns the outcome for an accepted cluster operation.
 pub(crate) fn accepted(cluster: &Cluster, operation: OperationId) -> Done {
-    Done { object: cluster.id.bytes().to_vec(), revision: cluster.revision, operation: operation.bytes().to_vec(), number: 0 }
+    Done {
+        object: cluster.id.bytes().to_vec(),
+        revision: cluster.revision,
+        operation: operation.bytes().to_vec(),
+        number: 0,
+    }
 }
 
 /// Creates a cluster.
@@ -95,13 +112,20 @@ pub(crate) fn create(context: &mut Context<'_>, command: &ClusterCreate) -> Comm
     quota::Usage::increment(context.tables, &cluster.project_id)?;
     context.changes.push(Change::Cluster(cluster.id));
     context.event(EventDraft::cluster(&cluster, "created"));
-    for group in [master(context, command, &cluster, &template), worker(context, command, &cluster, &template)] {
+    for group in
+        [master(context, command, &cluster, &template), worker(context, command, &cluster, &template)]
+    {
         record::replace(context.tables, None, &group);
     }
     if let Some(secrets) = &command.secrets {
         cluster_secrets::begin(context, cluster.id, secrets)?;
     }
-    let ownership = Ownership { cluster: cluster.id, since_ms: context.at_ms, since_wall_ms: context.shown_ms(), ..Ownership::default() };
+    let ownership = Ownership {
+        cluster: cluster.id,
+        since_ms: context.at_ms,
+        since_wall_ms: context.shown_ms(),
+        ..Ownership::default()
+    };
     record::replace(context.tables, None, &ownership);
     let trustor = cluster_secrets::delegate(context, cluster.id, command.secrets.as_ref())?;
     let request = Request::new(command.operation, &cluster, Kind::ClusterCreate, timeout_ms(&cluster.wanted));
@@ -116,26 +140,50 @@ fn validate(context: &Context<'_>, command: &ClusterCreate) -> Result<Template, 
     // The ID of a deleted cluster stays taken while its operations are retained.
     let known = !operation::query::of_cluster(context.tables, command.id, 1)?.is_empty();
     if known || record::exists::<Cluster>(context.tables, command.id.bytes())? {
-        return refuse(Class::Conflict, "cluster-exists", Message::Exists { noun: "cluster", id: command.id.uuid() });
+        return refuse(
+            Class::Conflict,
+            "cluster-exists",
+            Message::Exists { noun: "cluster", id: command.id.uuid() },
+        );
     }
     for group in [command.master_group, command.worker_group] {
-        if command.master_group == command.worker_group || record::exists::<NodeGroup>(context.tables, group.bytes())? {
-            return refuse(Class::Conflict, "nodegroup-exists", Message::Exists { noun: "node group", id: group.uuid() });
+        if command.master_group == command.worker_group
+            || record::exists::<NodeGroup>(context.tables, group.bytes())?
+        {
+            return refuse(
+                Class::Conflict,
+                "nodegroup-exists",
+                Message::Exists { noun: "node group", id: group.uuid() },
+            );
         }
     }
     operation::ensure_unused_id(context, command.operation)?;
     let template = template::query::by_id(context.tables, command.template_id)?;
     // Check the revision first: any other refusal would be cached under the idempotency key for a day.
     check_revision(command.template_revision, template.as_ref().map_or(0, |template| template.revision))?;
-    let Some(template) = template.filter(|template| template::query::visible(template, context.scope())) else {
-        return refuse(Class::Missing, "template-missing", format!("template {} could not be found", command.template_id));
+    let Some(template) = template.filter(|template| template::query::visible(template, context.scope()))
+    else {
+        return refuse(
+            Class::Missing,
+            "template-missing",
+            format!("template {} could not be found", command.template_id),
+        );
     };
     if let Some(secrets) = &command.secrets {
-        cluster_secrets::validate_secrets(context, command.id, secrets, ExpectedCas::Purposes(Purpose::of(&template.spec.coe)))?;
+        cluster_secrets::validate_secrets(
+            context,
+            command.id,
+            secrets,
+            ExpectedCas::Purposes(Purpose::of(&template.spec.coe)),
+        )?;
     }
     ensure_within_quota(context, command)?;
     if template.spec.hidden && !context.actor.all_projects {
-        return refuse(Class::Forbidden, "template-hidden", Message::TemplateHidden { template: template.id });
+        return refuse(
+            Class::Forbidden,
+            "template-hidden",
+            Message::TemplateHidden { template: template.id },
+        );
     }
     crate::catalog::apply::ensure_not_expired(context, template.id)?;
     Ok(template)
@@ -167,7 +215,12 @@ fn group(context: &mut Context<'_>, id: NodeGroupId, cluster: &Cluster, template
     }
 }
 
-fn master(context: &mut Context<'_>, command: &ClusterCreate, cluster: &Cluster, template: &Template) -> NodeGroup {
+fn master(
+    context: &mut Context<'_>,
+    command: &ClusterCreate,
+    cluster: &Cluster,
+    template: &Template,
+) -> NodeGroup {
     NodeGroup {
         name: DEFAULT_MASTER.to_owned(),
         role: ROLE_MASTER.to_owned(),
@@ -179,7 +232,12 @@ fn master(context: &mut Context<'_>, command: &ClusterCreate, cluster: &Cluster,
     }
 }
 
-fn worker(context: &mut Context<'_>, command: &ClusterCreate, cluster: &Cluster, template: &Template) -> NodeGroup {
+fn worker(
+    context: &mut Context<'_>,
+    command: &ClusterCreate,
+    cluster: &Cluster,
+    template: &Template,
+) -> NodeGroup {
     let least = cluster.wanted.labels.get("min_node_count").and_then(|text| text.parse().ok()).unwrap_or(0);
     NodeGroup {
         name: DEFAULT_WORKER.to_owned(),
@@ -207,7 +265,12 @@ pub(crate) fn set_group_status(
 }
 
 /// Sets the status of these node groups.
-pub(crate) fn set_status<'g>(context: &mut Context<'_>, groups: impl Iterator<Item = &'g NodeGroup>, status: Status, reason: Option<&str>) {
+pub(crate) fn set_status<'g>(
+    context: &mut Context<'_>,
+    groups: impl Iterator<Item = &'g NodeGroup>,
+    status: Status,
+    reason: Option<&str>,
+) {
     for previous in groups {
         let group = NodeGroup {
             revision: context.index,

@@ -1,8 +1,10 @@
 //! Credential rotation, which keeps the cluster's CAs.
 //!
-//! Credentials are numbered to make the driver call idempotent: a retry reuses its number, and any other rotation gets a new one.
+//! Credentials are numbered to make the driver call idempotent: a retry reuses its number, and any other
+//! rotation gets a new one.
 //!
-//! If trusts are enabled, the rotation also creates a trust from the requesting user, so a cluster can outlive the user who created it.
+//! If trusts are enabled, the rotation also creates a trust from the requesting user, so a cluster can
+//! outlive the user who created it.
 
 use crate::{
     cluster::{
@@ -39,7 +41,12 @@ pub(super) fn assign_credentials_number(cluster: Cluster, old: Option<&Operation
 }
 
 /// Retries a rotation with the same credentials number.
-pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId, secrets: Option<&Secrets>) -> CommandResult {
+pub(crate) fn retry(
+    context: &mut Context<'_>,
+    old: &Operation,
+    id: OperationId,
+    secrets: Option<&Secrets>,
+) -> CommandResult {
     start(context, old.cluster, (id, Some(old)), secrets)
 }
 

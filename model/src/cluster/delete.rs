@@ -1,6 +1,7 @@
 //! Cluster deletion. It is accepted in any status and supersedes all open operations.
 //!
-//! A *forced* deletion always ends within [`FORCE_TIMEOUT_MS`], and reports the resources that it could not delete.
+//! A *forced* deletion always ends within [`FORCE_TIMEOUT_MS`], and reports the resources that it could not
+//! delete.
 
 use super::adoption::{Need, guard};
 use crate::{
@@ -28,7 +29,8 @@ pub(crate) fn delete(context: &mut Context<'_>, command: &ClusterDelete) -> Comm
     delete_as(context, command, None)
 }
 
-/// Deletes several clusters and returns how many are now being deleted. A refused deletion changes nothing and does not block the others.
+/// Deletes several clusters and returns how many are now being deleted. A refused deletion changes nothing
+/// and does not block the others.
 pub(crate) fn delete_many(context: &mut Context<'_>, command: &ClustersDelete) -> CommandResult {
     let mut number = 0;
     for one in &command.deletes {
@@ -42,7 +44,11 @@ pub(crate) fn delete_many(context: &mut Context<'_>, command: &ClustersDelete) -
 }
 
 /// Deletes a cluster, optionally as the retry of an earlier deletion.
-pub(crate) fn delete_as(context: &mut Context<'_>, command: &ClusterDelete, retry_of: Option<OperationId>) -> CommandResult {
+pub(crate) fn delete_as(
+    context: &mut Context<'_>,
+    command: &ClusterDelete,
+    retry_of: Option<OperationId>,
+) -> CommandResult {
     let previous = visible(context, command.id)?;
     if let Some(running) = operation::query::open_deletion(context.tables, command.id)? {
         if command.force && !running.force {

@@ -1,13 +1,15 @@
 //! Auto-healing: replaces a failed node once per failure, even if the cluster's owner changes.
 //!
-//! Magnum's label `auto_healing_enabled` turns it on, and `auto_healing_after` sets how many seconds of log time a node must be unready
-//! (default [`DEFAULT_DELAY_S`]). `auto_healing_controller` selects nothing, because no in-cluster agent is installed.
+//! Magnum's label `auto_healing_enabled` turns it on, and `auto_healing_after` sets how many seconds of log
+//! time a node must be unready (default [`DEFAULT_DELAY_S`]). `auto_healing_controller` selects nothing,
+//! because no in-cluster agent is installed.
 //!
-//! A failure lasts from when a node is observed unready until it is ready or gone. The node's record holds the start time and the replacing
-//! operation, so any owner may repeat the request. [`super::brake`] decides which requests an owner makes.
+//! A failure lasts from when a node is observed unready until it is ready or gone. The node's record holds
+//! the start time and the replacing operation, so any owner may repeat the request. [`super::brake`] decides
+//! which requests an owner makes.
 //!
-//! A master is healed only while the others keep their quorum ([`master`]). The nodes of a group marked for deletion are not healed, nor
-//! are those beyond their group's size.
+//! A master is healed only while the others keep their quorum ([`master`]). The nodes of a group marked for
+//! deletion are not healed, nor are those beyond their group's size.
 
 use super::adoption::Need;
 use crate::{
@@ -36,16 +38,19 @@ use crate::{
 /// The default time that a node must be unready before it is replaced, in seconds of log time.
 pub const DEFAULT_DELAY_S: u64 = 300;
 
-/// Returns the delay before a failed node is replaced, in milliseconds of log time, or `None` if auto-healing is off.
+/// Returns the delay before a failed node is replaced, in milliseconds of log time, or `None` if auto-healing
+/// is off.
 pub fn policy(cluster: &Cluster) -> Option<u64> {
     if !enabled(cluster) || !cluster.permits(Need::Workers) {
         return None;
     }
-    let seconds = label(cluster, "auto_healing_after").and_then(|text| text.parse().ok()).unwrap_or(DEFAULT_DELAY_S);
+    let seconds =
+        label(cluster, "auto_healing_after").and_then(|text| text.parse().ok()).unwrap_or(DEFAULT_DELAY_S);
     Some(seconds.saturating_mul(1000))
 }
 
-/// Returns the [`policy`] that apply follows at `cluster_version`. Older versions leave healing to Magnum's auto-healer if a label names it.
+/// Returns the [`policy`] that apply follows at `cluster_version`. Older versions leave healing to Magnum's
+/// auto-healer if a label names it.
 pub(super) fn policy_at(cluster: &Cluster, cluster_version: u32) -> Option<u64> {
     policy(cluster).filter(|_| Gate::HealingWithoutAgent.is_open(cluster_version) || !has_agent(cluster))
 }
@@ -63,10 +68,16 @@ fn label(cluster: &Cluster, name: &str) -> Option<String> {
     cluster.wanted.labels.get(name).or_else(implied).map(|value| value.trim().to_ascii_lowercase())
 }
 
-/// Returns the log time at which `node` is due for replacement, given the cluster's groups and nodes. `None` if it is ready, already being
-/// replaced, or not to be healed.
-pub fn due_ms(cluster: &Cluster, (groups, nodes): (&[NodeGroup], &[Node]), node: &Node, cluster_version: u32) -> Option<u64> {
-    let after_ms = policy_at(cluster, cluster_version).filter(|_| node.not_ready && node.healed_by.is_none())?;
+/// Returns the log time at which `node` is due for replacement, given the cluster's groups and nodes. `None`
+/// if it is ready, already being replaced, or not to be healed.
+pub fn due_ms(
+    cluster: &Cluster,
+    (groups, nodes): (&[NodeGroup], &[Node]),
+    node: &Node,
+    cluster_version: u32,
+) -> Option<u64> {
+    let after_ms =
+        policy_at(cluster, cluster_version).filter(|_| node.not_ready && node.healed_by.is_none())?;
     let machine = Machine::of(node)?;
     let group = groups.iter().find(|group| group.name == machine.group && !group.leaves())?;
     let heals = if node.master {
@@ -74,7 +85,8 @@ pub fn due_ms(cluster: &Cluster, (groups, nodes): (&[NodeGroup], &[Node]), node:
             && cluster.permits(Need::Whole)
             && master::ensure_quorum(cluster, group, nodes, &machine).is_ok()
     } else {
-        !Gate::SurplusNodes.is_open(cluster_version) || removal::failed_surplus(group, nodes).iter().all(|surplus| surplus.id != node.id)
+        !Gate::SurplusNodes.is_open(cluster_version)
+            || removal::failed_surplus(group, nodes).iter().all(|surplus| surplus.id != node.id)
     };
     heals.then(|| node.not_ready_ms.saturating_add(after_ms))
 }
@@ -83,15 +95,25 @@ pub fn due_ms(cluster: &Cluster, (groups, nodes): (&[NodeGroup], &[Node]), node:
 pub(crate) fn heal(context: &mut Context<'_>, command: &ClusterHeal) -> CommandResult {
     ownership::apply::ensure_current(context.tables, command.id, command.epoch)?;
     let Some(cluster) = query::by_id(context.tables, command.id)? else {
-        return refuse(Class::Missing, "cluster-missing", format!("cluster {} could not be found", command.id));
+        return refuse(
+            Class::Missing,
+            "cluster-missing",
+            format!("cluster {} could not be found", command.id),
+        );
     };
-    let found = node::query::by_id(context.tables, command.node)?.filter(|node| node.cluster == Some(cluster.id));
+    let found =
+        node::query::by_id(context.tables, command.node)?.filter(|node| node.cluster == Some(cluster.id));
     let Some(node) = found else {
-        return refuse(Class::Missing, "node-missing", Message::NodeNotInCluster { cluster: cluster.id, node: command.node });
+        return refuse(
+            Class::Missing,
+            "node-missing",
+            Message::NodeNotInCluster { cluster: cluster.id, node: command.node },
+        );
     };
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let nodes = node::query::of_cluster(context.tables, cluster.id)?;
-    let due = due_ms(&cluster, (&groups, &nodes), &node, version::of(&context.meta)).is_some_and(|due_ms| due_ms <= context.at_ms);
+    let due = due_ms(&cluster, (&groups, &nodes), &node, version::of(&context.meta))
+        .is_some_and(|due_ms| due_ms <= context.at_ms);
     let Some(machine) = Machine::of(&node).filter(|_| due) else {
         return refuse(Class::Conflict, "node-not-due", Message::NodeNotDue { node: node.id });
     };
@@ -111,14 +133,19 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
     operation::ensure_capacity(context, &cluster)?;
     let machine = old.roll.clone().unwrap_or_default().resume().into_iter().next();
     let Some(machine) = machine else {
-        return refuse(Class::Conflict, "operation-unrepeatable", Message::NoNodeToReplace { operation: old.id });
+        return refuse(
+            Class::Conflict,
+            "operation-unrepeatable",
+            Message::NoNodeToReplace { operation: old.id },
+        );
     };
     let group = group_of(context, &cluster, &machine)?;
     let nodes = node::query::of_cluster(context.tables, cluster.id)?;
     // Only operations from cluster version 9 on have a master.
     let machine = if machine.master {
         master::ensure_quorum(&cluster, &group, &nodes, &machine)?;
-        // The failed attempt may have created a new server, or only deleted the old one. In that case there is no node that could recover.
+        // The failed attempt may have created a new server, or only deleted the old one. In that case there
+        // is no node that could recover.
         let pinned = machine.pinned || !nodes.iter().any(|node| machine.is(node));
         master::successor(&machine, &nodes).unwrap_or(Machine { pinned, ..machine })
     } else {
@@ -142,7 +169,11 @@ fn group_of(context: &Context<'_>, cluster: &Cluster, machine: &Machine) -> Resu
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     match groups.into_iter().find(|group| group.name == machine.group) {
         Some(group) => ensure_not_deleting(&group).map(|()| group),
-        None => refuse(Class::Missing, "nodegroup-missing", Message::HealGroupMissing { group: machine.group.clone() }),
+        None => refuse(
+            Class::Missing,
+            "nodegroup-missing",
+            Message::HealGroupMissing { group: machine.group.clone() },
+        ),
     }
 }
 

@@ -1,7 +1,8 @@
-//! Replacing a master. The new server keeps the master's name and address, and copies the cluster's state from the other masters.
+//! Replacing a master. The new server keeps the master's name and address, and copies the cluster's state
+//! from the other masters.
 //!
-//! The operation is a healing ([`super::heal`]), whether auto-healing or a user requests it. It needs all other masters to be ready, both
-//! when it is accepted and when its batch starts.
+//! The operation is a healing ([`super::heal`]), whether auto-healing or a user requests it. It needs all
+//! other masters to be ready, both when it is accepted and when its batch starts.
 
 use crate::{
     View,
@@ -19,13 +20,30 @@ use crate::{
 pub const MIN_MASTERS: u32 = 3;
 
 /// Starts replacing the master that a resize names.
-pub(super) fn replace(context: &mut Context<'_>, cluster: &Cluster, group: &NodeGroup, command: &ClusterResize) -> CommandResult {
+pub(super) fn replace(
+    context: &mut Context<'_>,
+    cluster: &Cluster,
+    group: &NodeGroup,
+    command: &ClusterResize,
+) -> CommandResult {
     ensure_idle(cluster)?;
     operation::ensure_capacity(context, cluster)?;
     let machine = match node::reference::resolve(context.tables, group, &command.remove)?.as_slice() {
         [machine] => Machine { pinned: true, ..machine.clone() },
-        [] => return refuse(Class::Conflict, "master-replaced", "nodes_to_remove names a master that has already been replaced"),
-        _ => return refuse(Class::Invalid, "several-masters", "only one master can be replaced at a time; name one in nodes_to_remove"),
+        [] => {
+            return refuse(
+                Class::Conflict,
+                "master-replaced",
+                "nodes_to_remove names a master that has already been replaced",
+            );
+        }
+        _ => {
+            return refuse(
+                Class::Invalid,
+                "several-masters",
+                "only one master can be replaced at a time; name one in nodes_to_remove",
+            );
+        }
     };
     let nodes = node::query::of_cluster(context.tables, cluster.id)?;
     ensure_quorum(cluster, group, &nodes, &machine)?;
@@ -37,14 +55,24 @@ pub(super) fn replace(context: &mut Context<'_>, cluster: &Cluster, group: &Node
 }
 
 /// Refuses unless the masters of `group` keep their quorum without `machine`.
-pub(super) fn ensure_quorum(cluster: &Cluster, group: &NodeGroup, nodes: &[Node], machine: &Machine) -> Result<(), Abort> {
-    let refusal = |class, code, reason: String| refuse(class, code, format!("cannot replace master {}: {reason}", machine.name));
+pub(super) fn ensure_quorum(
+    cluster: &Cluster,
+    group: &NodeGroup,
+    nodes: &[Node],
+    machine: &Machine,
+) -> Result<(), Abort> {
+    let refusal = |class, code, reason: String| {
+        refuse(class, code, format!("cannot replace master {}: {reason}", machine.name))
+    };
     let size = group.node_count;
     if size < MIN_MASTERS {
-        let reason = format!("the cluster would lose its quorum; this needs at least {MIN_MASTERS} masters, and it has {size}");
+        let reason = format!(
+            "the cluster would lose its quorum; this needs at least {MIN_MASTERS} masters, and it has {size}"
+        );
         return refusal(Class::Invalid, "too-few-masters", reason);
     }
-    let other = |node: &&Node| node.group.as_ref() == Some(&group.name) && node.name.as_ref() != Some(&machine.name);
+    let other =
+        |node: &&Node| node.group.as_ref() == Some(&group.name) && node.name.as_ref() != Some(&machine.name);
     if let Some(down) = nodes.iter().filter(other).find(|node| node.not_ready) {
         let name = down.name.as_deref().unwrap_or_default();
         return refusal(
@@ -61,8 +89,14 @@ pub(super) fn ensure_quorum(cluster: &Cluster, group: &NodeGroup, nodes: &[Node]
         );
     }
     // While the API is down, the node records keep their last readiness.
-    if cluster.observed.as_ref().and_then(|observed| observed.health_reason.get("api")).is_some_and(|state| state != "ok") {
-        let reason = "the cluster's API does not respond, so the other masters may not have a quorum".to_owned();
+    if cluster
+        .observed
+        .as_ref()
+        .and_then(|observed| observed.health_reason.get("api"))
+        .is_some_and(|state| state != "ok")
+    {
+        let reason =
+            "the cluster's API does not respond, so the other masters may not have a quorum".to_owned();
         return refusal(Class::Conflict, "quorum-at-risk", reason);
     }
     Ok(())
@@ -73,11 +107,17 @@ pub(super) fn successor(machine: &Machine, nodes: &[Node]) -> Option<Machine> {
     if !machine.master || nodes.iter().any(|node| machine.is(node)) {
         return None;
     }
-    nodes.iter().filter_map(Machine::of).find(|other| other.master && other.group == machine.group && other.name == machine.name)
+    nodes
+        .iter()
+        .filter_map(Machine::of)
+        .find(|other| other.master && other.group == machine.group && other.name == machine.name)
 }
 
-/// Returns the only master, if `entries` name it. A [change](super::change) replaces it, because that needs no quorum.
+/// Returns the only master, if `entries` name it. A [change](super::change) replaces it, because that needs
+/// no quorum.
 pub fn only(view: &dyn View, group: &NodeGroup, entries: &[String]) -> Option<Machine> {
-    let named = node::reference::resolve(view, group, entries).ok().filter(|named| named.len() == 1 && group.node_count == 1)?;
+    let named = node::reference::resolve(view, group, entries)
+        .ok()
+        .filter(|named| named.len() == 1 && group.node_count == 1)?;
     named.into_iter().next().map(|machine| Machine { pinned: true, ..machine })
 }

@@ -1,8 +1,8 @@
 //! Clusters (bays in the classic API): their spec, observed state and status.
 //!
-//! The three change independently: the spec on a client's request, the observed state when the owner polls, and the status with the
-//! operations. One log entry both accepts a change and sets `*_IN_PROGRESS`, so no member shows the old status after acceptance. Deletion
-//! is a status; the record is removed last.
+//! The three change independently: the spec on a client's request, the observed state when the owner polls,
+//! and the status with the operations. One log entry both accepts a change and sets `*_IN_PROGRESS`, so no
+//! member shows the old status after acceptance. Deletion is a status; the record is removed last.
 
 use std::collections::BTreeMap;
 
@@ -96,7 +96,8 @@ pub struct Cluster {
     /// The number of the current credentials, starting at 0.
     #[prost(uint64, tag = "81")]
     pub credentials: u64,
-    /// The highest credentials number allocated. A failed rotation may be partly applied, so its number is never reused.
+    /// The highest credentials number allocated. A failed rotation may be partly applied, so its number is
+    /// never reused.
     #[prost(uint64, tag = "160")]
     pub credentials_last: u64,
     /// The node group change that starts when `operation` ends.
@@ -110,7 +111,8 @@ pub struct Cluster {
     pub adoption: Option<Box<adoption::Adoption>>,
 }
 
-/// The user-defined fields of a cluster, with the template's values copied at creation. Absent fields are null in the API.
+/// The user-defined fields of a cluster, with the template's values copied at creation. Absent fields are
+/// null in the API.
 #[derive(Clone, PartialEq, Message)]
 pub struct ClusterSpec {
     /// The cluster's name.
@@ -152,10 +154,12 @@ pub struct ClusterSpec {
     /// Whether the given labels were merged with the template's.
     #[prost(bool, tag = "13")]
     pub merge_labels: bool,
-    /// The cluster version at its creation, which selects its defaults. It is 0 below version 18, and with drivers that have no use for it.
+    /// The cluster version at its creation, which selects its defaults. It is 0 below version 18, and with
+    /// drivers that have no use for it.
     #[prost(uint32, tag = "14")]
     pub created_version: u32,
-    /// Labels that a later cluster version has introduced have no effect, so that an upgrade of the members changes no cluster.
+    /// Labels that a later cluster version has introduced have no effect, so that an upgrade of the members
+    /// changes no cluster.
     #[prost(uint32, tag = "15")]
     pub label_version: u32,
 }

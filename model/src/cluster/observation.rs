@@ -1,4 +1,5 @@
-//! Applies an owner's observation of its cluster. It changes only observed values, and writes only those that differ.
+//! Applies an owner's observation of its cluster. It changes only observed values, and writes only those that
+//! differ.
 //!
 //! The caller has checked the epoch.
 
@@ -48,11 +49,16 @@ pub(crate) fn lapse(context: &mut Context<'_>, command: &HealthLapse) -> Command
     let mut number = 0;
     for lapsed in &command.clusters {
         let owner = ownership::query::of(context.tables, lapsed.cluster)?;
-        let Some(previous) = query::by_id(context.tables, lapsed.cluster)?.filter(|_| owner.is_some_and(|row| row.epoch == lapsed.epoch))
+        let Some(previous) = query::by_id(context.tables, lapsed.cluster)?
+            .filter(|_| owner.is_some_and(|row| row.epoch == lapsed.epoch))
         else {
             continue;
         };
-        let Some(before) = previous.observed.clone().filter(|seen| seen.health.is_some() && seen.health() != Health::Unknown) else {
+        let Some(before) = previous
+            .observed
+            .clone()
+            .filter(|seen| seen.health.is_some() && seen.health() != Health::Unknown)
+        else {
             continue;
         };
         let mut observed = Observed { at_ms: context.at_ms, ..before };
@@ -64,27 +70,49 @@ pub(crate) fn lapse(context: &mut Context<'_>, command: &HealthLapse) -> Command
     Ok(Done { number, revision: context.index, ..Done::default() })
 }
 
-/// Returns whether only the health reason differs. That emits no event, because a flood of them would evict all others.
+/// Returns whether only the health reason differs. That emits no event, because a flood of them would evict
+/// all others.
 fn only_reason_changed(before: &Observed, after: &Observed) -> bool {
     Observed { health_reason: before.health_reason.clone(), at_ms: before.at_ms, ..after.clone() } == *before
 }
 
-fn store_cluster(context: &mut Context<'_>, previous: &Cluster, observed: Observed, epoch: u64, emit_event: bool) {
+fn store_cluster(
+    context: &mut Context<'_>,
+    previous: &Cluster,
+    observed: Observed,
+    epoch: u64,
+    emit_event: bool,
+) {
     let health = observed.health.map(|_| observed.health().word());
-    let cluster = Cluster { revision: context.index, observed: Some(observed), updated_ms: Some(context.wall_ms), ..previous.clone() };
+    let cluster = Cluster {
+        revision: context.index,
+        observed: Some(observed),
+        updated_ms: Some(context.wall_ms),
+        ..previous.clone()
+    };
     record::replace(context.tables, Some(previous), &cluster);
     context.changes.push(Change::Cluster(cluster.id));
     if emit_event {
         let mut parts = cluster.observed.iter().flat_map(|seen| &seen.health_reason);
-        let reason = parts.find(|(_, state)| !matches!(state.as_str(), "ok" | "True")).map(|(part, state)| {
-            if part.ends_with(".Ready") && context.is_open(Gate::ObservedReasons) { format!("{part}: {state}") } else { state.clone() }
-        });
+        let reason =
+            parts.find(|(_, state)| !matches!(state.as_str(), "ok" | "True")).map(|(part, state)| {
+                if part.ends_with(".Ready") && context.is_open(Gate::ObservedReasons) {
+                    format!("{part}: {state}")
+                } else {
+                    state.clone()
+                }
+            });
         let draft = EventDraft::cluster(&cluster, "observed").because(reason.as_deref()).epoch(epoch);
         context.event(draft.outlook(health));
     }
 }
 
-fn observe_cluster(context: &mut Context<'_>, previous: &Cluster, now: &Observed, seen: &Observation) -> Result<bool, Fault> {
+fn observe_cluster(
+    context: &mut Context<'_>,
+    previous: &Cluster,
+    now: &Observed,
+    seen: &Observation,
+) -> Result<bool, Fault> {
     let before = previous.observed.clone().unwrap_or_default();
     let mut observed = Observed { at_ms: before.at_ms, ..now.clone() };
     if now.health.is_none() {
@@ -109,8 +137,11 @@ fn observe_groups(context: &mut Context<'_>, cluster: &Cluster, seen: &Observati
     }
     let mut changed = false;
     for previous in nodegroup::query::of_cluster(context.tables, cluster.id)? {
-        if let Some(id) = seen.group_backend_ids.get(&previous.name).filter(|id| previous.backend_id.as_ref() != Some(id)) {
-            let group = NodeGroup { revision: context.index, backend_id: Some(id.clone()), ..previous.clone() };
+        if let Some(id) =
+            seen.group_backend_ids.get(&previous.name).filter(|id| previous.backend_id.as_ref() != Some(id))
+        {
+            let group =
+                NodeGroup { revision: context.index, backend_id: Some(id.clone()), ..previous.clone() };
             record::replace(context.tables, Some(&previous), &group);
             context.changes.push(Change::Cluster(cluster.id));
             changed = true;
@@ -120,17 +151,34 @@ fn observe_groups(context: &mut Context<'_>, cluster: &Cluster, seen: &Observati
 }
 
 /// Assigns addresses to the default groups by role, except those of nodes that belong to another group.
-fn set_group_addresses(context: &mut Context<'_>, cluster: &Cluster, observed: &Observed, seen: &Observation) -> Result<(), Fault> {
+fn set_group_addresses(
+    context: &mut Context<'_>,
+    cluster: &Cluster,
+    observed: &Observed,
+    seen: &Observation,
+) -> Result<(), Fault> {
     // The groups have no addresses before the first observation, so there is nothing to remove.
-    if cluster.observed.is_none() && observed.master_addresses.is_empty() && observed.node_addresses.is_empty() {
+    if cluster.observed.is_none()
+        && observed.master_addresses.is_empty()
+        && observed.node_addresses.is_empty()
+    {
         return Ok(());
     }
-    let nodes = if seen.nodes_seen { Cow::from(&seen.nodes) } else { node::query::of_cluster(context.tables, cluster.id)?.into() };
-    for previous in nodegroup::query::of_cluster(context.tables, cluster.id)?.into_iter().filter(|group| group.is_default) {
-        let addresses = if previous.role == ROLE_MASTER { &observed.master_addresses } else { &observed.node_addresses };
-        let elsewhere = nodes.iter().filter(|node| node.group.as_ref().is_some_and(|group| *group != previous.name));
+    let nodes = if seen.nodes_seen {
+        Cow::from(&seen.nodes)
+    } else {
+        node::query::of_cluster(context.tables, cluster.id)?.into()
+    };
+    for previous in
+        nodegroup::query::of_cluster(context.tables, cluster.id)?.into_iter().filter(|group| group.is_default)
+    {
+        let addresses =
+            if previous.role == ROLE_MASTER { &observed.master_addresses } else { &observed.node_addresses };
+        let elsewhere =
+            nodes.iter().filter(|node| node.group.as_ref().is_some_and(|group| *group != previous.name));
         let elsewhere: BTreeSet<&str> = elsewhere.filter_map(|node| node.address.as_deref()).collect();
-        let addresses: Vec<String> = addresses.iter().filter(|address| !elsewhere.contains(address.as_str())).cloned().collect();
+        let addresses: Vec<String> =
+            addresses.iter().filter(|address| !elsewhere.contains(address.as_str())).cloned().collect();
         if previous.node_addresses != addresses {
             let group = NodeGroup { revision: context.index, node_addresses: addresses, ..previous.clone() };
             record::replace(context.tables, Some(&previous), &group);
@@ -139,8 +187,14 @@ fn set_group_addresses(context: &mut Context<'_>, cluster: &Cluster, observed: &
     Ok(())
 }
 
-fn observe_container(context: &mut Context<'_>, cluster: &Cluster, seen: &ContainerObservation, epoch: u64) -> Result<bool, Fault> {
-    let previous = container::query::by_id(context.tables, seen.id)?.filter(|container| container.cluster == cluster.id);
+fn observe_container(
+    context: &mut Context<'_>,
+    cluster: &Cluster,
+    seen: &ContainerObservation,
+    epoch: u64,
+) -> Result<bool, Fault> {
+    let previous =
+        container::query::by_id(context.tables, seen.id)?.filter(|container| container.cluster == cluster.id);
     let Some(previous) = previous else {
         return Ok(false);
     };
@@ -179,14 +233,23 @@ fn observe_nodes(context: &mut Context<'_>, cluster: &Cluster, seen: &Observatio
         changed = !missing.is_empty();
         node::removed::delete(context, cluster.id, &missing, seen.epoch, false)?;
     }
-    let removed = if seen.nodes.is_empty() { BTreeSet::new() } else { node::removed::just_removed(context, cluster.id)? };
+    let removed = if seen.nodes.is_empty() {
+        BTreeSet::new()
+    } else {
+        node::removed::just_removed(context, cluster.id)?
+    };
     for node in seen.nodes.iter().filter(|node| !removed.contains(&node.id)) {
         changed |= observe_node(context, cluster, node, seen.epoch)?;
     }
     Ok(changed)
 }
 
-fn observe_node(context: &mut Context<'_>, cluster: &Cluster, seen: &Node, epoch: u64) -> Result<bool, Fault> {
+fn observe_node(
+    context: &mut Context<'_>,
+    cluster: &Cluster,
+    seen: &Node,
+    epoch: u64,
+) -> Result<bool, Fault> {
     let previous = node::query::by_id(context.tables, seen.id)?;
     if previous.as_ref().is_some_and(|previous| previous.cluster != Some(cluster.id)) {
         // The ID belongs to another cluster. Node IDs are derived, so this is the owner's mistake; ignore it.
@@ -194,7 +257,8 @@ fn observe_node(context: &mut Context<'_>, cluster: &Cluster, seen: &Node, epoch
     }
     let failing = previous.as_ref().filter(|previous| previous.not_ready && seen.not_ready);
     let mut node = Node {
-        not_ready_ms: failing.map_or(if seen.not_ready { context.at_ms.max(1) } else { 0 }, |previous| previous.not_ready_ms),
+        not_ready_ms: failing
+            .map_or(if seen.not_ready { context.at_ms.max(1) } else { 0 }, |previous| previous.not_ready_ms),
         healed_by: failing.and_then(|previous| previous.healed_by),
         serial: previous.as_ref().map_or(0, |previous| previous.serial),
         revision: previous.as_ref().map_or(0, |previous| previous.revision),

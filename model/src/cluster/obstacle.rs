@@ -1,7 +1,7 @@
 //! States of the cloud in which a driver cannot change a cluster, and the operations that they stop.
 //!
-//! Obstacles are never stored, because users clear them outside Jeroboam and retry at once. The API asks the cluster's owner before it
-//! accepts a change, and the owner asks the driver again before each step.
+//! Obstacles are never stored, because users clear them outside Jeroboam and retry at once. The API asks the
+//! cluster's owner before it accepts a change, and the owner asks the driver again before each step.
 
 use prost::Message;
 
@@ -39,8 +39,13 @@ pub struct Obstacle {
     pub node: Option<String>,
 }
 
-/// Returns the first obstacle that stops `operation`. `groups` are the cluster's node groups after it was accepted.
-pub fn stopping<'o>(obstacles: &'o [Obstacle], operation: &Operation, groups: &[NodeGroup]) -> Option<&'o Obstacle> {
+/// Returns the first obstacle that stops `operation`. `groups` are the cluster's node groups after it was
+/// accepted.
+pub fn stopping<'o>(
+    obstacles: &'o [Obstacle],
+    operation: &Operation,
+    groups: &[NodeGroup],
+) -> Option<&'o Obstacle> {
     let nodes = operation.roll.as_ref().map(Rollout::resume).unwrap_or_default();
     let reach = match operation.kind() {
         Kind::ClusterRotate => Reach::AllNodes,
@@ -48,9 +53,15 @@ pub fn stopping<'o>(obstacles: &'o [Obstacle], operation: &Operation, groups: &[
         _ if nodes.iter().any(|node| node.master) => Reach::Masters,
         _ => Reach::Workers,
     };
-    let removes = |id: &String| operation.kind() != Kind::ClusterUpgrade && nodes.iter().any(|node| node.external_id == *id);
-    let deletes = |name: &String| operation.kind().leads() && groups.iter().any(|group| group.name == *name && group.leaves());
-    let cleared = |obstacle: &Obstacle| obstacle.node.as_ref().is_some_and(removes) || obstacle.group.as_ref().is_some_and(deletes);
+    let removes = |id: &String| {
+        operation.kind() != Kind::ClusterUpgrade && nodes.iter().any(|node| node.external_id == *id)
+    };
+    let deletes = |name: &String| {
+        operation.kind().leads() && groups.iter().any(|group| group.name == *name && group.leaves())
+    };
+    let cleared = |obstacle: &Obstacle| {
+        obstacle.node.as_ref().is_some_and(removes) || obstacle.group.as_ref().is_some_and(deletes)
+    };
     obstacles.iter().find(|obstacle| reach >= obstacle.reach() && !cleared(obstacle))
 }
 
@@ -60,15 +71,31 @@ mod tests {
     use crate::{cluster::Status, operation::Machine};
 
     fn stops(obstacle: &Obstacle, kind: Kind, node: Option<&str>, deleted: &str) -> bool {
-        let node = node.map(|id| Machine { external_id: id.to_owned(), master: id.starts_with("master"), ..Machine::default() });
-        let operation = Operation { kind: kind.into(), roll: node.map(|node| Rollout::new(1, vec![node])), ..Operation::default() };
-        let groups = [NodeGroup { name: deleted.to_owned(), status: Status::DeleteInProgress.into(), ..NodeGroup::default() }];
+        let node = node.map(|id| Machine {
+            external_id: id.to_owned(),
+            master: id.starts_with("master"),
+            ..Machine::default()
+        });
+        let operation = Operation {
+            kind: kind.into(),
+            roll: node.map(|node| Rollout::new(1, vec![node])),
+            ..Operation::default()
+        };
+        let groups = [NodeGroup {
+            name: deleted.to_owned(),
+            status: Status::DeleteInProgress.into(),
+            ..NodeGroup::default()
+        }];
         stopping(std::slice::from_ref(obstacle), &operation, &groups).is_some()
     }
 
     #[test]
     fn a_broken_master_stops_only_changes_to_other_masters() {
-        let obstacle = Obstacle { reach: Reach::Masters.into(), node: Some("master-a".to_owned()), ..Obstacle::default() };
+        let obstacle = Obstacle {
+            reach: Reach::Masters.into(),
+            node: Some("master-a".to_owned()),
+            ..Obstacle::default()
+        };
         for (kind, node, stopped) in [
             (Kind::ClusterResize, None, false),
             (Kind::ClusterHeal, Some("worker"), false),
@@ -87,7 +114,13 @@ mod tests {
     fn an_obstacle_of_a_group_permits_only_its_deletion() {
         let obstacle = Obstacle { group: Some("gpu".to_owned()), ..Obstacle::default() };
         assert!(!stops(&obstacle, Kind::NodeGroupDelete, None, "gpu"));
-        assert!(stops(&obstacle, Kind::NodeGroupDelete, None, "other") && stops(&obstacle, Kind::ClusterResize, None, ""));
-        assert!(stops(&obstacle, Kind::ClusterRotate, None, "gpu"), "a rotation does not finish a failed deletion");
+        assert!(
+            stops(&obstacle, Kind::NodeGroupDelete, None, "other")
+                && stops(&obstacle, Kind::ClusterResize, None, "")
+        );
+        assert!(
+            stops(&obstacle, Kind::ClusterRotate, None, "gpu"),
+            "a rotation does not finish a failed deletion"
+        );
     }
 }

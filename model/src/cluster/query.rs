@@ -16,12 +16,24 @@ pub fn by_id(view: &(impl View + ?Sized), id: ClusterId) -> Result<Option<Cluste
 }
 
 /// Finds a visible cluster by ID or name.
-pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, scope: Scope<'_>) -> Result<Found<Cluster>, Fault> {
+pub fn find(
+    view: &(impl View + ?Sized),
+    ident: Ident<'_>,
+    scope: Scope<'_>,
+) -> Result<Found<Cluster>, Fault> {
     match ident {
-        Ident::Id(uuid) => Ok(by_id(view, ClusterId::new(uuid))?.filter(|cluster| scope.sees(&cluster.project_id)).into()),
+        Ident::Id(uuid) => {
+            Ok(by_id(view, ClusterId::new(uuid))?.filter(|cluster| scope.sees(&cluster.project_id)).into())
+        }
         Ident::Name(name) => {
             let fits = |cluster: &Cluster| cluster.wanted.name == name && scope.sees(&cluster.project_id);
-            Ok(Found::of(record::named_in(view, scope, (Index::ClusterByName, Index::ClusterByProjectName), name, fits)?))
+            Ok(Found::of(record::named_in(
+                view,
+                scope,
+                (Index::ClusterByName, Index::ClusterByProjectName),
+                name,
+                fits,
+            )?))
         }
     }
 }
@@ -35,7 +47,11 @@ pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Resul
 }
 
 /// Returns one page of the visible clusters, ordered by name.
-pub fn list_by_name(view: &(impl View + ?Sized), scope: Scope<'_>, page: &NamePage<'_>) -> Result<Vec<Cluster>, Fault> {
+pub fn list_by_name(
+    view: &(impl View + ?Sized),
+    scope: Scope<'_>,
+    page: &NamePage<'_>,
+) -> Result<Vec<Cluster>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::ClusterByName, &[], page),
         Scope::Project(project) => record::page(view, Index::ClusterByProjectName, &text_key(project), page),
@@ -50,5 +66,9 @@ pub fn count_of_project(view: &(impl View + ?Sized), project: &str) -> Result<u6
 /// Returns the IDs of all clusters in order of creation.
 pub fn ids(view: &(impl View + ?Sized)) -> Result<Vec<ClusterId>, Fault> {
     let rows = record::rows(view, Index::ClusterBySerial, &[], &Page::ALL)?;
-    Ok(rows.iter().filter_map(|row| uuid::Uuid::from_slice(u64::record_key(row)?).ok()).map(ClusterId::new).collect())
+    Ok(rows
+        .iter()
+        .filter_map(|row| uuid::Uuid::from_slice(u64::record_key(row)?).ok())
+        .map(ClusterId::new)
+        .collect())
 }

@@ -1,7 +1,8 @@
 //! Lets an administrator set the status of a stuck cluster after repairing it by other means.
 //!
-//! No external resource is touched. The cluster's open operation is cancelled, so its owner stops acting on it, and an event records the
-//! user, both statuses and the reason. A node group marked for deletion stays marked, because its size is already zero.
+//! No external resource is touched. The cluster's open operation is cancelled, so its owner stops acting on
+//! it, and an event records the user, both statuses and the reason. A node group marked for deletion stays
+//! marked, because its size is already zero.
 
 use crate::{
     Change,
@@ -20,8 +21,13 @@ use crate::{
 };
 
 /// The statuses that can be set: the final ones that Jeroboam itself produces.
-pub const ENDS: [Status; 5] =
-    [Status::CreateComplete, Status::CreateFailed, Status::UpdateComplete, Status::UpdateFailed, Status::DeleteFailed];
+pub const ENDS: [Status; 5] = [
+    Status::CreateComplete,
+    Status::CreateFailed,
+    Status::UpdateComplete,
+    Status::UpdateFailed,
+    Status::DeleteFailed,
+];
 
 /// Sets the status of a cluster.
 pub(crate) fn reset(context: &mut Context<'_>, command: &ClusterReset) -> CommandResult {
@@ -53,7 +59,9 @@ pub(crate) fn reset(context: &mut Context<'_>, command: &ClusterReset) -> Comman
     let whole = matches!(previous.status(), Status::DeleteInProgress | Status::DeleteFailed);
     let going = |group: &NodeGroup| group.leaves() && !whole;
     set_group_status(context, &cluster, Status::DeleteFailed, reason.as_deref(), going)?;
-    set_group_status(context, &cluster, status, reason.as_deref(), |group| !group.status().idle() && !going(group))?;
+    set_group_status(context, &cluster, status, reason.as_deref(), |group| {
+        !group.status().idle() && !going(group)
+    })?;
     done_to(cluster.id.bytes(), cluster.revision)
 }
 
@@ -65,7 +73,11 @@ fn validate(context: &Context<'_>, command: &ClusterReset) -> Result<Status, Abo
         Ok(status) if ENDS.contains(&status) => Ok(status),
         _ => {
             let words: Vec<_> = ENDS.iter().map(|status| status.word()).collect();
-            refuse(Class::Invalid, "status-invalid", Message::ResetStatusInvalid { allowed: words.join(", ") })
+            refuse(
+                Class::Invalid,
+                "status-invalid",
+                Message::ResetStatusInvalid { allowed: words.join(", ") },
+            )
         }
     }
 }

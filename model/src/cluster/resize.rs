@@ -1,4 +1,5 @@
-//! Resizing a node group. [`crate::nodegroup::change`] merges the request with other changes and selects the nodes to remove.
+//! Resizing a node group. [`crate::nodegroup::change`] merges the request with other changes and selects the
+//! nodes to remove.
 //!
 //! If the driver does not track the nodes of a group, only the count changes.
 
@@ -45,7 +46,8 @@ pub(crate) fn resize(context: &mut Context<'_>, command: &ClusterResize) -> Comm
     check_revision(command.expected_revision, cluster.revision)?;
     operation::ensure_unused_id(context, command.operation)?;
     let group = group(context, &cluster, command.group)?;
-    let names_masters = group.role == ROLE_MASTER && command.node_count == group.node_count && !command.remove.is_empty();
+    let names_masters =
+        group.role == ROLE_MASTER && command.node_count == group.node_count && !command.remove.is_empty();
     if names_masters && context.is_open(Gate::MasterReplacement) {
         return master::replace(context, &cluster, &group, command);
     }
@@ -71,7 +73,11 @@ pub(crate) fn is_target(target: Option<NodeGroupId>, group: &NodeGroup) -> bool 
 }
 
 /// Returns the target node group.
-pub(crate) fn group(context: &Context<'_>, cluster: &Cluster, target: Option<NodeGroupId>) -> Result<NodeGroup, Abort> {
+pub(crate) fn group(
+    context: &Context<'_>,
+    cluster: &Cluster,
+    target: Option<NodeGroupId>,
+) -> Result<NodeGroup, Abort> {
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     match groups.into_iter().find(|group| is_target(target, group)) {
         Some(group) => Ok(group),
@@ -96,14 +102,23 @@ fn validate_size(group: &NodeGroup, node_count: u32) -> Result<(), Abort> {
     ensure_not_deleting(group)?;
     let max = group.max_node_count.filter(|max| *max != 0);
     if node_count < group.min_node_count || max.is_some_and(|max| node_count > max) {
-        let message = Message::ResizeOutOfBounds { group: group.name.clone(), count: node_count, min: group.min_node_count, max };
+        let message = Message::ResizeOutOfBounds {
+            group: group.name.clone(),
+            count: node_count,
+            min: group.min_node_count,
+            max,
+        };
         return refuse(Class::Invalid, "node-count-out-of-bounds", message);
     }
     Ok(())
 }
 
 /// Accepts a resize. `cluster` is `previous` with the other changes of the same request.
-pub(crate) fn submit(context: &mut Context<'_>, (previous, cluster): (&Cluster, Cluster), target: &Target<'_>) -> CommandResult {
+pub(crate) fn submit(
+    context: &mut Context<'_>,
+    (previous, cluster): (&Cluster, Cluster),
+    target: &Target<'_>,
+) -> CommandResult {
     if !context.is_open(Gate::MergedGroupChanges) {
         return legacy::resize::lead(context, (previous, cluster), target);
     }

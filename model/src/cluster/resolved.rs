@@ -1,8 +1,8 @@
 //! The IDs of the cloud resources that a cluster names.
 //!
-//! A name can be reused or become ambiguous, so the API resolves it once, when a request introduces it. Clients keep seeing the names that
-//! they sent, and drivers see only the IDs. A name without an ID is passed on: the cluster is older than cluster version 12, or the lookup
-//! was off.
+//! A name can be reused or become ambiguous, so the API resolves it once, when a request introduces it.
+//! Clients keep seeing the names that they sent, and drivers see only the IDs. A name without an ID is passed
+//! on: the cluster is older than cluster version 12, or the lookup was off.
 
 use prost::Message;
 

@@ -1,4 +1,5 @@
-//! Restores a cluster from a [snapshot](crate::snapshot). All masters are replaced at once, so it needs no quorum and no API.
+//! Restores a cluster from a [snapshot](crate::snapshot). All masters are replaced at once, so it needs no
+//! quorum and no API.
 
 use crate::{
     cluster::{
@@ -22,23 +23,37 @@ pub(crate) fn restore(context: &mut Context<'_>, command: &ClusterRestore) -> Co
 
 /// Repeats a restore from its beginning.
 pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId) -> CommandResult {
-    let command = ClusterRestore { id: old.cluster, expected_revision: 0, operation: id, snapshot: old.snapshot.unwrap_or_default() };
+    let command = ClusterRestore {
+        id: old.cluster,
+        expected_revision: 0,
+        operation: id,
+        snapshot: old.snapshot.unwrap_or_default(),
+    };
     start(context, &command, Some(old.id))
 }
 
-fn start(context: &mut Context<'_>, command: &ClusterRestore, retry_of: Option<OperationId>) -> CommandResult {
+fn start(
+    context: &mut Context<'_>,
+    command: &ClusterRestore,
+    retry_of: Option<OperationId>,
+) -> CommandResult {
     let previous = visible(context, command.id)?;
     check_revision(command.expected_revision, previous.revision)?;
     operation::ensure_unused_id(context, command.operation)?;
     let snapshot = snapshot::apply::find(context, previous.id, command.snapshot)?;
     if snapshot.state() != State::Ready {
-        return refuse(Class::Conflict, "snapshot-not-ready", format!("snapshot {} is {}", snapshot.id, snapshot.state().word()));
+        return refuse(
+            Class::Conflict,
+            "snapshot-not-ready",
+            format!("snapshot {} is {}", snapshot.id, snapshot.state().word()),
+        );
     }
     ensure_idle(&previous)?;
     operation::ensure_capacity(context, &previous)?;
     let cluster = begin(context, &previous, Status::UpdateInProgress, command.operation);
     set_group_status(context, &cluster, Status::UpdateInProgress, None, |group| group.is_default)?;
-    let request = Request::new(command.operation, &cluster, Kind::ClusterRestore, timeout_ms(&cluster.wanted));
+    let request =
+        Request::new(command.operation, &cluster, Kind::ClusterRestore, timeout_ms(&cluster.wanted));
     operation::accept(context, Request { retry_of, snapshot: Some(snapshot.id), ..request })?;
     Ok(accepted(&cluster, command.operation))
 }

@@ -1,6 +1,7 @@
 //! Brings a cluster's records in line with a cloud that is newer, as after a restore of the members.
 //!
-//! The owner surveys the cloud, and one entry stores its findings. It starts no operation, so it touches no node.
+//! The owner surveys the cloud, and one entry stores its findings. It starts no operation, so it touches no
+//! node.
 
 use std::collections::BTreeSet;
 
@@ -41,7 +42,12 @@ pub struct Findings {
 }
 
 pub(crate) fn resync(context: &mut Context<'_>, command: ClusterResync) -> CommandResult {
-    let ClusterResync { id, expected_revision, findings: Findings { epoch, rows, groups, image, notes }, template } = command;
+    let ClusterResync {
+        id,
+        expected_revision,
+        findings: Findings { epoch, rows, groups, image, notes },
+        template,
+    } = command;
     let previous = visible(context, id)?;
     check_revision(expected_revision, previous.revision)?;
     if previous.operation.is_some() {
@@ -52,21 +58,30 @@ pub(crate) fn resync(context: &mut Context<'_>, command: ClusterResync) -> Comma
         );
     }
     if let Some(id) = template
-        && template::query::by_id(context.tables, id)?.is_none_or(|template| template.spec.coe != previous.coe)
+        && template::query::by_id(context.tables, id)?
+            .is_none_or(|template| template.spec.coe != previous.coe)
     {
         return refuse(Class::Missing, "template-missing", format!("template {id} could not be found"));
     }
     check_new_groups(context, &previous, &groups)?;
     ledger::write(context, LedgerWrite { cluster: id, epoch, changes: rows, secret: None })?;
-    let mut cluster = Cluster { revision: context.index, updated_ms: Some(context.wall_ms), ..previous.clone() };
+    let mut cluster =
+        Cluster { revision: context.index, updated_ms: Some(context.wall_ms), ..previous.clone() };
     for found in groups {
         match nodegroup::query::by_id(context.tables, found.id)?.filter(|group| group.cluster == id) {
             Some(group) => update_group(context, &mut cluster, &group, found),
             None => add_group(context, &cluster, found)?,
         }
     }
-    if let Some(group) = nodegroup::query::of_cluster(context.tables, id)?.into_iter().find(|group| group.is_default) {
-        let upgrade = Operation { template, group: Some(group.id), resolved_image: image.into_iter().next(), ..Operation::default() };
+    if let Some(group) =
+        nodegroup::query::of_cluster(context.tables, id)?.into_iter().find(|group| group.is_default)
+    {
+        let upgrade = Operation {
+            template,
+            group: Some(group.id),
+            resolved_image: image.into_iter().next(),
+            ..Operation::default()
+        };
         cluster = upgrade::commit(context, cluster, &upgrade)?;
     }
     record::replace(context.tables, Some(&previous), &cluster);
@@ -81,7 +96,11 @@ fn check_new_groups(context: &Context<'_>, cluster: &Cluster, found: &[NodeGroup
     for new in found.iter().filter(|found| stored.iter().all(|group| group.id != found.id)) {
         nodegroup::apply::validate(context, cluster, new)?;
         if !names.insert(&new.name) || stored.len() + names.len() > nodegroup::apply::GROUPS {
-            return refuse(Class::Conflict, "too-many-nodegroups", "the cloud has too many node groups, or two of one name");
+            return refuse(
+                Class::Conflict,
+                "too-many-nodegroups",
+                "the cloud has too many node groups, or two of one name",
+            );
         }
     }
     Ok(())
@@ -113,8 +132,10 @@ fn update_group(context: &mut Context<'_>, cluster: &mut Cluster, previous: &Nod
 
 fn add_group(context: &mut Context<'_>, cluster: &Cluster, found: NodeGroup) -> Result<(), Abort> {
     counter::count(context.tables, Resource::NodeGroup, &cluster.project_id)?;
-    // No later group may get the serial in these nodes' names. A tenant can choose those names, hence the limit.
-    context.meta.node_groups = context.meta.node_groups.max(found.former_serial.unwrap_or(0).min(u32::MAX.into()));
+    // No later group may get the serial in these nodes' names. A tenant can choose those names, hence the
+    // limit.
+    context.meta.node_groups =
+        context.meta.node_groups.max(found.former_serial.unwrap_or(0).min(u32::MAX.into()));
     let group = NodeGroup {
         serial: context.serial(|meta| &mut meta.node_groups),
         cluster: cluster.id,

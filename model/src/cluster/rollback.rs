@@ -1,8 +1,8 @@
 //! Rolls back a failed resize on request (Magnum's `PATCH /v1/clusters/{cluster}?rollback=True`).
 //!
-//! The entry that fails the resize also accepts an operation that restores the previous size, so `UPDATE_FAILED` appears only in events.
-//! The rollback is an ordinary resize with `ROLLBACK_*` statuses: removed nodes are replaced by new ones. Cancelled operations and
-//! rollbacks are not rolled back.
+//! The entry that fails the resize also accepts an operation that restores the previous size, so
+//! `UPDATE_FAILED` appears only in events. The rollback is an ordinary resize with `ROLLBACK_*` statuses:
+//! removed nodes are replaced by new ones. Cancelled operations and rollbacks are not rolled back.
 
 use crate::{
     cluster::{
@@ -23,9 +23,11 @@ use crate::{
 pub(super) fn follow(context: &mut Context<'_>, ended: &Operation) -> Result<(), Fault> {
     let (State::Failed, Some(id)) = (ended.state(), ended.rollback) else { return Ok(()) };
     let Some(cluster) = query::by_id(context.tables, ended.cluster)? else { return Ok(()) };
-    let back = |change: &GroupChange| GroupChange { node_count: Some(change.previous_node_count), ..change.clone() };
+    let back =
+        |change: &GroupChange| GroupChange { node_count: Some(change.previous_node_count), ..change.clone() };
     // A group that the failed operation created has no earlier size, and keeps its failed status.
-    let resized = |change: &&GroupChange| change.node_count.is_some() && change.status() == Status::UpdateInProgress;
+    let resized =
+        |change: &&GroupChange| change.node_count.is_some() && change.status() == Status::UpdateInProgress;
     let group_changes: Vec<GroupChange> = ended.group_changes.iter().filter(resized).map(back).collect();
     let mut groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     groups.retain(|group| match ended.group_changes.is_empty() {
@@ -52,7 +54,12 @@ pub(super) fn follow(context: &mut Context<'_>, ended: &Operation) -> Result<(),
         group: if same_group { ended.group } else { Some(first.id) },
         roll: (!waiting.is_empty()).then(|| Rollout::new(0, waiting)),
         group_changes,
-        ..Request::new(id, &cluster, if same_group { ended.kind() } else { Kind::ClusterResize }, timeout_ms(&cluster.wanted))
+        ..Request::new(
+            id,
+            &cluster,
+            if same_group { ended.kind() } else { Kind::ClusterResize },
+            timeout_ms(&cluster.wanted),
+        )
     };
     operation::accept(context, request)
 }

@@ -1,8 +1,8 @@
-//! CA rotation, which also replaces the cluster's credentials. Each rotation has a number (`credentials`) that makes the driver call
-//! idempotent.
+//! CA rotation, which also replaces the cluster's credentials. Each rotation has a number (`credentials`)
+//! that makes the driver call idempotent.
 //!
-//! The new CAs are generated and encrypted before the rotation is proposed, and staged beside the active ones, which keep signing until it
-//! succeeds. A retry uses the same staged CAs.
+//! The new CAs are generated and encrypted before the rotation is proposed, and staged beside the active
+//! ones, which keep signing until it succeeds. A retry uses the same staged CAs.
 
 use crate::{
     cluster::{
@@ -41,7 +41,9 @@ pub(crate) fn rotate(context: &mut Context<'_>, command: &ClusterRotate) -> Comm
 /// Refuses a rotation without new CAs, unless the cluster has no secrets.
 fn validate_cas(context: &Context<'_>, cluster: &Cluster, secrets: Option<&Secrets>) -> Result<(), Abort> {
     match secrets {
-        Some(secrets) => validate_secrets(context, cluster.id, secrets, ExpectedCas::Purposes(Purpose::of(&cluster.coe))),
+        Some(secrets) => {
+            validate_secrets(context, cluster.id, secrets, ExpectedCas::Purposes(Purpose::of(&cluster.coe)))
+        }
         None if cluster_secrets::query::of(context.tables, cluster.id)?.is_some() => {
             refuse(Class::Invalid, "authorities-incomplete", Message::RotationCasMissing)
         }
@@ -54,7 +56,11 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
     start(context, old.cluster, (id, Some(old)))
 }
 
-fn start(context: &mut Context<'_>, cluster: ClusterId, (id, old): (OperationId, Option<&Operation>)) -> CommandResult {
+fn start(
+    context: &mut Context<'_>,
+    cluster: ClusterId,
+    (id, old): (OperationId, Option<&Operation>),
+) -> CommandResult {
     let previous = visible(context, cluster)?;
     ensure_idle(&previous)?;
     operation::ensure_capacity(context, &previous)?;

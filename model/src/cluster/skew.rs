@@ -1,4 +1,5 @@
-//! Kubernetes versions, and the combinations that its version skew policy allows. An error is a message for the client.
+//! Kubernetes versions, and the combinations that its version skew policy allows. An error is a message for
+//! the client.
 
 use std::fmt;
 
@@ -20,7 +21,8 @@ impl KubeVersion {
     /// Parses a version such as `v1.34.3`. The `v` is optional, and a distributor's suffix is dropped.
     pub fn parse(text: &str) -> Option<Self> {
         let release = text.trim().trim_start_matches('v').split(['-', '+']).next()?;
-        let numbers: Vec<u16> = release.split('.').map(|number| number.parse().ok()).collect::<Option<_>>()?;
+        let numbers: Vec<u16> =
+            release.split('.').map(|number| number.parse().ok()).collect::<Option<_>>()?;
         let [major, minor, patch] = numbers[..] else { return None };
         Some(Self { major, minor, patch })
     }
@@ -30,7 +32,8 @@ impl KubeVersion {
         (self.major, self.minor) >= (major, minor)
     }
 
-    /// Returns by how many minor versions this is newer than `other`; `None` if it is older or has another major version.
+    /// Returns by how many minor versions this is newer than `other`; `None` if it is older or has another
+    /// major version.
     pub fn minors_ahead_of(self, other: Self) -> Option<u16> {
         self.minor.checked_sub(other.minor).filter(|_| self.major == other.major)
     }
@@ -42,11 +45,16 @@ impl fmt::Display for KubeVersion {
     }
 }
 
-/// Returns the version of a control plane, if it is known. The image decides the minor version, and the label may select a patch release.
-pub fn control_plane(image: Option<KubeVersion>, tag: Option<KubeVersion>) -> Result<Option<KubeVersion>, String> {
+/// Returns the version of a control plane, if it is known. The image decides the minor version, and the label
+/// may select a patch release.
+pub fn control_plane(
+    image: Option<KubeVersion>,
+    tag: Option<KubeVersion>,
+) -> Result<Option<KubeVersion>, String> {
     match (image, tag) {
         (Some(image), Some(tag)) if image.minors_ahead_of(tag) != Some(0) => Err(format!(
-            "the label {KUBE_TAG} is {tag}, but the image has Kubernetes {image} (its property kube_version); change or remove the label"
+            "the label {KUBE_TAG} is {tag}, but the image has Kubernetes {image} (its property \
+             kube_version); change or remove the label"
         )),
         _ => Ok(tag.or(image)),
     }
@@ -61,18 +69,30 @@ pub fn check_upgrade(from: KubeVersion, to: KubeVersion) -> Result<(), String> {
             from.major,
             from.minor.saturating_add(1)
         )),
-        None => Err(format!("Kubernetes cannot go from {from} to {to}: an earlier minor version cannot read the cluster's data")),
+        None => Err(format!(
+            "Kubernetes cannot go from {from} to {to}: an earlier minor version cannot read the cluster's \
+             data"
+        )),
     }
 }
 
 /// Checks that the kubelets of the node group `group` can work with a control plane.
-pub fn check_kubelet(control_plane: KubeVersion, (group, kubelet): (&str, KubeVersion)) -> Result<(), String> {
+pub fn check_kubelet(
+    control_plane: KubeVersion,
+    (group, kubelet): (&str, KubeVersion),
+) -> Result<(), String> {
     let max = if kubelet.minor < THREE_BEHIND_SINCE { 2 } else { 3 };
-    let versions = format!("node group {group} would run Kubernetes {kubelet} with masters of {control_plane}");
+    let versions =
+        format!("node group {group} would run Kubernetes {kubelet} with masters of {control_plane}");
     match control_plane.minors_ahead_of(kubelet) {
         Some(behind) if behind <= max => Ok(()),
-        Some(_) => Err(format!("{versions}, but may be at most {max} minor versions older; give the node group a newer image first")),
-        None => Err(format!("{versions}, but must not have a newer minor version; upgrade the masters first")),
+        Some(_) => Err(format!(
+            "{versions}, but may be at most {max} minor versions older; give the node group a newer image \
+             first"
+        )),
+        None => {
+            Err(format!("{versions}, but must not have a newer minor version; upgrade the masters first"))
+        }
     }
 }
 
@@ -104,7 +124,11 @@ mod tests {
 
     #[test]
     fn kubelets_are_never_newer_and_at_most_a_few_minor_versions_older() {
-        let allowed = |api| (20..40).filter(|kubelet| check_kubelet(minor(api), ("g", minor(*kubelet))).is_ok()).collect::<Vec<u16>>();
+        let allowed = |api| {
+            (20..40)
+                .filter(|kubelet| check_kubelet(minor(api), ("g", minor(*kubelet))).is_ok())
+                .collect::<Vec<u16>>()
+        };
         assert_eq!(allowed(34), [31, 32, 33, 34]);
         assert_eq!(allowed(28), [25, 26, 27, 28]);
         assert_eq!(allowed(27), [25, 26, 27]);

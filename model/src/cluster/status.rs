@@ -52,7 +52,13 @@ impl Status {
 
     /// Returns whether an operation is running.
     pub fn in_progress(self) -> bool {
-        matches!(self, Self::CreateInProgress | Self::UpdateInProgress | Self::DeleteInProgress | Self::RollbackInProgress)
+        matches!(
+            self,
+            Self::CreateInProgress
+                | Self::UpdateInProgress
+                | Self::DeleteInProgress
+                | Self::RollbackInProgress
+        )
     }
 
     /// Returns whether the last operation succeeded: any `*_COMPLETE` status except `DELETE_COMPLETE`.
@@ -77,6 +83,13 @@ impl Status {
 
     /// Returns whether this is a `*_FAILED` status.
     pub fn failed(self) -> bool {
-        matches!(self, Self::CreateFailed | Self::UpdateFailed | Self::DeleteFailed | Self::RollbackFailed | Self::ResumeFailed)
+        matches!(
+            self,
+            Self::CreateFailed
+                | Self::UpdateFailed
+                | Self::DeleteFailed
+                | Self::RollbackFailed
+                | Self::ResumeFailed
+        )
     }
 }

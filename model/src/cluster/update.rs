@@ -23,11 +23,13 @@ pub(crate) fn visible(context: &Context<'_>, id: ClusterId) -> Result<Cluster, A
     }
 }
 
-/// Updates a cluster. A resize to the current size still passes through the usual statuses, so that clients see them.
+/// Updates a cluster. A resize to the current size still passes through the usual statuses, so that clients
+/// see them.
 pub(crate) fn update(context: &mut Context<'_>, command: &ClusterUpdate) -> CommandResult {
     let previous = visible(context, command.id)?;
     check_revision(command.expected_revision, previous.revision)?;
-    let mut done = Done { object: previous.id.bytes().to_vec(), revision: previous.revision, ..Done::default() };
+    let mut done =
+        Done { object: previous.id.bytes().to_vec(), revision: previous.revision, ..Done::default() };
     if command.node_count.is_none() && command.health.is_none() {
         return Ok(done);
     }
@@ -75,7 +77,8 @@ pub(crate) fn ensure_changeable(cluster: &Cluster, resize: bool) -> Result<(), A
         Status::DeleteFailed => "; delete it again",
         _ => "",
     };
-    let message = format!("cluster {} cannot be changed while its status is {}{hint}", cluster.id, status.word());
+    let message =
+        format!("cluster {} cannot be changed while its status is {}{hint}", cluster.id, status.word());
     refuse(Class::Invalid, "cluster-not-idle", message)
 }
 

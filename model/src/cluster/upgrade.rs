@@ -1,7 +1,9 @@
-//! Rolling upgrades to another template, masters first. Additional node groups are upgraded afterwards, one by one.
+//! Rolling upgrades to another template, masters first. Additional node groups are upgraded afterwards, one
+//! by one.
 //!
-//! The cluster keeps its old template until the upgrade succeeds, and references both so that neither can be deleted. Labels inherited from
-//! the old template take the new template's values; the cluster's own labels stay, except for the version of Kubernetes.
+//! The cluster keeps its old template until the upgrade succeeds, and references both so that neither can be
+//! deleted. Labels inherited from the old template take the new template's values; the cluster's own labels
+//! stay, except for the version of Kubernetes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,10 +52,17 @@ pub(crate) fn upgrade(context: &mut Context<'_>, command: &ClusterUpgrade) -> Co
         catalog::apply::ensure_not_expired(context, template.id)?;
     }
     let waiting = machines(context, &cluster, &group)?;
-    // Nodes are compared with the target by their image's text, so a name and its ID would count as two images.
+    // Nodes are compared with the target by their image's text, so a name and its ID would count as two
+    // images.
     let resolved_image = command.resolved_image.clone().filter(|_| group.resolved_image.is_some());
     let target = Target { group: &group, template: template.id, resolved_image };
-    let done = start(context, &cluster, target, Rollout::new(command.max_batch_size, waiting), (command.operation, None))?;
+    let done = start(
+        context,
+        &cluster,
+        target,
+        Rollout::new(command.max_batch_size, waiting),
+        (command.operation, None),
+    )?;
     context.warn(&cluster, command.warning.as_deref());
     Ok(done)
 }
@@ -75,8 +84,9 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
 
 /// Returns the nodes that the retry of `roll` works on.
 ///
-/// The failed attempt may have left unready nodes that it does not list: a master's new server, or a worker beyond the group's size. They
-/// count as unavailable, so no batch would ever start unless they are part of the rollout.
+/// The failed attempt may have left unready nodes that it does not list: a master's new server, or a worker
+/// beyond the group's size. They count as unavailable, so no batch would ever start unless they are part of
+/// the rollout.
 pub(super) fn remaining(
     context: &Context<'_>,
     cluster: &Cluster,
@@ -85,24 +95,40 @@ pub(super) fn remaining(
 ) -> Result<Vec<Machine>, Fault> {
     let nodes = node::query::of_cluster(context.tables, cluster.id)?;
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
-    let unfinished = roll.resume().into_iter().map(|machine| master::successor(&machine, &nodes).unwrap_or(machine));
-    let surplus = groups.iter().filter(|group| includes(group)).flat_map(|group| removal::failed_surplus(group, &nodes));
+    let unfinished =
+        roll.resume().into_iter().map(|machine| master::successor(&machine, &nodes).unwrap_or(machine));
+    let surplus = groups
+        .iter()
+        .filter(|group| includes(group))
+        .flat_map(|group| removal::failed_surplus(group, &nodes));
     let mut listed = BTreeSet::new();
-    Ok(unfinished.chain(surplus.filter_map(Machine::of)).filter(|machine| listed.insert(machine.external_id.clone())).collect())
+    Ok(unfinished
+        .chain(surplus.filter_map(Machine::of))
+        .filter(|machine| listed.insert(machine.external_id.clone()))
+        .collect())
 }
 
 /// Validates the upgrade and returns the target template.
-fn validate(context: &Context<'_>, cluster: &Cluster, group: &NodeGroup, id: TemplateId) -> Result<Template, Abort> {
+fn validate(
+    context: &Context<'_>,
+    cluster: &Cluster,
+    group: &NodeGroup,
+    id: TemplateId,
+) -> Result<Template, Abort> {
     let found = template::query::by_id(context.tables, id)?;
     let Some(template) = found.filter(|template| template::query::visible(template, context.scope())) else {
         return refuse(Class::Missing, "template-missing", format!("template {id} could not be found"));
     };
     if template.spec.coe != cluster.coe {
-        let message = Message::CoeMismatch { cluster: cluster.coe.clone(), template: template.spec.coe.clone() };
+        let message =
+            Message::CoeMismatch { cluster: cluster.coe.clone(), template: template.spec.coe.clone() };
         return refuse(Class::Invalid, "coe-different", message);
     }
     if !group.is_default && id != cluster.template_id {
-        let message = format!("node group {} can be upgraded to the template of its cluster only; upgrade the cluster first", group.name);
+        let message = format!(
+            "node group {} can be upgraded to the template of its cluster only; upgrade the cluster first",
+            group.name
+        );
         return refuse(Class::Conflict, "template-different", message);
     }
     ensure_idle(cluster)?;
@@ -131,7 +157,8 @@ fn machines(context: &Context<'_>, cluster: &Cluster, target: &NodeGroup) -> Res
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let ours = |name: &str| groups.iter().any(|group| group.name == name && is_target(target, group));
     let nodes = node::query::of_cluster(context.tables, cluster.id)?;
-    let mut machines: Vec<Machine> = nodes.iter().filter_map(Machine::of).filter(|machine| ours(&machine.group)).collect();
+    let mut machines: Vec<Machine> =
+        nodes.iter().filter_map(Machine::of).filter(|machine| ours(&machine.group)).collect();
     machines.sort_by_key(|machine| !machine.master);
     Ok(machines)
 }
@@ -160,16 +187,30 @@ fn start(
 }
 
 /// Applies a successful upgrade to the node groups, and returns the updated cluster.
-pub(super) fn commit(context: &mut Context<'_>, cluster: Cluster, operation: &Operation) -> Result<Cluster, Fault> {
-    let Some(new) = operation.template.map(|id| template::query::by_id(context.tables, id)).transpose()?.flatten() else {
+pub(super) fn commit(
+    context: &mut Context<'_>,
+    cluster: Cluster,
+    operation: &Operation,
+) -> Result<Cluster, Fault> {
+    let Some(new) =
+        operation.template.map(|id| template::query::by_id(context.tables, id)).transpose()?.flatten()
+    else {
         return Ok(cluster);
     };
-    let old = template::query::by_id(context.tables, cluster.template_id)?.map(|template| template.spec).unwrap_or_default();
+    let old = template::query::by_id(context.tables, cluster.template_id)?
+        .map(|template| template.spec)
+        .unwrap_or_default();
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let target = groups.iter().find(|group| Some(group.id) == operation.group).cloned();
     let sets_version = context.is_open(Gate::UpgradedKubeTag);
-    for previous in groups.iter().filter(|group| target.as_ref().is_some_and(|target| is_target(target, group))) {
-        let mut group = NodeGroup { revision: context.index, image_id: Some(new.spec.image_id.clone()), ..previous.clone() };
+    for previous in
+        groups.iter().filter(|group| target.as_ref().is_some_and(|target| is_target(target, group)))
+    {
+        let mut group = NodeGroup {
+            revision: context.index,
+            image_id: Some(new.spec.image_id.clone()),
+            ..previous.clone()
+        };
         group.resolved_image.clone_from(&operation.resolved_image);
         relabel(&mut group.labels, &old, &new.spec, sets_version);
         record::replace(context.tables, Some(previous), &group);
@@ -183,9 +224,15 @@ pub(super) fn commit(context: &mut Context<'_>, cluster: Cluster, operation: &Op
     Ok(cluster)
 }
 
-/// Replaces the labels inherited from the old template with the new template's. With `sets_version`, the user's version of Kubernetes
-/// goes too: the nodes run the template's now, and a replaced master would refuse to boot with the earlier one.
-pub fn relabel(labels: &mut BTreeMap<String, String>, old: &TemplateSpec, new: &TemplateSpec, sets_version: bool) {
+/// Replaces the labels inherited from the old template with the new template's. With `sets_version`, the
+/// user's version of Kubernetes goes too: the nodes run the template's now, and a replaced master would
+/// refuse to boot with the earlier one.
+pub fn relabel(
+    labels: &mut BTreeMap<String, String>,
+    old: &TemplateSpec,
+    new: &TemplateSpec,
+    sets_version: bool,
+) {
     if sets_version {
         labels.remove(KUBE_TAG);
     }

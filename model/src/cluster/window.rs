@@ -1,6 +1,7 @@
 //! Maintenance windows, with which a cluster opts into [fleet upgrades](crate::catalog::fleet).
 
-/// The label, such as `Sat-Sun 22:00-04:00` or, for every day, `02:00-05:00`. Times are UTC, and the days are those on which it opens.
+/// The label, such as `Sat-Sun 22:00-04:00` or, for every day, `02:00-05:00`. Times are UTC, and the days are
+/// those on which it opens.
 pub const LABEL: &str = "maintenance_window";
 
 const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
@@ -26,9 +27,11 @@ fn day(name: &str) -> Option<u64> {
 }
 
 fn minute(time: &str) -> Option<u64> {
-    let number = |digits: &str| digits.parse::<u64>().ok().filter(|_| digits.len() == 2 && !digits.starts_with('+'));
+    let number =
+        |digits: &str| digits.parse::<u64>().ok().filter(|_| digits.len() == 2 && !digits.starts_with('+'));
     let (hours, minutes) = time.split_once(':')?;
-    Some(number(hours)? * 60 + number(minutes).filter(|minutes| *minutes < 60)?).filter(|minute| *minute <= DAY_MINUTES)
+    Some(number(hours)? * 60 + number(minutes).filter(|minutes| *minutes < 60)?)
+        .filter(|minute| *minute <= DAY_MINUTES)
 }
 
 impl Window {
@@ -40,17 +43,25 @@ impl Window {
     /// Like [`Self::parse`]. The error completes "must be".
     pub fn read(text: &str) -> Result<Self, &'static str> {
         if text.contains([',', ';']) {
-            return Err("one period without a list; write several days as a range, such as Sat-Sun 22:00-04:00");
+            return Err(
+                "one period without a list; write several days as a range, such as Sat-Sun 22:00-04:00",
+            );
         }
         if text.rsplit_once(':').is_some_and(|(_, rest)| rest.contains(char::is_alphabetic)) {
-            return Err("without a time zone or another word after its times, which are always UTC, such as Sat 22:00-04:00");
+            return Err("without a time zone or another word after its times, which are always UTC, such \
+                        as Sat 22:00-04:00");
         }
         let (days, times) = text.trim().split_once(' ').unwrap_or(("mon-sun", text.trim()));
         let (first, last) = days.split_once('-').unwrap_or((days, days));
-        let times =
-            times.trim().split_once('-').and_then(|(start, end)| minute(start).filter(|start| *start < DAY_MINUTES).zip(minute(end)));
-        let (start_minute, end) = times.ok_or("of the form [DAY[-DAY] ]HH:MM-HH:MM, such as 02:00-05:00 or Sat-Sun 22:00-04:00")?;
-        let (first_day, last_day) = day(first).zip(day(last)).ok_or("on days that are written Mon, Tue, Wed, Thu, Fri, Sat or Sun")?;
+        let times = times
+            .trim()
+            .split_once('-')
+            .and_then(|(start, end)| minute(start).filter(|start| *start < DAY_MINUTES).zip(minute(end)));
+        let (start_minute, end) =
+            times.ok_or("of the form [DAY[-DAY] ]HH:MM-HH:MM, such as 02:00-05:00 or Sat-Sun 22:00-04:00")?;
+        let (first_day, last_day) = day(first)
+            .zip(day(last))
+            .ok_or("on days that are written Mon, Tue, Wed, Thu, Fri, Sat or Sun")?;
         let minutes = if end < start_minute { end + DAY_MINUTES - start_minute } else { end - start_minute };
         let window = Self { first_day, days: (last_day + 7 - first_day) % 7 + 1, start_minute, minutes };
         if minutes < SHORTEST_MINUTES { Err("at least an hour long") } else { Ok(window) }
@@ -79,9 +90,18 @@ mod tests {
     fn a_window_belongs_to_the_day_on_which_it_opens_and_closes_early() {
         let admits = |text, minute: u64| Window::parse(text).unwrap().admits(SATURDAY_MS + minute * 60_000);
         let hours = [1, 21, 22, 27, 28, 46, 51, 70];
-        assert_eq!(hours.map(|hour| admits("Sat-Sun 22:00-04:00", hour * 60)), [false, false, true, true, false, true, true, false]);
-        assert_eq!([119, 120, 149, 150].map(|minute| admits("02:00-03:00", minute)), [false, true, true, false]);
-        assert_eq!([0, 24, 48, 72].map(|hour| admits("sun-mon 00:00-24:00", hour * 60)), [false, true, true, false]);
+        assert_eq!(
+            hours.map(|hour| admits("Sat-Sun 22:00-04:00", hour * 60)),
+            [false, false, true, true, false, true, true, false]
+        );
+        assert_eq!(
+            [119, 120, 149, 150].map(|minute| admits("02:00-03:00", minute)),
+            [false, true, true, false]
+        );
+        assert_eq!(
+            [0, 24, 48, 72].map(|hour| admits("sun-mon 00:00-24:00", hour * 60)),
+            [false, true, true, false]
+        );
         assert!(admits("00:00-24:00", 24 * 60 - 1));
     }
 

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    cluster_secrets::{BATCH, CertificateAuthority, ClusterSecrets, DataKey, Purpose, Secrets, Trust, Trustor, query},
+    cluster_secrets::{
+        BATCH, CertificateAuthority, ClusterSecrets, DataKey, Purpose, Secrets, Trust, Trustor, query,
+    },
     command::{DelegatedTrust, ProvisionerSecret, SecretsRotate},
     context::{Abort, CommandResult, Context, refuse},
     event::EventDraft,
@@ -18,14 +20,20 @@ use crate::{
 /// The CAs that a command must carry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ExpectedCas {
-    /// One for each purpose of the cluster's COE. Extra ones are allowed, because older members send all of them.
+    /// One for each purpose of the cluster's COE. Extra ones are allowed, because older members send all of
+    /// them.
     Purposes(&'static [Purpose]),
     /// No CAs: the command carries another secret.
     None,
 }
 
 /// Refuses secrets that cannot be stored for this cluster.
-pub(crate) fn validate_secrets(context: &Context<'_>, cluster: ClusterId, secrets: &Secrets, brings: ExpectedCas) -> Result<(), Abort> {
+pub(crate) fn validate_secrets(
+    context: &Context<'_>,
+    cluster: ClusterId,
+    secrets: &Secrets,
+    brings: ExpectedCas,
+) -> Result<(), Abort> {
     if !is_wrapped(&secrets.data_key) {
         return refuse(Class::Invalid, "data-key-missing", Message::DataKeyMissing);
     }
@@ -41,7 +49,10 @@ pub(crate) fn validate_secrets(context: &Context<'_>, cluster: ClusterId, secret
         }
         _ => {}
     }
-    let whole = secrets.authorities.iter().all(|authority| !authority.certificate.is_empty() && !authority.key.bytes.is_empty());
+    let whole = secrets
+        .authorities
+        .iter()
+        .all(|authority| !authority.certificate.is_empty() && !authority.key.bytes.is_empty());
     let complete = match brings {
         ExpectedCas::Purposes(purposes) => covers_purposes(&secrets.authorities, purposes),
         ExpectedCas::None => secrets.authorities.is_empty(),
@@ -49,7 +60,11 @@ pub(crate) fn validate_secrets(context: &Context<'_>, cluster: ClusterId, secret
     if !whole || !complete {
         return refuse(Class::Invalid, "authorities-incomplete", Message::CasMissing);
     }
-    if secrets.trustor.as_ref().is_some_and(|trustor| trustor.token.bytes.is_empty() || trustor.password.bytes.is_empty()) {
+    if secrets
+        .trustor
+        .as_ref()
+        .is_some_and(|trustor| trustor.token.bytes.is_empty() || trustor.password.bytes.is_empty())
+    {
         return refuse(Class::Invalid, "lender-incomplete", Message::TrustorIncomplete);
     }
     Ok(())
@@ -66,11 +81,16 @@ pub(super) fn is_wrapped(data_key: &DataKey) -> bool {
 }
 
 /// Returns the cluster's secrets, or a new record with the data key of `secrets`.
-fn load_or_new(context: &mut Context<'_>, cluster: ClusterId, secrets: &Secrets) -> Result<ClusterSecrets, Fault> {
+fn load_or_new(
+    context: &mut Context<'_>,
+    cluster: ClusterId,
+    secrets: &Secrets,
+) -> Result<ClusterSecrets, Fault> {
     if context.meta.wrapped_by.is_empty() {
         context.meta.wrapped_by.clone_from(&secrets.data_key.wrapped_by);
     }
-    let fresh = || ClusterSecrets { cluster, data_key: secrets.data_key.clone(), ..ClusterSecrets::default() };
+    let fresh =
+        || ClusterSecrets { cluster, data_key: secrets.data_key.clone(), ..ClusterSecrets::default() };
     Ok(query::of(context.tables, cluster)?.unwrap_or_else(fresh))
 }
 
@@ -97,7 +117,11 @@ pub(crate) fn begin(context: &mut Context<'_>, cluster: ClusterId, secrets: &Sec
 }
 
 /// Stages the new CAs of a rotation. The caller has validated `secrets`.
-pub(crate) fn stage_cas(context: &mut Context<'_>, cluster: ClusterId, secrets: &Secrets) -> Result<(), Fault> {
+pub(crate) fn stage_cas(
+    context: &mut Context<'_>,
+    cluster: ClusterId,
+    secrets: &Secrets,
+) -> Result<(), Fault> {
     let stored = load_or_new(context, cluster, secrets)?;
     put(context, ClusterSecrets { coming: secrets.authorities.clone(), ..stored });
     Ok(())
@@ -106,13 +130,26 @@ pub(crate) fn stage_cas(context: &mut Context<'_>, cluster: ClusterId, secrets: 
 /// Creates the staged CAs active after a successful rotation.
 pub(crate) fn activate_cas(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
     if let Some(stored) = query::of(context.tables, cluster)?.filter(|stored| !stored.coming.is_empty()) {
-        put(context, ClusterSecrets { authorities: stored.coming.clone(), coming: Vec::new(), warned_days: None, ..stored });
+        put(
+            context,
+            ClusterSecrets {
+                authorities: stored.coming.clone(),
+                coming: Vec::new(),
+                warned_days: None,
+                ..stored
+            },
+        );
     }
     Ok(())
 }
 
-/// Returns the trustor in `secrets`, if any, and records that one more trustee may exist from now on. The caller has validated `secrets`.
-pub(crate) fn delegate(context: &mut Context<'_>, cluster: ClusterId, secrets: Option<&Secrets>) -> Result<Option<Trustor>, Fault> {
+/// Returns the trustor in `secrets`, if any, and records that one more trustee may exist from now on. The
+/// caller has validated `secrets`.
+pub(crate) fn delegate(
+    context: &mut Context<'_>,
+    cluster: ClusterId,
+    secrets: Option<&Secrets>,
+) -> Result<Option<Trustor>, Fault> {
     let Some(secrets) = secrets.filter(|secrets| secrets.trustor.is_some()) else { return Ok(None) };
     let stored = load_or_new(context, cluster, secrets)?;
     let trustees = stored.trustees.max(stored.next_turn() + 1);
@@ -121,7 +158,12 @@ pub(crate) fn delegate(context: &mut Context<'_>, cluster: ClusterId, secrets: O
 }
 
 /// Stores a new trust: as the active one if there is none, otherwise as pending.
-pub(crate) fn delegated(context: &mut Context<'_>, cluster: ClusterId, trustor: Trustor, delegated: &DelegatedTrust) -> Result<(), Fault> {
+pub(crate) fn delegated(
+    context: &mut Context<'_>,
+    cluster: ClusterId,
+    trustor: Trustor,
+    delegated: &DelegatedTrust,
+) -> Result<(), Fault> {
     if let Some(stored) = query::of(context.tables, cluster)? {
         let trust = Trust {
             turn: stored.next_turn(),
@@ -143,21 +185,42 @@ pub(crate) fn delegated(context: &mut Context<'_>, cluster: ClusterId, trustor: 
 fn former_trusts(context: &Context<'_>, stored: &ClusterSecrets, replaced: Option<&Trust>) -> Vec<String> {
     const KEPT: usize = 8;
     let replaced = replaced.filter(|_| Gate::TenantIsolation.is_open(version::of(&context.meta)));
-    replaced.map(|trust| &trust.trust_id).into_iter().chain(&stored.former_trust_ids).take(KEPT).cloned().collect()
+    replaced
+        .map(|trust| &trust.trust_id)
+        .into_iter()
+        .chain(&stored.former_trust_ids)
+        .take(KEPT)
+        .cloned()
+        .collect()
 }
 
 /// Makes the pending trust active, once the nodes have it.
 pub(crate) fn activate_trust(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
-    if let Some(stored) = query::of(context.tables, cluster)?.filter(|stored| stored.pending_trust.is_some()) {
+    if let Some(stored) = query::of(context.tables, cluster)?.filter(|stored| stored.pending_trust.is_some())
+    {
         let former_trust_ids = former_trusts(context, &stored, stored.trust.as_ref());
-        put(context, ClusterSecrets { trust: stored.pending_trust.clone(), pending_trust: None, former_trust_ids, ..stored });
+        put(
+            context,
+            ClusterSecrets {
+                trust: stored.pending_trust.clone(),
+                pending_trust: None,
+                former_trust_ids,
+                ..stored
+            },
+        );
     }
     Ok(())
 }
 
 /// Stores the provisioner's secret, unless another data key has encrypted it.
-pub(crate) fn store_provisioner_secret(context: &mut Context<'_>, cluster: ClusterId, secret: ProvisionerSecret) -> Result<(), Abort> {
-    let Some(stored) = query::of(context.tables, cluster)?.filter(|stored| stored.data_key == secret.data_key) else {
+pub(crate) fn store_provisioner_secret(
+    context: &mut Context<'_>,
+    cluster: ClusterId,
+    secret: ProvisionerSecret,
+) -> Result<(), Abort> {
+    let Some(stored) =
+        query::of(context.tables, cluster)?.filter(|stored| stored.data_key == secret.data_key)
+    else {
         return refuse(Class::Precondition, "data-key-different", Message::DataKeyChanged);
     };
     put(context, ClusterSecrets { provisioner: Some(secret.encrypted), ..stored });
@@ -173,7 +236,10 @@ pub(crate) fn rotate(context: &mut Context<'_>, command: &SecretsRotate) -> Comm
         return refuse(Class::Conflict, "key-changed", message);
     }
     let is_valid = |data_key: &DataKey| is_wrapped(data_key) && data_key.wrapped_by == *to;
-    if to.is_empty() || data_keys.len() > BATCH || !data_keys.iter().all(|rewrapped| is_valid(&rewrapped.data_key)) {
+    if to.is_empty()
+        || data_keys.len() > BATCH
+        || !data_keys.iter().all(|rewrapped| is_valid(&rewrapped.data_key))
+    {
         return refuse(Class::Invalid, "data-key-missing", Message::RewrapInvalid { max: BATCH });
     }
     if to != from {
@@ -182,8 +248,14 @@ pub(crate) fn rotate(context: &mut Context<'_>, command: &SecretsRotate) -> Comm
     }
     let mut number = 0;
     for rewrapped in data_keys {
-        if let Some(stored) = query::of(context.tables, rewrapped.cluster)?.filter(|stored| stored.generation == rewrapped.generation) {
-            record::replace(context.tables, None, &ClusterSecrets { data_key: rewrapped.data_key.clone(), ..stored });
+        if let Some(stored) = query::of(context.tables, rewrapped.cluster)?
+            .filter(|stored| stored.generation == rewrapped.generation)
+        {
+            record::replace(
+                context.tables,
+                None,
+                &ClusterSecrets { data_key: rewrapped.data_key.clone(), ..stored },
+            );
             number += 1;
         }
     }

@@ -1,8 +1,9 @@
 //! Collects all values encrypted with one cluster's data key, and replaces that key.
 //!
-//! The key and the secrets change in one entry, so they match in every state. Apply cannot decrypt. It verifies that the entry was built
-//! from the current secrets by their revision, which changes with every new CA, trust and trustor, and by the field names, which include
-//! the key pair IDs and the random names of envelopes.
+//! The key and the secrets change in one entry, so they match in every state. Apply cannot decrypt. It
+//! verifies that the entry was built from the current secrets by their revision, which changes with every new
+//! CA, trust and trustor, and by the field names, which include the key pair IDs and the random names of
+//! envelopes.
 
 use super::{
     ClusterSecrets, Encrypted, PROVISIONER,
@@ -69,14 +70,24 @@ impl Contents {
             warned_days: _,
             trustees: _,
         } = &mut self.cluster_secrets;
-        let authorities = authorities.iter_mut().chain(coming).map(|authority| (authority.purpose().field(), &mut authority.key));
-        let trusts = trust.iter_mut().chain(pending_trust).map(|trust| (PASSWORD.to_owned(), &mut trust.password));
+        let authorities = authorities
+            .iter_mut()
+            .chain(coming)
+            .map(|authority| (authority.purpose().field(), &mut authority.key));
+        let trusts =
+            trust.iter_mut().chain(pending_trust).map(|trust| (PASSWORD.to_owned(), &mut trust.password));
         let trustors = self.delegating.iter_mut().filter_map(|operation| operation.trustor.as_mut());
-        let trustors = trustors.flat_map(|trustor| [(TOKEN.to_owned(), &mut trustor.token), (PASSWORD.to_owned(), &mut trustor.password)]);
-        let pairs = self.pairs.iter_mut().filter_map(|pair| Some((keypair::field(pair.id), pair.spec.private_key.as_mut()?)));
+        let trustors = trustors.flat_map(|trustor| {
+            [(TOKEN.to_owned(), &mut trustor.token), (PASSWORD.to_owned(), &mut trustor.password)]
+        });
+        let pairs = self
+            .pairs
+            .iter_mut()
+            .filter_map(|pair| Some((keypair::field(pair.id), pair.spec.private_key.as_mut()?)));
         let provisioner = provisioner.iter_mut().map(|secret| (PROVISIONER.to_owned(), secret));
         let envelopes = self.containers.iter_mut().map(|container| &mut container.spec.envelope);
-        let envelopes = envelopes.chain(self.workloads.iter_mut().map(|workload| &mut workload.spec.envelope)).flatten();
+        let envelopes =
+            envelopes.chain(self.workloads.iter_mut().map(|workload| &mut workload.spec.envelope)).flatten();
         let envelopes = envelopes.map(|envelope| (envelope.field.clone(), &mut envelope.key));
         authorities.chain(trusts).chain(trustors).chain(pairs).chain(provisioner).chain(envelopes)
     }
@@ -91,15 +102,22 @@ pub(crate) fn reencrypt(context: &mut Context<'_>, command: SecretsReseal) -> Co
     if !is_wrapped(&data_key) || secrets.iter().any(|secret| secret.encrypted.bytes.is_empty()) {
         return refuse(Class::Invalid, "data-key-missing", Message::DataKeyMissing);
     }
-    let same = contents.secrets().map(|(field, _)| field).eq(secrets.iter().map(|secret| secret.field.as_str()));
-    if !same || contents.cluster_secrets.revision != expected_revision || data_key.wrapped_by != context.meta.wrapped_by {
+    let same =
+        contents.secrets().map(|(field, _)| field).eq(secrets.iter().map(|secret| secret.field.as_str()));
+    if !same
+        || contents.cluster_secrets.revision != expected_revision
+        || data_key.wrapped_by != context.meta.wrapped_by
+    {
         return refuse(Class::Precondition, "secrets-changed", Message::SecretsChanged);
     }
     for ((_, encrypted), anew) in contents.secrets().zip(secrets) {
         *encrypted = anew.encrypted;
     }
     let Contents { cluster_secrets, pairs, delegating, containers, workloads } = contents;
-    record::put(context.tables, &ClusterSecrets { data_key, generation: cluster_secrets.generation + 1, ..cluster_secrets })?;
+    record::put(
+        context.tables,
+        &ClusterSecrets { data_key, generation: cluster_secrets.generation + 1, ..cluster_secrets },
+    )?;
     pairs.iter().try_for_each(|pair| record::put(context.tables, pair))?;
     delegating.iter().try_for_each(|operation| record::put(context.tables, operation))?;
     containers.iter().try_for_each(|container| record::put(context.tables, container))?;

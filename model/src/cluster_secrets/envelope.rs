@@ -1,10 +1,12 @@
 //! The confidential parts of containers and workloads: environments, registry passwords and manifests.
 //!
-//! Each write encrypts them under a new key, which the cluster's data key encrypts in turn. Replacing the data key therefore rewrites only
-//! those keys, and fits into one entry although a cluster's manifests may not.
+//! Each write encrypts them under a new key, which the cluster's data key encrypts in turn. Replacing the
+//! data key therefore rewrites only those keys, and fits into one entry although a cluster's manifests may
+//! not.
 //!
-//! A spec has plain text instead of an envelope if it was stored before cluster version 15, or while a member had no encryption key. The
-//! leader encrypts such specs later. Each member then erases the old copies from its log and its files (`Meta::plaintext_until`).
+//! A spec has plain text instead of an envelope if it was stored before cluster version 15, or while a member
+//! had no encryption key. The leader encrypts such specs later. Each member then erases the old copies from
+//! its log and its files (`Meta::plaintext_until`).
 
 use std::{collections::BTreeMap, fmt, mem};
 
@@ -31,7 +33,8 @@ use crate::{
 /// An encrypted [`Plaintext`].
 #[derive(Clone, PartialEq, Message)]
 pub struct Envelope {
-    /// The field name under which the key is encrypted. It is random, so that it also tells one write from the next.
+    /// The field name under which the key is encrypted. It is random, so that it also tells one write from
+    /// the next.
     #[prost(string, tag = "1")]
     pub field: String,
     /// The key, encrypted with the cluster's data key.
@@ -146,7 +149,8 @@ impl Holder for Workload {
     }
 }
 
-/// Returns whether specs are encrypted now. Any member may have to decrypt one, so all need an encryption key.
+/// Returns whether specs are encrypted now. Any member may have to decrypt one, so all need an encryption
+/// key.
 pub fn is_enabled(view: &(impl View + ?Sized)) -> Result<bool, Fault> {
     if meta::cluster_version(view)? < version::SERVING {
         return Ok(false);
@@ -155,12 +159,22 @@ pub fn is_enabled(view: &(impl View + ?Sized)) -> Result<bool, Fault> {
 }
 
 /// Refuses the data key of a command unless it is the cluster's, or can become its first.
-pub(crate) fn validate_key(context: &Context<'_>, cluster: ClusterId, data_key: Option<&DataKey>) -> Result<(), Abort> {
-    data_key.map_or(Ok(()), |data_key| apply::validate_secrets(context, cluster, &secrets(data_key), ExpectedCas::None))
+pub(crate) fn validate_key(
+    context: &Context<'_>,
+    cluster: ClusterId,
+    data_key: Option<&DataKey>,
+) -> Result<(), Abort> {
+    data_key.map_or(Ok(()), |data_key| {
+        apply::validate_secrets(context, cluster, &secrets(data_key), ExpectedCas::None)
+    })
 }
 
 /// Stores a validated data key, if it is the cluster's first.
-pub(crate) fn keep_key(context: &mut Context<'_>, cluster: ClusterId, data_key: Option<&DataKey>) -> Result<(), Fault> {
+pub(crate) fn keep_key(
+    context: &mut Context<'_>,
+    cluster: ClusterId,
+    data_key: Option<&DataKey>,
+) -> Result<(), Fault> {
     data_key.map_or(Ok(()), |data_key| apply::keep(context, cluster, &secrets(data_key)))
 }
 

@@ -1,19 +1,23 @@
 //! A cluster's secrets: its data key, its CAs and their keys, and its Keystone trust.
 //!
-//! Secrets are encrypted before they are proposed, so apply sees only opaque bytes. The members' encryption key, which never enters the
-//! log, wraps the data key, and the data key encrypts everything else (`Encrypted`).
+//! Secrets are encrypted before they are proposed, so apply sees only opaque bytes. The members' encryption
+//! key, which never enters the log, wraps the data key, and the data key encrypts everything else
+//! (`Encrypted`).
 //!
 //! # Invariants
-//! * A cluster has one data key at a time (`contents` replaces it). A secret encrypted with another one is refused (`data-key-different`),
-//!   so the loser of a race encrypts again with the winner's key.
-//! * One encryption key wraps the data keys of all new clusters. The first secret selects it, and data keys wrapped by another are refused
-//!   (`key-different`) before anything is stored that other members cannot decrypt.
-//! * One entry replaces the encryption key, and later entries rewrap existing data keys in batches. After one pass over all clusters, in
-//!   any order, no data key is or will be wrapped by an old key.
+//! * A cluster has one data key at a time (`contents` replaces it). A secret encrypted with another one is
+//!   refused (`data-key-different`), so the loser of a race encrypts again with the winner's key.
+//! * One encryption key wraps the data keys of all new clusters. The first secret selects it, and data keys
+//!   wrapped by another are refused (`key-different`) before anything is stored that other members cannot
+//!   decrypt.
+//! * One entry replaces the encryption key, and later entries rewrap existing data keys in batches. After one
+//!   pass over all clusters, in any order, no data key is or will be wrapped by an old key.
 //! * Only a successful rotation replaces the active CAs. Until then the new ones are staged beside them.
-//! * A cluster has no secrets only if a member without an encryption key created it. It gets them with its first rotation or key pair.
+//! * A cluster has no secrets only if a member without an encryption key created it. It gets them with its
+//!   first rotation or key pair.
 //!
-//! Apply does not check that all members have a new encryption key. Only they know, so they are asked before the rotation is proposed.
+//! Apply does not check that all members have a new encryption key. Only they know, so they are asked before
+//! the rotation is proposed.
 
 use std::fmt;
 
@@ -146,7 +150,8 @@ pub struct ClusterSecrets {
     /// The pending trust of a credential rotation, until the nodes have it.
     #[prost(message, optional, tag = "122")]
     pub pending_trust: Option<Trust>,
-    /// The IDs of the last trusts that were replaced, the newest first. Each works until its trustee is deleted.
+    /// The IDs of the last trusts that were replaced, the newest first. Each works until its trustee is
+    /// deleted.
     #[prost(string, repeated, tag = "123")]
     pub former_trust_ids: Vec<String>,
     /// Keys that the provisioner has generated for the nodes, encrypted as the field [`PROVISIONER`].

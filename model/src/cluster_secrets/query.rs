@@ -24,7 +24,11 @@ pub fn trustees(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<u32, 
 }
 
 /// Returns the secrets of up to `limit` (at least 1) clusters after `cluster`, ordered by cluster ID.
-pub fn after(view: &(impl View + ?Sized), cluster: Option<ClusterId>, limit: usize) -> Result<Vec<ClusterSecrets>, Fault> {
+pub fn after(
+    view: &(impl View + ?Sized),
+    cluster: Option<ClusterId>,
+    limit: usize,
+) -> Result<Vec<ClusterSecrets>, Fault> {
     let mut range = KeyRange::prefix(&[ClusterSecrets::TABLE]);
     if let Some(cluster) = cluster {
         range.start = record::full_key(ClusterSecrets::TABLE, cluster.bytes());

@@ -1,11 +1,13 @@
 //! Keystone trusts, which let a cluster call the cloud's APIs on behalf of a user.
 //!
-//! A request carries a [`Trustor`]: the user's token and the trustee's future password. Both are encrypted and chosen before the command is
-//! proposed, so every owner creates the same trustee. The entry that records the trust, or otherwise ends the operation, wipes them from
-//! the state; the log keeps them, encrypted, until it is purged.
+//! A request carries a [`Trustor`]: the user's token and the trustee's future password. Both are encrypted
+//! and chosen before the command is proposed, so every owner creates the same trustee. The entry that records
+//! the trust, or otherwise ends the operation, wipes them from the state; the log keeps them, encrypted,
+//! until it is purged.
 //!
-//! Trustees alternate between two names. The active credentials thus stay valid until the nodes have the new ones, and the leftovers of a
-//! failed attempt have a known name: the next attempt adopts them, or the final cleanup deletes them.
+//! Trustees alternate between two names. The active credentials thus stay valid until the nodes have the new
+//! ones, and the leftovers of a failed attempt have a known name: the next attempt adopts them, or the final
+//! cleanup deletes them.
 
 use prost::Message;
 
@@ -65,7 +67,12 @@ impl ClusterSecrets {
     }
     /// Whether this is one of the cluster's present or recent trusts.
     pub fn has_trust(&self, id: &str) -> bool {
-        self.trust.iter().chain(&self.pending_trust).map(|trust| &trust.trust_id).chain(&self.former_trust_ids).any(|known| known == id)
+        self.trust
+            .iter()
+            .chain(&self.pending_trust)
+            .map(|trust| &trust.trust_id)
+            .chain(&self.former_trust_ids)
+            .any(|known| known == id)
     }
     /// Returns the most recently created trust.
     pub fn last_trust(&self) -> Option<&Trust> {

@@ -1,5 +1,5 @@
-//! Commands for clusters. All come from clients or administrators, except healing, which the owner requests. A command carries the ID of
-//! the operation that it starts.
+//! Commands for clusters. All come from clients or administrators, except healing, which the owner requests.
+//! A command carries the ID of the operation that it starts.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +51,8 @@ pub struct ClusterCreate {
     /// The template revision that the spec is based on, or 0 for any.
     #[prost(uint64, tag = "130")]
     pub template_revision: u64,
-    /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster version 7.
+    /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster
+    /// version 7.
     #[prost(string, optional, tag = "180")]
     pub warning: Option<String>,
     /// The upper bound of `default-worker`, at least `node_count`. Ignored below cluster version 9.
@@ -80,7 +81,8 @@ pub struct ClusterUpdate {
     /// ID of the update operation (used if there is work to do).
     #[prost(message, required, tag = "5")]
     pub operation: OperationId,
-    /// ID of the operation that restores the current size if the update fails. If absent, there is no rollback.
+    /// ID of the operation that restores the current size if the update fails. If absent, there is no
+    /// rollback.
     #[prost(message, optional, tag = "6")]
     pub rollback: Option<OperationId>,
 }
@@ -111,7 +113,8 @@ pub struct ClusterDelete {
     /// ID of the delete operation; ignored when a deletion is already open.
     #[prost(message, required, tag = "3")]
     pub operation: OperationId,
-    /// Whether to end soon in any case, leaving behind resources that cannot be deleted. Also applies to an open deletion.
+    /// Whether to end soon in any case, leaving behind resources that cannot be deleted. Also applies to an
+    /// open deletion.
     #[prost(bool, tag = "50")]
     pub force: bool,
 }
@@ -124,7 +127,8 @@ pub struct ClustersDelete {
     pub deletes: Vec<ClusterDelete>,
 }
 
-/// Resize a node group. Named nodes are removed first. For the masters, the size is fixed and one named node is replaced.
+/// Resize a node group. Named nodes are removed first. For the masters, the size is fixed and one named node
+/// is replaced.
 #[derive(Clone, PartialEq, Message)]
 pub struct ClusterResize {
     /// The cluster.
@@ -162,7 +166,8 @@ pub struct ClusterUpgrade {
     /// The target template, which must have the same COE.
     #[prost(message, required, tag = "3")]
     pub template: TemplateId,
-    /// An additional node group to upgrade to the cluster's template. If absent or a default group, both default groups are upgraded.
+    /// An additional node group to upgrade to the cluster's template. If absent or a default group, both
+    /// default groups are upgraded.
     #[prost(message, optional, tag = "4")]
     pub group: Option<NodeGroupId>,
     /// The maximum number of unavailable nodes, at least 1. Masters are always upgraded one at a time.
@@ -171,10 +176,12 @@ pub struct ClusterUpgrade {
     /// ID of the operation.
     #[prost(message, required, tag = "6")]
     pub operation: OperationId,
-    /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster version 7.
+    /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster
+    /// version 7.
     #[prost(string, optional, tag = "180")]
     pub warning: Option<String>,
-    /// The ID behind the template's image. Ignored below cluster version 12, and for a group that knows its image only by name.
+    /// The ID behind the template's image. Ignored below cluster version 12, and for a group that knows its
+    /// image only by name.
     #[prost(string, optional, tag = "210")]
     pub resolved_image: Option<String>,
 }
@@ -230,7 +237,8 @@ pub struct ClusterHeal {
     pub operation: OperationId,
 }
 
-/// Set a cluster's status and cancel its open operation. For administrators who have repaired the cluster by other means.
+/// Set a cluster's status and cancel its open operation. For administrators who have repaired the cluster by
+/// other means.
 #[derive(Clone, PartialEq, Message)]
 pub struct ClusterReset {
     /// The cluster.

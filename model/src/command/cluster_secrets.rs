@@ -7,7 +7,8 @@ use crate::{
     id::ClusterId,
 };
 
-/// Rewrap data keys with an encryption key. From the first such entry on, that key also wraps the data keys of new clusters.
+/// Rewrap data keys with an encryption key. From the first such entry on, that key also wraps the data keys
+/// of new clusters.
 #[derive(Clone, PartialEq, Message)]
 pub struct SecretsRotate {
     /// The expected active encryption key; the command is refused if it has changed.
@@ -30,7 +31,8 @@ pub struct Rewrapped {
     /// The rewrapped data key.
     #[prost(message, required, tag = "2")]
     pub data_key: DataKey,
-    /// The key's [`crate::cluster_secrets::ClusterSecrets::generation`]; skipped if the cluster has a newer one.
+    /// The key's [`crate::cluster_secrets::ClusterSecrets::generation`]; skipped if the cluster has a newer
+    /// one.
     #[prost(uint64, tag = "3")]
     pub generation: u64,
 }

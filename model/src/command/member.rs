@@ -15,7 +15,8 @@ pub struct MemberJoin {
 /// Record that a member has started.
 #[derive(Clone, PartialEq, Message)]
 pub struct MemberStarted {
-    /// The member's current record, identified by `number`. Refused if its incarnation is older than the stored one.
+    /// The member's current record, identified by `number`. Refused if its incarnation is older than the
+    /// stored one.
     #[prost(message, required, tag = "1")]
     pub member: Member,
 }

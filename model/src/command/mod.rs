@@ -1,8 +1,9 @@
 //! Commands: one message for each way in which the state can change.
 //!
-//! A log entry holds a [`Proposal`]: the actor, the deduplication keys and a command. Random values and times are chosen before it is
-//! proposed. The prost tags in these modules are the format on disk and between members: a tag is never reused, and a new command is
-//! written only after the cluster version that introduces it is reached (`version`).
+//! A log entry holds a [`Proposal`]: the actor, the deduplication keys and a command. Random values and times
+//! are chosen before it is proposed. The prost tags in these modules are the format on disk and between
+//! members: a tag is never reused, and a new command is written only after the cluster version that
+//! introduces it is reached (`version`).
 
 use prost::Message;
 
@@ -32,11 +33,16 @@ mod workload;
 pub use adoption::{AdoptionMove, ClusterAdopt};
 pub use catalog::{CatalogSet, FleetAdvance, FleetSet, WaveMember};
 pub use cluster::{
-    ClusterAccess, ClusterChange, ClusterCreate, ClusterCredentials, ClusterDelete, ClusterHeal, ClusterReset, ClusterResize,
-    ClusterRestore, ClusterResync, ClusterRotate, ClusterUpdate, ClusterUpgrade, ClustersDelete, HealthReport,
+    ClusterAccess, ClusterChange, ClusterCreate, ClusterCredentials, ClusterDelete, ClusterHeal,
+    ClusterReset, ClusterResize, ClusterRestore, ClusterResync, ClusterRotate, ClusterUpdate, ClusterUpgrade,
+    ClustersDelete, HealthReport,
 };
-pub use cluster_secrets::{CaExpiryWarning, Reencrypted, Rewrapped, SecretsReseal, SecretsRotate, SpecEncrypt};
-pub use container::{ContainerAct, ContainerCreate, ContainerHeal, ContainerRollout, ContainerSession, ContainerUpdate};
+pub use cluster_secrets::{
+    CaExpiryWarning, Reencrypted, Rewrapped, SecretsReseal, SecretsRotate, SpecEncrypt,
+};
+pub use container::{
+    ContainerAct, ContainerCreate, ContainerHeal, ContainerRollout, ContainerSession, ContainerUpdate,
+};
 pub use event::EventsKeep;
 pub use federation::{FederationChange, FederationSet};
 pub use keypair::{KeyPairCreate, KeyPairDelete};
@@ -75,7 +81,10 @@ pub struct Proposal {
     /// The command.
     #[prost(
         oneof = "Command",
-        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220, 230, 231, 232, 233, 234, 235, 236, 237, 238, 240, 241, 250, 260, 261, 262, 270, 271"
+        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, \
+                58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, \
+                86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220, 230, 231, 232, 233, 234, 235, \
+                236, 237, 238, 240, 241, 250, 260, 261, 262, 270, 271"
     )]
     pub command: Option<Command>,
 }
@@ -112,8 +121,8 @@ pub struct Actor {
     /// The client's global request ID; empty if it sent none.
     #[prost(string, tag = "90")]
     pub global_request_id: String,
-    /// The limit for the resource that the command creates, if the project has no quota for it. `None`: unlimited. Ignored by all members
-    /// below cluster version 6, so it may be written at any version.
+    /// The limit for the resource that the command creates, if the project has no quota for it. `None`:
+    /// unlimited. Ignored by all members below cluster version 6, so it may be written at any version.
     #[prost(uint32, optional, tag = "91")]
     pub default_quota: Option<u32>,
 }

@@ -1,4 +1,5 @@
-//! Commands for the rows of the classic `/v1/nodes`. The nodes of clusters change only through their owner's `Observation`.
+//! Commands for the rows of the classic `/v1/nodes`. The nodes of clusters change only through their owner's
+//! `Observation`.
 
 use prost::Message;
 

@@ -16,7 +16,8 @@ pub struct NodeGroupCreate {
     /// ID of the operation.
     #[prost(message, required, tag = "2")]
     pub operation: OperationId,
-    /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster version 7.
+    /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster
+    /// version 7.
     #[prost(string, optional, tag = "180")]
     pub warning: Option<String>,
 }
@@ -33,7 +34,8 @@ pub struct NodeGroupUpdate {
     /// ID of the operation; used if there is work to do.
     #[prost(message, required, tag = "3")]
     pub operation: OperationId,
-    /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster version 7.
+    /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster
+    /// version 7.
     #[prost(string, optional, tag = "180")]
     pub warning: Option<String>,
 }

@@ -44,7 +44,8 @@ pub struct Observation {
     /// The workloads that were polled.
     #[prost(message, repeated, tag = "100")]
     pub workloads: Vec<WorkloadObservation>,
-    /// The provisioner's IDs of node groups, by name. Other groups keep theirs. Ignored below cluster version 9.
+    /// The provisioner's IDs of node groups, by name. Other groups keep theirs. Ignored below cluster
+    /// version 9.
     #[prost(btree_map = "string, string", tag = "190")]
     pub group_backend_ids: BTreeMap<String, String>,
 }
@@ -64,7 +65,8 @@ pub struct ContainerObservation {
     /// The engine's ID.
     #[prost(string, optional, tag = "4")]
     pub engine_id: Option<String>,
-    /// The exit code, if the process has exited. This and the next field are ignored below cluster version 15.
+    /// The exit code, if the process has exited. This and the next field are ignored below cluster
+    /// version 15.
     #[prost(int64, optional, tag = "240")]
     pub exit_code: Option<i64>,
     /// The state of its replicas, health checks and ports.

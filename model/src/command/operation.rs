@@ -42,7 +42,8 @@ pub struct OperationPause {
     pub paused: bool,
 }
 
-/// End an operation without a step, because nothing remains to do or it cannot be done. Proposed by the owner.
+/// End an operation without a step, because nothing remains to do or it cannot be done. Proposed by the
+/// owner.
 #[derive(Clone, PartialEq, Message)]
 pub struct OperationEnd {
     /// The operation.

@@ -10,8 +10,8 @@ pub struct Assign {
     /// The assignments.
     #[prost(message, repeated, tag = "1")]
     pub assignments: Vec<Assignment>,
-    /// The term in which the leader planned them, or 0 for any. In another term all are skipped, because a deposed leader does not know
-    /// which leases its successor has granted.
+    /// The term in which the leader planned them, or 0 for any. In another term all are skipped, because a
+    /// deposed leader does not know which leases its successor has granted.
     #[prost(uint64, tag = "2")]
     pub term: u64,
 }
@@ -50,7 +50,8 @@ pub struct Release {
     pub reason: i32,
 }
 
-/// Pin a cluster to a member. The planner assigns it there whenever the member can serve it, and reports when it cannot.
+/// Pin a cluster to a member. The planner assigns it there whenever the member can serve it, and reports when
+/// it cannot.
 #[derive(Clone, PartialEq, Message)]
 pub struct Pin {
     /// The cluster.
@@ -64,7 +65,8 @@ pub struct Pin {
 /// Request that clusters be spread as evenly as single moves allow. The request survives leader changes.
 #[derive(Clone, PartialEq, Message)]
 pub struct Balance {
-    /// 0 to request a rebalance. Otherwise the log index of a finished request, which is cleared unless a newer one has replaced it.
+    /// 0 to request a rebalance. Otherwise the log index of a finished request, which is cleared unless a
+    /// newer one has replaced it.
     #[prost(uint64, tag = "1")]
     pub fulfilled: u64,
 }

@@ -26,10 +26,12 @@ pub struct StepBegin {
     /// The time during which the call may take effect, in milliseconds.
     #[prost(uint64, tag = "5")]
     pub effect_ms: u64,
-    /// Whether this renews the current attempt, whose calls have all returned so far, and restarts `effect_ms`.
+    /// Whether this renews the current attempt, whose calls have all returned so far, and restarts
+    /// `effect_ms`.
     #[prost(bool, tag = "50")]
     pub goes_on: bool,
-    /// Whether the step works on a batch of nodes: the current one, or the next, which the same entry selects.
+    /// Whether the step works on a batch of nodes: the current one, or the next, which the same entry
+    /// selects.
     #[prost(bool, tag = "80")]
     pub batch: bool,
     /// With `goes_on`: says why the step has not finished yet. Ignored below cluster version 12.

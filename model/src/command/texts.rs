@@ -1,7 +1,8 @@
 //! Validates the texts of a command that become part of keys.
 //!
-//! A zero byte terminates a text in a key (`record::text_key`). One inside the text would break the sort order, and could make one project
-//! a prefix of another. The API rejects such requests; apply also refuses them, before any other check.
+//! A zero byte terminates a text in a key (`record::text_key`). One inside the text would break the sort
+//! order, and could make one project a prefix of another. The API rejects such requests; apply also refuses
+//! them, before any other check.
 
 use super::{Actor, Command};
 use crate::{context::Rejection, message::Message, outcome::Class};

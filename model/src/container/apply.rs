@@ -1,4 +1,5 @@
-//! Container commands. Each action is an operation in the cluster's queue, and `wanted` is the state after all queued actions.
+//! Container commands. Each action is an operation in the cluster's queue, and `wanted` is the state after
+//! all queued actions.
 
 use crate::{
     Change,
@@ -49,26 +50,50 @@ pub(crate) fn create(context: &mut Context<'_>, command: &ContainerCreate) -> Co
 }
 
 /// Validates the request, and returns the cluster and the spec with its volume drivers and host ports set.
-fn validate_create(context: &Context<'_>, command: &ContainerCreate) -> Result<(Cluster, ContainerSpec), Abort> {
+fn validate_create(
+    context: &Context<'_>,
+    command: &ContainerCreate,
+) -> Result<(Cluster, ContainerSpec), Abort> {
     if record::exists::<Container>(context.tables, command.id.bytes())? {
-        return refuse(Class::Conflict, "container-exists", Message::Exists { noun: "container", id: command.id.uuid() });
+        return refuse(
+            Class::Conflict,
+            "container-exists",
+            Message::Exists { noun: "container", id: command.id.uuid() },
+        );
     }
     let cluster = cluster::query::by_id(context.tables, command.cluster)?;
     let Some(cluster) = cluster.filter(|cluster| context.scope().sees(&cluster.project_id)) else {
-        return refuse(Class::Missing, "cluster-missing", format!("cluster {} could not be found", command.cluster));
+        return refuse(
+            Class::Missing,
+            "cluster-missing",
+            format!("cluster {} could not be found", command.cluster),
+        );
     };
     if !matches!(cluster.coe.as_str(), "swarm" | "swarm-mode" | "mesos") {
-        return refuse(Class::Invalid, "coe-unfit", Message::ContainerCoeUnsupported { coe: cluster.coe.clone() });
+        return refuse(
+            Class::Invalid,
+            "coe-unfit",
+            Message::ContainerCoeUnsupported { coe: cluster.coe.clone() },
+        );
     }
     if is_deleting(&cluster) {
-        return refuse(Class::Invalid, "cluster-deleting", format!("cluster {} is being deleted", cluster.id));
+        return refuse(
+            Class::Invalid,
+            "cluster-deleting",
+            format!("cluster {} is being deleted", cluster.id),
+        );
     }
     if cluster.coe == "mesos" && (command.spec.serves() || command.spec.registry.is_some()) {
-        let message = "ports, restart_policy, health_check, replicas and registry need the COE swarm or swarm-mode; on Mesos, create an rc";
+        let message = "ports, restart_policy, health_check, replicas and registry need the COE swarm or \
+                       swarm-mode; on Mesos, create an rc";
         return refuse(Class::Invalid, "coe-unfit", message);
     }
     if cluster.coe == "mesos" && command.spec.has_process_settings() {
-        return refuse(Class::Invalid, "coe-unfit", "entrypoint, user and cpus need the COE swarm or swarm-mode; on Mesos, create an rc");
+        return refuse(
+            Class::Invalid,
+            "coe-unfit",
+            "entrypoint, user and cpus need the COE swarm or swarm-mode; on Mesos, create an rc",
+        );
     }
     let volumes = resolve_volumes(context, &cluster, &command.spec.volumes)?;
     let ports = port::assign(context, &cluster, command, &[])?;
@@ -80,12 +105,18 @@ fn validate_create(context: &Context<'_>, command: &ContainerCreate) -> Result<(
     Ok((cluster, spec))
 }
 
-/// Validates the volumes and fixes their driver to the template's current one, so that an upgrade does not change it.
-fn resolve_volumes(context: &Context<'_>, cluster: &Cluster, volumes: &[Volume]) -> Result<Vec<Volume>, Abort> {
+/// Validates the volumes and fixes their driver to the template's current one, so that an upgrade does not
+/// change it.
+fn resolve_volumes(
+    context: &Context<'_>,
+    cluster: &Cluster,
+    volumes: &[Volume],
+) -> Result<Vec<Volume>, Abort> {
     if volumes.is_empty() {
         return Ok(Vec::new());
     }
-    let driver = template::query::by_id(context.tables, cluster.template_id)?.and_then(|template| template.spec.volume_driver);
+    let driver = template::query::by_id(context.tables, cluster.template_id)?
+        .and_then(|template| template.spec.volume_driver);
     if let Some(message) = volume::first_error(volumes, driver.as_deref()) {
         return refuse(Class::Invalid, "volumes-unfit", message);
     }
@@ -93,16 +124,26 @@ fn resolve_volumes(context: &Context<'_>, cluster: &Cluster, volumes: &[Volume])
     Ok(volumes.iter().map(|volume| Volume { driver: driver.clone(), ..volume.clone() }).collect())
 }
 
-/// Refuses a volume that another container of the cluster uses, because deleting either would detach it from the other. Across clusters,
-/// Cinder itself refuses to attach it to a second node.
+/// Refuses a volume that another container of the cluster uses, because deleting either would detach it from
+/// the other. Across clusters, Cinder itself refuses to attach it to a second node.
 fn ensure_volumes_unused(context: &Context<'_>, cluster: ClusterId, volumes: &[Volume]) -> Result<(), Abort> {
     let asked: Vec<&String> = volumes.iter().filter_map(|volume| volume.id.as_ref()).collect();
     if asked.is_empty() {
         return Ok(());
     }
     for container in query::of_cluster(context.tables, cluster, &Page::ALL)? {
-        if let Some(id) = container.spec.volumes.iter().filter_map(|volume| volume.id.as_ref()).find(|id| asked.contains(id)) {
-            return refuse(Class::Conflict, "volume-lent", Message::VolumeInUse { volume: id.clone(), container: container.id });
+        if let Some(id) = container
+            .spec
+            .volumes
+            .iter()
+            .filter_map(|volume| volume.id.as_ref())
+            .find(|id| asked.contains(id))
+        {
+            return refuse(
+                Class::Conflict,
+                "volume-lent",
+                Message::VolumeInUse { volume: id.clone(), container: container.id },
+            );
         }
     }
     Ok(())
@@ -151,15 +192,20 @@ pub(crate) fn update(context: &mut Context<'_>, command: &ContainerUpdate) -> Co
     weight::ensure_fits(context, previous.cluster, command.spec.weight(), previous.spec.weight())?;
     envelope::validate_key(context, previous.cluster, command.data_key.as_ref())?;
     envelope::keep_key(context, previous.cluster, command.data_key.as_ref())?;
-    let container =
-        Container { revision: context.index, spec: command.spec.clone(), updated_ms: Some(context.wall_ms), ..previous.clone() };
+    let container = Container {
+        revision: context.index,
+        spec: command.spec.clone(),
+        updated_ms: Some(context.wall_ms),
+        ..previous.clone()
+    };
     record::replace(context.tables, Some(&previous), &container);
     context.changes.push(Change::Container(container.id, container.cluster));
     context.event(EventDraft::container(&container, "updated"));
     done_to(container.id.bytes(), container.revision)
 }
 
-/// Writes the event of an interactive command. The command line is left out, because events are kept in plain text.
+/// Writes the event of an interactive command. The command line is left out, because events are kept in plain
+/// text.
 pub(crate) fn session(context: &mut Context<'_>, command: &ContainerSession) -> CommandResult {
     let container = visible(context, command.id)?;
     if container.wanted() == Wanted::Deleted {
@@ -184,7 +230,11 @@ fn target_state(kind: Kind, present: Wanted) -> Option<Wanted> {
 /// Retries a failed container operation.
 pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId) -> CommandResult {
     let Some(container) = old.container else {
-        return refuse(Class::Invalid, "operation-unrepeatable", format!("operation {} names no container", old.id));
+        return refuse(
+            Class::Invalid,
+            "operation-unrepeatable",
+            format!("operation {} names no container", old.id),
+        );
     };
     let timeout_ms = old.deadline_ms.saturating_sub(old.accepted_ms);
     if old.kind() == Kind::ContainerCreate {
@@ -193,20 +243,39 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
     if old.kind() == Kind::ContainerUpdate {
         return rollout::retry(context, old.id, (container, id), timeout_ms);
     }
-    let act = ContainerAct { id: container, kind: old.kind, operation: id, timeout_ms, command: old.command.clone() };
+    let act = ContainerAct {
+        id: container,
+        kind: old.kind,
+        operation: id,
+        timeout_ms,
+        command: old.command.clone(),
+    };
     act_as(context, &act, Some(old.id))
 }
 
-fn retry_create(context: &mut Context<'_>, old: &Operation, (container, id): (ContainerId, OperationId), timeout_ms: u64) -> CommandResult {
+fn retry_create(
+    context: &mut Context<'_>,
+    old: &Operation,
+    (container, id): (ContainerId, OperationId),
+    timeout_ms: u64,
+) -> CommandResult {
     let container = visible(context, container)?;
     if container.wanted() == Wanted::Deleted {
         return refuse_deleting(&container);
     }
     if container.engine_id.is_some() {
-        return refuse(Class::Conflict, "container-made", Message::ContainerAlreadyCreated { container: container.id });
+        return refuse(
+            Class::Conflict,
+            "container-made",
+            Message::ContainerAlreadyCreated { container: container.id },
+        );
     }
     let Some(cluster) = cluster::query::by_id(context.tables, container.cluster)? else {
-        return refuse(Class::Missing, "cluster-missing", format!("the cluster of container {} could not be found", container.id));
+        return refuse(
+            Class::Missing,
+            "cluster-missing",
+            format!("the cluster of container {} could not be found", container.id),
+        );
     };
     operation::ensure_capacity(context, &cluster)?;
     let request = Request::new(id, &cluster, Kind::ContainerCreate, timeout_ms);
@@ -222,14 +291,19 @@ pub(crate) fn act(context: &mut Context<'_>, command: &ContainerAct) -> CommandR
 fn act_as(context: &mut Context<'_>, command: &ContainerAct, retry_of: Option<OperationId>) -> CommandResult {
     let previous = visible(context, command.id)?;
     let kind = Kind::try_from(command.kind).ok();
-    let Some((kind, wanted)) = kind.and_then(|kind| Some((kind, target_state(kind, previous.wanted())?))) else {
+    let Some((kind, wanted)) = kind.and_then(|kind| Some((kind, target_state(kind, previous.wanted())?)))
+    else {
         return refuse(Class::Invalid, "act-unknown", Message::ContainerActionUnknown);
     };
     if kind == Kind::ContainerExecute && command.command.as_deref().unwrap_or_default().is_empty() {
         return refuse(Class::Invalid, "command-missing", Message::CommandMissing);
     }
     let Some(cluster) = cluster::query::by_id(context.tables, previous.cluster)? else {
-        return refuse(Class::Missing, "cluster-missing", format!("the cluster of container {} could not be found", previous.id));
+        return refuse(
+            Class::Missing,
+            "cluster-missing",
+            format!("the cluster of container {} could not be found", previous.id),
+        );
     };
     if previous.wanted() == Wanted::Deleted {
         match deletion(context, &previous)? {
@@ -252,7 +326,10 @@ fn deletion(context: &Context<'_>, container: &Container) -> Result<Option<Opera
         Kind::ContainerDelete => whose == Some(container.id),
         kind => kind == Kind::ClusterDelete,
     };
-    Ok(open.iter().find(|operation| deletes(operation.kind(), operation.container)).map(|operation| operation.id))
+    Ok(open
+        .iter()
+        .find(|operation| deletes(operation.kind(), operation.container))
+        .map(|operation| operation.id))
 }
 
 fn accept(
@@ -263,7 +340,9 @@ fn accept(
     (kind, wanted): (Kind, Wanted),
 ) -> CommandResult {
     if kind == Kind::ContainerDelete {
-        supersede(context, cluster, "the container is being deleted", |operation| operation.container == Some(previous.id))?;
+        supersede(context, cluster, "the container is being deleted", |operation| {
+            operation.container == Some(previous.id)
+        })?;
     }
     let container = Container { wanted: wanted.into(), ..previous.clone() };
     let container = if container == *previous {

@@ -24,7 +24,8 @@ pub(crate) fn apply(context: &mut Context<'_>, operation: &Operation, end: &End)
         record::delete(context.tables, &previous);
         counter::release(context.tables, Resource::Container, &previous.project_id)?;
         context.changes.push(Change::Container(previous.id, previous.cluster));
-        context.event(EventDraft::container(&previous, "deleted").of(operation).end(end.state).epoch(end.epoch));
+        context
+            .event(EventDraft::container(&previous, "deleted").of(operation).end(end.state).epoch(end.epoch));
         return Ok(());
     }
     let mut container = previous.clone();
@@ -47,7 +48,13 @@ pub(crate) fn apply(context: &mut Context<'_>, operation: &Operation, end: &End)
     container.updated_ms = Some(context.wall_ms);
     record::replace(context.tables, Some(&previous), &container);
     context.changes.push(Change::Container(container.id, container.cluster));
-    context.event(EventDraft::container(&container, "status").of(operation).end(end.state).because(end.reason.as_deref()).epoch(end.epoch));
+    context.event(
+        EventDraft::container(&container, "status")
+            .of(operation)
+            .end(end.state)
+            .because(end.reason.as_deref())
+            .epoch(end.epoch),
+    );
     Ok(())
 }
 
@@ -63,9 +70,14 @@ fn assume_status(container: &mut Container, kind: Kind) {
     container.status_reason = None;
 }
 
-/// Applies a failure. A failed creation or deletion sets the status `Error`, and a deletion stays desired. After any other failure, the
-/// current status becomes the desired one, unless more actions are queued.
-fn fail(context: &Context<'_>, container: &mut Container, operation: &Operation, end: &End) -> Result<(), Fault> {
+/// Applies a failure. A failed creation or deletion sets the status `Error`, and a deletion stays desired.
+/// After any other failure, the current status becomes the desired one, unless more actions are queued.
+fn fail(
+    context: &Context<'_>,
+    container: &mut Container,
+    operation: &Operation,
+    end: &End,
+) -> Result<(), Fault> {
     match operation.kind() {
         Kind::ContainerExecute | Kind::ContainerHeal => return Ok(()),
         Kind::ContainerUpdate => {
@@ -77,7 +89,9 @@ fn fail(context: &Context<'_>, container: &mut Container, operation: &Operation,
         _ => {}
     }
     container.status_reason.clone_from(&end.reason);
-    if matches!(container.wanted(), Wanted::Deleted | Wanted::Created) || operation::query::is_changing(context, container)? {
+    if matches!(container.wanted(), Wanted::Deleted | Wanted::Created)
+        || operation::query::is_changing(context, container)?
+    {
         return Ok(());
     }
     match container.status() {

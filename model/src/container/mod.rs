@@ -1,7 +1,7 @@
 //! Containers, in clusters whose engine runs single ones: the Docker API, swarm mode and Marathon.
 //!
-//! `wanted` is the state after all accepted operations; `status` is the owner's last observation. The record is deleted only after the
-//! container is observed to be gone from the engine.
+//! `wanted` is the state after all accepted operations; `status` is the owner's last observation. The record
+//! is deleted only after the container is observed to be gone from the engine.
 
 use std::collections::BTreeMap;
 
@@ -69,7 +69,8 @@ pub struct Container {
     /// Time of the last update, if any, in Unix milliseconds.
     #[prost(uint64, optional, tag = "13")]
     pub updated_ms: Option<u64>,
-    /// Whether it runs on a member's host, beside the containers of other clusters. Set only if it publishes ports.
+    /// Whether it runs on a member's host, beside the containers of other clusters. Set only if it publishes
+    /// ports.
     #[prost(bool, tag = "240")]
     pub shares_host: bool,
     /// The exit code, if the process was observed to have exited.
@@ -146,7 +147,8 @@ pub struct ContainerSpec {
     /// The CPU limit, in thousandths of a CPU.
     #[prost(uint32, optional, tag = "252")]
     pub millicpus: Option<u32>,
-    /// Labels the replicas that have these settings; 0 at the creation. It is random, because a counter would repeat after a restore.
+    /// Labels the replicas that have these settings; 0 at the creation. It is random, because a counter would
+    /// repeat after a restore.
     #[prost(uint64, tag = "253")]
     pub version: u64,
     /// The spec that a rollback restores. Its confidential parts are in this spec's envelope.
@@ -167,7 +169,10 @@ impl ContainerSpec {
 
     /// Returns whether it has ports, a restart policy, a health check or several replicas.
     pub fn serves(&self) -> bool {
-        !self.ports.is_empty() || self.restart_policy() != RestartPolicy::No || self.health_check.is_some() || self.replicas.is_some()
+        !self.ports.is_empty()
+            || self.restart_policy() != RestartPolicy::No
+            || self.health_check.is_some()
+            || self.replicas.is_some()
     }
 
     /// Returns whether it has a field of cluster version 15.

@@ -1,7 +1,8 @@
 //! Published ports.
 //!
-//! Apply assigns and reserves host ports. An engine would choose another one at each restart, outside the range that security groups admit.
-//! A port is unique in its cluster, or among all clusters that share the hosts of members.
+//! Apply assigns and reserves host ports. An engine would choose another one at each restart, outside the
+//! range that security groups admit. A port is unique in its cluster, or among all clusters that share the
+//! hosts of members.
 
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
@@ -62,7 +63,9 @@ pub(super) fn index_keys(container: &Container) -> impl Iterator<Item = Vec<u8>>
     let scope = scope(container.cluster, container.shares_host);
     let ports = container.spec.ports.iter().chain(&container.held_ports);
     let mut seen = BTreeSet::new();
-    let ports = ports.flat_map(|port| port.host_ports().map(|number| (port.udp, number))).filter(move |port| seen.insert(*port));
+    let ports = ports
+        .flat_map(|port| port.host_ports().map(|number| (port.udp, number)))
+        .filter(move |port| seen.insert(*port));
     ports.map(move |(udp, number)| [scope.as_slice(), &[udp.into()], &number.to_be_bytes()].concat())
 }
 
@@ -80,7 +83,12 @@ fn taken(context: &Context<'_>, command: &ContainerCreate) -> Result<BTreeSet<(b
 }
 
 /// Returns a container's ports, each with its host ports. `own` are those that it has so far.
-pub(super) fn assign(context: &Context<'_>, cluster: &Cluster, command: &ContainerCreate, own: &[Port]) -> Result<Vec<Port>, Abort> {
+pub(super) fn assign(
+    context: &Context<'_>,
+    cluster: &Cluster,
+    command: &ContainerCreate,
+    own: &[Port],
+) -> Result<Vec<Port>, Abort> {
     if command.spec.ports.is_empty() {
         return Ok(Vec::new());
     }
@@ -88,22 +96,44 @@ pub(super) fn assign(context: &Context<'_>, cluster: &Cluster, command: &Contain
     let count = if cluster.coe == "swarm" { command.spec.replica_count() } else { 1 };
     let mut ports = Vec::from_iter(command.spec.ports.iter().map(|port| Port { count, ..*port }));
     let mut taken = taken(context, command)?;
-    taken.retain(|(udp, number)| !own.iter().any(|port| port.udp == *udp && port.host_ports().contains(number)));
+    taken.retain(|(udp, number)| {
+        !own.iter().any(|port| port.udp == *udp && port.host_ports().contains(number))
+    });
     let (any, named): (Vec<_>, Vec<_>) = ports.iter_mut().partition(|port| port.host_port == 0);
     for port in named.into_iter().chain(any) {
         let conflict = |port: &Port| port.host_ports().find(|number| taken.contains(&(port.udp, *number)));
         if port.host_port == 0 {
             // Not always from the first: another program on the host may hold that one.
-            let start = command.id.bytes().iter().fold(0, |sum, byte| (sum * 256 + usize::from(*byte)) % ASSIGNED.count());
-            let mut candidates = ASSIGNED.skip(start).chain(ASSIGNED.take(start)).map(|host_port| Port { host_port, ..*port });
-            match candidates.find(|port| port.host_ports().end <= ASSIGNED.end() + 1 && conflict(port).is_none()) {
+            let start = command
+                .id
+                .bytes()
+                .iter()
+                .fold(0, |sum, byte| (sum * 256 + usize::from(*byte)) % ASSIGNED.count());
+            let mut candidates =
+                ASSIGNED.skip(start).chain(ASSIGNED.take(start)).map(|host_port| Port { host_port, ..*port });
+            match candidates
+                .find(|port| port.host_ports().end <= ASSIGNED.end() + 1 && conflict(port).is_none())
+            {
                 Some(free) => *port = free,
-                None => return refuse(Class::Conflict, "ports-exhausted", "no host port is free; delete containers that publish ports"),
+                None => {
+                    return refuse(
+                        Class::Conflict,
+                        "ports-exhausted",
+                        "no host port is free; delete containers that publish ports",
+                    );
+                }
             }
         } else if port.host_ports().end > 1 << 16 {
-            return refuse(Class::Invalid, "port-invalid", format!("{count} host ports from {} on would exceed 65535", port.host_port));
+            return refuse(
+                Class::Invalid,
+                "port-invalid",
+                format!("{count} host ports from {} on would exceed 65535", port.host_port),
+            );
         } else if let Some(number) = conflict(port) {
-            let message = format!("the host port {number}/{} is in use; choose another, or omit host_port", port.protocol());
+            let message = format!(
+                "the host port {number}/{} is in use; choose another, or omit host_port",
+                port.protocol()
+            );
             return refuse(Class::Conflict, "port-taken", message);
         }
         taken.extend(port.host_ports().map(|number| (port.udp, number)));

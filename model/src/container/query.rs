@@ -15,12 +15,25 @@ pub fn by_id(view: &(impl View + ?Sized), id: ContainerId) -> Result<Option<Cont
 }
 
 /// Finds a visible container by ID or name.
-pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, scope: Scope<'_>) -> Result<Found<Container>, Fault> {
+pub fn find(
+    view: &(impl View + ?Sized),
+    ident: Ident<'_>,
+    scope: Scope<'_>,
+) -> Result<Found<Container>, Fault> {
     match ident {
-        Ident::Id(uuid) => Ok(by_id(view, ContainerId::new(uuid))?.filter(|container| scope.sees(&container.project_id)).into()),
+        Ident::Id(uuid) => Ok(by_id(view, ContainerId::new(uuid))?
+            .filter(|container| scope.sees(&container.project_id))
+            .into()),
         Ident::Name(name) => {
-            let fits = |container: &Container| container.spec.name == name && scope.sees(&container.project_id);
-            Ok(Found::of(record::named_in(view, scope, (Index::ContainerByName, Index::ContainerByProjectName), name, fits)?))
+            let fits =
+                |container: &Container| container.spec.name == name && scope.sees(&container.project_id);
+            Ok(Found::of(record::named_in(
+                view,
+                scope,
+                (Index::ContainerByName, Index::ContainerByProjectName),
+                name,
+                fits,
+            )?))
         }
     }
 }
@@ -34,14 +47,24 @@ pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Resul
 }
 
 /// Returns one page of the visible containers, ordered by name.
-pub fn list_by_name(view: &(impl View + ?Sized), scope: Scope<'_>, page: &NamePage<'_>) -> Result<Vec<Container>, Fault> {
+pub fn list_by_name(
+    view: &(impl View + ?Sized),
+    scope: Scope<'_>,
+    page: &NamePage<'_>,
+) -> Result<Vec<Container>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::ContainerByName, &[], page),
-        Scope::Project(project) => record::page(view, Index::ContainerByProjectName, &text_key(project), page),
+        Scope::Project(project) => {
+            record::page(view, Index::ContainerByProjectName, &text_key(project), page)
+        }
     }
 }
 
 /// Returns one page of a cluster's containers, in any project.
-pub fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId, page: &Page) -> Result<Vec<Container>, Fault> {
+pub fn of_cluster(
+    view: &(impl View + ?Sized),
+    cluster: ClusterId,
+    page: &Page,
+) -> Result<Vec<Container>, Fault> {
     record::page(view, Index::ContainerByCluster, cluster.bytes(), page)
 }

@@ -1,4 +1,5 @@
-//! Operations that bring a container's replicas in line with its spec: an update, and the healing of lost replicas.
+//! Operations that bring a container's replicas in line with its spec: an update, and the healing of lost
+//! replicas.
 
 use super::{
     Container, ContainerSpec, RestartPolicy, Wanted,
@@ -21,7 +22,8 @@ use crate::{
     weight,
 };
 
-/// The pause after the first healing, which doubles up to 640 s. A program that keeps removing a replica must not flood the log.
+/// The pause after the first healing, which doubles up to 640 s. A program that keeps removing a replica must
+/// not flood the log.
 const FIRST_BACKOFF_MS: u64 = 5000;
 const MAX_DOUBLINGS: u32 = 7;
 /// The time without a healing after which the backoff starts again.
@@ -33,41 +35,66 @@ impl Container {
         self.settled_version == self.spec.version
     }
 
-    /// Returns whether a lost replica may be created again now, without a request. A finished job must not run twice.
+    /// Returns whether a lost replica may be created again now, without a request. A finished job must not
+    /// run twice.
     pub fn may_heal(&self, at_ms: u64) -> bool {
         let restarts = match self.spec.restart_policy() {
             RestartPolicy::No => false,
             // A job can end and be removed between two polls, so its exit code may never be seen.
-            RestartPolicy::OnFailure => self.exit_code != Some(0) && (!self.spec.ports.is_empty() || self.spec.health_check.is_some()),
+            RestartPolicy::OnFailure => {
+                self.exit_code != Some(0) && (!self.spec.ports.is_empty() || self.spec.health_check.is_some())
+            }
             RestartPolicy::Always => true,
         };
-        let backoff_ms = self.heals.checked_sub(1).map_or(0, |doublings| FIRST_BACKOFF_MS << doublings.min(MAX_DOUBLINGS));
-        restarts && self.wanted() == Wanted::Running && self.engine_id.is_some() && at_ms >= self.healed_ms.saturating_add(backoff_ms)
+        let backoff_ms =
+            self.heals.checked_sub(1).map_or(0, |doublings| FIRST_BACKOFF_MS << doublings.min(MAX_DOUBLINGS));
+        restarts
+            && self.wanted() == Wanted::Running
+            && self.engine_id.is_some()
+            && at_ms >= self.healed_ms.saturating_add(backoff_ms)
     }
 }
 
 /// Returns the container's cluster, if it can take this new operation.
 fn admit(context: &Context<'_>, container: &Container, operation: OperationId) -> Result<Cluster, Abort> {
-    let Some(cluster) = cluster::query::by_id(context.tables, container.cluster)?.filter(|_| container.wanted() != Wanted::Deleted) else {
+    let Some(cluster) = cluster::query::by_id(context.tables, container.cluster)?
+        .filter(|_| container.wanted() != Wanted::Deleted)
+    else {
         return refuse_deleting(container);
     };
     if cluster.coe == "mesos" {
-        return refuse(Class::Invalid, "coe-unfit", "on Mesos, only a container's name can be changed; create another container");
+        return refuse(
+            Class::Invalid,
+            "coe-unfit",
+            "on Mesos, only a container's name can be changed; create another container",
+        );
     }
     if container.wanted() == Wanted::Paused && !context.is_open(Gate::PausedUpdates) {
-        return refuse(Class::Conflict, "container-paused", "the container is paused; unpause or stop it first");
+        return refuse(
+            Class::Conflict,
+            "container-paused",
+            "the container is paused; unpause or stop it first",
+        );
     }
     operation::ensure_unused_id(context, operation)?;
     operation::ensure_capacity(context, &cluster)?;
     Ok(cluster)
 }
 
-fn accept(context: &mut Context<'_>, previous: &Container, container: Container, request: Request<'_>) -> CommandResult {
+fn accept(
+    context: &mut Context<'_>,
+    previous: &Container,
+    container: Container,
+    request: Request<'_>,
+) -> CommandResult {
     let container = Container { revision: context.index, updated_ms: Some(context.wall_ms), ..container };
     let id = request.id;
     record::replace(context.tables, Some(previous), &container);
     context.changes.push(Change::Container(container.id, container.cluster));
-    context.event(EventDraft::container(&container, if request.kind == Kind::ContainerHeal { "healing" } else { "updating" }));
+    context.event(EventDraft::container(
+        &container,
+        if request.kind == Kind::ContainerHeal { "healing" } else { "updating" },
+    ));
     operation::accept(context, Request { container: Some(container.id), ..request })?;
     Ok(done(&container, Some(id)))
 }
@@ -87,13 +114,26 @@ pub(crate) fn update(context: &mut Context<'_>, command: &ContainerRollout) -> C
     envelope::validate_key(context, cluster.id, target.data_key.as_ref())?;
     envelope::keep_key(context, cluster.id, target.data_key.as_ref())?;
     supersede(context, &cluster, "the container has a newer update", |operation| {
-        operation.container == Some(previous.id) && matches!(operation.kind(), Kind::ContainerUpdate | Kind::ContainerHeal)
+        operation.container == Some(previous.id)
+            && matches!(operation.kind(), Kind::ContainerUpdate | Kind::ContainerHeal)
     })?;
     let is_first = previous.rollout.is_none() && context.is_open(Gate::HeldPorts);
     let held_ports = if is_first { &previous.spec.ports } else { &previous.held_ports }.clone();
     let shares_host = target.shares_host || (previous.shares_host && !held_ports.is_empty());
-    let container = Container { spec, shares_host, held_ports, rollout: Some(target.operation), rollout_failure: None, ..previous.clone() };
-    accept(context, &previous, container, Request::new(target.operation, &cluster, Kind::ContainerUpdate, target.timeout_ms))
+    let container = Container {
+        spec,
+        shares_host,
+        held_ports,
+        rollout: Some(target.operation),
+        rollout_failure: None,
+        ..previous.clone()
+    };
+    accept(
+        context,
+        &previous,
+        container,
+        Request::new(target.operation, &cluster, Kind::ContainerUpdate, target.timeout_ms),
+    )
 }
 
 /// Repeats the failed update `old`.
@@ -105,22 +145,43 @@ pub(super) fn retry(
 ) -> CommandResult {
     let previous = visible(context, container)?;
     let cluster = admit(context, &previous, id)?;
-    let request = Request { retry_of: Some(old), ..Request::new(id, &cluster, Kind::ContainerUpdate, timeout_ms) };
-    accept(context, &previous, Container { rollout: Some(id), rollout_failure: None, ..previous.clone() }, request)
+    let request =
+        Request { retry_of: Some(old), ..Request::new(id, &cluster, Kind::ContainerUpdate, timeout_ms) };
+    accept(
+        context,
+        &previous,
+        Container { rollout: Some(id), rollout_failure: None, ..previous.clone() },
+        request,
+    )
 }
 
 /// Queues the creation of the replicas that the owner has found missing.
 pub(crate) fn heal(context: &mut Context<'_>, command: &ContainerHeal) -> CommandResult {
     let Some(previous) = query::by_id(context.tables, command.id)? else {
-        return refuse(Class::Missing, "container-missing", format!("container {} could not be found", command.id));
+        return refuse(
+            Class::Missing,
+            "container-missing",
+            format!("container {} could not be found", command.id),
+        );
     };
     ownership::apply::ensure_current(context.tables, previous.cluster, command.epoch)?;
     let cluster = admit(context, &previous, command.operation)?;
     let is_idle = cluster.operation.is_none() && !operation::query::is_changing(context, &previous)?;
     if !is_idle || !previous.may_heal(context.at_ms) {
-        return refuse(Class::Conflict, "heal-not-due", format!("container {} cannot be healed now", previous.id));
+        return refuse(
+            Class::Conflict,
+            "heal-not-due",
+            format!("container {} cannot be healed now", previous.id),
+        );
     }
-    let recent = if context.at_ms.saturating_sub(previous.healed_ms) < BACKOFF_RESET_MS { previous.heals } else { 0 };
-    let container = Container { heals: recent.saturating_add(1), healed_ms: context.at_ms, ..previous.clone() };
-    accept(context, &previous, container, Request::new(command.operation, &cluster, Kind::ContainerHeal, command.timeout_ms))
+    let recent =
+        if context.at_ms.saturating_sub(previous.healed_ms) < BACKOFF_RESET_MS { previous.heals } else { 0 };
+    let container =
+        Container { heals: recent.saturating_add(1), healed_ms: context.at_ms, ..previous.clone() };
+    accept(
+        context,
+        &previous,
+        container,
+        Request::new(command.operation, &cluster, Kind::ContainerHeal, command.timeout_ms),
+    )
 }

@@ -1,10 +1,11 @@
 //! Container volumes.
 //!
-//! An unnamed volume is created and deleted with its container. A named one belongs to the cluster: it is created on first use, shared by
-//! all containers that name it, and deleted with the cluster.
+//! An unnamed volume is created and deleted with its container. A named one belongs to the cluster: it is
+//! created on first use, shared by all containers that name it, and deleted with the cluster.
 //!
-//! The template's `volume_driver` at the container's creation selects the backend: the engine's local volumes, Cinder volumes attached to
-//! the container's node, or an engine plugin. A container may also use an existing Cinder volume, which outlives it.
+//! The template's `volume_driver` at the container's creation selects the backend: the engine's local
+//! volumes, Cinder volumes attached to the container's node, or an engine plugin. A container may also use an
+//! existing Cinder volume, which outlives it.
 
 use uuid::Uuid;
 
@@ -88,7 +89,9 @@ impl Volume {
         match driver {
             Some(CINDER) if self.name.is_some() => Some(Message::CinderVolumeNamed),
             Some(CINDER) if self.id.is_some() && further => Some(Message::VolumeIdWithOptions),
-            Some(CINDER) if self.id.is_none() && self.size.is_none() => Some(Message::CinderVolumeSizeMissing),
+            Some(CINDER) if self.id.is_none() && self.size.is_none() => {
+                Some(Message::CinderVolumeSizeMissing)
+            }
             Some(CINDER) => None,
             _ if self.id.is_some() => Some(Message::VolumeIdUnsupported),
             None if self.volume_type.is_some() => Some(Message::VolumeTypeUnsupported),
@@ -160,7 +163,9 @@ mod tests {
     #[test]
     fn volumes_cannot_nest_and_are_limited_in_number() {
         assert_eq!(complaint(&[at("/a"), at("/a/b"), at("/b")]), None);
-        assert!(complaint(&[at("/a"), at("/b"), at("/a")]).is_some_and(|words| words.contains("same mount_path")));
+        assert!(
+            complaint(&[at("/a"), at("/b"), at("/a")]).is_some_and(|words| words.contains("same mount_path"))
+        );
         let many = |count: usize| (0..count).map(|number| at(&format!("/{number}"))).collect::<Vec<_>>();
         assert_eq!(complaint(&many(MOST)), None);
         assert!(complaint(&many(MOST + 1)).is_some());
@@ -169,9 +174,15 @@ mod tests {
     #[test]
     fn names_and_sizes_have_bounds() {
         let long = "x".repeat(NAME_MAX + 1);
-        for (name, good) in
-            [("db", true), ("0_a.b-c", true), ("", false), ("-a", false), ("a/b", false), ("ä", false), (long.as_str(), false)]
-        {
+        for (name, good) in [
+            ("db", true),
+            ("0_a.b-c", true),
+            ("", false),
+            ("-a", false),
+            ("a/b", false),
+            ("ä", false),
+            (long.as_str(), false),
+        ] {
             let volume = Volume { name: Some(name.to_owned()), ..at("/a") };
             assert_eq!(complaint(&[volume]).is_none(), good, "{name}");
         }
@@ -199,7 +210,8 @@ mod tests {
             (both, false, false, false),
             (upper, false, false, false),
         ] {
-            let fits = [None, Some(CINDER), Some(REXRAY)].map(|driver| first_error(std::slice::from_ref(&volume), driver).is_none());
+            let fits = [None, Some(CINDER), Some(REXRAY)]
+                .map(|driver| first_error(std::slice::from_ref(&volume), driver).is_none());
             assert_eq!(fits, [own, cinder, rexray], "{volume:?}");
         }
     }

@@ -51,7 +51,9 @@ pub(crate) struct Extra {
 impl Extra {
     /// Copies the fields into `event`.
     pub(crate) fn fill(self, event: &mut Event) {
-        if let Some([user, request, project]) = self.asked.filter(|_| event.user_id.is_empty() && event.request_id.is_empty()) {
+        if let Some([user, request, project]) =
+            self.asked.filter(|_| event.user_id.is_empty() && event.request_id.is_empty())
+        {
             event.user_id = user;
             event.request_id = request;
             event.user_project_id = project;
@@ -87,8 +89,13 @@ impl EventDraft {
         Self { object, id, action, ..Self::default() }
     }
     pub(crate) fn template(template: &Template, action: &'static str) -> Self {
-        let draft =
-            Self { object: "template", id: template.id.to_string(), action, project_id: template.project_id.clone(), ..Self::default() };
+        let draft = Self {
+            object: "template",
+            id: template.id.to_string(),
+            action,
+            project_id: template.project_id.clone(),
+            ..Self::default()
+        };
         draft.named(&template.spec.name)
     }
     /// Starts a cluster event, with the status as its detail.
@@ -123,7 +130,8 @@ impl EventDraft {
         let id = federation.id.to_string();
         let project_id = federation.project_id.clone();
         let detail = federation.status().word().to_owned();
-        Self { object: "federation", id, action, project_id, detail, ..Self::default() }.named(&federation.name)
+        Self { object: "federation", id, action, project_id, detail, ..Self::default() }
+            .named(&federation.name)
     }
     /// Starts a workload event, with the status as its detail.
     pub(crate) fn workload(workload: &Workload, action: &'static str) -> Self {
@@ -195,7 +203,8 @@ impl EventDraft {
     pub(crate) fn of(mut self, operation: &Operation) -> Self {
         self.more.operation = Some(operation.id);
         self.more.kind = operation.kind().word();
-        self.more.asked = Some([operation.user_id.clone(), operation.request_id.clone(), operation.project_id.clone()]);
+        self.more.asked =
+            Some([operation.user_id.clone(), operation.request_id.clone(), operation.project_id.clone()]);
         self.more.container = operation.container;
         self
     }

@@ -1,7 +1,9 @@
-//! The event log. The entry that makes a change also writes its event, so every change has one and none is spurious.
+//! The event log. The entry that makes a change also writes its event, so every change has one and none is
+//! spurious.
 //!
-//! An event's key is its log index and its position in the entry. Watches use it as their cursor, and receivers to detect duplicate
-//! deliveries. Apply drops the oldest events beyond a configured number, later if a [`crate::sink`] has not received them (`retention`).
+//! An event's key is its log index and its position in the entry. Watches use it as their cursor, and
+//! receivers to detect duplicate deliveries. Apply drops the oldest events beyond a configured number, later
+//! if a [`crate::sink`] has not received them (`retention`).
 
 use prost::Message;
 
@@ -27,8 +29,8 @@ pub struct Event {
     /// Position among the events of that entry.
     #[prost(uint32, tag = "2")]
     pub part: u32,
-    /// The object type: `template`, `cluster`, `container`, `pod`, `service`, `rc`, `keypair`, `federation`, `node`, `member`, `ownership`,
-    /// `operation`, `secrets`.
+    /// The object type: `template`, `cluster`, `container`, `pod`, `service`, `rc`, `keypair`, `federation`,
+    /// `node`, `member`, `ownership`, `operation`, `secrets`.
     #[prost(string, tag = "3")]
     pub object: String,
     /// The object's ID as text.

@@ -1,4 +1,5 @@
-//! Queries for events. A watch cursor is a log index: the watcher has seen all events up to and including that entry.
+//! Queries for events. A watch cursor is a log index: the watcher has seen all events up to and including
+//! that entry.
 
 use crate::{
     event::Event,
@@ -9,7 +10,8 @@ use crate::{
     tables::{Fault, KeyRange, View, Visit, table},
 };
 
-/// Returns the highest log index with dropped events. A watcher whose cursor is below it has missed events and must relist.
+/// Returns the highest log index with dropped events. A watcher whose cursor is below it has missed events
+/// and must relist.
 pub fn floor(view: &(impl View + ?Sized)) -> Result<u64, Fault> {
     Ok(Meta::read(view)?.event_floor)
 }
@@ -19,8 +21,14 @@ const SCAN_LIMIT: usize = 8;
 
 /// Returns about `limit` visible events after `cursor`, in order, and the next cursor.
 ///
-/// The events of one entry are never split. Fewer are returned if most are invisible; the cursor also advances over those.
-pub fn after(view: &(impl View + ?Sized), cursor: u64, limit: usize, scope: Scope<'_>) -> Result<(Vec<Event>, u64), Fault> {
+/// The events of one entry are never split. Fewer are returned if most are invisible; the cursor also
+/// advances over those.
+pub fn after(
+    view: &(impl View + ?Sized),
+    cursor: u64,
+    limit: usize,
+    scope: Scope<'_>,
+) -> Result<(Vec<Event>, u64), Fault> {
     let mut range = KeyRange::prefix(&[table::EVENT]);
     range.start = full_key(table::EVENT, &cursor.saturating_add(1).to_be_bytes());
     let mut events: Vec<Event> = Vec::new();
@@ -110,8 +118,13 @@ pub struct EventPage {
     pub more: Option<(u64, u32)>,
 }
 
-/// Returns one page of a cluster's matching events. Also works for a deleted cluster while its events are retained.
-pub fn story(view: &(impl View + ?Sized), cluster: ClusterId, wanted: &EventFilter<'_>) -> Result<EventPage, Fault> {
+/// Returns one page of a cluster's matching events. Also works for a deleted cluster while its events are
+/// retained.
+pub fn story(
+    view: &(impl View + ?Sized),
+    cluster: ClusterId,
+    wanted: &EventFilter<'_>,
+) -> Result<EventPage, Fault> {
     let prefix = index_prefix(Index::EventByCluster, cluster.bytes());
     let mut range = KeyRange::prefix(&prefix);
     let (index, part) = wanted.after;
@@ -141,7 +154,11 @@ pub fn story(view: &(impl View + ?Sized), cluster: ClusterId, wanted: &EventFilt
 }
 
 /// Returns the cluster's last matching event among its last [`PAGE_SCAN_LIMIT`].
-pub(crate) fn latest(view: &(impl View + ?Sized), cluster: ClusterId, fits: impl Fn(&Event) -> bool) -> Result<Option<Event>, Fault> {
+pub(crate) fn latest(
+    view: &(impl View + ?Sized),
+    cluster: ClusterId,
+    fits: impl Fn(&Event) -> bool,
+) -> Result<Option<Event>, Fault> {
     let prefix = index_prefix(Index::EventByCluster, cluster.bytes());
     let mut keys: Vec<Vec<u8>> = Vec::new();
     view.scan(KeyRange::prefix(&prefix).backwards(), &mut |row, _| {
@@ -158,8 +175,14 @@ pub(crate) fn latest(view: &(impl View + ?Sized), cluster: ClusterId, fits: impl
     Ok(None)
 }
 
-/// Returns about `limit` events of a cluster after the entry `cursor`, in order. The events of one entry are never split.
-pub fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId, cursor: u64, limit: usize) -> Result<Vec<Event>, Fault> {
+/// Returns about `limit` events of a cluster after the entry `cursor`, in order. The events of one entry are
+/// never split.
+pub fn of_cluster(
+    view: &(impl View + ?Sized),
+    cluster: ClusterId,
+    cursor: u64,
+    limit: usize,
+) -> Result<Vec<Event>, Fault> {
     let prefix = index_prefix(Index::EventByCluster, cluster.bytes());
     let mut range = KeyRange::prefix(&prefix);
     range.start = [prefix.as_slice(), &cursor.saturating_add(1).to_be_bytes()].concat();
@@ -167,7 +190,8 @@ pub fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId, cursor: u64, 
     view.scan(range, &mut |row, _| {
         let key = row.get(prefix.len()..).unwrap_or_default();
         // A key starts with its entry's index.
-        if keys.len() >= limit && keys.last().is_none_or(|last| last.first_chunk::<8>() != key.first_chunk()) {
+        if keys.len() >= limit && keys.last().is_none_or(|last| last.first_chunk::<8>() != key.first_chunk())
+        {
             return Visit::Stop;
         }
         keys.push(key.to_vec());

@@ -1,10 +1,11 @@
 //! Event retention. Apply drops the oldest events, so every member drops the same ones.
 //!
-//! `keep` events are retained for readers, and up to `backlog` more while a [`crate::sink`] has not received them. Beyond that they are
-//! dropped and counted as lost in the sink's row, so that a dead receiver cannot fill the members' disks.
+//! `keep` events are retained for readers, and up to `backlog` more while a [`crate::sink`] has not received
+//! them. Beyond that they are dropped and counted as lost in the sink's row, so that a dead receiver cannot
+//! fill the members' disks.
 //!
-//! Events are dropped in batches, because finding the oldest takes a scan. The scan starts at the floor to skip old tombstones. One entry
-//! drops only a few batches, and the events of one entry are dropped together.
+//! Events are dropped in batches, because finding the oldest takes a scan. The scan starts at the floor to
+//! skip old tombstones. One entry drops only a few batches, and the events of one entry are dropped together.
 
 use crate::{
     command::EventsKeep,
@@ -50,7 +51,8 @@ pub(crate) fn configure(context: &mut Context<'_>, command: &EventsKeep) -> Comm
         context.meta.event_keep = command.keep;
         context.meta.event_backlog = command.backlog;
         context.event(
-            EventDraft::operators("event", "all".to_owned(), "kept").detail(format!("{} and {} for sinks", command.keep, command.backlog)),
+            EventDraft::operators("event", "all".to_owned(), "kept")
+                .detail(format!("{} and {} for sinks", command.keep, command.backlog)),
         );
     }
     done(context.index)
@@ -74,7 +76,8 @@ pub(crate) fn enforce(context: &mut Context<'_>) -> Result<(), Fault> {
     }
 }
 
-/// The fields of an [`Event`] from which the keys of its rows follow. Decoding its texts would cost more than dropping it.
+/// The fields of an [`Event`] from which the keys of its rows follow. Decoding its texts would cost more than
+/// dropping it.
 #[derive(prost::Message)]
 struct EventKeys {
     #[prost(uint64, tag = "1")]
@@ -112,7 +115,10 @@ fn remove(context: &mut Context<'_>, surplus: u64, until: u64) -> Result<u64, Fa
         return Err(fault);
     }
     for event in &oldest {
-        record::delete(context.tables, &Event { index: event.index, part: event.part, cluster: event.cluster, ..Event::default() });
+        record::delete(
+            context.tables,
+            &Event { index: event.index, part: event.part, cluster: event.cluster, ..Event::default() },
+        );
         context.meta.event_floor = context.meta.event_floor.max(event.index);
         context.meta.events = context.meta.events.saturating_sub(1);
     }

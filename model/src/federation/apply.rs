@@ -24,7 +24,8 @@ pub(crate) fn set(context: &mut Context<'_>, command: &FederationSet) -> Command
 }
 
 fn find(context: &Context<'_>, id: FederationId) -> Result<Federation, Abort> {
-    match query::by_id(context.tables, id)?.filter(|federation| context.scope().sees(&federation.project_id)) {
+    match query::by_id(context.tables, id)?.filter(|federation| context.scope().sees(&federation.project_id))
+    {
         Some(federation) => Ok(federation),
         None => refuse(Class::Missing, "federation-missing", format!("federation {id} could not be found")),
     }
@@ -33,11 +34,19 @@ fn find(context: &Context<'_>, id: FederationId) -> Result<Federation, Abort> {
 /// Refuses too many, duplicate or invisible members. Those already in `before` need not be visible.
 fn validate_members(context: &Context<'_>, spec: &Federation, before: &Federation) -> Result<(), Abort> {
     if spec.members.len() > MEMBERS {
-        return refuse(Class::Conflict, "too-many-members", Message::TooManyFederationMembers { max: MEMBERS });
+        return refuse(
+            Class::Conflict,
+            "too-many-members",
+            Message::TooManyFederationMembers { max: MEMBERS },
+        );
     }
     for (place, member) in spec.members.iter().enumerate() {
         if spec.members.iter().take(place).any(|other| other == member) {
-            return refuse(Class::Conflict, "member-exists", format!("cluster {member} belongs to the federation already"));
+            return refuse(
+                Class::Conflict,
+                "member-exists",
+                format!("cluster {member} belongs to the federation already"),
+            );
         }
         if !before.members.contains(member) {
             visible(context, *member)?;
@@ -48,7 +57,11 @@ fn validate_members(context: &Context<'_>, spec: &Federation, before: &Federatio
 
 fn create(context: &mut Context<'_>, spec: &Federation) -> CommandResult {
     if record::exists::<Federation>(context.tables, spec.id.bytes())? {
-        return refuse(Class::Conflict, "federation-exists", Message::Exists { noun: "federation", id: spec.id.uuid() });
+        return refuse(
+            Class::Conflict,
+            "federation-exists",
+            Message::Exists { noun: "federation", id: spec.id.uuid() },
+        );
     }
     visible(context, spec.host)?;
     validate_members(context, spec, &Federation::default())?;
@@ -71,7 +84,8 @@ fn update(context: &mut Context<'_>, spec: &Federation, expected: u64) -> Comman
     let previous = find(context, spec.id)?;
     require_revision(expected, previous.revision)?;
     validate_members(context, spec, &previous)?;
-    let mut federation = Federation { members: spec.members.clone(), properties: spec.properties.clone(), ..previous.clone() };
+    let mut federation =
+        Federation { members: spec.members.clone(), properties: spec.properties.clone(), ..previous.clone() };
     if federation == previous {
         return done_to(previous.id.bytes(), previous.revision);
     }

@@ -1,7 +1,8 @@
 //! Federations: a set of one project's clusters, one of which is the host.
 //!
-//! Magnum's API has federations, but no release implemented them. Jeroboam stores the record and its members. No driver federates clusters,
-//! so the status is failed, with the reason [`STATUS_REASON`]. A deleted member stays listed until it is removed.
+//! Magnum's API has federations, but no release implemented them. Jeroboam stores the record and its members.
+//! No driver federates clusters, so the status is failed, with the reason [`STATUS_REASON`]. A deleted member
+//! stays listed until it is removed.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,8 @@ use crate::{
 };
 
 /// The status reason of every federation. The compatibility fixtures pin this text.
-pub const STATUS_REASON: &str = "no driver federates clusters: who belongs to it is kept, and nothing is set up in the clusters";
+pub const STATUS_REASON: &str =
+    "no driver federates clusters: who belongs to it is kept, and nothing is set up in the clusters";
 
 /// The maximum number of clusters per federation.
 pub const MEMBERS: usize = 256;

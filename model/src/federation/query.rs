@@ -15,12 +15,25 @@ pub fn by_id(view: &(impl View + ?Sized), id: FederationId) -> Result<Option<Fed
 }
 
 /// Finds a visible federation by ID or name.
-pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, scope: Scope<'_>) -> Result<Found<Federation>, Fault> {
+pub fn find(
+    view: &(impl View + ?Sized),
+    ident: Ident<'_>,
+    scope: Scope<'_>,
+) -> Result<Found<Federation>, Fault> {
     match ident {
-        Ident::Id(uuid) => Ok(by_id(view, FederationId::new(uuid))?.filter(|federation| scope.sees(&federation.project_id)).into()),
+        Ident::Id(uuid) => Ok(by_id(view, FederationId::new(uuid))?
+            .filter(|federation| scope.sees(&federation.project_id))
+            .into()),
         Ident::Name(name) => {
-            let fits = |federation: &Federation| federation.name == name && scope.sees(&federation.project_id);
-            Ok(Found::of(record::named_in(view, scope, (Index::FederationByName, Index::FederationByProjectName), name, fits)?))
+            let fits =
+                |federation: &Federation| federation.name == name && scope.sees(&federation.project_id);
+            Ok(Found::of(record::named_in(
+                view,
+                scope,
+                (Index::FederationByName, Index::FederationByProjectName),
+                name,
+                fits,
+            )?))
         }
     }
 }
@@ -34,9 +47,15 @@ pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Resul
 }
 
 /// Returns one page of the visible federations, ordered by name.
-pub fn list_by_name(view: &(impl View + ?Sized), scope: Scope<'_>, page: &NamePage<'_>) -> Result<Vec<Federation>, Fault> {
+pub fn list_by_name(
+    view: &(impl View + ?Sized),
+    scope: Scope<'_>,
+    page: &NamePage<'_>,
+) -> Result<Vec<Federation>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::FederationByName, &[], page),
-        Scope::Project(project) => record::page(view, Index::FederationByProjectName, &text_key(project), page),
+        Scope::Project(project) => {
+            record::page(view, Index::FederationByProjectName, &text_key(project), page)
+        }
     }
 }

@@ -1,7 +1,9 @@
-//! Idempotency keys: a client that repeats a request with the same key gets the first response, from any member.
+//! Idempotency keys: a client that repeats a request with the same key gets the first response, from any
+//! member.
 //!
-//! A key is scoped to a project and user, and is refused with a different request digest. It expires after [`TTL_MS`] of log time. Beyond
-//! [`CAP`] keys per project the oldest are evicted. Transient refusals are not stored, so that a retry can succeed.
+//! A key is scoped to a project and user, and is refused with a different request digest. It expires after
+//! [`TTL_MS`] of log time. Beyond [`CAP`] keys per project the oldest are evicted. Transient refusals are not
+//! stored, so that a retry can succeed.
 
 use prost::Message;
 
@@ -74,7 +76,8 @@ pub(crate) fn read(context: &Context<'_>, key: &IdempotencyKey) -> Result<Option
 }
 
 impl IdempotencyRecord {
-    /// Returns the stored outcome, or a refusal if the key was used with another request; `None` if it has expired.
+    /// Returns the stored outcome, or a refusal if the key was used with another request; `None` if it has
+    /// expired.
     pub(crate) fn replay(&self, context: &Context<'_>, key: &IdempotencyKey) -> Option<Outcome> {
         if self.expires_ms <= context.at_ms {
             return None;
@@ -91,9 +94,10 @@ impl IdempotencyRecord {
 fn is_cacheable(outcome: &Outcome) -> bool {
     match &outcome.answer {
         Some(Answer::Done(_)) => true,
-        Some(Answer::Refused(refusal)) => {
-            !matches!(refusal.class(), Class::Busy | Class::Stale | Class::Precondition | Class::KeyReused | Class::Broken)
-        }
+        Some(Answer::Refused(refusal)) => !matches!(
+            refusal.class(),
+            Class::Busy | Class::Stale | Class::Precondition | Class::KeyReused | Class::Broken
+        ),
         None => false,
     }
 }

@@ -1,14 +1,14 @@
 //! The origin window: the last [`ORIGIN_WINDOW`] proposals of each member, with their outcomes.
 //!
-//! A proposal's slot is its sequence modulo the window. If the slot holds the same proposal, its outcome is returned. If it holds a *later*
-//! one, it is unknown whether this one was applied, so it is refused. A member must therefore keep its proposals in flight within
-//! [`ORIGIN_SPAN`].
+//! A proposal's slot is its sequence modulo the window. If the slot holds the same proposal, its outcome is
+//! returned. If it holds a *later* one, it is unknown whether this one was applied, so it is refused. A
+//! member must therefore keep its proposals in flight within [`ORIGIN_SPAN`].
 //!
-//! Consecutive proposals of one bundle share the slot of the first. So a lookup reads all slots in which such a run may have begun, and a
-//! later proposal in any of them makes the outcome unknown.
+//! Consecutive proposals of one bundle share the slot of the first. So a lookup reads all slots in which such
+//! a run may have begun, and a later proposal in any of them makes the outcome unknown.
 //!
-//! Nearly all proposals arrive in order. One that is newer than its member's latest was never applied, so its slot, which is unlikely to be
-//! cached, is not read.
+//! Nearly all proposals arrive in order. One that is newer than its member's latest was never applied, so its
+//! slot, which is unlikely to be cached, is not read.
 
 use std::collections::BTreeMap;
 
@@ -55,7 +55,11 @@ pub struct ProposalRecord {
 
 impl ProposalRecord {
     fn last(&self) -> Origin {
-        Origin { member: self.member, incarnation: self.incarnation, sequence: self.sequence.saturating_add(self.following.len() as u64) }
+        Origin {
+            member: self.member,
+            incarnation: self.incarnation,
+            sequence: self.sequence.saturating_add(self.following.len() as u64),
+        }
     }
 
     fn is_followed_by(&self, origin: &Origin) -> bool {
@@ -103,14 +107,23 @@ pub(crate) struct Window {
 
 impl Window {
     pub(crate) fn look_up(&mut self, context: &mut Context<'_>, origin: &Origin) -> Result<Lookup, Fault> {
-        if context.meta.latest.iter().any(|latest| latest.member == origin.member && position(latest) < position(origin)) {
+        if context
+            .meta
+            .latest
+            .iter()
+            .any(|latest| latest.member == origin.member && position(latest) < position(origin))
+        {
             return Ok(Lookup::Fresh);
         }
         self.flush(context.tables);
         let slots = if context.is_open(Gate::Bundles) { bundle::PROPOSALS_MAX } else { 1 };
         let mut newest = None;
         for (offset, first) in (0..=origin.sequence).rev().take(slots).enumerate() {
-            let Some(stored) = record::get::<ProposalRecord>(context.tables, &slot_key(origin.member, first))? else { continue };
+            let Some(stored) =
+                record::get::<ProposalRecord>(context.tables, &slot_key(origin.member, first))?
+            else {
+                continue;
+            };
             let present = (stored.incarnation, stored.sequence);
             if present == (origin.incarnation, first)
                 && let Some(outcome) = stored.outcome.into_iter().chain(stored.following).nth(offset)
@@ -122,11 +135,20 @@ impl Window {
         match newest {
             None => first_of_slot(context.tables, &context.meta, origin),
             Some(newest) if newest < position(origin) => Ok(Lookup::Fresh),
-            Some(_) => Ok(Lookup::Refused(Refusal::new(Class::Broken, "outcome-forgotten", context.render(&Message::OutcomeEvicted)))),
+            Some(_) => Ok(Lookup::Refused(Refusal::new(
+                Class::Broken,
+                "outcome-forgotten",
+                context.render(&Message::OutcomeEvicted),
+            ))),
         }
     }
 
-    pub(crate) fn store(&mut self, context: &mut Context<'_>, origin: &Origin, outcome: Outcome) -> Result<(), Fault> {
+    pub(crate) fn store(
+        &mut self,
+        context: &mut Context<'_>,
+        origin: &Origin,
+        outcome: Outcome,
+    ) -> Result<(), Fault> {
         let Context { tables, meta, .. } = context;
         if meta.latest.is_empty() {
             // No current member has proposed anything, or the state predates this field.
@@ -146,7 +168,13 @@ impl Window {
         }
         self.flush(*tables);
         let Origin { member, incarnation, sequence } = *origin;
-        self.run = Some(ProposalRecord { member, incarnation, sequence, outcome: Some(outcome), following: Vec::new() });
+        self.run = Some(ProposalRecord {
+            member,
+            incarnation,
+            sequence,
+            outcome: Some(outcome),
+            following: Vec::new(),
+        });
         Ok(())
     }
 
@@ -157,7 +185,8 @@ impl Window {
     }
 }
 
-/// An empty slot means a new proposal, unless the member was removed: that clears its slots, so a late retry could be applied twice.
+/// An empty slot means a new proposal, unless the member was removed: that clears its slots, so a late retry
+/// could be applied twice.
 fn first_of_slot(view: &(impl View + ?Sized), meta: &Meta, origin: &Origin) -> Result<Lookup, Fault> {
     let given = origin.member != 0 && origin.member <= meta.members;
     if given && !record::exists::<Member>(view, &origin.member.to_be_bytes())? {

@@ -1,7 +1,9 @@
-//! Each project's idempotency keys in the order of their creation, which is also the order of their expiry and eviction.
+//! Each project's idempotency keys in the order of their creation, which is also the order of their expiry
+//! and eviction.
 //!
-//! The keys are listed in pages, and deleted a page at a time without being read. The newest page is part of the queue's row. So a key
-//! costs one row of its own, and no index row. Its record may outlive its expiry until that of its page's last key.
+//! The keys are listed in pages, and deleted a page at a time without being read. The newest page is part of
+//! the queue's row. So a key costs one row of its own, and no index row. Its record may outlive its expiry
+//! until that of its page's last key.
 
 use prost::Message;
 
@@ -47,14 +49,19 @@ impl KeyPage {
     }
 
     fn read(view: &(impl View + ?Sized), project_id: &str, number: u64) -> Result<Self, Fault> {
-        let missing = || Fault::Record { key: format!("page {number} of the keys of {project_id}"), reason: "it is missing".to_owned() };
+        let missing = || Fault::Record {
+            key: format!("page {number} of the keys of {project_id}"),
+            reason: "it is missing".to_owned(),
+        };
         record::get(view, &text_serial_key(project_id, number))?.ok_or_else(missing)
     }
 
     /// Returns the keys of its records, with their table.
     pub(crate) fn rows(&self) -> impl Iterator<Item = Vec<u8>> {
         let mut rest = self.suffixes.as_slice();
-        std::iter::from_fn(move || Some(joined([&[table::IDEMPOTENCY], self.project_id.as_bytes(), delimited::take(&mut rest)?])))
+        std::iter::from_fn(move || {
+            Some(joined([&[table::IDEMPOTENCY], self.project_id.as_bytes(), delimited::take(&mut rest)?]))
+        })
     }
 
     fn list(&mut self, row: &[u8]) {
@@ -84,7 +91,8 @@ pub(crate) struct KeyQueue {
     /// The number of the oldest page.
     #[prost(uint64, tag = "2")]
     pub(crate) oldest: u64,
-    /// No page expires before this time. It is moved only when it is reached, so that new keys leave the index alone.
+    /// No page expires before this time. It is moved only when it is reached, so that new keys leave the
+    /// index alone.
     #[prost(uint64, tag = "3")]
     pub(crate) due_ms: u64,
 }
@@ -131,7 +139,9 @@ pub(super) fn push(tables: &mut dyn Tables, mut key: IdempotencyRecord) -> Resul
 /// Takes an expired key off its page, which would otherwise delete the key's next record.
 pub(super) fn remove(tables: &mut dyn Tables, key: &IdempotencyRecord) -> Result<(), Fault> {
     let row = full_key(table::IDEMPOTENCY, &key.key());
-    match record::get::<KeyQueue>(tables, key.project_id.as_bytes())?.filter(|queue| queue.newest.number == key.page) {
+    match record::get::<KeyQueue>(tables, key.project_id.as_bytes())?
+        .filter(|queue| queue.newest.number == key.page)
+    {
         Some(queue) => record::overwrite(tables, &KeyQueue { newest: queue.newest.without(&row), ..queue }),
         None => {
             let page = KeyPage::read(tables, &key.project_id, key.page)?;
@@ -148,14 +158,26 @@ pub(super) fn expire(tables: &mut dyn Tables, at_ms: u64, limit: usize) -> Resul
     for before in due(tables, at_ms, limit)? {
         let newest = &before.newest;
         for number in before.oldest..=newest.number {
-            let page = if number == newest.number { newest.clone() } else { KeyPage::read(tables, &newest.project_id, number)? };
+            let page = if number == newest.number {
+                newest.clone()
+            } else {
+                KeyPage::read(tables, &newest.project_id, number)?
+            };
             if page.expires_ms > at_ms || budget == 0 {
-                record::replace(tables, Some(&before), &KeyQueue { oldest: number, due_ms: page.expires_ms, newest: newest.clone() });
+                record::replace(
+                    tables,
+                    Some(&before),
+                    &KeyQueue { oldest: number, due_ms: page.expires_ms, newest: newest.clone() },
+                );
                 break;
             }
             deleted += page.delete_keys(tables);
             budget = budget.saturating_sub(page.added);
-            if number == newest.number { record::delete(tables, &before) } else { record::delete(tables, &page) }
+            if number == newest.number {
+                record::delete(tables, &before)
+            } else {
+                record::delete(tables, &page)
+            }
         }
         if budget == 0 {
             break;
@@ -166,7 +188,8 @@ pub(super) fn expire(tables: &mut dyn Tables, at_ms: u64, limit: usize) -> Resul
 
 /// Returns up to `limit` queues that may have an expired page.
 pub(super) fn due(view: &(impl View + ?Sized), at_ms: u64, limit: usize) -> Result<Vec<KeyQueue>, Fault> {
-    let [start, end] = [0, at_ms.saturating_add(1)].map(|ms| index_prefix(Index::KeyQueueByExpiry, &ms.to_be_bytes()));
+    let [start, end] =
+        [0, at_ms.saturating_add(1)].map(|ms| index_prefix(Index::KeyQueueByExpiry, &ms.to_be_bytes()));
     let prefix = start.len();
     let mut projects = Vec::new();
     view.scan(KeyRange { start, end, reverse: false }, &mut |row, _| {

@@ -43,14 +43,26 @@ pub(crate) fn create(context: &mut Context<'_>, command: &KeyPairCreate) -> Comm
 /// Validates the request and returns its cluster.
 fn validate_create(context: &Context<'_>, command: &KeyPairCreate) -> Result<Cluster, Abort> {
     if record::exists::<KeyPair>(context.tables, command.id.bytes())? {
-        return refuse(Class::Conflict, "keypair-exists", Message::Exists { noun: "key pair", id: command.id.uuid() });
+        return refuse(
+            Class::Conflict,
+            "keypair-exists",
+            Message::Exists { noun: "key pair", id: command.id.uuid() },
+        );
     }
     let cluster = cluster::query::by_id(context.tables, command.cluster)?;
     let Some(cluster) = cluster.filter(|cluster| context.scope().sees(&cluster.project_id)) else {
-        return refuse(Class::Missing, "cluster-missing", format!("cluster {} could not be found", command.cluster));
+        return refuse(
+            Class::Missing,
+            "cluster-missing",
+            format!("cluster {} could not be found", command.cluster),
+        );
     };
     if cluster.status() == Status::DeleteInProgress {
-        return refuse(Class::Invalid, "cluster-deleting", format!("cluster {} is being deleted", cluster.id));
+        return refuse(
+            Class::Invalid,
+            "cluster-deleting",
+            format!("cluster {} is being deleted", cluster.id),
+        );
     }
     if command.spec.private_key.is_some() != command.secrets.is_some() {
         return refuse(Class::Invalid, "data-key-missing", Message::PrivateKeyWithoutDataKey);
@@ -58,9 +70,20 @@ fn validate_create(context: &Context<'_>, command: &KeyPairCreate) -> Result<Clu
     if let Some(secrets) = &command.secrets {
         validate_secrets(context, cluster.id, secrets, ExpectedCas::None)?;
     }
-    let there = record::keys_by::<KeyPair>(context.tables, Index::KeyPairByCluster, cluster.id.bytes(), 16, PER_CLUSTER)?.len();
+    let there = record::keys_by::<KeyPair>(
+        context.tables,
+        Index::KeyPairByCluster,
+        cluster.id.bytes(),
+        16,
+        PER_CLUSTER,
+    )?
+    .len();
     if there >= PER_CLUSTER {
-        return refuse(Class::Conflict, "too-many-keypairs", format!("cluster {} has {PER_CLUSTER} key pairs already", cluster.id));
+        return refuse(
+            Class::Conflict,
+            "too-many-keypairs",
+            format!("cluster {} has {PER_CLUSTER} key pairs already", cluster.id),
+        );
     }
     Ok(cluster)
 }
@@ -69,7 +92,11 @@ fn validate_create(context: &Context<'_>, command: &KeyPairCreate) -> Result<Clu
 pub(crate) fn delete(context: &mut Context<'_>, command: &KeyPairDelete) -> CommandResult {
     let found = query::by_id(context.tables, command.id)?;
     let Some(pair) = found.filter(|pair| context.scope().sees(&pair.project_id)) else {
-        return refuse(Class::Missing, "keypair-missing", format!("key pair {} could not be found", command.id));
+        return refuse(
+            Class::Missing,
+            "keypair-missing",
+            format!("key pair {} could not be found", command.id),
+        );
     };
     check_revision(command.expected_revision, pair.revision)?;
     record::delete(context.tables, &pair);

@@ -1,5 +1,5 @@
-//! X.509 key pairs (the classic `/v1/x509keypairs`). They are only stored: the certificates as given, and the private key encrypted before
-//! it is proposed.
+//! X.509 key pairs (the classic `/v1/x509keypairs`). They are only stored: the certificates as given, and the
+//! private key encrypted before it is proposed.
 
 use prost::Message;
 

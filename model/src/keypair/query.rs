@@ -16,10 +16,17 @@ pub fn by_id(view: &(impl View + ?Sized), id: KeyPairId) -> Result<Option<KeyPai
 /// Finds a project's key pair by ID or name.
 pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, project: &str) -> Result<Found<KeyPair>, Fault> {
     match ident {
-        Ident::Id(uuid) => Ok(by_id(view, KeyPairId::new(uuid))?.filter(|pair| pair.project_id == project).into()),
+        Ident::Id(uuid) => {
+            Ok(by_id(view, KeyPairId::new(uuid))?.filter(|pair| pair.project_id == project).into())
+        }
         Ident::Name(name) => {
             let fits = |pair: &KeyPair| pair.spec.name.as_deref() == Some(name) && pair.project_id == project;
-            Ok(Found::of(record::few(view, Index::KeyPairByProjectName, &[text_key(project), text_key(name)].concat(), fits)?))
+            Ok(Found::of(record::few(
+                view,
+                Index::KeyPairByProjectName,
+                &[text_key(project), text_key(name)].concat(),
+                fits,
+            )?))
         }
     }
 }
@@ -30,7 +37,11 @@ pub fn list(view: &(impl View + ?Sized), project: &str, page: &Page) -> Result<V
 }
 
 /// Returns one page of a project's key pairs, ordered by name.
-pub fn list_by_name(view: &(impl View + ?Sized), project: &str, page: &NamePage<'_>) -> Result<Vec<KeyPair>, Fault> {
+pub fn list_by_name(
+    view: &(impl View + ?Sized),
+    project: &str,
+    page: &NamePage<'_>,
+) -> Result<Vec<KeyPair>, Fault> {
     record::page(view, Index::KeyPairByProjectName, &text_key(project), page)
 }
 

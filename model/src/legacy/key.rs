@@ -1,4 +1,5 @@
-//! Idempotency keys before [`crate::version::Gate::KeyQueues`]: each has two index rows, and each project a count.
+//! Idempotency keys before [`crate::version::Gate::KeyQueues`]: each has two index rows, and each project a
+//! count.
 //!
 //! Keys that were stored this way stay as they are when the gate opens, and expire here within a day.
 
@@ -48,7 +49,11 @@ impl KeyCount {
     }
 }
 
-pub(crate) fn store(context: &mut Context<'_>, previous: Option<&IdempotencyRecord>, stored: &IdempotencyRecord) -> Result<(), Fault> {
+pub(crate) fn store(
+    context: &mut Context<'_>,
+    previous: Option<&IdempotencyRecord>,
+    stored: &IdempotencyRecord,
+) -> Result<(), Fault> {
     record::replace(context.tables, previous, stored);
     let mut count = KeyCount::read(context.tables, &stored.project_id)?;
     if previous.is_none() {
@@ -60,7 +65,12 @@ pub(crate) fn store(context: &mut Context<'_>, previous: Option<&IdempotencyReco
 }
 
 /// Evicts a project's oldest keys once it exceeds `cap` by more than `portion`.
-fn evict_oldest(context: &mut Context<'_>, count: &mut KeyCount, cap: u64, portion: u64) -> Result<(), Fault> {
+fn evict_oldest(
+    context: &mut Context<'_>,
+    count: &mut KeyCount,
+    cap: u64,
+    portion: u64,
+) -> Result<(), Fault> {
     if count.count <= cap.saturating_add(portion) {
         return Ok(());
     }
@@ -101,8 +111,15 @@ pub(crate) fn delete(context: &mut Context<'_>, stored: &IdempotencyRecord) -> R
     Ok(())
 }
 
-/// Returns up to `limit` records of an index range whose expiry, which follows the prefix, is at most `due_ms`.
-fn scan_records(context: &Context<'_>, range: KeyRange, prefix: usize, due_ms: u64, limit: usize) -> Result<Vec<IdempotencyRecord>, Fault> {
+/// Returns up to `limit` records of an index range whose expiry, which follows the prefix, is at most
+/// `due_ms`.
+fn scan_records(
+    context: &Context<'_>,
+    range: KeyRange,
+    prefix: usize,
+    due_ms: u64,
+    limit: usize,
+) -> Result<Vec<IdempotencyRecord>, Fault> {
     let mut keys: Vec<Vec<u8>> = Vec::new();
     if limit == 0 {
         return Ok(Vec::new());

@@ -1,5 +1,5 @@
-//! Node group changes below [`Gate::MergedGroupChanges`](crate::version::Gate): one supersedes another, and any other running operation,
-//! such as a resize, refuses it.
+//! Node group changes below [`Gate::MergedGroupChanges`](crate::version::Gate): one supersedes another, and
+//! any other running operation, such as a resize, refuses it.
 
 use crate::{
     cluster::{
@@ -29,7 +29,13 @@ pub(crate) struct Work {
 }
 
 /// Stores a changed group and starts its operation.
-pub(crate) fn submit(context: &mut Context<'_>, cluster: &Cluster, running: Option<Operation>, work: &Work, edit: Edit) -> CommandResult {
+pub(crate) fn submit(
+    context: &mut Context<'_>,
+    cluster: &Cluster,
+    running: Option<Operation>,
+    work: &Work,
+    edit: Edit,
+) -> CommandResult {
     match &edit.before {
         Some(before) => store(context, before, edit.after),
         None => record::replace(context.tables, None, &edit.after),
@@ -44,13 +50,19 @@ pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId)
     if old.kind() == Kind::NodeGroupDelete {
         store(context, &previous, mark_deleting(&previous));
     }
-    start(context, &cluster, running, &Work { kind: old.kind(), group: previous.id, operation: id, retry_of: Some(old.id) })
+    start(
+        context,
+        &cluster,
+        running,
+        &Work { kind: old.kind(), group: previous.id, operation: id, retry_of: Some(old.id) },
+    )
 }
 
 /// Returns the running node group change, which a new one supersedes. Refuses if any other operation runs.
 pub(crate) fn gives_way(context: &Context<'_>, cluster: &Cluster) -> Result<Option<Operation>, Abort> {
     operation::ensure_capacity(context, cluster)?;
-    let running = cluster.operation.map(|id| operation::query::by_id(context.tables, id)).transpose()?.flatten();
+    let running =
+        cluster.operation.map(|id| operation::query::by_id(context.tables, id)).transpose()?.flatten();
     match running.filter(|running| running.kind().groups()) {
         Some(running) => Ok(Some(running)),
         None => ensure_idle(cluster).map(|()| None),
@@ -58,10 +70,18 @@ pub(crate) fn gives_way(context: &Context<'_>, cluster: &Cluster) -> Result<Opti
 }
 
 /// Starts a change. It supersedes the running one and retries failed creations and deletions.
-fn start(context: &mut Context<'_>, previous: &Cluster, running: Option<Operation>, work: &Work) -> CommandResult {
-    supersede(context, previous, "a later work on node groups took its place and goes on with it", |other| {
-        Some(other.id) == previous.operation
-    })?;
+fn start(
+    context: &mut Context<'_>,
+    previous: &Cluster,
+    running: Option<Operation>,
+    work: &Work,
+) -> CommandResult {
+    supersede(
+        context,
+        previous,
+        "a later work on node groups took its place and goes on with it",
+        |other| Some(other.id) == previous.operation,
+    )?;
     let cluster = begin(context, previous, Status::UpdateInProgress, work.operation);
     resume_failed(context, cluster.id, Some(work.group))?;
     let waiting = leaving(context, cluster.id, running)?;
@@ -77,12 +97,19 @@ fn start(context: &mut Context<'_>, previous: &Cluster, running: Option<Operatio
 }
 
 /// Returns the nodes to remove: those left by the superseded change, and all nodes of groups being deleted.
-fn leaving(context: &Context<'_>, cluster: ClusterId, running: Option<Operation>) -> Result<Vec<Machine>, Fault> {
+fn leaving(
+    context: &Context<'_>,
+    cluster: ClusterId,
+    running: Option<Operation>,
+) -> Result<Vec<Machine>, Fault> {
     let groups = query::of_cluster(context.tables, cluster)?;
-    let going = |name: &str| groups.iter().any(|group| group.name == name && group.status() == Status::DeleteInProgress);
+    let going = |name: &str| {
+        groups.iter().any(|group| group.name == name && group.status() == Status::DeleteInProgress)
+    };
     let mut leaving = running.and_then(|running| running.roll).map(|roll| roll.resume()).unwrap_or_default();
     for node in node::query::of_cluster(context.tables, cluster)? {
-        let machine = Machine::of(&node).filter(|machine| going(&machine.group) && !leaving.iter().any(|other| other.is(&node)));
+        let machine = Machine::of(&node)
+            .filter(|machine| going(&machine.group) && !leaving.iter().any(|other| other.is(&node)));
         leaving.extend(machine);
     }
     Ok(leaving)

@@ -1,5 +1,5 @@
-//! Resizes below [`Gate::MergedGroupChanges`](crate::version::Gate): only a resize of the same group supersedes a running one, and it
-//! forgets the nodes whose removal has not begun.
+//! Resizes below [`Gate::MergedGroupChanges`](crate::version::Gate): only a resize of the same group
+//! supersedes a running one, and it forgets the nodes whose removal has not begun.
 
 use crate::{
     cluster::{
@@ -24,7 +24,11 @@ pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId)
     ensure_changeable(&cluster, true)?;
     operation::ensure_capacity(context, &cluster)?;
     let Some(node_count) = old.node_count else {
-        return refuse(Class::Conflict, "operation-unrepeatable", format!("operation {} does not say which size it led to", old.id));
+        return refuse(
+            Class::Conflict,
+            "operation-unrepeatable",
+            format!("operation {} does not say which size it led to", old.id),
+        );
     };
     let roll = old.roll.clone().unwrap_or_default();
     let named: Vec<String> = roll.resume().into_iter().map(|machine| machine.external_id).collect();
@@ -42,12 +46,19 @@ pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId)
 }
 
 /// Starts a resize, superseding a running one. `cluster` is `previous` with the request's other changes.
-pub(crate) fn lead(context: &mut Context<'_>, (previous, cluster): (&Cluster, Cluster), target: &Target<'_>) -> CommandResult {
+pub(crate) fn lead(
+    context: &mut Context<'_>,
+    (previous, cluster): (&Cluster, Cluster),
+    target: &Target<'_>,
+) -> CommandResult {
     let running = gives_way(context, previous, target)?;
     let known = group(context, previous, target.group)?;
-    let begun = running.as_ref().and_then(|running| running.roll.clone()).map(|roll| roll.batch).unwrap_or_default();
+    let begun =
+        running.as_ref().and_then(|running| running.roll.clone()).map(|roll| roll.batch).unwrap_or_default();
     let condemned = condemned(context, &known, (target.node_count, target.named), begun)?;
-    supersede(context, previous, "a later change of size took its place", |other| Some(other.id) == previous.operation)?;
+    supersede(context, previous, "a later change of size took its place", |other| {
+        Some(other.id) == previous.operation
+    })?;
     record::replace(context.tables, Some(previous), &cluster);
     let cluster = begin(context, &cluster, Status::UpdateInProgress, target.operation);
     set_group_status(context, &cluster, Status::UpdateInProgress, None, |group| group.id == known.id)?;
@@ -65,14 +76,21 @@ pub(crate) fn lead(context: &mut Context<'_>, (previous, cluster): (&Cluster, Cl
     Ok(accepted(&cluster, target.operation))
 }
 
-/// Returns the running resize of the same group, which a new one supersedes. Refuses if any other operation runs.
-fn gives_way(context: &Context<'_>, cluster: &Cluster, target: &Target<'_>) -> Result<Option<Operation>, Abort> {
+/// Returns the running resize of the same group, which a new one supersedes. Refuses if any other operation
+/// runs.
+fn gives_way(
+    context: &Context<'_>,
+    cluster: &Cluster,
+    target: &Target<'_>,
+) -> Result<Option<Operation>, Abort> {
     let Some(id) = cluster.operation else { return Ok(None) };
     let Some(running) = operation::query::by_id(context.tables, id)? else { return Ok(None) };
-    let same = running.kind().resizes() && group(context, cluster, running.group)?.id == group(context, cluster, target.group)?.id;
+    let same = running.kind().resizes()
+        && group(context, cluster, running.group)?.id == group(context, cluster, target.group)?.id;
     if !same {
         let message = format!(
-            "cluster {} cannot be changed while operation {id} ({}) is in progress; wait for its end, or cancel it",
+            "cluster {} cannot be changed while operation {id} ({}) is in progress; wait for its end, or \
+             cancel it",
             cluster.id,
             running.kind().word()
         );
@@ -103,7 +121,9 @@ pub(crate) fn condemned(
     nodes.sort_by_key(|node| (!node.not_ready, std::cmp::Reverse(node.serial)));
     let wanted = usize::try_from(node_count).unwrap_or(usize::MAX);
     for node in &nodes {
-        let stay = known.saturating_sub(condemned.iter().filter(|machine| nodes.iter().any(|node| machine.is(node))).count());
+        let stay = known.saturating_sub(
+            condemned.iter().filter(|machine| nodes.iter().any(|node| machine.is(node))).count(),
+        );
         if stay <= wanted {
             break;
         }
@@ -115,5 +135,7 @@ pub(crate) fn condemned(
 /// Returns whether `word` is the node's external ID, name or UUID.
 fn called(node: &Node, word: &str) -> bool {
     let is = |name: &Option<String>| name.as_deref() == Some(word);
-    is(&node.external_id) || is(&node.name) || uuid::Uuid::parse_str(word).is_ok_and(|uuid| uuid == node.id.uuid())
+    is(&node.external_id)
+        || is(&node.name)
+        || uuid::Uuid::parse_str(word).is_ok_and(|uuid| uuid == node.id.uuid())
 }

@@ -14,7 +14,13 @@ use crate::{
 
 fn find(context: &Context<'_>, number: u64) -> Result<Member, Abort> {
     let member = record::get(context.tables, &number.to_be_bytes())?;
-    member.ok_or_else(|| Abort::Refused(Rejection::new(Class::Missing, "member-missing", format!("there is no member {number}"))))
+    member.ok_or_else(|| {
+        Abort::Refused(Rejection::new(
+            Class::Missing,
+            "member-missing",
+            format!("there is no member {number}"),
+        ))
+    })
 }
 
 /// Refuses a member that does not support the cluster version, because it would stop at the next entry.
@@ -23,7 +29,10 @@ fn ensure_version_supported(context: &Context<'_>, member: &Member) -> Result<()
     if member.version_max.max(version::FIRST) >= present {
         return Ok(());
     }
-    let message = format!("the cluster version is {present}, this member's program supports {} only; upgrade it", member.version_max);
+    let message = format!(
+        "the cluster version is {present}, this member's program supports {} only; upgrade it",
+        member.version_max
+    );
     Err(Rejection::new(Class::Conflict, "member-too-old", message))
 }
 
@@ -46,11 +55,13 @@ pub(crate) fn join(context: &mut Context<'_>, command: &MemberJoin) -> CommandRe
 pub(crate) fn started(context: &mut Context<'_>, command: &MemberStarted) -> CommandResult {
     let previous = find(context, command.member.number)?;
     if command.member.incarnation < previous.incarnation {
-        let message = Message::StaleIncarnation { member: previous.number, incarnation: previous.incarnation };
+        let message =
+            Message::StaleIncarnation { member: previous.number, incarnation: previous.incarnation };
         return refuse(Class::Conflict, "older-incarnation", message);
     }
     ensure_version_supported(context, &command.member)?;
-    let member = Member { joined_ms: previous.joined_ms, draining: previous.draining, ..command.member.clone() };
+    let member =
+        Member { joined_ms: previous.joined_ms, draining: previous.draining, ..command.member.clone() };
     if member != previous {
         record::replace(context.tables, Some(&previous), &member);
         context.changes.push(Change::Member(member.number));
@@ -71,7 +82,8 @@ pub(crate) fn drain(context: &mut Context<'_>, command: &MemberDrain) -> Command
     done(context.index)
 }
 
-/// Removes a member: its clusters lose their owner, and its stored proposals are deleted. Its number is never reused.
+/// Removes a member: its clusters lose their owner, and its stored proposals are deleted. Its number is never
+/// reused.
 pub(crate) fn remove(context: &mut Context<'_>, command: &MemberRemove) -> CommandResult {
     let member = find(context, command.member)?;
     ownership::apply::orphan(context, member.number)?;

@@ -72,7 +72,8 @@ pub struct Node {
     /// The log time since which the node is unready, in milliseconds; 0 while it is ready.
     #[prost(uint64, tag = "84")]
     pub not_ready_ms: u64,
-    /// The operation that replaces the node. Kept until the node is ready or gone, so that one failure causes one replacement.
+    /// The operation that replaces the node. Kept until the node is ready or gone, so that one failure causes
+    /// one replacement.
     #[prost(message, optional, tag = "85")]
     pub healed_by: Option<OperationId>,
     /// Its zone, if its group is spread over a list of them. Such a list needs cluster version 18.

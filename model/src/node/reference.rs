@@ -1,10 +1,10 @@
 //! Resolves the entries of a resize's `nodes_to_remove`.
 //!
-//! An entry is a server ID, a Kubernetes provider ID (`openstack:///SERVER`), the node's own UUID, its name, its server's name, its
-//! address, or its index in the group, which is the number at the end of its name.
+//! An entry is a server ID, a Kubernetes provider ID (`openstack:///SERVER`), the node's own UUID, its name,
+//! its server's name, its address, or its index in the group, which is the number at the end of its name.
 //!
-//! The cluster autoscaler reads a group's stack itself, and names by index the nodes that have no server yet. These have no record, so
-//! their index is passed to the provisioner ([`Machine::unobserved`]).
+//! The cluster autoscaler reads a group's stack itself, and names by index the nodes that have no server yet.
+//! These have no record, so their index is passed to the provisioner ([`Machine::unobserved`]).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,32 +24,43 @@ use crate::{
     tables::View,
 };
 
-/// Returns the nodes of `group` that `entries` name, in the order of their creation. An entry for a node that is already removed names
-/// none; an unknown or ambiguous entry is refused.
-pub(crate) fn resolve(view: &(impl View + ?Sized), group: &NodeGroup, entries: &[String]) -> Result<Vec<Machine>, Abort> {
+/// Returns the nodes of `group` that `entries` name, in the order of their creation. An entry for a node that
+/// is already removed names none; an unknown or ambiguous entry is refused.
+pub(crate) fn resolve(
+    view: &(impl View + ?Sized),
+    group: &NodeGroup,
+    entries: &[String],
+) -> Result<Vec<Machine>, Abort> {
     if entries.is_empty() {
         return Ok(Vec::new());
     }
     let in_group = |node: &Node| node.group.as_ref() == Some(&group.name) && node.external_id.is_some();
-    let (nodes, others): (Vec<Node>, Vec<Node>) = node::query::of_cluster(view, group.cluster)?.into_iter().partition(in_group);
+    let (nodes, others): (Vec<Node>, Vec<Node>) =
+        node::query::of_cluster(view, group.cluster)?.into_iter().partition(in_group);
     let mut live: BTreeMap<String, Vec<usize>> = BTreeMap::new();
     for (index, node) in nodes.iter().enumerate() {
         aliases(group.cluster, node).into_iter().for_each(|alias| live.entry(alias).or_default().push(index));
     }
     let ids: BTreeSet<_> = nodes.iter().map(|node| node.id).collect();
-    let gone = removed::of_cluster(view, group.cluster)?.into_iter().filter(|gone| in_group(&gone.node) && !ids.contains(&gone.node.id));
+    let gone = removed::of_cluster(view, group.cluster)?
+        .into_iter()
+        .filter(|gone| in_group(&gone.node) && !ids.contains(&gone.node.id));
     let gone: BTreeSet<String> = gone.flat_map(|gone| aliases(group.cluster, &gone.node)).collect();
 
     let mut selected = BTreeSet::new();
     let mut unobserved = BTreeSet::new();
     for entry in entries {
         let alias = normalize(entry);
-        // Neutron reuses addresses, so a repeated request would otherwise remove the node that has the address now.
+        // Neutron reuses addresses, so a repeated request would otherwise remove the node that has the
+        // address now.
         let reused = gone.contains(&alias) && alias.parse::<IpAddr>().is_ok();
         match live.get(&alias).map(Vec::as_slice) {
             Some([index]) if !reused => selected.extend([*index]),
             Some(_) => {
-                let message = format!("nodes_to_remove: {entry:?} matches more than one current or removed node; use the server ID");
+                let message = format!(
+                    "nodes_to_remove: {entry:?} matches more than one current or removed node; use the \
+                     server ID"
+                );
                 return refuse(Class::Invalid, "node-ambiguous", message);
             }
             None if gone.contains(&alias) => {}
@@ -63,16 +74,21 @@ pub(crate) fn resolve(view: &(impl View + ?Sized), group: &NodeGroup, entries: &
     Ok(selected.chain(unobserved.into_iter().map(|index| Machine::unobserved(&group.name, index))).collect())
 }
 
-/// Returns whether the group's own stack may hold nodes without a record, because its last change is running or has failed.
+/// Returns whether the group's own stack may hold nodes without a record, because its last change is running
+/// or has failed.
 fn may_have_unobserved_nodes(group: &NodeGroup) -> bool {
-    let complete = matches!(group.status(), Status::CreateComplete | Status::UpdateComplete | Status::RollbackComplete);
+    let complete =
+        matches!(group.status(), Status::CreateComplete | Status::UpdateComplete | Status::RollbackComplete);
     group.backend_id.is_some() && group.role != ROLE_MASTER && !complete
 }
 
-/// Returns the recorded node that an [`unobserved`](Machine::unobserved) one has become meanwhile, or else `machine`.
+/// Returns the recorded node that an [`unobserved`](Machine::unobserved) one has become meanwhile, or else
+/// `machine`.
 pub(crate) fn observed_since(machine: Machine, nodes: &[Node]) -> Machine {
     let Some((group, index)) = Machine::unobserved_index(&machine.external_id) else { return machine };
-    let found = nodes.iter().find(|node| node.group.as_deref() == Some(group) && split_name(node).is_some_and(|(_, own)| own == index));
+    let found = nodes.iter().find(|node| {
+        node.group.as_deref() == Some(group) && split_name(node).is_some_and(|(_, own)| own == index)
+    });
     found.and_then(Machine::of).unwrap_or(machine)
 }
 
@@ -85,7 +101,9 @@ fn split_name(node: &Node) -> Option<(&str, u64)> {
 fn unknown(group: &NodeGroup, entry: &str, others: &[Node]) -> String {
     let alias = normalize(entry);
     // Every group has its own indexes, so an index says nothing about another group.
-    let elsewhere = others.iter().find(|node| alias.parse::<u64>().is_err() && aliases(group.cluster, node).contains(&alias));
+    let elsewhere = others
+        .iter()
+        .find(|node| alias.parse::<u64>().is_err() && aliases(group.cluster, node).contains(&alias));
     let hint = match elsewhere.map(|node| &node.group) {
         Some(Some(other)) => format!("it belongs to node group {other}"),
         Some(None) => "the cluster's driver cannot remove this node".to_owned(),
@@ -96,8 +114,11 @@ fn unknown(group: &NodeGroup, entry: &str, others: &[Node]) -> String {
 
 /// Returns the normalized entries that name `node`.
 fn aliases(cluster: ClusterId, node: &Node) -> BTreeSet<String> {
-    let mut aliases: BTreeSet<String> =
-        [&node.external_id, &node.name, &node.address].into_iter().flatten().map(|text| normalize(text)).collect();
+    let mut aliases: BTreeSet<String> = [&node.external_id, &node.name, &node.address]
+        .into_iter()
+        .flatten()
+        .map(|text| normalize(text))
+        .collect();
     aliases.insert(node.id.uuid().to_string());
     if let Some((prefix, index)) = split_name(node) {
         aliases.extend([index.to_string(), format!("jeroboam-{cluster}-{prefix}-{index}")]);
@@ -107,7 +128,10 @@ fn aliases(cluster: ClusterId, node: &Node) -> BTreeSet<String> {
 
 /// Returns the one spelling of a UUID, an index or an address; other text is unchanged.
 fn normalize(entry: &str) -> String {
-    let entry = entry.strip_prefix("openstack://").and_then(|rest| rest.split_once('/')).map_or(entry, |(_region, server)| server);
+    let entry = entry
+        .strip_prefix("openstack://")
+        .and_then(|rest| rest.split_once('/'))
+        .map_or(entry, |(_region, server)| server);
     (Uuid::try_parse(entry).map(|uuid| uuid.to_string()).ok())
         .or_else(|| entry.parse::<u64>().map(|index| index.to_string()).ok())
         .or_else(|| entry.parse::<IpAddr>().map(|address| address.to_string()).ok())

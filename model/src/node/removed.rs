@@ -1,7 +1,7 @@
 //! The nodes that a cluster has lost most recently.
 //!
-//! They tell a repeated request for a removed node from a name that never was a node, and keep a late observation from restoring a removed
-//! node, which a resize would then count.
+//! They tell a repeated request for a removed node from a name that never was a node, and keep a late
+//! observation from restoring a removed node, which a resize would then count.
 
 use std::collections::BTreeSet;
 
@@ -22,8 +22,8 @@ use crate::{
 /// The most nodes that are kept for a cluster. It equals the most that one request can name.
 const KEPT: usize = 1000;
 
-/// The time during which observations of a removed node count as late, in milliseconds of log time. After that the node evidently still
-/// exists.
+/// The time during which observations of a removed node count as late, in milliseconds of log time. After
+/// that the node evidently still exists.
 const LATE_MS: u64 = 10 * 60 * 1000;
 
 /// The removed nodes of one cluster, oldest first.
@@ -40,7 +40,8 @@ pub(crate) struct RemovedNode {
     /// Only the fields that identify the node are set.
     #[prost(message, required, tag = "1")]
     pub(crate) node: Node,
-    /// The log time at which the provisioner confirmed the removal; `None` if the node only went missing from an observation.
+    /// The log time at which the provisioner confirmed the removal; `None` if the node only went missing from
+    /// an observation.
     #[prost(uint64, optional, tag = "2")]
     confirmed_ms: Option<u64>,
 }
@@ -58,12 +59,23 @@ pub(crate) fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId) -> Res
 
 /// Returns the nodes whose observations are ignored.
 pub(crate) fn just_removed(context: &Context<'_>, cluster: ClusterId) -> Result<BTreeSet<NodeId>, Fault> {
-    let recent = |removed: &RemovedNode| removed.confirmed_ms.is_some_and(|at_ms| context.at_ms < at_ms.saturating_add(LATE_MS));
-    Ok(of_cluster(context.tables, cluster)?.into_iter().filter(recent).map(|removed| removed.node.id).collect())
+    let recent = |removed: &RemovedNode| {
+        removed.confirmed_ms.is_some_and(|at_ms| context.at_ms < at_ms.saturating_add(LATE_MS))
+    };
+    Ok(of_cluster(context.tables, cluster)?
+        .into_iter()
+        .filter(recent)
+        .map(|removed| removed.node.id)
+        .collect())
 }
 
 /// Deletes the records of a batch that the provisioner has removed, without waiting for the next observation.
-pub(crate) fn confirm(context: &mut Context<'_>, cluster: ClusterId, batch: &[Machine], epoch: u64) -> Result<(), Fault> {
+pub(crate) fn confirm(
+    context: &mut Context<'_>,
+    cluster: ClusterId,
+    batch: &[Machine],
+    epoch: u64,
+) -> Result<(), Fault> {
     if batch.is_empty() || !context.is_open(Gate::MergedGroupChanges) {
         return Ok(());
     }
@@ -74,7 +86,13 @@ pub(crate) fn confirm(context: &mut Context<'_>, cluster: ClusterId, batch: &[Ma
 }
 
 /// Deletes the records of `nodes`, and remembers those that belonged to a node group.
-pub(crate) fn delete(context: &mut Context<'_>, cluster: ClusterId, nodes: &[Node], epoch: u64, confirmed: bool) -> Result<(), Fault> {
+pub(crate) fn delete(
+    context: &mut Context<'_>,
+    cluster: ClusterId,
+    nodes: &[Node],
+    epoch: u64,
+    confirmed: bool,
+) -> Result<(), Fault> {
     let mut added = Vec::new();
     for node in nodes {
         record::delete(context.tables, node);

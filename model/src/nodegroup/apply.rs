@@ -1,6 +1,8 @@
-//! Creating, updating and deleting node groups. [`change`] merges these requests with each other and with resizes.
+//! Creating, updating and deleting node groups. [`change`] merges these requests with each other and with
+//! resizes.
 //!
-//! A group that is being deleted has a size of zero, even if the deletion fails. The next change of any group retries it.
+//! A group that is being deleted has a size of zero, even if the deletion fails. The next change of any group
+//! retries it.
 
 use crate::{
     Change,
@@ -57,14 +59,22 @@ pub(crate) fn create(context: &mut Context<'_>, command: &NodeGroupCreate) -> Co
 /// Refuses an invalid or duplicate group.
 pub(crate) fn validate(context: &Context<'_>, cluster: &Cluster, spec: &NodeGroup) -> Result<(), Abort> {
     if record::exists::<NodeGroup>(context.tables, spec.id.bytes())? {
-        return refuse(Class::Conflict, "nodegroup-exists", Message::Exists { noun: "node group", id: spec.id.uuid() });
+        return refuse(
+            Class::Conflict,
+            "nodegroup-exists",
+            Message::Exists { noun: "node group", id: spec.id.uuid() },
+        );
     }
     if spec.role == ROLE_MASTER || spec.name.is_empty() {
         return refuse(Class::Invalid, "nodegroup-invalid", Message::GroupInvalid);
     }
     let groups = query::of_cluster(context.tables, cluster.id)?;
     if groups.iter().any(|group| group.name == spec.name) {
-        return refuse(Class::Conflict, "nodegroup-exists", Message::GroupNameTaken { group: spec.name.clone() });
+        return refuse(
+            Class::Conflict,
+            "nodegroup-exists",
+            Message::GroupNameTaken { group: spec.name.clone() },
+        );
     }
     if groups.len() >= GROUPS {
         return refuse(Class::Conflict, "too-many-nodegroups", Message::TooManyGroups { max: GROUPS });
@@ -75,7 +85,9 @@ pub(crate) fn validate(context: &Context<'_>, cluster: &Cluster, spec: &NodeGrou
 /// Refuses bounds that contradict each other or the size.
 fn validate_bounds(group: &NodeGroup) -> Result<(), Rejection> {
     let max = group.max_node_count.filter(|max| *max != 0);
-    if group.min_node_count > group.node_count || max.is_some_and(|max| max < group.node_count || max < group.min_node_count) {
+    if group.min_node_count > group.node_count
+        || max.is_some_and(|max| max < group.node_count || max < group.min_node_count)
+    {
         let message = Message::BoundsInvalid { count: group.node_count, min: group.min_node_count, max };
         return Err(Rejection::new(Class::Conflict, "bounds-invalid", message));
     }
@@ -84,7 +96,8 @@ fn validate_bounds(group: &NodeGroup) -> Result<(), Rejection> {
 
 /// Returns the group and its cluster, if they are visible to the actor.
 pub(crate) fn find(context: &Context<'_>, id: NodeGroupId) -> Result<(NodeGroup, Cluster), Abort> {
-    let missing = || Rejection::new(Class::Missing, "nodegroup-missing", format!("node group {id} could not be found"));
+    let missing =
+        || Rejection::new(Class::Missing, "nodegroup-missing", format!("node group {id} could not be found"));
     let group = query::by_id(context.tables, id)?.ok_or_else(missing)?;
     let cluster = crate::cluster::query::by_id(context.tables, group.cluster)?;
     match cluster.filter(|cluster| context.scope().sees(&cluster.project_id)) {
@@ -110,7 +123,11 @@ pub(crate) fn update(context: &mut Context<'_>, command: &NodeGroupUpdate) -> Co
     }
     validate_bounds(&group)?;
     if !(group.status().changeable() || group.status() == Status::UpdateInProgress) {
-        let message = format!("node group {} cannot be changed while its status is {}", group.name, group.status().word());
+        let message = format!(
+            "node group {} cannot be changed while its status is {}",
+            group.name,
+            group.status().word()
+        );
         return refuse(Class::Invalid, "nodegroup-not-idle", message);
     }
     let slot = slot(context, &cluster)?;
@@ -145,7 +162,13 @@ pub(crate) fn store(context: &mut Context<'_>, previous: &NodeGroup, group: Node
 
 /// Returns the group, marked for deletion.
 pub(crate) fn mark_deleting(group: &NodeGroup) -> NodeGroup {
-    NodeGroup { status: Status::DeleteInProgress.into(), status_reason: None, node_count: 0, min_node_count: 0, ..group.clone() }
+    NodeGroup {
+        status: Status::DeleteInProgress.into(),
+        status_reason: None,
+        node_count: 0,
+        min_node_count: 0,
+        ..group.clone()
+    }
 }
 
 pub(crate) fn done(group: &NodeGroup, revision: u64, operation: Option<OperationId>) -> Done {
@@ -162,19 +185,37 @@ fn slot(context: &Context<'_>, cluster: &Cluster) -> Result<Slot, Abort> {
 }
 
 /// Stores a changed group and accepts its operation.
-fn submit(context: &mut Context<'_>, cluster: &Cluster, slot: Slot, (kind, operation): (Kind, OperationId), edit: Edit) -> CommandResult {
+fn submit(
+    context: &mut Context<'_>,
+    cluster: &Cluster,
+    slot: Slot,
+    (kind, operation): (Kind, OperationId),
+    edit: Edit,
+) -> CommandResult {
     let group = edit.after.clone();
     if !context.is_open(Gate::MergedGroupChanges) {
         let work = Work { kind, group: group.id, operation, retry_of: None };
         return legacy::nodegroup::submit(context, cluster, slot.earlier, &work, edit);
     }
-    change::submit(context, cluster, slot, Submission { edits: vec![edit], ..Submission::new(operation, kind, Some(group.id)) })?;
+    change::submit(
+        context,
+        cluster,
+        slot,
+        Submission { edits: vec![edit], ..Submission::new(operation, kind, Some(group.id)) },
+    )?;
     Ok(done(&group, context.index, Some(operation)))
 }
 
 /// Gives each group that is in progress its final status, or removes it after a successful deletion.
-pub(crate) fn finish_changes(context: &mut Context<'_>, cluster: &Cluster, succeeded: bool, reason: Option<&str>) -> Result<(), Fault> {
-    for previous in query::of_cluster(context.tables, cluster.id)?.iter().filter(|group| group.status().in_progress()) {
+pub(crate) fn finish_changes(
+    context: &mut Context<'_>,
+    cluster: &Cluster,
+    succeeded: bool,
+    reason: Option<&str>,
+) -> Result<(), Fault> {
+    for previous in
+        query::of_cluster(context.tables, cluster.id)?.iter().filter(|group| group.status().in_progress())
+    {
         let status = match (previous.status(), succeeded) {
             (Status::DeleteInProgress, true) => {
                 remove(context, cluster, previous)?;
@@ -186,7 +227,11 @@ pub(crate) fn finish_changes(context: &mut Context<'_>, cluster: &Cluster, succe
             (_, true) => Status::UpdateComplete,
             (_, false) => Status::UpdateFailed,
         };
-        store(context, previous, NodeGroup { status: status.into(), status_reason: reason.map(str::to_owned), ..previous.clone() });
+        store(
+            context,
+            previous,
+            NodeGroup { status: status.into(), status_reason: reason.map(str::to_owned), ..previous.clone() },
+        );
     }
     context.changes.push(Change::Cluster(cluster.id));
     Ok(())
@@ -195,5 +240,9 @@ pub(crate) fn finish_changes(context: &mut Context<'_>, cluster: &Cluster, succe
 /// Deletes the record of a group of `cluster`.
 pub(crate) fn remove(context: &mut Context<'_>, cluster: &Cluster, group: &NodeGroup) -> Result<(), Fault> {
     record::delete(context.tables, group);
-    if group.is_default { Ok(()) } else { counter::release(context.tables, Resource::NodeGroup, &cluster.project_id) }
+    if group.is_default {
+        Ok(())
+    } else {
+        counter::release(context.tables, Resource::NodeGroup, &cluster.project_id)
+    }
 }

@@ -1,11 +1,13 @@
 //! Merges resizes and node group changes, so that node groups do not block each other.
 //!
-//! A request writes the group's new spec at once. A cluster runs one operation at a time, and a provisioner reconciles all groups in one
-//! call, so the request's operation supersedes the running change and inherits its work: the groups that it changed, their sizes before it,
-//! and the nodes that it must remove. Behind any other operation (an upgrade, a healing, a rotation, a rollback, or a paused change) the
-//! request waits in the [`queue`](super::queue), where later requests are merged with it in the same way.
+//! A request writes the group's new spec at once. A cluster runs one operation at a time, and a provisioner
+//! reconciles all groups in one call, so the request's operation supersedes the running change and inherits
+//! its work: the groups that it changed, their sizes before it, and the nodes that it must remove. Behind any
+//! other operation (an upgrade, a healing, a rotation, a rollback, or a paused change) the request waits in
+//! the [`queue`](super::queue), where later requests are merged with it in the same way.
 //!
-//! If the merged operation fails, `sizes` sets the size of every group that it resized. A retry repeats all of its changes.
+//! If the merged operation fails, `sizes` sets the size of every group that it resized. A retry repeats all
+//! of its changes.
 
 use prost::Message;
 
@@ -67,17 +69,24 @@ pub(crate) struct Slot {
 }
 
 impl Slot {
-    /// Finds the slot, or refuses if the cluster takes no change. `resized` is the group of a resize, which may replace a paused resize of
-    /// the same group.
-    pub(crate) fn find(context: &Context<'_>, cluster: &Cluster, resized: Option<&NodeGroup>) -> Result<Self, Abort> {
+    /// Finds the slot, or refuses if the cluster takes no change. `resized` is the group of a resize, which
+    /// may replace a paused resize of the same group.
+    pub(crate) fn find(
+        context: &Context<'_>,
+        cluster: &Cluster,
+        resized: Option<&NodeGroup>,
+    ) -> Result<Self, Abort> {
         operation::ensure_capacity(context, cluster)?;
-        let load = |id: Option<OperationId>| id.map_or(Ok(None), |id| operation::query::by_id(context.tables, id));
+        let load =
+            |id: Option<OperationId>| id.map_or(Ok(None), |id| operation::query::by_id(context.tables, id));
         let updating = matches!(cluster.status(), Status::UpdateInProgress | Status::RollbackInProgress);
         let Some(running) = load(cluster.operation)?.filter(|_| updating) else {
             return ensure_idle(cluster).map(|()| Self { earlier: None, queued: false });
         };
-        let replaces_paused = running.kind().resizes() && resized.is_some_and(|group| is_target(running.group, group));
-        let merges = running.kind().leads() && running.rollback_of.is_none() && (!running.paused() || replaces_paused);
+        let replaces_paused =
+            running.kind().resizes() && resized.is_some_and(|group| is_target(running.group, group));
+        let merges =
+            running.kind().leads() && running.rollback_of.is_none() && (!running.paused() || replaces_paused);
         Ok(match load(cluster.queued_operation)? {
             None if merges => Self { earlier: Some(running), queued: false },
             earlier => Self { earlier, queued: true },
@@ -111,12 +120,27 @@ pub(crate) struct Submission {
 
 impl Submission {
     pub(crate) fn new(operation: OperationId, kind: Kind, group: Option<NodeGroupId>) -> Self {
-        Self { operation, kind, group, edits: Vec::new(), remove: Vec::new(), batch_max: 0, retry_of: None, rollback: None }
+        Self {
+            operation,
+            kind,
+            group,
+            edits: Vec::new(),
+            remove: Vec::new(),
+            batch_max: 0,
+            retry_of: None,
+            rollback: None,
+        }
     }
 }
 
-/// Stores the edits and accepts an operation that covers them and the superseded operation. Returns the updated cluster.
-pub(crate) fn submit(context: &mut Context<'_>, cluster: &Cluster, slot: Slot, submission: Submission) -> Result<Cluster, Fault> {
+/// Stores the edits and accepts an operation that covers them and the superseded operation. Returns the
+/// updated cluster.
+pub(crate) fn submit(
+    context: &mut Context<'_>,
+    cluster: &Cluster,
+    slot: Slot,
+    submission: Submission,
+) -> Result<Cluster, Fault> {
     let Slot { earlier, queued } = slot;
     let mut changes = earlier.as_ref().map_or(Ok(Vec::new()), |earlier| changes_of(context, earlier))?;
     let edited = submission.edits.first().map(|edit| edit.after.id);
@@ -125,7 +149,9 @@ pub(crate) fn submit(context: &mut Context<'_>, cluster: &Cluster, slot: Slot, s
         apply_edit(context, &mut changes, edit);
     }
     let earlier_id = earlier.as_ref().map(|earlier| earlier.id);
-    supersede(context, cluster, "merged into a later change of the node groups", |other| Some(other.id) == earlier_id)?;
+    supersede(context, cluster, "merged into a later change of the node groups", |other| {
+        Some(other.id) == earlier_id
+    })?;
     let cluster = if queued {
         enqueue(context, cluster, submission.operation)
     } else {
@@ -133,13 +159,21 @@ pub(crate) fn submit(context: &mut Context<'_>, cluster: &Cluster, slot: Slot, s
         begin(context, cluster, Status::UpdateInProgress, submission.operation)
     };
     let earlier = earlier.unwrap_or_default();
-    let waiting = removal::select(context.tables, cluster.id, &changes, [removal::pinned(&earlier), submission.remove].concat())?;
-    // A resize replaces the options of an earlier resize of its group, but not those that were given for other groups.
+    let waiting = removal::select(
+        context.tables,
+        cluster.id,
+        &changes,
+        [removal::pinned(&earlier), submission.remove].concat(),
+    )?;
+    // A resize replaces the options of an earlier resize of its group, but not those that were given for
+    // other groups.
     let inherits = other_groups || !submission.kind.resizes();
     let earlier_max = earlier.roll.as_ref().filter(|_| inherits).map_or(0, |roll| roll.batch_max);
-    let batch_max = [submission.batch_max, earlier_max].into_iter().filter(|max| *max != 0).min().unwrap_or(0);
+    let batch_max =
+        [submission.batch_max, earlier_max].into_iter().filter(|max| *max != 0).min().unwrap_or(0);
     let groups = query::of_cluster(context.tables, cluster.id)?;
-    let reported = groups.iter().find(|group| is_target(submission.group, group)).filter(|_| submission.kind.resizes());
+    let reported =
+        groups.iter().find(|group| is_target(submission.group, group)).filter(|_| submission.kind.resizes());
     let resize = changes.iter().find(|change| reported.is_some_and(|group| group.id == change.group));
     let request = Request {
         previous_node_count: resize.map(|change| change.previous_node_count),
@@ -168,7 +202,11 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
         let after = NodeGroup { node_count: node_count.unwrap_or(before.node_count), ..before.clone() };
         edits.push(Edit { before: Some(before), after, resizes: node_count.is_some() });
     }
-    let reported = edits.iter().map(|edit| &edit.after).find(|group| old.kind().groups() && Some(group.id) == old.group).cloned();
+    let reported = edits
+        .iter()
+        .map(|edit| &edit.after)
+        .find(|group| old.kind().groups() && Some(group.id) == old.group)
+        .cloned();
     let submission = Submission {
         edits,
         remove: removal::pinned(old),
@@ -181,25 +219,36 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
     Ok(reported.map_or_else(|| accepted(&cluster, id), |group| done(&group, context.index, Some(id))))
 }
 
-/// Puts groups whose creation or deletion failed back in progress, because the next call reconciles all groups. So is `target`. A group
-/// that the failure has shrunk to its working nodes stays as it is.
-pub(crate) fn resume_failed(context: &mut Context<'_>, cluster: ClusterId, target: Option<NodeGroupId>) -> Result<(), Fault> {
+/// Puts groups whose creation or deletion failed back in progress, because the next call reconciles all
+/// groups. So is `target`. A group that the failure has shrunk to its working nodes stays as it is.
+pub(crate) fn resume_failed(
+    context: &mut Context<'_>,
+    cluster: ClusterId,
+    target: Option<NodeGroupId>,
+) -> Result<(), Fault> {
     for previous in &query::of_cluster(context.tables, cluster)? {
         let status = match previous.status() {
             Status::DeleteFailed if !previous.is_default => {
                 store(context, previous, mark_deleting(previous));
                 continue;
             }
-            Status::CreateFailed if !previous.is_default && !sizes::is_settled(context, previous)? => Status::CreateInProgress,
+            Status::CreateFailed if !previous.is_default && !sizes::is_settled(context, previous)? => {
+                Status::CreateInProgress
+            }
             status if Some(previous.id) == target && !status.in_progress() => Status::UpdateInProgress,
             _ => continue,
         };
-        store(context, previous, NodeGroup { status: status.into(), status_reason: None, ..previous.clone() });
+        store(
+            context,
+            previous,
+            NodeGroup { status: status.into(), status_reason: None, ..previous.clone() },
+        );
     }
     Ok(())
 }
 
-/// Returns the changes of an operation. One that was accepted below cluster version 7 records only its own group.
+/// Returns the changes of an operation. One that was accepted below cluster version 7 records only its own
+/// group.
 fn changes_of(context: &Context<'_>, operation: &Operation) -> Result<Vec<GroupChange>, Fault> {
     if !operation.group_changes.is_empty() {
         return Ok(operation.group_changes.clone());
@@ -223,14 +272,20 @@ fn apply_edit(context: &mut Context<'_>, changes: &mut Vec<GroupChange>, edit: E
         Status::CreateInProgress | Status::CreateFailed => Status::CreateInProgress,
         _ => Status::UpdateInProgress,
     };
-    let earlier = changes.iter().position(|change| change.group == after.id).map(|index| changes.remove(index));
+    let earlier =
+        changes.iter().position(|change| change.group == after.id).map(|index| changes.remove(index));
     let first = earlier.unwrap_or_else(|| GroupChange {
         group: after.id,
-        previous_node_count: before.as_ref().map_or(if resizes { 0 } else { after.node_count }, |before| before.node_count),
+        previous_node_count: before
+            .as_ref()
+            .map_or(if resizes { 0 } else { after.node_count }, |before| before.node_count),
         previous_status: before.as_ref().map(|before| before.status),
         ..GroupChange::default()
     });
-    let node_count = resizes.then_some(after.node_count).or(first.node_count).filter(|_| status != Status::DeleteInProgress);
+    let node_count = resizes
+        .then_some(after.node_count)
+        .or(first.node_count)
+        .filter(|_| status != Status::DeleteInProgress);
     changes.push(GroupChange { node_count, status: status.into(), ..first });
     let after = NodeGroup { status: status.into(), status_reason: None, ..after };
     match before {
@@ -240,8 +295,12 @@ fn apply_edit(context: &mut Context<'_>, changes: &mut Vec<GroupChange>, edit: E
 }
 
 fn enqueue(context: &mut Context<'_>, previous: &Cluster, operation: OperationId) -> Cluster {
-    let cluster =
-        Cluster { revision: context.index, queued_operation: Some(operation), updated_ms: Some(context.wall_ms), ..previous.clone() };
+    let cluster = Cluster {
+        revision: context.index,
+        queued_operation: Some(operation),
+        updated_ms: Some(context.wall_ms),
+        ..previous.clone()
+    };
     record::replace(context.tables, Some(previous), &cluster);
     context.changes.push(Change::Cluster(cluster.id));
     context.event(EventDraft::cluster(&cluster, "updated"));

@@ -1,5 +1,5 @@
-//! Node groups: nodes of one role and flavor in a cluster. Every cluster has `default-master` and `default-worker` from its creation;
-//! clients add and delete others (`apply`).
+//! Node groups: nodes of one role and flavor in a cluster. Every cluster has `default-master` and
+//! `default-worker` from its creation; clients add and delete others (`apply`).
 
 use std::collections::BTreeMap;
 
@@ -107,13 +107,15 @@ pub struct NodeGroup {
     /// The ID behind `flavor_id`.
     #[prost(string, optional, tag = "211")]
     pub resolved_flavor: Option<String>,
-    /// The serial in its nodes' names, if a [resync](crate::cluster::resync) has recreated its record under another.
+    /// The serial in its nodes' names, if a [resync](crate::cluster::resync) has recreated its record under
+    /// another.
     #[prost(uint64, optional, tag = "250")]
     pub former_serial: Option<u64>,
 }
 
 impl NodeGroup {
-    /// Returns whether the group is marked for deletion, even if that has failed. Its nodes are then only removed, never changed.
+    /// Returns whether the group is marked for deletion, even if that has failed. Its nodes are then only
+    /// removed, never changed.
     pub fn leaves(&self) -> bool {
         matches!(self.status(), Status::DeleteInProgress | Status::DeleteFailed)
     }

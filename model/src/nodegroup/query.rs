@@ -21,7 +21,11 @@ pub fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<Vec
 }
 
 /// Finds a cluster's node group by ID or name. Names are unique in a cluster.
-pub fn find(view: &(impl View + ?Sized), cluster: ClusterId, ident: Ident<'_>) -> Result<Option<NodeGroup>, Fault> {
+pub fn find(
+    view: &(impl View + ?Sized),
+    cluster: ClusterId,
+    ident: Ident<'_>,
+) -> Result<Option<NodeGroup>, Fault> {
     Ok(of_cluster(view, cluster)?.into_iter().find(|group| match ident {
         Ident::Id(uuid) => group.id.uuid() == uuid,
         Ident::Name(name) => group.name == name,
@@ -63,11 +67,16 @@ pub fn counts(groups: &[NodeGroup]) -> Counts {
 }
 
 /// Returns the counts of each cluster, in order, from the index alone.
-pub fn counts_of(view: &(impl View + ?Sized), clusters: impl Iterator<Item = ClusterId>) -> Result<Vec<Counts>, Fault> {
-    // IDs begin with their creation time, so the rows of a page are mostly neighbours, which are cheapest to read in key order.
+pub fn counts_of(
+    view: &(impl View + ?Sized),
+    clusters: impl Iterator<Item = ClusterId>,
+) -> Result<Vec<Counts>, Fault> {
+    // IDs begin with their creation time, so the rows of a page are mostly neighbours, which are cheapest to
+    // read in key order.
     let mut sorted: Vec<(ClusterId, usize)> = clusters.zip(0..).collect();
     sorted.sort_unstable();
-    let prefixes: Vec<Vec<u8>> = sorted.iter().map(|(cluster, _)| index_prefix(Index::NodeGroupByCluster, cluster.bytes())).collect();
+    let prefixes: Vec<Vec<u8>> =
+        sorted.iter().map(|(cluster, _)| index_prefix(Index::NodeGroupByCluster, cluster.bytes())).collect();
     let mut all = vec![Counts::default(); prefixes.len()];
     view.scan_each(&prefixes, &mut |number, _, covered| {
         if let Some(counts) = sorted.get(number).and_then(|(_, position)| all.get_mut(*position)) {

@@ -1,7 +1,9 @@
-//! The node group change that waits for a cluster's running operation. There is at most one, because later requests merge with it.
+//! The node group change that waits for a cluster's running operation. There is at most one, because later
+//! requests merge with it.
 //!
-//! Clients see the queued change at once, but the running operation must not act on it: a healing that saw a smaller size would remove
-//! nodes that the resize did not select. [`groups_in_effect`] therefore gives the owner the groups as they were before the change.
+//! Clients see the queued change at once, but the running operation must not act on it: a healing that saw a
+//! smaller size would remove nodes that the resize did not select. [`groups_in_effect`] therefore gives the
+//! owner the groups as they were before the change.
 
 use crate::{
     Change,
@@ -27,10 +29,11 @@ use crate::{
 pub fn groups_in_effect(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<Vec<NodeGroup>, Fault> {
     let groups = query::of_cluster(view, cluster.id)?;
     let Some(queued) = of_cluster(view, cluster)? else { return Ok(groups) };
-    let in_effect = |group: NodeGroup| match queued.group_changes.iter().find(|change| change.group == group.id) {
-        Some(change) => reverted(&group, change),
-        None => Some(group),
-    };
+    let in_effect =
+        |group: NodeGroup| match queued.group_changes.iter().find(|change| change.group == group.id) {
+            Some(change) => reverted(&group, change),
+            None => Some(group),
+        };
     Ok(groups.into_iter().filter_map(in_effect).collect())
 }
 
@@ -41,16 +44,28 @@ pub(crate) fn of_cluster(view: &(impl View + ?Sized), cluster: &Cluster) -> Resu
 
 /// Returns the group before `change`; `None` if the change creates it.
 fn reverted(group: &NodeGroup, change: &GroupChange) -> Option<NodeGroup> {
-    Some(NodeGroup { status: change.previous_status?, node_count: change.previous_node_count, ..group.clone() })
+    Some(NodeGroup {
+        status: change.previous_status?,
+        node_count: change.previous_node_count,
+        ..group.clone()
+    })
 }
 
 /// Takes the queued changes out of the stored groups. A group that they create is left as failed.
 pub(crate) fn revert(context: &mut Context<'_>, queued: &Operation) -> Result<(), Fault> {
     for change in &queued.group_changes {
         let Some(group) = query::by_id(context.tables, change.group)? else { continue };
-        let node_count = if context.is_open(Gate::ReachedSizes) && change.node_count.is_some() { 0 } else { group.node_count };
-        let failed =
-            || NodeGroup { status: Status::CreateFailed.into(), status_reason: queued.reason.clone(), node_count, ..group.clone() };
+        let node_count = if context.is_open(Gate::ReachedSizes) && change.node_count.is_some() {
+            0
+        } else {
+            group.node_count
+        };
+        let failed = || NodeGroup {
+            status: Status::CreateFailed.into(),
+            status_reason: queued.reason.clone(),
+            node_count,
+            ..group.clone()
+        };
         store(context, &group, reverted(&group, change).unwrap_or_else(failed));
     }
     Ok(())
@@ -60,7 +75,12 @@ pub(crate) fn revert(context: &mut Context<'_>, queued: &Operation) -> Result<()
 pub(crate) fn withdraw(context: &mut Context<'_>, queued: &Operation) -> Result<(), Fault> {
     let Some(previous) = cluster::query::by_id(context.tables, queued.cluster)? else { return Ok(()) };
     revert(context, queued)?;
-    let cluster = Cluster { revision: context.index, queued_operation: None, updated_ms: Some(context.wall_ms), ..previous.clone() };
+    let cluster = Cluster {
+        revision: context.index,
+        queued_operation: None,
+        updated_ms: Some(context.wall_ms),
+        ..previous.clone()
+    };
     record::replace(context.tables, Some(&previous), &cluster);
     context.changes.push(Change::Cluster(cluster.id));
     Ok(())
@@ -79,17 +99,36 @@ pub(crate) fn promote(context: &mut Context<'_>, queued: &Operation, ended: &Ope
     }
     resume_failed(context, cluster.id, None)?;
     let cluster = begin(context, &cluster, Status::UpdateInProgress, queued.id);
-    // The operation that ended may have replaced nodes or left a batch half removed, so the surplus is selected again.
-    let half_removed = ended.roll.as_ref().filter(|_| ended.kind().leads()).map(|roll| roll.batch.clone()).unwrap_or_default();
-    let waiting = removal::select(context.tables, cluster.id, &group_changes, [half_removed, removal::pinned(queued)].concat())?;
+    // The operation that ended may have replaced nodes or left a batch half removed, so the surplus is
+    // selected again.
+    let half_removed = ended
+        .roll
+        .as_ref()
+        .filter(|_| ended.kind().leads())
+        .map(|roll| roll.batch.clone())
+        .unwrap_or_default();
+    let waiting = removal::select(
+        context.tables,
+        cluster.id,
+        &group_changes,
+        [half_removed, removal::pinned(queued)].concat(),
+    )?;
     let batch_max = queued.roll.as_ref().map_or(0, |roll| roll.batch_max);
-    let failure = || format!("{} failed: {}", ended.kind().word(), ended.reason.as_deref().unwrap_or("no reason was given"));
+    let failure = || {
+        format!(
+            "{} failed: {}",
+            ended.kind().word(),
+            ended.reason.as_deref().unwrap_or("no reason was given")
+        )
+    };
     let operation = Operation {
         queued: false,
         deadline_ms: operation::deadline_ms(context, timeout_ms(&cluster.wanted)),
         roll: (!waiting.is_empty()).then(|| Rollout::new(batch_max, waiting)),
         group_changes,
-        earlier_failure: (ended.state() == State::Failed).then(failure).or_else(|| ended.earlier_failure.clone()),
+        earlier_failure: (ended.state() == State::Failed)
+            .then(failure)
+            .or_else(|| ended.earlier_failure.clone()),
         ..queued.clone()
     };
     record::replace(context.tables, Some(queued), &operation);

@@ -1,7 +1,7 @@
 //! The sizes of node groups after a change that has not succeeded.
 //!
-//! The next change reconciles every group with its size. A size above the nodes that exist would make it repeat the failure, and a size
-//! below them would make it remove nodes that are in service.
+//! The next change reconciles every group with its size. A size above the nodes that exist would make it
+//! repeat the failure, and a size below them would make it remove nodes that are in service.
 
 use crate::{
     context::Context,
@@ -12,16 +12,24 @@ use crate::{
     version::Gate,
 };
 
-/// Sets the size of every group that `operation` has resized or created. After a failure it is the size that the group has reached. After a
-/// cancellation, before a rollback, and for a driver without node records, it is the earlier size.
+/// Sets the size of every group that `operation` has resized or created. After a failure it is the size that
+/// the group has reached. After a cancellation, before a rollback, and for a driver without node records, it
+/// is the earlier size.
 pub(crate) fn settle(context: &mut Context<'_>, operation: &Operation) -> Result<(), Fault> {
-    let counts = context.is_open(Gate::ReachedSizes) && operation.state() == State::Failed && operation.rollback.is_none();
-    let mut nodes = if counts { node::query::of_cluster(context.tables, operation.cluster)? } else { Vec::new() };
+    let counts = context.is_open(Gate::ReachedSizes)
+        && operation.state() == State::Failed
+        && operation.rollback.is_none();
+    let mut nodes =
+        if counts { node::query::of_cluster(context.tables, operation.cluster)? } else { Vec::new() };
     nodes.retain(|node| node.group.is_some());
     for change in &operation.group_changes {
-        let (Some(requested), Some(group)) = (change.node_count, query::by_id(context.tables, change.group)?) else { continue };
+        let (Some(requested), Some(group)) = (change.node_count, query::by_id(context.tables, change.group)?)
+        else {
+            continue;
+        };
         let previous = change.previous_node_count;
-        let node_count = if nodes.is_empty() { previous } else { reached(&group, &nodes, (previous, requested)) };
+        let node_count =
+            if nodes.is_empty() { previous } else { reached(&group, &nodes, (previous, requested)) };
         if !group.leaves() {
             store(context, &group, NodeGroup { node_count, ..group.clone() });
         }
@@ -31,12 +39,14 @@ pub(crate) fn settle(context: &mut Context<'_>, operation: &Operation) -> Result
 
 /// Returns a size between the two. A new node counts once it is ready, and an old one until it is gone.
 fn reached(group: &NodeGroup, nodes: &[Node], (previous, requested): (u32, u32)) -> u32 {
-    let counts = |node: &&Node| node.group.as_ref() == Some(&group.name) && (requested < previous || !node.not_ready);
+    let counts =
+        |node: &&Node| node.group.as_ref() == Some(&group.name) && (requested < previous || !node.not_ready);
     let count = u32::try_from(nodes.iter().filter(counts).count()).unwrap_or(u32::MAX);
     count.clamp(previous.min(requested), previous.max(requested))
 }
 
-/// Returns whether a group whose creation has failed needs no further attempt, because its size is the one that it has reached.
+/// Returns whether a group whose creation has failed needs no further attempt, because its size is the one
+/// that it has reached.
 pub(crate) fn is_settled(context: &Context<'_>, group: &NodeGroup) -> Result<bool, Fault> {
     if !context.is_open(Gate::ReachedSizes) {
         return Ok(false);

@@ -104,7 +104,11 @@ pub(crate) fn ensure_unused_id(context: &Context<'_>, id: OperationId) -> Result
 /// Refuses if the cluster has too many open operations.
 pub(crate) fn ensure_capacity(context: &Context<'_>, cluster: &Cluster) -> Result<(), Abort> {
     if query::open_count(context.tables, cluster.id, OPEN_LIMIT)? >= OPEN_LIMIT {
-        return refuse(Class::Busy, "too-many-operations", Message::TooManyOperations { max: OPEN_LIMIT, cluster: cluster.id });
+        return refuse(
+            Class::Busy,
+            "too-many-operations",
+            Message::TooManyOperations { max: OPEN_LIMIT, cluster: cluster.id },
+        );
     }
     Ok(())
 }

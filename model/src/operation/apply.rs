@@ -1,4 +1,5 @@
-//! Applies the reports of owners: steps, final states and observations. Each is first fenced by the cluster's current epoch.
+//! Applies the reports of owners: steps, final states and observations. Each is first fenced by the cluster's
+//! current epoch.
 
 use crate::{
     Change,
@@ -11,7 +12,8 @@ use crate::{
     message::Message,
     node,
     operation::{
-        FailedAttempt, Failure, Kind, Leftover, MAX_FAILED_ATTEMPTS, MAX_LEFTOVERS, Operation, State, Step, StepOutcome, Subject,
+        FailedAttempt, Failure, Kind, Leftover, MAX_FAILED_ATTEMPTS, MAX_LEFTOVERS, Operation, State, Step,
+        StepOutcome, Subject,
         end::{self, End},
         expire, leftover, query, rollout,
     },
@@ -31,7 +33,11 @@ fn find_fenced(context: &Context<'_>, id: OperationId, epoch: u64) -> Result<Ope
     };
     ownership::apply::ensure_current(context.tables, operation.cluster, epoch)?;
     if operation.queued && operation.open() {
-        return refuse(Class::Conflict, "operation-queued", format!("operation {id} is queued and has not started"));
+        return refuse(
+            Class::Conflict,
+            "operation-queued",
+            format!("operation {id} is queued and has not started"),
+        );
     }
     Ok(operation)
 }
@@ -56,7 +62,13 @@ pub(super) fn done(context: &Context<'_>, operation: &Operation) -> Done {
     }
 }
 
-fn record_step(context: &mut Context<'_>, previous: &Operation, operation: &Operation, action: &'static str, step: &Step) {
+fn record_step(
+    context: &mut Context<'_>,
+    previous: &Operation,
+    operation: &Operation,
+    action: &'static str,
+    step: &Step,
+) {
     record::replace(context.tables, Some(previous), operation);
     context.changes.push(Change::Operation(operation.id, operation.cluster));
     let words = match action {
@@ -107,10 +119,14 @@ pub(crate) fn step_begin(context: &mut Context<'_>, command: &StepBegin) -> Comm
     Ok(done(context, &operation))
 }
 
-/// Renews the intent of a step that calls a slow backend repeatedly, because each call may take effect for `effect_ms`.
+/// Renews the intent of a step that calls a slow backend repeatedly, because each call may take effect for
+/// `effect_ms`.
 fn renew_step(context: &mut Context<'_>, command: &StepBegin, previous: &Operation) -> CommandResult {
     let mut operation = previous.clone();
-    let step = operation.steps.iter_mut().find(|step| step.name == command.name && step.outcome() == StepOutcome::Begun);
+    let step = operation
+        .steps
+        .iter_mut()
+        .find(|step| step.name == command.name && step.outcome() == StepOutcome::Begun);
     let Some(step) = step.filter(|step| step.epoch == command.epoch) else {
         let message = Message::StepNotOpen { operation: previous.id, step: command.name.clone() };
         return refuse(Class::Conflict, "step-not-open", message);
@@ -118,7 +134,9 @@ fn renew_step(context: &mut Context<'_>, command: &StepBegin, previous: &Operati
     step.begun_ms = context.at_ms;
     step.begun_wall_ms = context.shown_ms();
     step.effect_ms = command.effect_ms;
-    let advanced = command.progress.is_some() && command.progress != step.progress && context.is_open(Gate::StepProgress);
+    let advanced = command.progress.is_some()
+        && command.progress != step.progress
+        && context.is_open(Gate::StepProgress);
     let advanced = advanced.then(|| {
         step.progress.clone_from(&command.progress);
         step.clone()
@@ -128,7 +146,11 @@ fn renew_step(context: &mut Context<'_>, command: &StepBegin, previous: &Operati
     if let Some(step) = advanced {
         let progress = step.progress.as_deref().unwrap_or_default();
         context.event(
-            EventDraft::operation(&operation, "step.progress").step(&step).because(Some(progress)).detail(progress).epoch(step.epoch),
+            EventDraft::operation(&operation, "step.progress")
+                .step(&step)
+                .because(Some(progress))
+                .detail(progress)
+                .epoch(step.epoch),
         );
     }
     Ok(done(context, &operation))
@@ -136,23 +158,32 @@ fn renew_step(context: &mut Context<'_>, command: &StepBegin, previous: &Operati
 
 /// Records the result of a backend call.
 ///
-/// A step of a superseded or timed-out operation may still be ended, because its successor needs to know that the call is over. The
-/// operation keeps its final state.
+/// A step of a superseded or timed-out operation may still be ended, because its successor needs to know that
+/// the call is over. The operation keeps its final state.
 pub(crate) fn step_end(context: &mut Context<'_>, command: &StepEnd) -> CommandResult {
     let previous = find_fenced(context, command.operation, command.epoch)?;
     validate_observation(&previous, command.epoch, command.seen.as_ref())?;
     let ends = command.ends.map(final_state).transpose()?;
     validate_leftovers(&previous, command, ends)?;
-    let outcome = StepOutcome::try_from(command.outcome).ok().filter(|outcome| *outcome != StepOutcome::Begun);
+    let outcome =
+        StepOutcome::try_from(command.outcome).ok().filter(|outcome| *outcome != StepOutcome::Begun);
     let Some(outcome) = outcome else {
         return refuse(Class::Invalid, "outcome-invalid", Message::StepOutcomeInvalid);
     };
     let mut operation = previous.clone();
     let Some(step) = operation.steps.iter_mut().find(|step| step.name == command.name) else {
-        return refuse(Class::Missing, "step-missing", format!("operation {} has not begun a step {}", previous.id, command.name));
+        return refuse(
+            Class::Missing,
+            "step-missing",
+            format!("operation {} has not begun a step {}", previous.id, command.name),
+        );
     };
     if step.outcome() != StepOutcome::Begun && step.outcome() != outcome {
-        return refuse(Class::Conflict, "step-ended", format!("step {} has ended: {}", step.name, step.outcome().word()));
+        return refuse(
+            Class::Conflict,
+            "step-ended",
+            format!("step {} has ended: {}", step.name, step.outcome().word()),
+        );
     }
     let first = step.outcome() == StepOutcome::Begun;
     step.set_outcome(outcome);
@@ -193,15 +224,24 @@ pub(crate) fn step_end(context: &mut Context<'_>, command: &StepEnd) -> CommandR
     Ok(done(context, &operation))
 }
 
-/// Stores the trust that a finished step created, which wipes the token, or activates the trust that it installed on the nodes. The latter
-/// applies even if the operation has just timed out, so that the next trust does not reuse the active trustee's name.
-fn update_trust(context: &mut Context<'_>, operation: &mut Operation, delegated: Option<&DelegatedTrust>) -> Result<(), Fault> {
+/// Stores the trust that a finished step created, which wipes the token, or activates the trust that it
+/// installed on the nodes. The latter applies even if the operation has just timed out, so that the next
+/// trust does not reuse the active trustee's name.
+fn update_trust(
+    context: &mut Context<'_>,
+    operation: &mut Operation,
+    delegated: Option<&DelegatedTrust>,
+) -> Result<(), Fault> {
     match delegated {
         Some(delegated) if operation.open() => match operation.trustor.take() {
-            Some(trustor) => cluster_secrets::apply::delegated(context, operation.cluster, trustor, delegated),
+            Some(trustor) => {
+                cluster_secrets::apply::delegated(context, operation.cluster, trustor, delegated)
+            }
             None => Ok(()),
         },
-        None if operation.kind() == Kind::ClusterCredentials => cluster_secrets::apply::activate_trust(context, operation.cluster),
+        None if operation.kind() == Kind::ClusterCredentials => {
+            cluster_secrets::apply::activate_trust(context, operation.cluster)
+        }
         _ => Ok(()),
     }
 }
@@ -231,7 +271,11 @@ pub(crate) fn end(context: &mut Context<'_>, command: &OperationEnd) -> CommandR
         let observed = apply_observation(context, &operation, command.seen.as_ref())?;
         let reason = command.reason.clone();
         let failure = command.failure();
-        end::end(context, &operation, End { state, failure, reason, epoch: command.epoch, observed, ..End::default() })?;
+        end::end(
+            context,
+            &operation,
+            End { state, failure, reason, epoch: command.epoch, observed, ..End::default() },
+        )?;
     } else if operation.state() != state {
         return Err(already_ended(&operation));
     }
@@ -247,7 +291,11 @@ fn final_state(state: i32) -> Result<State, Rejection> {
 }
 
 /// Refuses a report with leftovers that does not end a forced deletion.
-fn validate_leftovers(operation: &Operation, command: &StepEnd, ends: Option<State>) -> Result<(), Rejection> {
+fn validate_leftovers(
+    operation: &Operation,
+    command: &StepEnd,
+    ends: Option<State>,
+) -> Result<(), Rejection> {
     let leaves = command.leftovers_unknown || !command.left.is_empty();
     if leaves && !(operation.force && ends == Some(State::Succeeded)) {
         return Err(Rejection::new(Class::Invalid, "left-unforced", Message::LeftoversWithoutForce));
@@ -255,22 +303,36 @@ fn validate_leftovers(operation: &Operation, command: &StepEnd, ends: Option<Sta
     Ok(())
 }
 
-/// Returns the leftovers that the owner reports, completed from the records if it could not list them. Trustees always come from the
-/// records.
-fn collect_leftovers(context: &Context<'_>, operation: &Operation, command: &StepEnd) -> Result<Vec<Leftover>, Fault> {
+/// Returns the leftovers that the owner reports, completed from the records if it could not list them.
+/// Trustees always come from the records.
+fn collect_leftovers(
+    context: &Context<'_>,
+    operation: &Operation,
+    command: &StepEnd,
+) -> Result<Vec<Leftover>, Fault> {
     if command.leftovers_unknown
         && let Some(cluster) = cluster::query::by_id(context.tables, operation.cluster)?
     {
         let recorded = leftover::recorded(context, &cluster, command.returned)?;
         return Ok(command.left.iter().cloned().chain(recorded).take(MAX_LEFTOVERS).collect());
     }
-    let gives_up = operation.force && command.ends == Some(i32::from(State::Succeeded)) && command.outcome() != StepOutcome::Done;
-    let trustees = if gives_up && !command.returned { leftover::trustees(context, operation.cluster)? } else { Vec::new() };
+    let gives_up = operation.force
+        && command.ends == Some(i32::from(State::Succeeded))
+        && command.outcome() != StepOutcome::Done;
+    let trustees = if gives_up && !command.returned {
+        leftover::trustees(context, operation.cluster)?
+    } else {
+        Vec::new()
+    };
     Ok(trustees.into_iter().chain(command.left.iter().cloned()).take(MAX_LEFTOVERS).collect())
 }
 
 /// Refuses an observation for another cluster or epoch than the report's.
-fn validate_observation(operation: &Operation, epoch: u64, seen: Option<&Observation>) -> Result<(), Rejection> {
+fn validate_observation(
+    operation: &Operation,
+    epoch: u64,
+    seen: Option<&Observation>,
+) -> Result<(), Rejection> {
     if seen.is_none_or(|seen| seen.cluster == operation.cluster && seen.epoch == epoch) {
         return Ok(());
     }
@@ -278,7 +340,11 @@ fn validate_observation(operation: &Operation, epoch: u64, seen: Option<&Observa
 }
 
 /// Applies a report's observation, and returns whether it includes the operation's container or workload.
-fn apply_observation(context: &mut Context<'_>, operation: &Operation, seen: Option<&Observation>) -> Result<bool, Fault> {
+fn apply_observation(
+    context: &mut Context<'_>,
+    operation: &Operation,
+    seen: Option<&Observation>,
+) -> Result<bool, Fault> {
     let Some(seen) = seen else {
         return Ok(false);
     };
@@ -294,7 +360,9 @@ fn apply_observation(context: &mut Context<'_>, operation: &Operation, seen: Opt
 pub(crate) fn observe(context: &mut Context<'_>, command: &Observe) -> CommandResult {
     let mut number = 0;
     for seen in &command.observations {
-        if ownership::query::is_current(context.tables, seen.cluster, seen.epoch)? && observation::apply(context, seen)? {
+        if ownership::query::is_current(context.tables, seen.cluster, seen.epoch)?
+            && observation::apply(context, seen)?
+        {
             number += 1;
         }
     }

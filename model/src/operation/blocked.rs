@@ -1,7 +1,7 @@
 //! Explains to operators why an open operation is not starting its next batch.
 //!
-//! The result is for display only. It is derived from the state and never stored, so it cannot be stale. The user who paused an operation
-//! is known only while the event is retained.
+//! The result is for display only. It is derived from the state and never stored, so it cannot be stale. The
+//! user who paused an operation is known only while the event is retained.
 
 use crate::{
     event::{self, Event},
@@ -41,11 +41,16 @@ pub fn held(view: &(impl View + ?Sized), operation: &Operation) -> Result<Option
     let Some(roll) = operation.roll.as_ref().filter(|_| operation.open()) else { return Ok(None) };
     let nodes = node::query::of_cluster(view, operation.cluster)?;
     Ok(match (roll.pick(&nodes), roll.waiting.first()) {
-        (Pick::Paused, _) => Some(Blocked::Paused { event: paused(view, operation)?.map(Box::new), waiting: roll.waiting.len() }),
+        (Pick::Paused, _) => Some(Blocked::Paused {
+            event: paused(view, operation)?.map(Box::new),
+            waiting: roll.waiting.len(),
+        }),
         (Pick::Full, Some(next)) => {
             let down = roll.down(&nodes, &next.group);
-            let down = nodes.iter().filter(|node| node.external_id.as_deref().is_some_and(|id| down.contains(id)));
-            let down = down.filter_map(|node| node.name.clone().or_else(|| node.external_id.clone())).collect();
+            let down =
+                nodes.iter().filter(|node| node.external_id.as_deref().is_some_and(|id| down.contains(id)));
+            let down =
+                down.filter_map(|node| node.name.clone().or_else(|| node.external_id.clone())).collect();
             Some(Blocked::Full { group: next.group.clone(), down, most: roll.limit(next) })
         }
         _ => None,
@@ -55,5 +60,7 @@ pub fn held(view: &(impl View + ?Sized), operation: &Operation) -> Result<Option
 /// Returns the operation's last pause event.
 fn paused(view: &(impl View + ?Sized), operation: &Operation) -> Result<Option<Event>, Fault> {
     let id = operation.id.to_string();
-    event::query::latest(view, operation.cluster, |event| event.object == "operation" && event.action == "paused" && event.id == id)
+    event::query::latest(view, operation.cluster, |event| {
+        event.object == "operation" && event.action == "paused" && event.id == id
+    })
 }

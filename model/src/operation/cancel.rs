@@ -31,7 +31,9 @@ pub(crate) fn cancel(context: &mut Context<'_>, command: &OperationCancel) -> Co
         State::Cancelled => return Ok(done(context, &operation)),
         _ => return Err(already_ended(&operation)),
     }
-    if operation.kind().removes() || (operation.queued && operation.group_changes.iter().any(GroupChange::deletes)) {
+    if operation.kind().removes()
+        || (operation.queued && operation.group_changes.iter().any(GroupChange::deletes))
+    {
         let message = Message::DeletionNotCancellable { operation: operation.id };
         return refuse(Class::Conflict, "deletion-final", message);
     }

@@ -49,7 +49,11 @@ pub(crate) fn supersede(
 ) -> Result<(), Fault> {
     for operation in query::open(context.tables, cluster.id)? {
         if which(&operation) {
-            close(context, &operation, &End { state: State::Superseded, reason: Some(reason.to_owned()), ..End::default() })?;
+            close(
+                context,
+                &operation,
+                &End { state: State::Superseded, reason: Some(reason.to_owned()), ..End::default() },
+            )?;
         }
     }
     Ok(())
@@ -78,7 +82,8 @@ pub(crate) fn close(context: &mut Context<'_>, previous: &Operation, end: &End) 
     }
     record::replace(context.tables, Some(previous), &operation);
     context.changes.push(Change::Operation(operation.id, operation.cluster));
-    let words = [operation.kind().word(), end.state.word(), end.reason.as_deref().unwrap_or_default()].join(" ");
+    let words =
+        [operation.kind().word(), end.state.word(), end.reason.as_deref().unwrap_or_default()].join(" ");
     let draft = EventDraft::operation(&operation, "ended").end(end.state).because(end.reason.as_deref());
     context.event(draft.detail(words.trim_end()).epoch(end.epoch));
     Ok(operation)

@@ -15,13 +15,15 @@ use crate::{
     version::Gate,
 };
 
-/// Ends overdue operations, and deletes expired idempotency keys and operations of deleted clusters. Handles at most `limit` of each, and
-/// returns the total.
+/// Ends overdue operations, and deletes expired idempotency keys and operations of deleted clusters. Handles
+/// at most `limit` of each, and returns the total.
 pub(super) fn expire(context: &mut Context<'_>, limit: usize) -> Result<usize, Fault> {
     let due = history::due_keys(context, Index::OperationByDeadline, limit)?;
     for id in &due {
         // An operation that was queued has a new deadline if the one before it has just ended.
-        if let Some(operation) = record::get::<Operation>(context.tables, id)?.filter(|operation| operation.deadline_ms <= context.at_ms) {
+        if let Some(operation) = record::get::<Operation>(context.tables, id)?
+            .filter(|operation| operation.deadline_ms <= context.at_ms)
+        {
             let how = overdue(context, &operation)?;
             end(context, &operation, how)?;
         }
@@ -30,24 +32,37 @@ pub(super) fn expire(context: &mut Context<'_>, limit: usize) -> Result<usize, F
     Ok(due.len() + keys + history::expire(context, limit)?)
 }
 
-/// Returns the result of an overdue operation. A forced deletion succeeds regardless. Any other reports its last failed attempt, which says
-/// more than the timeout.
+/// Returns the result of an overdue operation. A forced deletion succeeds regardless. Any other reports its
+/// last failed attempt, which says more than the timeout.
 fn overdue(context: &Context<'_>, operation: &Operation) -> Result<End, Fault> {
     let seconds = operation.deadline_ms.saturating_sub(operation.accepted_ms).div_ceil(1000);
     if operation.force && operation.kind() == Kind::ClusterDelete {
         let cluster = cluster::query::by_id(context.tables, operation.cluster)?;
-        let left = cluster.map(|cluster| leftover::recorded(context, &cluster, false)).transpose()?.unwrap_or_default();
-        return Ok(End { state: State::Succeeded, reason: leftover::summary(context, &left), left, ..End::default() });
+        let left = cluster
+            .map(|cluster| leftover::recorded(context, &cluster, false))
+            .transpose()?
+            .unwrap_or_default();
+        return Ok(End {
+            state: State::Succeeded,
+            reason: leftover::summary(context, &left),
+            left,
+            ..End::default()
+        });
     }
     let (failure, words) = match operation.last_failed_attempt() {
         Some(trouble) => (trouble.failure(), format!(": {}", trouble.reason)),
         None => (Failure::Late, String::new()),
     };
-    let awaited = if context.is_open(Gate::TimeoutsKeepTheirCause) { awaited(context, operation)? } else { None };
+    let awaited =
+        if context.is_open(Gate::TimeoutsKeepTheirCause) { awaited(context, operation)? } else { None };
     let words = awaited.map_or(words, |awaited| format!(": {awaited}"));
     let reason = Some(format!("timed out after {seconds} s{words}"));
     // An at-most-once operation that was started may have run.
-    let state = if operation.kind().at_most_once() && operation.open_step().is_some() { State::Unknown } else { State::Failed };
+    let state = if operation.kind().at_most_once() && operation.open_step().is_some() {
+        State::Unknown
+    } else {
+        State::Failed
+    };
     Ok(End { state, failure, reason, ..End::default() })
 }
 

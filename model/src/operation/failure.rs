@@ -1,4 +1,5 @@
-//! The kinds of failure of a backend call. The driver classifies a failure, the log stores the kind, and all decisions use it.
+//! The kinds of failure of a backend call. The driver classifies a failure, the log stores the kind, and all
+//! decisions use it.
 //!
 //! The accompanying message is for display only; no code matches on it.
 

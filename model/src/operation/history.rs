@@ -1,6 +1,7 @@
 //! Retention of ended operations, so that a waiting client still finds the result.
 //!
-//! A cluster keeps its last [`KEPT`] and those of the last [`RECENT_MS`]. After its deletion they are kept for [`AFTER_DELETION_MS`].
+//! A cluster keeps its last [`KEPT`] and those of the last [`RECENT_MS`]. After its deletion they are kept
+//! for [`AFTER_DELETION_MS`].
 
 use crate::{
     Change,
@@ -23,9 +24,16 @@ pub(crate) const AFTER_DELETION_MS: u64 = 60 * 60 * 1000;
 /// The maximum number of rows beyond [`KEPT`] that one entry examines.
 const SCAN_LIMIT: usize = 32;
 
-/// Deletes a cluster's surplus ended operations. One whose call may still take effect stays, because its successor must wait for that.
+/// Deletes a cluster's surplus ended operations. One whose call may still take effect stays, because its
+/// successor must wait for that.
 pub(crate) fn prune(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
-    let rows = record::keys_by::<Operation>(context.tables, Index::OperationByCluster, cluster.bytes(), 16, KEPT + SCAN_LIMIT)?;
+    let rows = record::keys_by::<Operation>(
+        context.tables,
+        Index::OperationByCluster,
+        cluster.bytes(),
+        16,
+        KEPT + SCAN_LIMIT,
+    )?;
     let surplus = rows.len().saturating_sub(KEPT);
     for key in rows.iter().take(surplus) {
         let operation: Option<Operation> = record::get(context.tables, key)?;
@@ -52,7 +60,9 @@ pub(crate) fn retain_after_deletion(context: &mut Context<'_>, cluster: ClusterI
 
 /// Deletes the operations that are retained for a cluster which was handed back, and is now adopted again.
 pub(crate) fn forget(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
-    query::of_cluster(context.tables, cluster, usize::MAX)?.iter().for_each(|operation| record::delete(context.tables, operation));
+    query::of_cluster(context.tables, cluster, usize::MAX)?
+        .iter()
+        .for_each(|operation| record::delete(context.tables, operation));
     Ok(())
 }
 

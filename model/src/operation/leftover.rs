@@ -1,7 +1,8 @@
-//! The external resources that a forced deletion leaves behind, recorded before the cluster's records are deleted.
+//! The external resources that a forced deletion leaves behind, recorded before the cluster's records are
+//! deleted.
 //!
-//! An owner that gives up lists them by tag. If that is impossible (no owner, no response, no time), they are derived from the records,
-//! which may name a resource that is already gone but omits none.
+//! An owner that gives up lists them by tag. If that is impossible (no owner, no response, no time), they are
+//! derived from the records, which may name a resource that is already gone but omits none.
 
 use crate::{
     cluster::Cluster,
@@ -37,8 +38,13 @@ pub struct Leftover {
     pub id: String,
 }
 
-/// Derives a cluster's external resources from its records. Trustees are omitted if they were revoked (`returned`).
-pub(crate) fn recorded(context: &Context<'_>, cluster: &Cluster, returned: bool) -> Result<Vec<Leftover>, Fault> {
+/// Derives a cluster's external resources from its records. Trustees are omitted if they were revoked
+/// (`returned`).
+pub(crate) fn recorded(
+    context: &Context<'_>,
+    cluster: &Cluster,
+    returned: bool,
+) -> Result<Vec<Leftover>, Fault> {
     let mut left = if returned { Vec::new() } else { trustees(context, cluster.id)? };
     let operations = query::of_cluster(context.tables, cluster.id, usize::MAX)?;
     if !operations.iter().any(removed) {
@@ -50,7 +56,11 @@ pub(crate) fn recorded(context: &Context<'_>, cluster: &Cluster, returned: bool)
         }
         for workload in workload::query::all_of(context.tables, cluster.id)? {
             if let Some(id) = workload.engine_id {
-                left.push(Leftover { what: workload.spec.kind().noun().to_owned(), name: workload.spec.name, id });
+                left.push(Leftover {
+                    what: workload.spec.kind().noun().to_owned(),
+                    name: workload.spec.name,
+                    id,
+                });
             }
         }
     }
@@ -58,11 +68,18 @@ pub(crate) fn recorded(context: &Context<'_>, cluster: &Cluster, returned: bool)
     Ok(left)
 }
 
-/// Returns the trustees that the cluster may have in Keystone. Its deletion ends as soon as they are deleted, so until then they count.
+/// Returns the trustees that the cluster may have in Keystone. Its deletion ends as soon as they are deleted,
+/// so until then they count.
 pub(crate) fn trustees(context: &Context<'_>, cluster: ClusterId) -> Result<Vec<Leftover>, Fault> {
-    let Some(cluster_secrets) = cluster_secrets::query::of(context.tables, cluster)? else { return Ok(Vec::new()) };
+    let Some(cluster_secrets) = cluster_secrets::query::of(context.tables, cluster)? else {
+        return Ok(Vec::new());
+    };
     let left = |turn: u32| {
-        let known = cluster_secrets.trust.iter().chain(&cluster_secrets.pending_trust).find(|trust| trust.turn == turn);
+        let known = cluster_secrets
+            .trust
+            .iter()
+            .chain(&cluster_secrets.pending_trust)
+            .find(|trust| trust.turn == turn);
         let id = known.map(|trust| trust.trustee_user_id.clone()).unwrap_or_default();
         Leftover { what: "trustee".to_owned(), name: cluster_secrets::trust::trustee(cluster, turn), id }
     };
@@ -71,13 +88,17 @@ pub(crate) fn trustees(context: &Context<'_>, cluster: ClusterId) -> Result<Vec<
 
 /// Returns whether the operation is a cluster deletion whose backend call succeeded.
 fn removed(operation: &Operation) -> bool {
-    operation.kind() == Kind::ClusterDelete && operation.steps.iter().any(|step| step.outcome() == StepOutcome::Done)
+    operation.kind() == Kind::ClusterDelete
+        && operation.steps.iter().any(|step| step.outcome() == StepOutcome::Done)
 }
 
 /// Returns the resource that the provisioner created, or may have created.
 fn endpoint(cluster: &Cluster, operations: &[Operation]) -> Option<Leftover> {
     let observed = cluster.observed.as_ref().and_then(|observed| observed.backend_id.clone());
-    let steps = operations.iter().filter(|operation| operation.subject() == Subject::Cluster).flat_map(|operation| &operation.steps);
+    let steps = operations
+        .iter()
+        .filter(|operation| operation.subject() == Subject::Cluster)
+        .flat_map(|operation| &operation.steps);
     let steps: Vec<&Step> = steps.filter(|step| !step.target.is_empty()).collect();
     // The first step may only have created a trust, so prefer one with an external ID.
     let step = steps.iter().find(|step| step.external_id.is_some()).or(steps.first());

@@ -1,12 +1,14 @@
 //! Operations: accepted changes to a cluster, a container or a workload, made up of steps.
 //!
-//! Intent precedes effect. Before a backend call, its step is recorded under the owner's epoch, with the resource's deterministic name and
-//! how long the call may take effect. The next owner resumes an open step: it looks for the name before it creates, and waits out the
-//! effect time of steps that are not create-or-adopt. An operation reaches exactly one final state.
+//! Intent precedes effect. Before a backend call, its step is recorded under the owner's epoch, with the
+//! resource's deterministic name and how long the call may take effect. The next owner resumes an open step:
+//! it looks for the name before it creates, and waits out the effect time of steps that are not
+//! create-or-adopt. An operation reaches exactly one final state.
 //!
-//! Every operation has a deadline in log time, so none stays in progress forever. Every failure is recoverable: `retry` repeats it as a new
-//! operation, `cluster::delete` supersedes everything, and an administrator can reset a status (`cluster::reset`) or force a deletion,
-//! which always ends and lists its leftovers.
+//! Every operation has a deadline in log time, so none stays in progress forever. Every failure is
+//! recoverable: `retry` repeats it as a new operation, `cluster::delete` supersedes everything, and an
+//! administrator can reset a status (`cluster::reset`) or force a deletion, which always ends and lists its
+//! leftovers.
 
 use prost::Message;
 
@@ -140,23 +142,27 @@ pub struct Operation {
     /// For an execute in a pod: the container; the first by default.
     #[prost(string, optional, tag = "101")]
     pub pod_container: Option<String>,
-    /// The credentials for the trust that the operation creates first. Removed once the trust exists, and wiped when the operation ends.
+    /// The credentials for the trust that the operation creates first. Removed once the trust exists, and
+    /// wiped when the operation ends.
     #[prost(message, optional, tag = "120")]
     pub trustor: Option<Trustor>,
-    /// Whether the operation revokes Keystone trusts when it ends: all of them on cluster deletion, the previous one on credential
-    /// rotation.
+    /// Whether the operation revokes Keystone trusts when it ends: all of them on cluster deletion, the
+    /// previous one on credential rotation.
     #[prost(bool, tag = "121")]
     pub returns: bool,
-    /// The node groups that it creates, changes, resizes or deletes, including those of the operations that it superseded.
+    /// The node groups that it creates, changes, resizes or deletes, including those of the operations that
+    /// it superseded.
     #[prost(message, repeated, tag = "180")]
     pub group_changes: Vec<GroupChange>,
     /// Whether it waits for the cluster's running operation.
     #[prost(bool, tag = "181")]
     pub queued: bool,
-    /// The error of the operation that this one was queued behind. The cluster reports it even if this operation succeeds.
+    /// The error of the operation that this one was queued behind. The cluster reports it even if this
+    /// operation succeeds.
     #[prost(string, optional, tag = "182")]
     pub earlier_failure: Option<String>,
-    /// Wall-clock time of acceptance, for display. Absent before cluster version 11, like all wall-clock times of an operation.
+    /// Wall-clock time of acceptance, for display. Absent before cluster version 11, like all wall-clock
+    /// times of an operation.
     #[prost(uint64, optional, tag = "200")]
     pub accepted_wall_ms: Option<u64>,
     /// Wall-clock time of its end.
@@ -338,17 +344,25 @@ impl Kind {
     }
     /// Returns whether this kind may process nodes in batches.
     pub fn rolls(self) -> bool {
-        self.leads() || matches!(self, Self::ClusterUpgrade | Self::ClusterHeal | Self::ClusterChange | Self::ClusterRestore)
+        self.leads()
+            || matches!(
+                self,
+                Self::ClusterUpgrade | Self::ClusterHeal | Self::ClusterChange | Self::ClusterRestore
+            )
     }
     /// Returns whether this kind is a deletion, which cannot be undone and so cannot be cancelled.
     pub fn removes(self) -> bool {
-        matches!(self, Self::ClusterDelete | Self::ContainerDelete | Self::NodeGroupDelete | Self::WorkloadDelete)
+        matches!(
+            self,
+            Self::ClusterDelete | Self::ContainerDelete | Self::NodeGroupDelete | Self::WorkloadDelete
+        )
     }
     /// Returns whether this kind runs a command and streams its output to the caller.
     pub fn executes(self) -> bool {
         matches!(self, Self::ContainerExecute | Self::WorkloadExecute)
     }
-    /// Returns whether this kind must run at most once, so that an interrupted step ends as unknown instead of being repeated.
+    /// Returns whether this kind must run at most once, so that an interrupted step ends as unknown instead
+    /// of being repeated.
     pub fn at_most_once(self) -> bool {
         matches!(self, Self::ContainerReboot) || self.executes()
     }
@@ -485,7 +499,8 @@ impl Record for Operation {
         self.id.bytes().to_vec()
     }
     fn indexes(&self) -> Vec<(Index, Vec<u8>)> {
-        let order = [self.cluster.bytes().as_slice(), &self.accepted.to_be_bytes(), &self.part.to_be_bytes()].concat();
+        let order = [self.cluster.bytes().as_slice(), &self.accepted.to_be_bytes(), &self.part.to_be_bytes()]
+            .concat();
         let mut rows = vec![(Index::OperationByCluster, order.clone())];
         if self.open() {
             rows.push((Index::OperationOpenByCluster, order));
@@ -504,7 +519,8 @@ impl Record for Operation {
 }
 
 impl Step {
-    /// Returns whether the call may still take effect at log time `at_ms`: it has no definite outcome, and its effect time has not passed.
+    /// Returns whether the call may still take effect at log time `at_ms`: it has no definite outcome, and
+    /// its effect time has not passed.
     pub fn may_still_act(&self, at_ms: u64) -> bool {
         let open = matches!(self.outcome(), StepOutcome::Begun | StepOutcome::Unknown);
         open && self.begun_ms.saturating_add(self.effect_ms) > at_ms

@@ -1,7 +1,8 @@
 //! Pauses an operation between two batches.
 //!
-//! A batch that has started is finished, so no node stays half done. The timeout is suspended during the pause, but the operation still
-//! ends a day after its acceptance, so that no status stays in progress forever.
+//! A batch that has started is finished, so no node stays half done. The timeout is suspended during the
+//! pause, but the operation still ends a day after its acceptance, so that no status stays in progress
+//! forever.
 
 use crate::{
     Change,
@@ -25,7 +26,10 @@ pub(crate) fn pause(context: &mut Context<'_>, command: &OperationPause) -> Comm
         return Err(already_ended(&previous));
     }
     if previous.queued {
-        let message = format!("operation {} is queued and cannot be paused before it starts; cancel it instead", previous.id);
+        let message = format!(
+            "operation {} is queued and cannot be paused before it starts; cancel it instead",
+            previous.id
+        );
         return refuse(Class::Invalid, "operation-unpausable", message);
     }
     let roll = previous.roll.as_ref().filter(|_| previous.kind() != Kind::ClusterHeal);
@@ -42,7 +46,11 @@ pub(crate) fn pause(context: &mut Context<'_>, command: &OperationPause) -> Comm
     } else {
         (0, context.at_ms.saturating_add(roll.left_ms).min(last))
     };
-    let operation = Operation { roll: Some(Rollout { paused: command.paused, left_ms, ..roll.clone() }), deadline_ms, ..previous.clone() };
+    let operation = Operation {
+        roll: Some(Rollout { paused: command.paused, left_ms, ..roll.clone() }),
+        deadline_ms,
+        ..previous.clone()
+    };
     record::replace(context.tables, Some(&previous), &operation);
     context.changes.push(Change::Operation(operation.id, operation.cluster));
     context.event(EventDraft::operation(&operation, if command.paused { "paused" } else { "resumed" }));

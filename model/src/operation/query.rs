@@ -22,7 +22,11 @@ pub fn by_id(view: &(impl View + ?Sized), id: OperationId) -> Result<Option<Oper
 }
 
 /// Returns up to `limit` retained operations of a cluster, in order of acceptance.
-pub fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId, limit: usize) -> Result<Vec<Operation>, Fault> {
+pub fn of_cluster(
+    view: &(impl View + ?Sized),
+    cluster: ClusterId,
+    limit: usize,
+) -> Result<Vec<Operation>, Fault> {
     record::list_by(view, Index::OperationByCluster, cluster.bytes(), limit)
 }
 
@@ -51,19 +55,31 @@ pub fn open_counts(view: &(impl View + ?Sized)) -> Result<BTreeMap<ClusterId, u3
 
 /// Returns whether an open operation will change the container.
 pub(crate) fn is_changing(context: &Context<'_>, container: &Container) -> Result<bool, Fault> {
-    let changes = |operation: &Operation| !(operation.kind().executes() && context.is_open(Gate::ConcurrentExecutes));
-    Ok(open(context.tables, container.cluster)?.iter().any(|operation| operation.container == Some(container.id) && changes(operation)))
+    let changes =
+        |operation: &Operation| !(operation.kind().executes() && context.is_open(Gate::ConcurrentExecutes));
+    Ok(open(context.tables, container.cluster)?
+        .iter()
+        .any(|operation| operation.container == Some(container.id) && changes(operation)))
 }
 
-/// Returns whether an operation is in a scope: that of its cluster's project, or of its container's or workload's.
-pub fn is_visible(view: &(impl View + ?Sized), operation: &Operation, scope: Scope<'_>) -> Result<bool, Fault> {
+/// Returns whether an operation is in a scope: that of its cluster's project, or of its container's or
+/// workload's.
+pub fn is_visible(
+    view: &(impl View + ?Sized),
+    operation: &Operation,
+    scope: Scope<'_>,
+) -> Result<bool, Fault> {
     if scope.sees(&operation.owner_id) {
         return Ok(true);
     }
     Ok(match operation.subject() {
         Subject::Cluster => false,
-        Subject::Container(id) => container::query::by_id(view, id)?.is_some_and(|container| scope.sees(&container.project_id)),
-        Subject::Workload(id) => workload::query::by_id(view, id)?.is_some_and(|workload| scope.sees(&workload.project_id)),
+        Subject::Container(id) => {
+            container::query::by_id(view, id)?.is_some_and(|container| scope.sees(&container.project_id))
+        }
+        Subject::Workload(id) => {
+            workload::query::by_id(view, id)?.is_some_and(|workload| scope.sees(&workload.project_id))
+        }
     })
 }
 
@@ -83,7 +99,12 @@ pub fn open_deletion(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<
 }
 
 /// Returns the keys of the operations that are due in a time index, earliest first.
-pub(super) fn due(view: &(impl View + ?Sized), index: Index, at_ms: u64, limit: usize) -> Result<Vec<[u8; 16]>, Fault> {
+pub(super) fn due(
+    view: &(impl View + ?Sized),
+    index: Index,
+    at_ms: u64,
+    limit: usize,
+) -> Result<Vec<[u8; 16]>, Fault> {
     let mut keys = Vec::new();
     if limit == 0 {
         return Ok(keys);
@@ -98,7 +119,8 @@ pub(super) fn due(view: &(impl View + ?Sized), index: Index, at_ms: u64, limit: 
     Ok(keys)
 }
 
-/// Returns whether an `Expire` at log time `at_ms` would find an overdue operation, an expired key or an expired operation.
+/// Returns whether an `Expire` at log time `at_ms` would find an overdue operation, an expired key or an
+/// expired operation.
 pub fn expire_due(view: &(impl View + ?Sized), at_ms: u64) -> Result<bool, Fault> {
     let meta = Meta::read(view)?;
     Ok(!due(view, Index::OperationByDeadline, at_ms, 1)?.is_empty()

@@ -26,7 +26,11 @@ pub(crate) fn retry(context: &mut Context<'_>, command: &OperationRetry) -> Comm
     match old.state() {
         State::Failed | State::Cancelled | State::Unknown => {}
         State::Open => {
-            return refuse(Class::Conflict, "operation-open", Message::OperationStillOpen { operation: old.id });
+            return refuse(
+                Class::Conflict,
+                "operation-open",
+                Message::OperationStillOpen { operation: old.id },
+            );
         }
         State::Succeeded | State::Superseded => return Err(already_ended(&old)),
     }
@@ -34,7 +38,9 @@ pub(crate) fn retry(context: &mut Context<'_>, command: &OperationRetry) -> Comm
     ensure_latest(context, &old)?;
     let secrets = trustor(context, &old, command.secrets.as_ref())?;
     match old.kind() {
-        kind if kind.leads() && context.is_open(Gate::MergedGroupChanges) => nodegroup::change::retry(context, &old, command.retry),
+        kind if kind.leads() && context.is_open(Gate::MergedGroupChanges) => {
+            nodegroup::change::retry(context, &old, command.retry)
+        }
         Kind::ClusterCreate => cluster::create::retry(context, &old, command.retry, secrets),
         Kind::ClusterUpdate | Kind::ClusterResize => legacy::resize::again(context, &old, command.retry),
         Kind::ClusterUpgrade => cluster::upgrade::retry(context, &old, command.retry),
@@ -42,24 +48,37 @@ pub(crate) fn retry(context: &mut Context<'_>, command: &OperationRetry) -> Comm
         Kind::ClusterRestore => cluster::restore::retry(context, &old, command.retry),
         Kind::ClusterRotate => cluster::rotate::retry(context, &old, command.retry),
         Kind::ClusterCredentials => cluster::credentials::retry(context, &old, command.retry, secrets),
-        Kind::NodeGroupCreate | Kind::NodeGroupUpdate | Kind::NodeGroupDelete => legacy::nodegroup::again(context, &old, command.retry),
+        Kind::NodeGroupCreate | Kind::NodeGroupUpdate | Kind::NodeGroupDelete => {
+            legacy::nodegroup::again(context, &old, command.retry)
+        }
         Kind::ClusterHeal => cluster::heal::retry(context, &old, command.retry),
         Kind::ClusterDelete => {
-            let delete = ClusterDelete { id: old.cluster, expected_revision: 0, operation: command.retry, force: old.force };
+            let delete = ClusterDelete {
+                id: old.cluster,
+                expected_revision: 0,
+                operation: command.retry,
+                force: old.force,
+            };
             cluster::delete::delete_as(context, &delete, Some(old.id))
         }
         Kind::ContainerExecute | Kind::WorkloadExecute => {
             let message = Message::ExecuteNotRetryable;
             refuse(Class::Invalid, "execute-not-repeated", message)
         }
-        Kind::WorkloadCreate | Kind::WorkloadUpdate | Kind::WorkloadDelete => workload::apply::retry(context, &old, command.retry),
+        Kind::WorkloadCreate | Kind::WorkloadUpdate | Kind::WorkloadDelete => {
+            workload::apply::retry(context, &old, command.retry)
+        }
         _ => container::apply::retry(context, &old, command.retry),
     }
 }
 
-/// Returns the retry's credentials if the old operation failed before creating its trust. Its own token was wiped, so a new one is
-/// required.
-fn trustor<'s>(context: &Context<'_>, old: &Operation, secrets: Option<&'s Secrets>) -> Result<Option<&'s Secrets>, Abort> {
+/// Returns the retry's credentials if the old operation failed before creating its trust. Its own token was
+/// wiped, so a new one is required.
+fn trustor<'s>(
+    context: &Context<'_>,
+    old: &Operation,
+    secrets: Option<&'s Secrets>,
+) -> Result<Option<&'s Secrets>, Abort> {
     if old.trustor.is_none() {
         return Ok(None);
     }
@@ -71,12 +90,13 @@ fn trustor<'s>(context: &Context<'_>, old: &Operation, secrets: Option<&'s Secre
     Ok(Some(secrets))
 }
 
-/// Refuses an operation that is not the latest on its object. A container's creation is compared only with other creations.
+/// Refuses an operation that is not the latest on its object. A container's creation is compared only with
+/// other creations.
 fn ensure_latest(context: &Context<'_>, old: &Operation) -> Result<(), Abort> {
-    let newer = query::of_cluster(context.tables, old.cluster, usize::MAX)?
-        .into_iter()
-        .rev()
-        .find(|other| other.subject() == old.subject() && (old.kind() != Kind::ContainerCreate || other.kind() == old.kind()));
+    let newer = query::of_cluster(context.tables, old.cluster, usize::MAX)?.into_iter().rev().find(|other| {
+        other.subject() == old.subject()
+            && (old.kind() != Kind::ContainerCreate || other.kind() == old.kind())
+    });
     match newer {
         Some(newer) if newer.id != old.id => {
             let message = Message::NewerOperation { newer: newer.id };

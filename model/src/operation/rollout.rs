@@ -1,13 +1,15 @@
-//! Rolling operations: selects the next batch of nodes, deterministically, and records it before any backend call.
+//! Rolling operations: selects the next batch of nodes, deterministically, and records it before any backend
+//! call.
 //!
-//! An operation never makes more than `batch_max` nodes of a group unavailable, even if the owner changes. Three rules ensure this:
+//! An operation never makes more than `batch_max` nodes of a group unavailable, even if the owner changes.
+//! Three rules ensure this:
 //!
 //! * the entry that records the step's intent selects the batch, from the state at that entry;
 //! * there is one batch at a time, and a new owner continues it;
 //! * nodes that are already unavailable count, so an upgrade that breaks nodes stops by itself.
 //!
-//! Unavailable nodes go first, because processing them costs no availability. A successor operation starts with the interrupted batch
-//! (`resume`). Draining, rebuilding and removing a batch is up to the provisioner.
+//! Unavailable nodes go first, because processing them costs no availability. A successor operation starts
+//! with the interrupted batch (`resume`). Draining, rebuilding and removing a batch is up to the provisioner.
 
 use std::collections::BTreeSet;
 
@@ -63,7 +65,8 @@ pub struct Rollout {
     /// The number of attempts that earlier batches used.
     #[prost(uint32, tag = "11")]
     pub spent: u32,
-    /// Whether a batch waits while any other node of its group is unavailable, even if its own node is unavailable too.
+    /// Whether a batch waits while any other node of its group is unavailable, even if its own node is
+    /// unavailable too.
     #[prost(bool, tag = "12")]
     pub needs_quorum: bool,
 }
@@ -83,7 +86,8 @@ pub struct Machine {
     /// Whether it belongs to the masters.
     #[prost(bool, tag = "4")]
     pub master: bool,
-    /// Whether it is removed whatever size a later request asks for, and even if it is ready: a request named it, or its removal has begun.
+    /// Whether it is removed whatever size a later request asks for, and even if it is ready: a request named
+    /// it, or its removal has begun.
     #[prost(bool, tag = "5")]
     pub pinned: bool,
 }
@@ -108,13 +112,25 @@ impl Machine {
     pub fn of(node: &Node) -> Option<Self> {
         let external_id = node.external_id.clone()?;
         let group = node.group.clone()?;
-        Some(Self { external_id, name: node.name.clone().unwrap_or_default(), group, master: node.master, pinned: false })
+        Some(Self {
+            external_id,
+            name: node.name.clone().unwrap_or_default(),
+            group,
+            master: node.master,
+            pinned: false,
+        })
     }
-    /// Stands in for the node with this index that was never observed, such as one whose server could not be created.
+    /// Stands in for the node with this index that was never observed, such as one whose server could not be
+    /// created.
     pub fn unobserved(group: &str, index: u64) -> Self {
-        Self { external_id: format!("{INDEX_PREFIX}{index}:{group}"), group: group.to_owned(), ..Self::default() }
+        Self {
+            external_id: format!("{INDEX_PREFIX}{index}:{group}"),
+            group: group.to_owned(),
+            ..Self::default()
+        }
     }
-    /// Returns the group's name and the index if `external_id` is that of an [`unobserved`](Self::unobserved) node.
+    /// Returns the group's name and the index if `external_id` is that of an [`unobserved`](Self::unobserved)
+    /// node.
     pub fn unobserved_index(external_id: &str) -> Option<(&str, u64)> {
         let (index, group) = external_id.strip_prefix(INDEX_PREFIX)?.split_once(':')?;
         Some((group, index.parse().ok()?))
@@ -156,10 +172,15 @@ impl Rollout {
         }
         let limit = self.limit(first);
         let of_group = || self.waiting.iter().filter(|machine| machine.group == first.group);
-        let mut batch: Vec<Machine> =
-            of_group().filter(|machine| down.contains(machine.external_id.as_str())).take(limit).cloned().collect();
+        let mut batch: Vec<Machine> = of_group()
+            .filter(|machine| down.contains(machine.external_id.as_str()))
+            .take(limit)
+            .cloned()
+            .collect();
         let room = limit.saturating_sub(down.len()).min(limit.saturating_sub(batch.len()));
-        batch.extend(of_group().filter(|machine| !down.contains(machine.external_id.as_str())).take(room).cloned());
+        batch.extend(
+            of_group().filter(|machine| !down.contains(machine.external_id.as_str())).take(room).cloned(),
+        );
         if batch.is_empty() { Pick::Full } else { Pick::Begins(batch) }
     }
 
@@ -205,7 +226,8 @@ impl Rollout {
         if self.batch.windows(2).any(|pair| matches!(pair, [one, two] if one.group != two.group)) {
             return Some("works on two node groups at a time");
         }
-        (self.batch.is_empty() && (self.fresh, self.beside) != (0, 0)).then_some("counts nodes of a finished batch")
+        (self.batch.is_empty() && (self.fresh, self.beside) != (0, 0))
+            .then_some("counts nodes of a finished batch")
     }
 }
 
@@ -219,12 +241,16 @@ pub(super) fn begin(context: &Context<'_>, operation: &mut Operation, step: &str
     match roll.pick(&nodes) {
         Pick::Continue => {}
         Pick::Begins(batch) => roll.take(batch, &nodes),
-        Pick::Paused => return refuse(Class::Conflict, "operation-paused", format!("operation {id} is paused")),
+        Pick::Paused => {
+            return refuse(Class::Conflict, "operation-paused", format!("operation {id} is paused"));
+        }
         Pick::Full => {
             let message = Message::TooManyUnavailable { operation: id };
             return refuse(Class::Conflict, "machines-out-of-service", message);
         }
-        Pick::Finished => return refuse(Class::Conflict, "machines-done", Message::RolloutFinished { operation: id }),
+        Pick::Finished => {
+            return refuse(Class::Conflict, "machines-done", Message::RolloutFinished { operation: id });
+        }
     }
     step.clone_into(&mut roll.step);
     Ok(())
@@ -233,7 +259,10 @@ pub(super) fn begin(context: &Context<'_>, operation: &mut Operation, step: &str
 /// Ends the current batch if `step` is its step, and returns its nodes.
 pub(super) fn complete(operation: &mut Operation, step: &str) -> Vec<Machine> {
     let begun = operation.begun();
-    let Some(roll) = operation.roll.as_mut().filter(|roll| roll.step == step && !roll.batch.is_empty()) else { return Vec::new() };
+    let Some(roll) = operation.roll.as_mut().filter(|roll| roll.step == step && !roll.batch.is_empty())
+    else {
+        return Vec::new();
+    };
     roll.done = roll.done.saturating_add(u32::try_from(roll.batch.len()).unwrap_or(u32::MAX));
     roll.fresh = 0;
     roll.beside = 0;
@@ -241,14 +270,17 @@ pub(super) fn complete(operation: &mut Operation, step: &str) -> Vec<Machine> {
     std::mem::take(&mut roll.batch)
 }
 
-/// Gives the next batch the cluster's whole timeout, so that a rollout fails only if one batch takes too long. It still ends a day after
-/// its acceptance.
+/// Gives the next batch the cluster's whole timeout, so that a rollout fails only if one batch takes too
+/// long. It still ends a day after its acceptance.
 pub(super) fn restart_timeout(context: &Context<'_>, operation: &mut Operation) -> Result<(), Fault> {
     let Some(cluster) = cluster::query::by_id(context.tables, operation.cluster)? else { return Ok(()) };
     let deadline_ms = deadline_ms(context, timeout_ms(&cluster.wanted));
     match operation.roll.as_mut().filter(|roll| roll.paused) {
         Some(roll) => roll.left_ms = deadline_ms.saturating_sub(context.at_ms),
-        None => operation.deadline_ms = deadline_ms.min(operation.accepted_ms.saturating_add(LONGEST_MS)).max(operation.deadline_ms),
+        None => {
+            operation.deadline_ms =
+                deadline_ms.min(operation.accepted_ms.saturating_add(LONGEST_MS)).max(operation.deadline_ms)
+        }
     }
     Ok(())
 }

@@ -46,7 +46,11 @@ impl Stuck {
 }
 
 /// Returns why an operation is stuck at log time `now_ms`, or `None` if it is progressing or has ended.
-pub fn stuck(view: &(impl View + ?Sized), operation: &Operation, now_ms: u64) -> Result<Option<Stuck>, Fault> {
+pub fn stuck(
+    view: &(impl View + ?Sized),
+    operation: &Operation,
+    now_ms: u64,
+) -> Result<Option<Stuck>, Fault> {
     let since = |then: u64| now_ms.saturating_sub(then);
     if !operation.open() {
         return Ok(None);
@@ -55,7 +59,8 @@ pub fn stuck(view: &(impl View + ?Sized), operation: &Operation, now_ms: u64) ->
         return Ok(Some(Stuck::Overdue));
     }
     let ownership = ownership::query::of(view, operation.cluster)?;
-    let unowned = ownership.as_ref().is_none_or(|row| row.owner().is_none() && since(row.since_ms) > GRACE_MS);
+    let unowned =
+        ownership.as_ref().is_none_or(|row| row.owner().is_none() && since(row.since_ms) > GRACE_MS);
     if unowned && since(operation.accepted_ms) > GRACE_MS {
         return Ok(Some(Stuck::NoOwner));
     }
@@ -65,7 +70,8 @@ pub fn stuck(view: &(impl View + ?Sized), operation: &Operation, now_ms: u64) ->
     let Some(step) = operation.steps.last() else {
         return Ok((since(operation.accepted_ms) > QUEUE_MS).then_some(Stuck::Waiting));
     };
-    if step.outcome() == StepOutcome::Begun && since(step.begun_ms.saturating_add(step.effect_ms)) > GRACE_MS {
+    if step.outcome() == StepOutcome::Begun && since(step.begun_ms.saturating_add(step.effect_ms)) > GRACE_MS
+    {
         return Ok(Some(Stuck::Silent));
     }
     let failing = step.outcome() != StepOutcome::Done && operation.attempts() > ATTEMPTS;

@@ -1,7 +1,7 @@
 //! Assigns clusters to members, and fences old owners.
 //!
-//! Every report of an owner passes [`ensure_current`] in the entry that records it, so a former owner cannot change the state, however late
-//! its report arrives.
+//! Every report of an owner passes [`ensure_current`] in the entry that records it, so a former owner cannot
+//! change the state, however late its report arrives.
 
 use std::collections::BTreeSet;
 
@@ -21,21 +21,29 @@ use crate::{
 };
 
 /// Refuses an epoch that is not the cluster's current one.
-pub(crate) fn ensure_current(view: &(impl View + ?Sized), cluster: ClusterId, epoch: u64) -> Result<(), Abort> {
+pub(crate) fn ensure_current(
+    view: &(impl View + ?Sized),
+    cluster: ClusterId,
+    epoch: u64,
+) -> Result<(), Abort> {
     if query::is_current(view, cluster, epoch)? {
         return Ok(());
     }
     refuse(Class::Stale, "epoch-stale", Message::StaleEpoch { epoch, cluster })
 }
 
-/// Assigns clusters to members, skipping assignments whose preconditions have changed. The outcome's `number` counts the rest.
+/// Assigns clusters to members, skipping assignments whose preconditions have changed. The outcome's `number`
+/// counts the rest.
 pub(crate) fn assign(context: &mut Context<'_>, command: &Assign) -> CommandResult {
     let mut number = 0;
     let overtaken = command.term != 0 && command.term != context.term;
-    let running: BTreeSet<(u64, u64)> =
-        member::query::all(context.tables)?.iter().map(|member| (member.number, member.incarnation)).collect();
+    let running: BTreeSet<(u64, u64)> = member::query::all(context.tables)?
+        .iter()
+        .map(|member| (member.number, member.incarnation))
+        .collect();
     for assignment in command.assignments.iter().filter(|_| !overtaken) {
-        if running.contains(&(assignment.member, assignment.incarnation)) && assign_one(context, assignment)? {
+        if running.contains(&(assignment.member, assignment.incarnation)) && assign_one(context, assignment)?
+        {
             number += 1;
         }
     }
@@ -47,7 +55,8 @@ fn assign_one(context: &mut Context<'_>, assignment: &Assignment) -> Result<bool
     let epoch = previous.as_ref().map_or(0, |previous| previous.epoch);
     // A second assignment of one cluster in one entry would share its epoch with the first.
     let overtaken = epoch != assignment.expected_epoch || epoch == context.index;
-    // An ownership row is deleted with its cluster, whose record is much larger and rarely cached during a failover.
+    // An ownership row is deleted with its cluster, whose record is much larger and rarely cached during a
+    // failover.
     let exists = previous.is_some() || record::exists::<Cluster>(context.tables, assignment.cluster.bytes())?;
     if overtaken || !exists {
         return Ok(false);
@@ -63,16 +72,20 @@ fn assign_one(context: &mut Context<'_>, assignment: &Assignment) -> Result<bool
         pin: previous.as_ref().map_or(0, |previous| previous.pin),
     };
     record::replace(context.tables, previous.as_ref(), &ownership);
-    let before = previous.and_then(|previous| previous.owner()).map(|member| format!(", before: member {member}"));
-    let detail = format!("member {} ({}{})", ownership.member, ownership.reason().word(), before.unwrap_or_default());
+    let before =
+        previous.and_then(|previous| previous.owner()).map(|member| format!(", before: member {member}"));
+    let detail =
+        format!("member {} ({}{})", ownership.member, ownership.reason().word(), before.unwrap_or_default());
     changed(context, &ownership, "assigned", detail);
     Ok(true)
 }
 
 fn changed(context: &mut Context<'_>, ownership: &Ownership, action: &'static str, detail: String) {
     context.changes.push(Change::Ownership(ownership.cluster));
-    let draft =
-        EventDraft { cluster: Some(ownership.cluster), ..EventDraft::operators("ownership", ownership.cluster.to_string(), action) };
+    let draft = EventDraft {
+        cluster: Some(ownership.cluster),
+        ..EventDraft::operators("ownership", ownership.cluster.to_string(), action)
+    };
     context.event(draft.detail(detail).epoch(ownership.epoch));
 }
 
@@ -102,9 +115,12 @@ fn vacate(context: &mut Context<'_>, cluster: ClusterId, reason: Reason) -> Resu
     Ok(())
 }
 
-/// Pins or unpins a cluster. The planner decides whether the member can serve it, because drains and drivers change over time.
+/// Pins or unpins a cluster. The planner decides whether the member can serve it, because drains and drivers
+/// change over time.
 pub(crate) fn pin(context: &mut Context<'_>, command: &Pin) -> CommandResult {
-    let missing = |code: &'static str, what: String| Abort::Refused(Rejection::new(Class::Missing, code, format!("there is no {what}")));
+    let missing = |code: &'static str, what: String| {
+        Abort::Refused(Rejection::new(Class::Missing, code, format!("there is no {what}")))
+    };
     let Some(previous) = query::of(context.tables, command.cluster)? else {
         return Err(missing("cluster-missing", format!("cluster {}", command.cluster)));
     };

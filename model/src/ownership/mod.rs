@@ -1,8 +1,8 @@
 //! Cluster ownership: which member reconciles a cluster, and under which epoch.
 //!
-//! An assignment's epoch is the log index of its entry, so a cluster's epochs only increase and never repeat. The epoch is bound to a
-//! member *and its incarnation*, so a restarted member must be assigned again before it acts. Every report of an owner carries the epoch;
-//! apply refuses any other.
+//! An assignment's epoch is the log index of its entry, so a cluster's epochs only increase and never repeat.
+//! The epoch is bound to a member *and its incarnation*, so a restarted member must be assigned again before
+//! it acts. Every report of an owner carries the epoch; apply refuses any other.
 
 use prost::Message;
 
@@ -89,8 +89,16 @@ pub enum Reason {
 }
 
 /// Every reason, in the order of their numbers.
-pub const REASONS: [Reason; 8] =
-    [Reason::New, Reason::Lost, Reason::Restarted, Reason::Drain, Reason::Balance, Reason::Removed, Reason::Released, Reason::Pinned];
+pub const REASONS: [Reason; 8] = [
+    Reason::New,
+    Reason::Lost,
+    Reason::Restarted,
+    Reason::Drain,
+    Reason::Balance,
+    Reason::Removed,
+    Reason::Released,
+    Reason::Pinned,
+];
 
 impl Reason {
     /// Returns the display name.

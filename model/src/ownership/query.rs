@@ -13,7 +13,11 @@ pub fn of(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<Option<Owne
 }
 
 /// Returns up to `limit` assignments to any incarnation of a member.
-pub fn by_member(view: &(impl View + ?Sized), member: MemberId, limit: usize) -> Result<Vec<Ownership>, Fault> {
+pub fn by_member(
+    view: &(impl View + ?Sized),
+    member: MemberId,
+    limit: usize,
+) -> Result<Vec<Ownership>, Fault> {
     record::list_by(view, Index::OwnershipByMember, &member.0.to_be_bytes(), limit)
 }
 

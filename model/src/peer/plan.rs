@@ -1,4 +1,5 @@
-//! Messages for planning and rebalancing. They go to the leader, because only it knows which members hold a lease.
+//! Messages for planning and rebalancing. They go to the leader, because only it knows which members hold a
+//! lease.
 
 use prost::Message;
 

@@ -14,7 +14,9 @@ use crate::{
 fn validate_resource(context: &Context<'_>, resource: &str) -> Result<(), Abort> {
     match (Resource::named(resource), Gate::QuotasForAllResources.is_open(version::of(&context.meta))) {
         (Some(Resource::Cluster), _) | (Some(_), true) => Ok(()),
-        (_, false) => refuse(Class::Invalid, "resource-unknown", format!("there are quotas for {CLUSTER} only")),
+        (_, false) => {
+            refuse(Class::Invalid, "resource-unknown", format!("there are quotas for {CLUSTER} only"))
+        }
         (None, true) => {
             let names = Resource::ALL.map(Resource::name).join(", ");
             refuse(Class::Invalid, "resource-unknown", format!("the resource must be one of {names}"))
@@ -33,10 +35,15 @@ pub(crate) fn set(context: &mut Context<'_>, command: &QuotaSet) -> CommandResul
     let previous = query::of(context.tables, &command.project_id, &command.resource)?;
     let quota = match (&previous, command.create) {
         (Some(_), Some(true)) => return refuse_duplicate(),
-        (None, Some(false)) => return refuse(Class::Missing, "quota-missing", "the project has no quota for this resource"),
-        (Some(previous), _) => {
-            Quota { revision: context.index, hard_limit: command.hard_limit, updated_ms: Some(context.wall_ms), ..previous.clone() }
+        (None, Some(false)) => {
+            return refuse(Class::Missing, "quota-missing", "the project has no quota for this resource");
         }
+        (Some(previous), _) => Quota {
+            revision: context.index,
+            hard_limit: command.hard_limit,
+            updated_ms: Some(context.wall_ms),
+            ..previous.clone()
+        },
         (None, _) => Quota {
             serial: context.serial(|meta| &mut meta.quotas),
             revision: context.index,
@@ -58,7 +65,8 @@ pub(crate) fn import(context: &mut Context<'_>, command: QuotaImport) -> Command
         return refuse_duplicate();
     }
     let serial = context.serial(|meta| &mut meta.quotas);
-    let quota = Quota { serial, revision: context.index, project_id, resource, hard_limit, created_ms, updated_ms };
+    let quota =
+        Quota { serial, revision: context.index, project_id, resource, hard_limit, created_ms, updated_ms };
     Ok(store(context, None, &quota, "imported"))
 }
 

@@ -1,6 +1,8 @@
-//! Per-project counters of every resource except clusters, which have an older row of their own ([`super::Usage`]).
+//! Per-project counters of every resource except clusters, which have an older row of their own
+//! ([`super::Usage`]).
 //!
-//! The counters exist from [`Gate::QuotasForAllResources`] on. The entry that opens the gate counts the stored objects once.
+//! The counters exist from [`Gate::QuotasForAllResources`] on. The entry that opens the gate counts the
+//! stored objects once.
 
 use std::collections::BTreeMap;
 
@@ -56,7 +58,8 @@ impl Counter {
     }
 }
 
-/// Counts a new object, or refuses it if the project has reached its limit. This writes, so it must be the last check of a command.
+/// Counts a new object, or refuses it if the project has reached its limit. This writes, so it must be the
+/// last check of a command.
 pub(crate) fn charge(context: &mut Context<'_>, resource: Resource, project: &str) -> Result<(), Abort> {
     if !Gate::QuotasForAllResources.is_open(version::of(&context.meta)) {
         return Ok(());
@@ -106,7 +109,9 @@ pub(crate) fn recount(view: &(impl View + ?Sized)) -> Result<Vec<Counter>, Fault
         Visit::Continue
     };
     record::each(view, &mut |template: Template| count(Resource::ClusterTemplate, template.project_id))?;
-    record::each(view, &mut |node: Node| if node.cluster.is_none() { count(Resource::Node, node.project_id) } else { Visit::Continue })?;
+    record::each(view, &mut |node: Node| {
+        if node.cluster.is_none() { count(Resource::Node, node.project_id) } else { Visit::Continue }
+    })?;
     record::each(view, &mut |container: Container| count(Resource::Container, container.project_id))?;
     record::each(view, &mut |workload: Workload| count(workload.spec.kind().into(), workload.project_id))?;
     record::each(view, &mut |pair: KeyPair| count(Resource::X509KeyPair, pair.project_id))?;
@@ -121,7 +126,10 @@ pub(crate) fn recount(view: &(impl View + ?Sized)) -> Result<Vec<Counter>, Fault
             count(Resource::NodeGroup, cluster.project_id);
         }
     }
-    Ok(counts.into_iter().map(|((resource, project_id), count)| Counter { resource: resource as u32, project_id, count }).collect())
+    Ok(counts
+        .into_iter()
+        .map(|((resource, project_id), count)| Counter { resource: resource as u32, project_id, count })
+        .collect())
 }
 
 /// Writes the counters of a state that has none yet.

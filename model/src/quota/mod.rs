@@ -1,4 +1,5 @@
-//! Quotas: per-project limits on the number of objects. Apply checks them, so concurrent creates cannot exceed a limit together.
+//! Quotas: per-project limits on the number of objects. Apply checks them, so concurrent creates cannot
+//! exceed a limit together.
 //!
 //! Usage is counted by the entries that create and delete objects, so a check takes constant time.
 

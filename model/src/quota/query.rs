@@ -48,7 +48,10 @@ fn of_project(view: &(impl View + ?Sized), project: &str, page: &Page) -> Result
     if page.descending {
         quotas.reverse();
     }
-    quotas.retain(|quota| page.after.is_none_or(|after| if page.descending { quota.serial < after } else { quota.serial > after }));
+    quotas.retain(|quota| {
+        page.after
+            .is_none_or(|after| if page.descending { quota.serial < after } else { quota.serial > after })
+    });
     quotas.truncate(page.limit);
     fault.map_or(Ok(quotas), Err)
 }

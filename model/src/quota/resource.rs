@@ -67,7 +67,8 @@ impl Resource {
         Self::ALL.into_iter().find(|resource| resource.name() == name)
     }
 
-    /// Returns the resource that a command creates. `None` for a cluster too, because its command carries the default limit itself.
+    /// Returns the resource that a command creates. `None` for a cluster too, because its command carries the
+    /// default limit itself.
     pub fn created_by(command: &Command) -> Option<Self> {
         match command {
             Command::TemplateCreate(_) => Some(Self::ClusterTemplate),

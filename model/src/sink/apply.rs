@@ -13,7 +13,9 @@ use crate::{
 
 fn find(context: &Context<'_>, name: &str) -> Result<Sink, Abort> {
     let sink = query::by_name(context.tables, name)?;
-    sink.ok_or_else(|| Abort::Refused(Rejection::new(Class::Missing, "sink-missing", format!("there is no sink {name}"))))
+    sink.ok_or_else(|| {
+        Abort::Refused(Rejection::new(Class::Missing, "sink-missing", format!("there is no sink {name}")))
+    })
 }
 
 /// Caches the lowest cursor, which retention reads in every entry.
@@ -60,7 +62,11 @@ pub(crate) fn advance(context: &mut Context<'_>, command: &SinkAdvance) -> Comma
         return refuse(Class::Conflict, "sink-overtaken", Message::SinkLeaderChanged);
     }
     if command.from != previous.cursor {
-        return refuse(Class::Conflict, "sink-moved", Message::SinkCursorMoved { sink: previous.name.clone(), cursor: previous.cursor });
+        return refuse(
+            Class::Conflict,
+            "sink-moved",
+            Message::SinkCursorMoved { sink: previous.name.clone(), cursor: previous.cursor },
+        );
     }
     if command.to <= command.from || command.to >= context.index {
         return refuse(Class::Invalid, "sink-cursor", Message::SinkCursorInvalid);

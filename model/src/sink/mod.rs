@@ -1,10 +1,11 @@
 //! Event sinks: external destinations (a file, a webhook) that receive every event at least once.
 //!
-//! Only a cursor per sink is replicated: the log index up to which all events are delivered. The leader delivers and then advances the
-//! cursor; if it fails in between, its successor delivers again. Receivers detect duplicates by the event's position in the log.
+//! Only a cursor per sink is replicated: the log index up to which all events are delivered. The leader
+//! delivers and then advances the cursor; if it fails in between, its successor delivers again. Receivers
+//! detect duplicates by the event's position in the log.
 //!
-//! Events are retained for the slowest sink up to a bound (see [`crate::event`]); beyond it they are counted as lost. A sink's address and
-//! secret are member configuration, and deliberately not replicated.
+//! Events are retained for the slowest sink up to a bound (see [`crate::event`]); beyond it they are counted
+//! as lost. A sink's address and secret are member configuration, and deliberately not replicated.
 
 use prost::Message;
 

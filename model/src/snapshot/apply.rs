@@ -1,8 +1,11 @@
 //! Requests for snapshots, the reports of owners, and retention.
 //!
-//! Only a snapshot that has succeeded displaces an older one that has, so a broken cluster never loses its last good ones.
+//! Only a snapshot that has succeeded displaces an older one that has, so a broken cluster never loses its
+//! last good ones.
 
-use super::{DEFAULT_RETENTION, MAX_RETENTION, RETENTION, Snapshot, State, Trigger, by_id, has_etcd, of_cluster};
+use super::{
+    DEFAULT_RETENTION, MAX_RETENTION, RETENTION, Snapshot, State, Trigger, by_id, has_etcd, of_cluster,
+};
 use crate::{
     cluster::{self, Cluster, update::visible},
     command::{SnapshotCreate, SnapshotDelete, SnapshotProgress, SnapshotReport},
@@ -24,12 +27,17 @@ const KEPT: u32 = 3;
 
 /// Returns a snapshot, or refuses.
 pub(crate) fn find(context: &Context<'_>, cluster: ClusterId, id: SnapshotId) -> Result<Snapshot, Abort> {
-    by_id(context.tables, cluster, id)?
-        .map_or_else(|| refuse(Class::Missing, "snapshot-missing", format!("snapshot {id} could not be found")), Ok)
+    by_id(context.tables, cluster, id)?.map_or_else(
+        || refuse(Class::Missing, "snapshot-missing", format!("snapshot {id} could not be found")),
+        Ok,
+    )
 }
 
 fn event(cluster: &Cluster, snapshot: &Snapshot, action: &'static str, verdict: Verdict) -> EventDraft {
-    let draft = EventDraft::cluster(cluster, action).detail(snapshot.trigger().word()).verdict(verdict).because(snapshot.error.as_deref());
+    let draft = EventDraft::cluster(cluster, action)
+        .detail(snapshot.trigger().word())
+        .verdict(verdict)
+        .because(snapshot.error.as_deref());
     EventDraft { object: "snapshot", id: snapshot.id.to_string(), ..draft }
 }
 
@@ -41,9 +49,15 @@ pub(crate) fn create(context: &mut Context<'_>, command: &SnapshotCreate) -> Com
         return done_to(id.bytes(), context.index);
     }
     if !has_etcd(cluster.status()) {
-        return refuse(Class::Conflict, "cluster-not-running", format!("a cluster that is {} has no etcd", cluster.status().word()));
+        return refuse(
+            Class::Conflict,
+            "cluster-not-running",
+            format!("a cluster that is {} has no etcd", cluster.status().word()),
+        );
     }
-    let manual = snapshots.iter().filter(|snapshot| snapshot.trigger() == Trigger::Manual && snapshot.state() != State::Deleting);
+    let manual = snapshots
+        .iter()
+        .filter(|snapshot| snapshot.trigger() == Trigger::Manual && snapshot.state() != State::Deleting);
     if command.trigger() == Trigger::Manual && manual.count() >= MAX_MANUAL {
         return refuse(
             Class::Conflict,
@@ -52,12 +66,24 @@ pub(crate) fn create(context: &mut Context<'_>, command: &SnapshotCreate) -> Com
         );
     }
     if snapshots.len() >= MAX_RECORDS {
-        return refuse(Class::Conflict, "too-many-snapshots", "too many of the cluster's snapshots are still being deleted");
+        return refuse(
+            Class::Conflict,
+            "too-many-snapshots",
+            "too many of the cluster's snapshots are still being deleted",
+        );
     }
     let serial = context.index;
     let requested_ms = context.at_ms;
     let created_ms = context.wall_ms;
-    let snapshot = Snapshot { cluster: cluster.id, id, serial, trigger: command.trigger, requested_ms, created_ms, ..Snapshot::default() };
+    let snapshot = Snapshot {
+        cluster: cluster.id,
+        id,
+        serial,
+        trigger: command.trigger,
+        requested_ms,
+        created_ms,
+        ..Snapshot::default()
+    };
     record::replace(context.tables, None, &snapshot);
     context.event(event(&cluster, &snapshot, "created", Verdict::Pending));
     done_to(id.bytes(), context.index)
@@ -70,14 +96,22 @@ fn in_use(context: &Context<'_>, cluster: &Cluster) -> Result<Option<SnapshotId>
 }
 
 fn mark_deleting(context: &mut Context<'_>, snapshot: &Snapshot) {
-    record::replace(context.tables, Some(snapshot), &Snapshot { state: State::Deleting.into(), error: None, ..snapshot.clone() });
+    record::replace(
+        context.tables,
+        Some(snapshot),
+        &Snapshot { state: State::Deleting.into(), error: None, ..snapshot.clone() },
+    );
 }
 
 pub(crate) fn delete(context: &mut Context<'_>, command: &SnapshotDelete) -> CommandResult {
     let cluster = visible(context, command.cluster)?;
     let snapshot = find(context, cluster.id, command.snapshot)?;
     if in_use(context, &cluster)? == Some(snapshot.id) {
-        return refuse(Class::Conflict, "snapshot-in-use", format!("the cluster is being restored from snapshot {}", snapshot.id));
+        return refuse(
+            Class::Conflict,
+            "snapshot-in-use",
+            format!("the cluster is being restored from snapshot {}", snapshot.id),
+        );
     }
     mark_deleting(context, &snapshot);
     context.event(event(&cluster, &snapshot, "deleting", Verdict::Pending));
@@ -123,7 +157,13 @@ pub(crate) fn report(context: &mut Context<'_>, command: SnapshotReport) -> Comm
             context.event(event(&cluster, &previous, "deleted", Verdict::Success).epoch(command.epoch));
             return done_to(previous.id.bytes(), context.index);
         }
-        _ => return refuse(Class::Conflict, "snapshot-changed", format!("snapshot {} has changed since it was read", previous.id)),
+        _ => {
+            return refuse(
+                Class::Conflict,
+                "snapshot-changed",
+                format!("snapshot {} has changed since it was read", previous.id),
+            );
+        }
     }
     record::replace(context.tables, Some(&previous), &snapshot);
     if snapshot.state != previous.state && snapshot.trigger() != Trigger::Manual {
@@ -134,12 +174,25 @@ pub(crate) fn report(context: &mut Context<'_>, command: SnapshotReport) -> Comm
 
 /// Marks the oldest snapshots with the trigger and the state of `newest`, beyond their retention.
 fn prune(context: &mut Context<'_>, cluster: &Cluster, newest: &Snapshot) -> Result<(), Fault> {
-    let retention = cluster.wanted.labels.get(RETENTION).and_then(|text| text.trim().parse().ok()).unwrap_or(DEFAULT_RETENTION);
-    let kept =
-        if (newest.trigger(), newest.state()) == (Trigger::Schedule, State::Ready) { retention.clamp(1, MAX_RETENTION) } else { KEPT };
+    let retention = cluster
+        .wanted
+        .labels
+        .get(RETENTION)
+        .and_then(|text| text.trim().parse().ok())
+        .unwrap_or(DEFAULT_RETENTION);
+    let kept = if (newest.trigger(), newest.state()) == (Trigger::Schedule, State::Ready) {
+        retention.clamp(1, MAX_RETENTION)
+    } else {
+        KEPT
+    };
     let snapshots = of_cluster(context.tables, cluster.id)?;
     let in_use = in_use(context, cluster)?;
-    let alike = snapshots.iter().filter(|snapshot| (snapshot.trigger, snapshot.state) == (newest.trigger, newest.state));
-    alike.skip(kept as usize).filter(|snapshot| Some(snapshot.id) != in_use).for_each(|snapshot| mark_deleting(context, snapshot));
+    let alike = snapshots
+        .iter()
+        .filter(|snapshot| (snapshot.trigger, snapshot.state) == (newest.trigger, newest.state));
+    alike
+        .skip(kept as usize)
+        .filter(|snapshot| Some(snapshot.id) != in_use)
+        .for_each(|snapshot| mark_deleting(context, snapshot));
     Ok(())
 }

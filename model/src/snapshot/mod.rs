@@ -1,7 +1,8 @@
 //! Snapshots of a cluster's etcd. The log holds their records; the data is in the operator's store.
 //!
-//! A snapshot is no operation: it changes no status, and runs beside any. Its record precedes its objects and outlives them, and each
-//! attempt writes objects of its own, so a late write of a former owner cannot damage a finished snapshot.
+//! A snapshot is no operation: it changes no status, and runs beside any. Its record precedes its objects and
+//! outlives them, and each attempt writes objects of its own, so a late write of a former owner cannot damage
+//! a finished snapshot.
 
 use prost::Message;
 
@@ -136,7 +137,10 @@ impl Record for Snapshot {
     }
 
     fn indexes(&self) -> Vec<(Index, Vec<u8>)> {
-        Vec::from_iter(matches!(self.state(), State::Creating | State::Deleting).then(|| (Index::SnapshotUnfinished, Vec::new())))
+        Vec::from_iter(
+            matches!(self.state(), State::Creating | State::Deleting)
+                .then(|| (Index::SnapshotUnfinished, Vec::new())),
+        )
     }
 }
 
@@ -145,7 +149,11 @@ fn key(cluster: ClusterId, id: SnapshotId) -> Vec<u8> {
 }
 
 /// Returns one snapshot of a cluster.
-pub fn by_id(view: &(impl View + ?Sized), cluster: ClusterId, id: SnapshotId) -> Result<Option<Snapshot>, Fault> {
+pub fn by_id(
+    view: &(impl View + ?Sized),
+    cluster: ClusterId,
+    id: SnapshotId,
+) -> Result<Option<Snapshot>, Fault> {
     record::get(view, &key(cluster, id))
 }
 
@@ -163,18 +171,29 @@ pub fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<Vec
 
 /// Returns up to `limit` snapshots of all clusters that their owners have to take or to delete.
 pub fn unfinished(view: &(impl View + ?Sized), limit: usize) -> Result<Vec<Snapshot>, Fault> {
-    record::collect(view, record::keys_by::<Snapshot>(view, Index::SnapshotUnfinished, &[], 32, limit)?.iter().map(Vec::as_slice))
+    record::collect(
+        view,
+        record::keys_by::<Snapshot>(view, Index::SnapshotUnfinished, &[], 32, limit)?
+            .iter()
+            .map(Vec::as_slice),
+    )
 }
 
 /// Whether a cluster in this status has an etcd.
 fn has_etcd(status: Status) -> bool {
-    !matches!(status, Status::CreateInProgress | Status::CreateFailed | Status::DeleteInProgress | Status::DeleteFailed)
+    !matches!(
+        status,
+        Status::CreateInProgress | Status::CreateFailed | Status::DeleteInProgress | Status::DeleteFailed
+    )
 }
 
 /// Whether the cluster's schedule asks for a snapshot at this log time.
 pub fn is_due(view: &(impl View + ?Sized), cluster: &Cluster, now_ms: u64) -> Result<bool, Fault> {
     let seconds = cluster.wanted.labels.get(INTERVAL).and_then(|text| text.trim().parse::<u32>().ok());
-    let Some(seconds) = seconds.filter(|seconds| *seconds >= MIN_INTERVAL_S && has_etcd(cluster.status())) else { return Ok(false) };
+    let Some(seconds) = seconds.filter(|seconds| *seconds >= MIN_INTERVAL_S && has_etcd(cluster.status()))
+    else {
+        return Ok(false);
+    };
     let interval_ms = u64::from(seconds) * 1000;
     let snapshots = of_cluster(view, cluster.id)?;
     Ok(snapshots.iter().find(|snapshot| snapshot.trigger() == Trigger::Schedule).is_none_or(|last| {

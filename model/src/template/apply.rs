@@ -18,13 +18,21 @@ pub(crate) fn create(context: &mut Context<'_>, command: TemplateCreate) -> Comm
     let TemplateCreate { id, spec } = command;
     let project_id = context.actor.project_id.clone();
     let user_id = context.actor.user_id.clone();
-    insert(context, TemplateImport { id, spec, project_id, user_id, created_ms: context.wall_ms, updated_ms: None }, "created")
+    insert(
+        context,
+        TemplateImport { id, spec, project_id, user_id, created_ms: context.wall_ms, updated_ms: None },
+        "created",
+    )
 }
 
 /// Creates a template with its original owner and timestamps.
 pub(crate) fn import(context: &mut Context<'_>, command: TemplateImport) -> CommandResult {
     if !context.scope().sees(&command.project_id) {
-        return refuse(Class::Forbidden, "template-foreign", format!("template {} belongs to another project", command.id));
+        return refuse(
+            Class::Forbidden,
+            "template-foreign",
+            format!("template {} belongs to another project", command.id),
+        );
     }
     insert(context, command, "imported")
 }
@@ -33,11 +41,16 @@ pub(crate) fn import(context: &mut Context<'_>, command: TemplateImport) -> Comm
 fn insert(context: &mut Context<'_>, new: TemplateImport, action: &'static str) -> CommandResult {
     let TemplateImport { id, spec, project_id, user_id, created_ms, updated_ms } = new;
     if record::exists::<Template>(context.tables, id.bytes())? {
-        return refuse(Class::Conflict, "template-exists", Message::Exists { noun: "template", id: id.uuid() });
+        return refuse(
+            Class::Conflict,
+            "template-exists",
+            Message::Exists { noun: "template", id: id.uuid() },
+        );
     }
     counter::charge(context, Resource::ClusterTemplate, &project_id)?;
     let serial = context.serial(|meta| &mut meta.templates);
-    let template = Template { id, serial, revision: context.index, project_id, user_id, spec, created_ms, updated_ms };
+    let template =
+        Template { id, serial, revision: context.index, project_id, user_id, spec, created_ms, updated_ms };
     record::replace(context.tables, None, &template);
     context.changes.push(Change::Template(template.id));
     context.event(EventDraft::template(&template, action));
@@ -46,12 +59,17 @@ fn insert(context: &mut Context<'_>, new: TemplateImport, action: &'static str) 
 
 /// Returns the template if the actor may change it. Public templates of other projects are read-only.
 fn find_mutable(context: &Context<'_>, id: TemplateId) -> Result<Template, Abort> {
-    let template = query::by_id(context.tables, id)?.filter(|template| query::visible(template, context.scope()));
+    let template =
+        query::by_id(context.tables, id)?.filter(|template| query::visible(template, context.scope()));
     let Some(template) = template else {
         return refuse(Class::Missing, "template-missing", format!("template {id} could not be found"));
     };
     if !context.scope().sees(&template.project_id) {
-        return refuse(Class::Forbidden, "template-foreign", format!("template {id} belongs to another project"));
+        return refuse(
+            Class::Forbidden,
+            "template-foreign",
+            format!("template {id} belongs to another project"),
+        );
     }
     Ok(template)
 }
@@ -66,14 +84,20 @@ pub(crate) fn update(context: &mut Context<'_>, command: &TemplateUpdate) -> Com
     if query::referenced(context.tables, command.id)? {
         validate_update_in_use(&previous.spec, &command.spec)?;
     }
-    let template = Template { revision: context.index, spec: command.spec.clone(), updated_ms: Some(context.wall_ms), ..previous.clone() };
+    let template = Template {
+        revision: context.index,
+        spec: command.spec.clone(),
+        updated_ms: Some(context.wall_ms),
+        ..previous.clone()
+    };
     record::replace(context.tables, Some(&previous), &template);
     context.changes.push(Change::Template(template.id));
     context.event(EventDraft::template(&template, "updated"));
     done_to(template.id.bytes(), template.revision)
 }
 
-/// Allows one change per request to a template in use: its name, its tags (not their removal), `hidden`, or `public` from false to true.
+/// Allows one change per request to a template in use: its name, its tags (not their removal), `hidden`, or
+/// `public` from false to true.
 fn validate_update_in_use(previous: &TemplateSpec, spec: &TemplateSpec) -> Result<(), Rejection> {
     let allowed = [
         TemplateSpec { name: spec.name.clone(), ..previous.clone() },
@@ -92,7 +116,11 @@ pub(crate) fn delete(context: &mut Context<'_>, command: &TemplateDelete) -> Com
     let template = find_mutable(context, command.id)?;
     check_revision(command.expected_revision, template.revision)?;
     if query::referenced(context.tables, command.id)? {
-        return refuse(Class::Invalid, "template-referenced", format!("clusters use template {}; delete them first", command.id));
+        return refuse(
+            Class::Invalid,
+            "template-referenced",
+            format!("clusters use template {}; delete them first", command.id),
+        );
     }
     crate::catalog::apply::remove(context, template.id)?;
     record::delete(context.tables, &template);

@@ -157,7 +157,10 @@ impl Record for Template {
             (Index::TemplateBySerial, serial.to_vec()),
         ]);
         if self.spec.public && !self.spec.hidden {
-            rows.extend([(Index::TemplatePublic, serial.to_vec()), (Index::TemplatePublicByName, named.clone())]);
+            rows.extend([
+                (Index::TemplatePublic, serial.to_vec()),
+                (Index::TemplatePublicByName, named.clone()),
+            ]);
         }
         rows.push((Index::TemplateByName, named));
         rows

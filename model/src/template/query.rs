@@ -20,14 +20,28 @@ pub fn by_id(view: &(impl View + ?Sized), id: TemplateId) -> Result<Option<Templ
 }
 
 /// Finds a visible template by ID or name.
-pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, scope: Scope<'_>) -> Result<Found<Template>, Fault> {
+pub fn find(
+    view: &(impl View + ?Sized),
+    ident: Ident<'_>,
+    scope: Scope<'_>,
+) -> Result<Found<Template>, Fault> {
     match ident {
-        Ident::Id(uuid) => Ok(by_id(view, TemplateId::new(uuid))?.filter(|template| visible(template, scope)).into()),
+        Ident::Id(uuid) => {
+            Ok(by_id(view, TemplateId::new(uuid))?.filter(|template| visible(template, scope)).into())
+        }
         Ident::Name(name) => {
             let fits = |template: &Template| template.spec.name == name && visible(template, scope);
-            let mut found = record::named_in(view, scope, (Index::TemplateByName, Index::TemplateByProjectName), name, fits)?;
+            let mut found = record::named_in(
+                view,
+                scope,
+                (Index::TemplateByName, Index::TemplateByProjectName),
+                name,
+                fits,
+            )?;
             if let Scope::Project(project) = scope {
-                found.extend(record::named(view, Index::TemplatePublicByName, name, |row| fits(row) && row.project_id != project)?);
+                found.extend(record::named(view, Index::TemplatePublicByName, name, |row| {
+                    fits(row) && row.project_id != project
+                })?);
             }
             Ok(Found::of(found))
         }
@@ -39,24 +53,33 @@ pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Resul
     match scope {
         Scope::All => record::page(view, Index::TemplateBySerial, &[], page),
         Scope::Project(project) => {
-            merge_with_public(view, (Index::TemplateByProject, project), Index::TemplatePublic, page, |row| ("", row.serial))
-        }
-    }
-}
-
-/// Returns one page of the visible templates, ordered by name.
-pub fn list_by_name(view: &(impl View + ?Sized), scope: Scope<'_>, page: &NamePage<'_>) -> Result<Vec<Template>, Fault> {
-    match scope {
-        Scope::All => record::page(view, Index::TemplateByName, &[], page),
-        Scope::Project(project) => {
-            merge_with_public(view, (Index::TemplateByProjectName, project), Index::TemplatePublicByName, page, |row| {
-                (&row.spec.name, row.serial)
+            merge_with_public(view, (Index::TemplateByProject, project), Index::TemplatePublic, page, |row| {
+                ("", row.serial)
             })
         }
     }
 }
 
-/// Merges a page of the project's templates with a page of the public ones. Both are sorted, so a page of each suffices.
+/// Returns one page of the visible templates, ordered by name.
+pub fn list_by_name(
+    view: &(impl View + ?Sized),
+    scope: Scope<'_>,
+    page: &NamePage<'_>,
+) -> Result<Vec<Template>, Fault> {
+    match scope {
+        Scope::All => record::page(view, Index::TemplateByName, &[], page),
+        Scope::Project(project) => merge_with_public(
+            view,
+            (Index::TemplateByProjectName, project),
+            Index::TemplatePublicByName,
+            page,
+            |row| (&row.spec.name, row.serial),
+        ),
+    }
+}
+
+/// Merges a page of the project's templates with a page of the public ones. Both are sorted, so a page of
+/// each suffices.
 fn merge_with_public<P: SortKey>(
     view: &(impl View + ?Sized),
     (own, project): (Index, &str),
@@ -67,14 +90,19 @@ fn merge_with_public<P: SortKey>(
     let mut rows: Vec<Template> = record::page(view, own, &record::text_key(project), page)?;
     let public: Vec<Template> = record::page(view, public, &[], page)?;
     rows.extend(public.into_iter().filter(|template| template.project_id != project));
-    rows.sort_unstable_by(
-        |one, other| if page.descending { sort_key(other).cmp(&sort_key(one)) } else { sort_key(one).cmp(&sort_key(other)) },
-    );
+    rows.sort_unstable_by(|one, other| {
+        if page.descending {
+            sort_key(other).cmp(&sort_key(one))
+        } else {
+            sort_key(one).cmp(&sort_key(other))
+        }
+    });
     rows.truncate(page.limit);
     Ok(rows)
 }
 
 /// Returns whether any cluster uses the template.
 pub fn referenced(view: &(impl View + ?Sized), id: TemplateId) -> Result<bool, Fault> {
-    Ok(!record::keys_by::<crate::cluster::Cluster>(view, Index::ClusterByTemplate, id.bytes(), 16, 1)?.is_empty())
+    Ok(!record::keys_by::<crate::cluster::Cluster>(view, Index::ClusterByTemplate, id.bytes(), 16, 1)?
+        .is_empty())
 }

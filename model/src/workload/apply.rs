@@ -1,6 +1,7 @@
 //! Workload commands. Each but a session is an operation in the cluster's queue.
 //!
-//! A name stays reserved while its record exists, so two workloads with the same name never both reach the engine.
+//! A name stays reserved while its record exists, so two workloads with the same name never both reach the
+//! engine.
 
 use crate::{
     Change,
@@ -46,18 +47,30 @@ pub(crate) fn create(context: &mut Context<'_>, command: &WorkloadCreate) -> Com
 /// Validates the request and returns its cluster.
 fn validate_create(context: &Context<'_>, command: &WorkloadCreate) -> Result<Cluster, Abort> {
     if record::exists::<Workload>(context.tables, command.id.bytes())? {
-        return refuse(Class::Conflict, "workload-exists", Message::Exists { noun: "workload", id: command.id.uuid() });
+        return refuse(
+            Class::Conflict,
+            "workload-exists",
+            Message::Exists { noun: "workload", id: command.id.uuid() },
+        );
     }
     let cluster = cluster::query::by_id(context.tables, command.cluster)?;
     let Some(cluster) = cluster.filter(|cluster| context.scope().sees(&cluster.project_id)) else {
-        return refuse(Class::Missing, "cluster-missing", format!("cluster {} could not be found", command.cluster));
+        return refuse(
+            Class::Missing,
+            "cluster-missing",
+            format!("cluster {} could not be found", command.cluster),
+        );
     };
     if !matches!(cluster.coe.as_str(), "kubernetes" | "mesos") {
         let message = Message::WorkloadCoeUnsupported { coe: cluster.coe.clone() };
         return refuse(Class::Invalid, "coe-unfit", message);
     }
     if matches!(cluster.status(), Status::DeleteInProgress | Status::DeleteFailed | Status::DeleteComplete) {
-        return refuse(Class::Invalid, "cluster-deleting", format!("cluster {} is being deleted", cluster.id));
+        return refuse(
+            Class::Invalid,
+            "cluster-deleting",
+            format!("cluster {} is being deleted", cluster.id),
+        );
     }
     validate_spec(&command.spec)?;
     if let Some(other) = query::placed(context.tables, cluster.id, &command.spec)? {
@@ -98,13 +111,21 @@ fn visible(context: &Context<'_>, id: WorkloadId) -> Result<Workload, Abort> {
 fn cluster_of(context: &Context<'_>, workload: &Workload) -> Result<Cluster, Abort> {
     match cluster::query::by_id(context.tables, workload.cluster)? {
         Some(cluster) => Ok(cluster),
-        None => refuse(Class::Missing, "cluster-missing", format!("the cluster of workload {} could not be found", workload.id)),
+        None => refuse(
+            Class::Missing,
+            "cluster-missing",
+            format!("the cluster of workload {} could not be found", workload.id),
+        ),
     }
 }
 
 fn ensure_not_deleting(workload: &Workload) -> Result<(), Abort> {
     if workload.leaving {
-        return refuse(Class::Conflict, "workload-deleting", format!("workload {} is being deleted", workload.id));
+        return refuse(
+            Class::Conflict,
+            "workload-deleting",
+            format!("workload {} is being deleted", workload.id),
+        );
     }
     Ok(())
 }
@@ -122,7 +143,12 @@ fn accept(
 }
 
 fn done(workload: &Workload, operation: OperationId) -> Done {
-    Done { object: workload.id.bytes().to_vec(), revision: workload.revision, operation: operation.bytes().to_vec(), ..Done::default() }
+    Done {
+        object: workload.id.bytes().to_vec(),
+        revision: workload.revision,
+        operation: operation.bytes().to_vec(),
+        ..Done::default()
+    }
 }
 
 /// Replaces a workload's manifest.
@@ -142,7 +168,12 @@ pub(crate) fn update(context: &mut Context<'_>, command: &WorkloadUpdate) -> Com
     operation::ensure_capacity(context, &cluster)?;
     envelope::validate_key(context, cluster.id, command.data_key.as_ref())?;
     envelope::keep_key(context, cluster.id, command.data_key.as_ref())?;
-    let workload = Workload { revision: context.index, spec: command.spec.clone(), updated_ms: Some(context.wall_ms), ..previous.clone() };
+    let workload = Workload {
+        revision: context.index,
+        spec: command.spec.clone(),
+        updated_ms: Some(context.wall_ms),
+        ..previous.clone()
+    };
     record::replace(context.tables, Some(&previous), &workload);
     context.changes.push(Change::Workload(workload.id, workload.cluster));
     context.event(EventDraft::workload(&workload, "updated").verdict(Verdict::Pending));
@@ -190,7 +221,11 @@ pub(crate) fn delete(context: &mut Context<'_>, command: &WorkloadDelete) -> Com
     delete_as(context, command, None)
 }
 
-fn delete_as(context: &mut Context<'_>, command: &WorkloadDelete, retry_of: Option<OperationId>) -> CommandResult {
+fn delete_as(
+    context: &mut Context<'_>,
+    command: &WorkloadDelete,
+    retry_of: Option<OperationId>,
+) -> CommandResult {
     let previous = visible(context, command.id)?;
     if let Some(running) = deletion(context, &previous)? {
         return Ok(done(&previous, running));
@@ -198,9 +233,17 @@ fn delete_as(context: &mut Context<'_>, command: &WorkloadDelete, retry_of: Opti
     check_revision(command.expected_revision, previous.revision)?;
     let cluster = cluster_of(context, &previous)?;
     operation::ensure_unused_id(context, command.operation)?;
-    supersede(context, &cluster, "the workload is being deleted", |operation| operation.workload == Some(previous.id))?;
+    supersede(context, &cluster, "the workload is being deleted", |operation| {
+        operation.workload == Some(previous.id)
+    })?;
     let workload = mark_deleting(context, &previous);
-    accept(context, &cluster, &workload, Kind::WorkloadDelete, (command.operation, command.timeout_ms, retry_of))
+    accept(
+        context,
+        &cluster,
+        &workload,
+        Kind::WorkloadDelete,
+        (command.operation, command.timeout_ms, retry_of),
+    )
 }
 
 /// Returns the open deletion of the workload or of its cluster.
@@ -218,7 +261,12 @@ pub(crate) fn mark_deleting(context: &mut Context<'_>, previous: &Workload) -> W
     if previous.leaving {
         return previous.clone();
     }
-    let workload = Workload { revision: context.index, leaving: true, updated_ms: Some(context.wall_ms), ..previous.clone() };
+    let workload = Workload {
+        revision: context.index,
+        leaving: true,
+        updated_ms: Some(context.wall_ms),
+        ..previous.clone()
+    };
     record::replace(context.tables, Some(previous), &workload);
     context.changes.push(Change::Workload(workload.id, workload.cluster));
     workload
@@ -227,7 +275,11 @@ pub(crate) fn mark_deleting(context: &mut Context<'_>, previous: &Workload) -> W
 /// Retries a failed operation with the workload's current manifest.
 pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId) -> CommandResult {
     let Some(workload) = old.workload else {
-        return refuse(Class::Invalid, "operation-unrepeatable", format!("operation {} names no workload", old.id));
+        return refuse(
+            Class::Invalid,
+            "operation-unrepeatable",
+            format!("operation {} names no workload", old.id),
+        );
     };
     let timeout_ms = old.deadline_ms.saturating_sub(old.accepted_ms);
     if old.kind() == Kind::WorkloadDelete {

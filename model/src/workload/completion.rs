@@ -21,14 +21,19 @@ pub(crate) fn apply(context: &mut Context<'_>, operation: &Operation, end: &End)
         return Ok(());
     };
     let succeeded = end.state == State::Succeeded;
-    if (succeeded && operation.kind() == Kind::WorkloadDelete) || is_refused(context, &previous, operation, end)? {
+    if (succeeded && operation.kind() == Kind::WorkloadDelete)
+        || is_refused(context, &previous, operation, end)?
+    {
         record::delete(context.tables, &previous);
         counter::release(context.tables, previous.spec.kind().into(), &previous.project_id)?;
         context.changes.push(Change::Workload(previous.id, previous.cluster));
         let draft = if succeeded {
             EventDraft::workload(&previous, "deleted").of(operation).end(end.state)
         } else {
-            EventDraft::workload(&previous, "refused").of(operation).end(end.state).because(end.reason.as_deref())
+            EventDraft::workload(&previous, "refused")
+                .of(operation)
+                .end(end.state)
+                .because(end.reason.as_deref())
         };
         context.event(draft.epoch(end.epoch));
         return Ok(());
@@ -54,17 +59,27 @@ pub(crate) fn apply(context: &mut Context<'_>, operation: &Operation, end: &End)
     Ok(())
 }
 
-/// Returns whether the engine has refused to create the workload, and no other operation waits for it. Its name must then be free again.
-fn is_refused(context: &Context<'_>, workload: &Workload, operation: &Operation, end: &End) -> Result<bool, Fault> {
-    let is_refusal = operation.kind() == Kind::WorkloadCreate && end.state == State::Failed && end.failure == Failure::Refused;
+/// Returns whether the engine has refused to create the workload, and no other operation waits for it. Its
+/// name must then be free again.
+fn is_refused(
+    context: &Context<'_>,
+    workload: &Workload,
+    operation: &Operation,
+    end: &End,
+) -> Result<bool, Fault> {
+    let is_refusal = operation.kind() == Kind::WorkloadCreate
+        && end.state == State::Failed
+        && end.failure == Failure::Refused;
     if !is_refusal || workload.engine_id.is_some() || !context.is_open(Gate::RefusedWorkloadsAreDeleted) {
         return Ok(false);
     }
-    Ok(operation::query::open(context.tables, workload.cluster)?.iter().all(|other| other.workload != Some(workload.id)))
+    Ok(operation::query::open(context.tables, workload.cluster)?
+        .iter()
+        .all(|other| other.workload != Some(workload.id)))
 }
 
-/// Applies a failure. A failed creation or deletion sets the status `Failed`, unless the report has an observation. A failed update sets
-/// only the reason.
+/// Applies a failure. A failed creation or deletion sets the status `Failed`, unless the report has an
+/// observation. A failed update sets only the reason.
 fn fail(workload: &mut Workload, kind: Kind, end: &End) {
     if kind != Kind::WorkloadUpdate && !end.observed {
         workload.set_status(WorkloadStatus::Failed);

@@ -1,8 +1,9 @@
 //! Workloads: the pods, services and replication controllers of a cluster with a declarative engine.
 //!
-//! Kind, namespace and name identify a workload in its cluster. The manifest is stored whole, with the fields that lists show, so that
-//! they need not parse it. The desired state is the manifest or deletion; the rest is the owner's last observation. The record is deleted
-//! only after the workload is observed to be gone from the engine.
+//! Kind, namespace and name identify a workload in its cluster. The manifest is stored whole, with the fields
+//! that lists show, so that they need not parse it. The desired state is the manifest or deletion; the rest
+//! is the owner's last observation. The record is deleted only after the workload is observed to be gone from
+//! the engine.
 
 use std::collections::BTreeMap;
 
@@ -121,7 +122,9 @@ pub struct WorkloadSpec {
 impl WorkloadSpec {
     /// Returns the workload's weight, in bytes.
     pub(crate) fn weight(&self) -> u64 {
-        weight::of(self.manifest.len() + self.envelope.as_ref().map_or(0, |envelope| envelope.contents.bytes.len()))
+        weight::of(
+            self.manifest.len() + self.envelope.as_ref().map_or(0, |envelope| envelope.contents.bytes.len()),
+        )
     }
 }
 

@@ -12,7 +12,12 @@ use crate::{
 };
 
 /// Stores the observation and returns whether it changed anything.
-pub(crate) fn apply(context: &mut Context<'_>, cluster: &Cluster, seen: &WorkloadObservation, epoch: u64) -> Result<bool, Fault> {
+pub(crate) fn apply(
+    context: &mut Context<'_>,
+    cluster: &Cluster,
+    seen: &WorkloadObservation,
+    epoch: u64,
+) -> Result<bool, Fault> {
     let previous = query::by_id(context.tables, seen.id)?.filter(|workload| workload.cluster == cluster.id);
     let Some(previous) = previous else {
         return Ok(false);
@@ -38,7 +43,11 @@ pub(crate) fn apply(context: &mut Context<'_>, cluster: &Cluster, seen: &Workloa
     context.changes.push(Change::Workload(workload.id, workload.cluster));
     // The ready count changes with every pod, so only a new status emits an event.
     if workload.status != previous.status {
-        context.event(EventDraft::workload(&workload, "observed").because(workload.status_reason.as_deref()).epoch(epoch));
+        context.event(
+            EventDraft::workload(&workload, "observed")
+                .because(workload.status_reason.as_deref())
+                .epoch(epoch),
+        );
     }
     Ok(true)
 }

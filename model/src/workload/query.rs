@@ -40,15 +40,26 @@ pub fn find(
 }
 
 /// Returns the workload of the same kind, namespace and name in this cluster, if any.
-pub fn placed(view: &(impl View + ?Sized), cluster: ClusterId, spec: &WorkloadSpec) -> Result<Option<Workload>, Fault> {
+pub fn placed(
+    view: &(impl View + ?Sized),
+    cluster: ClusterId,
+    spec: &WorkloadSpec,
+) -> Result<Option<Workload>, Fault> {
     Ok(record::list_by(view, Index::WorkloadByPlace, &place(cluster, spec), 1)?.pop())
 }
 
 /// Returns one page of the visible workloads of a kind.
-pub fn list(view: &(impl View + ?Sized), kind: WorkloadKind, scope: Scope<'_>, page: &Page) -> Result<Vec<Workload>, Fault> {
+pub fn list(
+    view: &(impl View + ?Sized),
+    kind: WorkloadKind,
+    scope: Scope<'_>,
+    page: &Page,
+) -> Result<Vec<Workload>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::WorkloadBySerial, &[kind.byte()], page),
-        Scope::Project(project) => record::page(view, Index::WorkloadByProject, &of_project(kind, project), page),
+        Scope::Project(project) => {
+            record::page(view, Index::WorkloadByProject, &of_project(kind, project), page)
+        }
     }
 }
 
@@ -61,12 +72,19 @@ pub fn list_by_name(
 ) -> Result<Vec<Workload>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::WorkloadByName, &[kind.byte()], page),
-        Scope::Project(project) => record::page(view, Index::WorkloadByProjectName, &by_name_of_project(kind, project), page),
+        Scope::Project(project) => {
+            record::page(view, Index::WorkloadByProjectName, &by_name_of_project(kind, project), page)
+        }
     }
 }
 
 /// Returns one page of a cluster's workloads of a kind, in any project.
-pub fn of_kind(view: &(impl View + ?Sized), cluster: ClusterId, kind: WorkloadKind, page: &Page) -> Result<Vec<Workload>, Fault> {
+pub fn of_kind(
+    view: &(impl View + ?Sized),
+    cluster: ClusterId,
+    kind: WorkloadKind,
+    page: &Page,
+) -> Result<Vec<Workload>, Fault> {
     record::page(view, Index::WorkloadByCluster, &of_cluster(kind, cluster), page)
 }
 

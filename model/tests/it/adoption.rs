@@ -1,4 +1,5 @@
-//! Adopted clusters. After each command, `World` also checks that no cluster has an operation that its stage forbids.
+//! Adopted clusters. After each command, `World` also checks that no cluster has an operation that its stage
+//! forbids.
 
 use model::{
     Class, Command,
@@ -37,7 +38,11 @@ fn adopt(source: &str, workers: u32) -> ClusterAdopt {
         driver: "openstack".to_owned(),
         status: Status::CreateComplete.into(),
         created_ms: 5,
-        adoption: Some(Box::new(Adoption { source: source.to_owned(), implied_labels, ..Adoption::default() })),
+        adoption: Some(Box::new(Adoption {
+            source: source.to_owned(),
+            implied_labels,
+            ..Adoption::default()
+        })),
         ..Cluster::default()
     };
     ClusterAdopt {
@@ -80,26 +85,74 @@ fn stage(world: &World) -> Option<Stage> {
 fn requests(operation: u128, revision: u64) -> Vec<(Need, Command)> {
     let cluster: ClusterId = id(CLUSTER);
     let operation = id(operation);
-    let resize =
-        |group, node_count| Command::ClusterResize(ClusterResize { id: cluster, group, node_count, operation, ..Default::default() });
-    let group = NodeGroup { id: id(73), cluster, name: "new".to_owned(), role: "worker".to_owned(), ..NodeGroup::default() };
+    let resize = |group, node_count| {
+        Command::ClusterResize(ClusterResize {
+            id: cluster,
+            group,
+            node_count,
+            operation,
+            ..Default::default()
+        })
+    };
+    let group = NodeGroup {
+        id: id(73),
+        cluster,
+        name: "new".to_owned(),
+        role: "worker".to_owned(),
+        ..NodeGroup::default()
+    };
     let target = Box::new(Target { master_count: 3, ..Target::default() });
-    let change = ClusterChange { id: cluster, expected_revision: revision, operation, target, max_batch_size: 1, ..Default::default() };
-    let upgrade = ClusterUpgrade { id: cluster, template: id(1), max_batch_size: 1, operation, ..Default::default() };
+    let change = ClusterChange {
+        id: cluster,
+        expected_revision: revision,
+        operation,
+        target,
+        max_batch_size: 1,
+        ..Default::default()
+    };
+    let upgrade =
+        ClusterUpgrade { id: cluster, template: id(1), max_batch_size: 1, operation, ..Default::default() };
     vec![
         (Need::Workers, resize(None, 4)),
         (Need::Workers, resize(Some(id(POOL)), 2)),
-        (Need::Workers, Command::ClusterUpdate(ClusterUpdate { id: cluster, node_count: Some(5), operation, ..Default::default() })),
+        (
+            Need::Workers,
+            Command::ClusterUpdate(ClusterUpdate {
+                id: cluster,
+                node_count: Some(5),
+                operation,
+                ..Default::default()
+            }),
+        ),
         (Need::Whole, Command::NodeGroupCreate(NodeGroupCreate { group, operation, warning: None })),
-        (Need::Whole, Command::NodeGroupDelete(NodeGroupDelete { id: id(POOL), operation, ..Default::default() })),
+        (
+            Need::Whole,
+            Command::NodeGroupDelete(NodeGroupDelete { id: id(POOL), operation, ..Default::default() }),
+        ),
         (Need::Whole, Command::ClusterChange(change)),
         (Need::Whole, Command::ClusterUpgrade(upgrade)),
         (
             Need::Whole,
-            Command::ClusterRotate(ClusterRotate { id: cluster, operation, secrets: Some(secrets("k", 1, 2)), ..Default::default() }),
+            Command::ClusterRotate(ClusterRotate {
+                id: cluster,
+                operation,
+                secrets: Some(secrets("k", 1, 2)),
+                ..Default::default()
+            }),
         ),
-        (Need::Deletion, Command::ClusterDelete(ClusterDelete { id: cluster, operation, ..Default::default() })),
-        (Need::Deletion, Command::ClusterDelete(ClusterDelete { id: cluster, operation, force: true, ..Default::default() })),
+        (
+            Need::Deletion,
+            Command::ClusterDelete(ClusterDelete { id: cluster, operation, ..Default::default() }),
+        ),
+        (
+            Need::Deletion,
+            Command::ClusterDelete(ClusterDelete {
+                id: cluster,
+                operation,
+                force: true,
+                ..Default::default()
+            }),
+        ),
     ]
 }
 
@@ -123,9 +176,17 @@ fn each_stage_accepts_exactly_its_requests() {
             let cluster = stored(&world).unwrap();
             assert_eq!(heal::policy(&cluster).is_some(), permitted.contains(&Need::Workers), "{path:?}");
             let (need, command) = requests(91, cluster.revision).swap_remove(number);
-            assert_eq!(world.refused_as(actor("p2"), command.clone()).0, Class::Missing, "another project learns nothing");
+            assert_eq!(
+                world.refused_as(actor("p2"), command.clone()).0,
+                Class::Missing,
+                "another project learns nothing"
+            );
             let code = world.ask(command.clone()).err().map(|refusal| refusal.code);
-            assert_eq!(code.as_deref(), (!permitted.contains(&need)).then_some("cluster-held"), "{path:?}: {command:?}");
+            assert_eq!(
+                code.as_deref(),
+                (!permitted.contains(&need)).then_some("cluster-held"),
+                "{path:?}: {command:?}"
+            );
         }
     }
 }
@@ -136,8 +197,14 @@ fn only_a_held_cluster_gets_newer_records_and_no_other_is_overwritten() {
     for workers in [2, 3] {
         world.try_as(admin(), hold(adopt("helm", workers))).unwrap();
     }
-    assert_eq!(nodegroup::query::counts(&nodegroup::query::of_cluster(&world.tables, id(CLUSTER)).unwrap()).nodes, 4);
-    assert_eq!(Vec::from_iter(ledger::rows(&world.tables, id(CLUSTER), "").unwrap().into_iter().map(|row| row.name)), ["row-3"]);
+    assert_eq!(
+        nodegroup::query::counts(&nodegroup::query::of_cluster(&world.tables, id(CLUSTER)).unwrap()).nodes,
+        4
+    );
+    assert_eq!(
+        Vec::from_iter(ledger::rows(&world.tables, id(CLUSTER), "").unwrap().into_iter().map(|row| row.name)),
+        ["row-3"]
+    );
     assert_eq!((stored(&world).unwrap().project_id.as_str(), stored(&world).unwrap().created_ms), ("p1", 5));
 
     let edits: [fn(&mut ClusterAdopt); 6] = [

@@ -32,12 +32,22 @@ fn certificate(world: &World, purpose: Purpose) -> String {
 }
 
 fn rotate(operation: u128, secrets: Option<Secrets>) -> Command {
-    Command::ClusterRotate(ClusterRotate { id: id(10), expected_revision: 0, operation: id(operation), secrets })
+    Command::ClusterRotate(ClusterRotate {
+        id: id(10),
+        expected_revision: 0,
+        operation: id(operation),
+        secrets,
+    })
 }
 
 fn pair(number: u128, secrets: Option<Secrets>) -> Command {
     let private_key = secrets.is_some().then(|| Encrypted { bytes: vec![9, 9] });
-    let spec = KeyPairSpec { name: Some(format!("p{number}")), certificate: Some("c".to_owned()), private_key, ..KeyPairSpec::default() };
+    let spec = KeyPairSpec {
+        name: Some(format!("p{number}")),
+        certificate: Some("c".to_owned()),
+        private_key,
+        ..KeyPairSpec::default()
+    };
     Command::KeyPairCreate(KeyPairCreate { id: id(number), cluster: id(10), spec, secrets })
 }
 
@@ -50,7 +60,10 @@ fn cluster_has_its_cas_from_the_first_entry() {
     assert_eq!(cluster_secrets::query::wrapped_by(&world.tables).unwrap(), "k");
     let (world, _) = with(None);
     assert_eq!(
-        (cluster_secrets::query::of(&world.tables, id(10)).unwrap(), cluster_secrets::query::wrapped_by(&world.tables).unwrap()),
+        (
+            cluster_secrets::query::of(&world.tables, id(10)).unwrap(),
+            cluster_secrets::query::wrapped_by(&world.tables).unwrap()
+        ),
         (None, String::new())
     );
 }
@@ -60,7 +73,11 @@ fn successful_rotation_replaces_the_cas() {
     let (mut world, epoch) = with(Some(secrets("k", 1, 1)));
     assert_eq!(world.refused(rotate(50, None)).code, "authorities-incomplete");
     world.done(rotate(50, Some(secrets("k", 1, 2))));
-    assert_eq!(certificate(&world, Purpose::Cluster), "certificate 1 of kubernetes", "until it has succeeded the old ones sign");
+    assert_eq!(
+        certificate(&world, Purpose::Cluster),
+        "certificate 1 of kubernetes",
+        "until it has succeeded the old ones sign"
+    );
     world.end(id(50), epoch, State::Failed).unwrap();
     assert_eq!(certificate(&world, Purpose::Etcd), "certificate 1 of etcd");
     world.done(Command::OperationRetry(OperationRetry { operation: id(50), retry: id(51), secrets: None }));
@@ -70,7 +87,8 @@ fn successful_rotation_replaces_the_cas() {
     // A new rotation after a failed one carries its own CAs.
     world.done(rotate(52, Some(secrets("k", 1, 3))));
     world.end(id(52), epoch, State::Failed).unwrap();
-    let update = ClusterUpdate { id: id(10), node_count: Some(3), operation: id(53), ..ClusterUpdate::default() };
+    let update =
+        ClusterUpdate { id: id(10), node_count: Some(3), operation: id(53), ..ClusterUpdate::default() };
     world.done(Command::ClusterUpdate(update));
     world.end(id(53), epoch, State::Succeeded).unwrap();
     world.done(rotate(54, Some(secrets("k", 1, 4))));
@@ -85,14 +103,29 @@ fn credential_numbers_are_not_reused_after_failure() {
         Command::OperationRetry(OperationRetry { operation: id(operation), retry: id(retry), secrets: None })
     };
     let renew = |operation: u128| {
-        Command::ClusterCredentials(ClusterCredentials { id: id(10), expected_revision: 0, operation: id(operation), secrets: None })
+        Command::ClusterCredentials(ClusterCredentials {
+            id: id(10),
+            expected_revision: 0,
+            operation: id(operation),
+            secrets: None,
+        })
     };
-    for (command, operation, number) in
-        [(rotate(50, None), 50, 1), (retry(50, 51), 51, 1), (renew(52), 52, 2), (retry(52, 53), 53, 2), (rotate(54, None), 54, 3)]
-    {
+    for (command, operation, number) in [
+        (rotate(50, None), 50, 1),
+        (retry(50, 51), 51, 1),
+        (renew(52), 52, 2),
+        (retry(52, 53), 53, 2),
+        (rotate(54, None), 54, 3),
+    ] {
         world.done(command);
-        assert_eq!(operation::query::by_id(&world.tables, id(operation)).unwrap().unwrap().credentials, number, "{operation}");
-        world.end(id(operation), epoch, if operation == 54 { State::Succeeded } else { State::Failed }).unwrap();
+        assert_eq!(
+            operation::query::by_id(&world.tables, id(operation)).unwrap().unwrap().credentials,
+            number,
+            "{operation}"
+        );
+        world
+            .end(id(operation), epoch, if operation == 54 { State::Succeeded } else { State::Failed })
+            .unwrap();
     }
     assert_eq!(cluster::query::by_id(&world.tables, id(10)).unwrap().unwrap().credentials, 3);
 }
@@ -112,7 +145,9 @@ fn rotation_adds_missing_cas() {
 #[test]
 fn one_master_key_wraps_new_data_keys() {
     let (mut world, _) = with(Some(secrets("k", 1, 1)));
-    let create = |by: &str| Command::ClusterCreate(ClusterCreate { secrets: Some(secrets(by, 2, 1)), ..cluster_spec(11, id(1)) });
+    let create = |by: &str| {
+        Command::ClusterCreate(ClusterCreate { secrets: Some(secrets(by, 2, 1)), ..cluster_spec(11, id(1)) })
+    };
     let refusal = world.refused(create("other"));
     assert_eq!((refusal.class(), refusal.code.as_str()), (Class::Precondition, "key-different"));
     assert!(refusal.message.contains("key other, but the active key is k"), "{}", refusal.message);
@@ -122,7 +157,12 @@ fn one_master_key_wraps_new_data_keys() {
 #[test]
 fn master_key_rotates_online() {
     let (mut world, _) = with(Some(secrets("k", 1, 1)));
-    let create = |number, by| Command::ClusterCreate(ClusterCreate { secrets: Some(secrets(by, 2, 1)), ..cluster_spec(number, id(1)) });
+    let create = |number, by| {
+        Command::ClusterCreate(ClusterCreate {
+            secrets: Some(secrets(by, 2, 1)),
+            ..cluster_spec(number, id(1))
+        })
+    };
     world.done(create(11, "k"));
     let rotate = |from: &str, to: &str, data_keys: &[(u128, u8)]| {
         let anew = |(cluster, data_key): &(u128, u8)| Rewrapped {
@@ -130,20 +170,37 @@ fn master_key_rotates_online() {
             cluster: id(*cluster),
             data_key: only_key(to, *data_key).data_key,
         };
-        Command::SecretsRotate(SecretsRotate { from: from.to_owned(), to: to.to_owned(), data_keys: data_keys.iter().map(anew).collect() })
+        Command::SecretsRotate(SecretsRotate {
+            from: from.to_owned(),
+            to: to.to_owned(),
+            data_keys: data_keys.iter().map(anew).collect(),
+        })
     };
     let before = cluster_secrets(&world);
     // One of the clusters is gone by then.
     assert_eq!(world.done(rotate("k", "l", &[(10, 71), (99, 79)])).number, 1);
     assert_eq!(cluster_secrets::query::wrapped_by(&world.tables).unwrap(), "l");
-    assert_eq!(cluster_secrets(&world), ClusterSecrets { data_key: only_key("l", 71).data_key, ..before }, "no secret has changed");
+    assert_eq!(
+        cluster_secrets(&world),
+        ClusterSecrets { data_key: only_key("l", 71).data_key, ..before },
+        "no secret has changed"
+    );
     // Data keys that are not rewrapped yet stay usable; new clusters use the new key.
     let pair = |number, cluster, by, data_key| {
         let spec = KeyPairSpec { private_key: Some(Encrypted { bytes: vec![9] }), ..KeyPairSpec::default() };
-        Command::KeyPairCreate(KeyPairCreate { id: id(number), cluster: id(cluster), spec, secrets: Some(only_key(by, data_key)) })
+        Command::KeyPairCreate(KeyPairCreate {
+            id: id(number),
+            cluster: id(cluster),
+            spec,
+            secrets: Some(only_key(by, data_key)),
+        })
     };
     world.done(pair(1, 11, "k", 2));
-    assert_eq!(world.refused(pair(2, 10, "k", 1)).code, "data-key-different", "it is sealed again, under the same key wrapped anew");
+    assert_eq!(
+        world.refused(pair(2, 10, "k", 1)).code,
+        "data-key-different",
+        "it is sealed again, under the same key wrapped anew"
+    );
     world.done(pair(2, 10, "l", 71));
     assert_eq!(world.refused(create(12, "k")).code, "key-different");
     world.done(create(12, "l"));
@@ -154,7 +211,10 @@ fn master_key_rotates_online() {
     assert_eq!(world.refused(Command::SecretsRotate(odd)).code, "data-key-missing");
     world.done(rotate("l", "l", &[(11, 72)]));
     let all = cluster_secrets::query::after(&world.tables, None, 9).unwrap();
-    assert_eq!(all.iter().map(|cluster_secrets| cluster_secrets.data_key.wrapped_by.as_str()).collect::<Vec<_>>(), ["l"; 3]);
+    assert_eq!(
+        all.iter().map(|cluster_secrets| cluster_secrets.data_key.wrapped_by.as_str()).collect::<Vec<_>>(),
+        ["l"; 3]
+    );
     let next = cluster_secrets::query::after(&world.tables, Some(all[0].cluster), 1).unwrap();
     assert_eq!(next, all[1..2]);
 }
@@ -184,7 +244,11 @@ fn unencrypted_or_incomplete_secrets_are_refused() {
         assert_eq!(world.refused(rotate(50, Some(wrong))).code, "authorities-incomplete");
     }
     assert_eq!(world.refused(rotate(50, Some(secrets("", 1, 1)))).code, "data-key-missing");
-    assert_eq!(world.refused(pair(1, Some(secrets("k", 1, 1)))).code, "authorities-incomplete", "a key pair brings no authorities");
+    assert_eq!(
+        world.refused(pair(1, Some(secrets("k", 1, 1)))).code,
+        "authorities-incomplete",
+        "a key pair brings no authorities"
+    );
     let spec = KeyPairSpec { private_key: Some(Encrypted { bytes: vec![1] }), ..KeyPairSpec::default() };
     let naked = KeyPairCreate { id: id(1), cluster: id(10), spec, secrets: None };
     assert_eq!(world.refused(Command::KeyPairCreate(naked)).code, "data-key-missing");
@@ -197,7 +261,8 @@ fn key_pairs_are_found_by_their_project_and_removed() {
     world.done(pair(2, None));
     assert_eq!(world.refused(pair(1, None)).class(), Class::Conflict);
     assert_eq!(world.refused_as(actor("p2"), pair(3, None)), (Class::Missing, "cluster-missing".to_owned()));
-    let found = |world: &World, ident, project: &str| keypair::query::find(&world.tables, ident, project).unwrap();
+    let found =
+        |world: &World, ident, project: &str| keypair::query::find(&world.tables, ident, project).unwrap();
     assert!(matches!(found(&world, Ident::Name("p1"), PROJECT), Found::One(KeyPair { serial: 1, .. })));
     assert_eq!(found(&world, Ident::Name("p1"), "p2"), Found::Missing);
     assert_eq!(keypair::query::list(&world.tables, PROJECT, &Page::ALL).unwrap().len(), 2);
@@ -214,7 +279,13 @@ fn key_pairs_are_found_by_their_project_and_removed() {
 fn key_pairs_per_cluster_are_limited() {
     let (mut world, _) = with(None);
     for number in 0..PER_CLUSTER as u128 {
-        assert!(world.propose(&proposal(actor(PROJECT), pair(100_000 + number, None))).outcome.into_result().is_ok());
+        assert!(
+            world
+                .propose(&proposal(actor(PROJECT), pair(100_000 + number, None)))
+                .outcome
+                .into_result()
+                .is_ok()
+        );
     }
     assert_eq!(world.refused(pair(1, None)).code, "too-many-keypairs");
 }
@@ -223,7 +294,11 @@ fn key_pairs_per_cluster_are_limited() {
 fn deleted_cluster_leaves_no_secrets() {
     let (mut world, epoch) = with(Some(secrets("k", 1, 1)));
     world.done(pair(1, Some(only_key("k", 1))));
-    world.done(Command::ClusterDelete(ClusterDelete { id: id(10), operation: id(60), ..ClusterDelete::default() }));
+    world.done(Command::ClusterDelete(ClusterDelete {
+        id: id(10),
+        operation: id(60),
+        ..ClusterDelete::default()
+    }));
     assert_eq!(world.refused(pair(2, None)).code, "cluster-deleting");
     world.end(id(60), epoch, State::Succeeded).unwrap();
     assert_eq!(record::all::<ClusterSecrets>(&world.tables).unwrap(), []);

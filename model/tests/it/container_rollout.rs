@@ -24,7 +24,9 @@ fn running() -> (World, u64) {
     let status = ContainerStatus::Running.into();
     let engine_id = Some("e".to_owned());
     let containers = vec![ContainerObservation { id: container, status, engine_id, ..Default::default() }];
-    world.done(Command::Observe(Observe { observations: vec![Observation { cluster, epoch, containers, ..Default::default() }] }));
+    world.done(Command::Observe(Observe {
+        observations: vec![Observation { cluster, epoch, containers, ..Default::default() }],
+    }));
     (world, epoch)
 }
 
@@ -33,8 +35,10 @@ fn update(world: &World, number: u8, replicas: u32) -> Command {
     let Container { id: container, cluster, revision, spec, .. } = stored(world);
     let ports = vec![Port { container_port: 80, host_port: 30_000, ..Port::default() }];
     let restart_policy = RestartPolicy::Always.into();
-    let spec = ContainerSpec { version: number.into(), replicas: Some(replicas), ports, restart_policy, ..spec };
-    let target = ContainerCreate { id: container, cluster, spec, operation: id(number.into()), ..Default::default() };
+    let spec =
+        ContainerSpec { version: number.into(), replicas: Some(replicas), ports, restart_policy, ..spec };
+    let target =
+        ContainerCreate { id: container, cluster, spec, operation: id(number.into()), ..Default::default() };
     Command::ContainerRollout(ContainerRollout { expected_revision: revision, target })
 }
 
@@ -50,7 +54,10 @@ fn only_a_finished_update_settles_and_a_failed_one_keeps_the_container_wanted() 
     assert_eq!(failed.spec.ports[0].host_ports(), 30_000..30_003);
     world.done(Command::OperationRetry(OperationRetry { operation: id(41), retry: id(42), secrets: None }));
     world.end(id(42), epoch, State::Succeeded).unwrap();
-    assert_eq!((stored(&world).settled_version, stored(&world).rollout, stored(&world).rollout_failure), (41, None, None));
+    assert_eq!(
+        (stored(&world).settled_version, stored(&world).rollout, stored(&world).rollout_failure),
+        (41, None, None)
+    );
     world.act(id(20), Kind::ContainerPause, 50).unwrap();
     world.done(update(&world, 43, 2));
     world.act(id(20), Kind::ContainerDelete, 51).unwrap();
@@ -63,8 +70,16 @@ fn former_host_ports_are_free_only_after_a_successful_update() {
     let ports = vec![Port { container_port: 80, host_port: 30_002, ..Port::default() }];
     let cluster = stored(&world).cluster;
     let spec = ContainerSpec { ports, ..ContainerSpec::default() };
-    let rival = Command::ContainerCreate(ContainerCreate { id: id(21), cluster, spec, operation: id(70), ..Default::default() });
-    for (number, replicas, end) in [(40, 3, State::Succeeded), (41, 1, State::Failed), (42, 3, State::Failed), (43, 2, State::Succeeded)] {
+    let rival = Command::ContainerCreate(ContainerCreate {
+        id: id(21),
+        cluster,
+        spec,
+        operation: id(70),
+        ..Default::default()
+    });
+    for (number, replicas, end) in
+        [(40, 3, State::Succeeded), (41, 1, State::Failed), (42, 3, State::Failed), (43, 2, State::Succeeded)]
+    {
         world.done(update(&world, number, replicas));
         assert_eq!(world.refused(rival.clone()).code, "port-taken");
         world.end(id(number.into()), epoch, end).unwrap();
@@ -75,7 +90,9 @@ fn former_host_ports_are_free_only_after_a_successful_update() {
 #[test]
 fn healing_needs_a_restart_policy_the_current_epoch_and_a_pause() {
     let (mut world, epoch) = running();
-    let heal = |epoch, number| Command::ContainerHeal(ContainerHeal { id: id(20), epoch, operation: id(number), timeout_ms: 0 });
+    let heal = |epoch, number| {
+        Command::ContainerHeal(ContainerHeal { id: id(20), epoch, operation: id(number), timeout_ms: 0 })
+    };
     assert_eq!(world.refused(heal(epoch, 60)).code, "heal-not-due");
     world.done(update(&world, 40, 2));
     assert_eq!(world.refused(heal(epoch, 60)).code, "heal-not-due");
@@ -83,7 +100,13 @@ fn healing_needs_a_restart_policy_the_current_epoch_and_a_pause() {
     assert_ne!(world.refused(heal(epoch - 1, 60)).code, "heal-not-due");
     let kind = Kind::ContainerExecute.into();
     let command = Some("sleep 600".to_owned());
-    world.done(Command::ContainerAct(ContainerAct { id: id(20), kind, operation: id(59), timeout_ms: 0, command }));
+    world.done(Command::ContainerAct(ContainerAct {
+        id: id(20),
+        kind,
+        operation: id(59),
+        timeout_ms: 0,
+        command,
+    }));
     world.done(heal(epoch, 60));
     world.end(id(60), epoch, State::Failed).unwrap();
     let mut container = stored(&world);

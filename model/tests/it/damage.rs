@@ -64,7 +64,9 @@ fn every_corruption_is_reported() {
         tables.put(record::full_key(b'c', &[7; 16]), value.to_vec());
     });
     assert!(stranger.contains("has another key"), "{stranger}");
-    let status = damaged(|tables| change(tables, key, |cluster: &mut Cluster| cluster.set_status(Status::UpdateInProgress)));
+    let status = damaged(|tables| {
+        change(tables, key, |cluster: &mut Cluster| cluster.set_status(Status::UpdateInProgress))
+    });
     assert!(status.contains("UPDATE_IN_PROGRESS"), "{status}");
     let serial = damaged(|tables| change(tables, key, |cluster: &mut Cluster| cluster.serial = 2));
     assert!(serial.contains("serial 2 of a cluster is there 2 times"), "{serial}");
@@ -72,7 +74,9 @@ fn every_corruption_is_reported() {
         let cluster: Cluster = record::get(tables, key).unwrap().unwrap();
         record::delete(tables, &cluster);
     });
-    for words in ["node group", "container", "has an owner and is gone", "exactly when its cluster is deleted"] {
+    for words in
+        ["node group", "container", "has an owner and is gone", "exactly when its cluster is deleted"]
+    {
         assert!(gone.contains(words), "{words}: {gone}");
     }
     let group = damaged(|tables| {
@@ -88,7 +92,8 @@ fn every_corruption_is_reported() {
     });
     assert!(busy.contains("disagree"), "{busy}");
     let template = damaged(|tables| {
-        let template: Template = record::get(tables, id::<model::id::kind::Template>(1).bytes()).unwrap().unwrap();
+        let template: Template =
+            record::get(tables, id::<model::id::kind::Template>(1).bytes()).unwrap().unwrap();
         record::delete(tables, &template);
     });
     assert!(template.contains("refers to missing template"), "{template}");
@@ -99,7 +104,9 @@ fn every_corruption_is_reported() {
         record::delete(tables, &ownership);
     });
     assert!(unplaced.contains("has no ownership row"), "{unplaced}");
-    let both = damaged(|tables| change(tables, operation.bytes(), |operation: &mut Operation| operation.ended_ms = Some(1)));
+    let both = damaged(|tables| {
+        change(tables, operation.bytes(), |operation: &mut Operation| operation.ended_ms = Some(1))
+    });
     assert!(both.contains("both open and ended"), "{both}");
     let waiting = damaged(|tables| {
         let container: Container = record::all(tables).unwrap().pop().unwrap();
@@ -118,7 +125,9 @@ fn every_corruption_is_reported() {
 #[test]
 fn name_invalid_in_a_key_is_reported() {
     let zero = damaged(|tables| {
-        change(tables, id::<model::id::kind::Template>(1).bytes(), |template: &mut Template| template.spec.name = "a\0b".to_owned());
+        change(tables, id::<model::id::kind::Template>(1).bytes(), |template: &mut Template| {
+            template.spec.name = "a\0b".to_owned()
+        });
     });
     assert!(zero.contains("zero byte in a text"), "{zero}");
 }
@@ -141,9 +150,14 @@ fn corrupt_operations_are_reported() {
             operation.ended_ms = Some(1);
             operation.set_failure(Failure::Broken);
         }),
-        ("has too many failed attempts, or a backoff", |operation| operation.steps.push(Step { retry_ms: 5, ..Step::default() })),
         ("has too many failed attempts, or a backoff", |operation| {
-            operation.steps.push(Step { troubles: vec![FailedAttempt::default(); MAX_FAILED_ATTEMPTS + 1], ..Step::default() });
+            operation.steps.push(Step { retry_ms: 5, ..Step::default() })
+        }),
+        ("has too many failed attempts, or a backoff", |operation| {
+            operation.steps.push(Step {
+                troubles: vec![FailedAttempt::default(); MAX_FAILED_ATTEMPTS + 1],
+                ..Step::default()
+            });
         }),
     ];
     for (words, damage) in changes {
@@ -156,17 +170,29 @@ fn corrupt_operations_are_reported() {
 fn corrupt_cluster_children_are_reported() {
     let cluster = id::<model::id::kind::Cluster>(10);
     let group = id::<model::id::kind::NodeGroup>(2_000_020);
-    let going = damaged(|tables| change(tables, group.bytes(), |group: &mut NodeGroup| group.set_status(Status::DeleteFailed)));
+    let going = damaged(|tables| {
+        change(tables, group.bytes(), |group: &mut NodeGroup| group.set_status(Status::DeleteFailed))
+    });
     assert!(going.contains("is marked for deletion but still has a size"), "{going}");
-    let next = damaged(|tables| change(tables, cluster.bytes(), |cluster: &mut Cluster| cluster.next_template_id = Some(id(99))));
+    let next = damaged(|tables| {
+        change(tables, cluster.bytes(), |cluster: &mut Cluster| cluster.next_template_id = Some(id(99)))
+    });
     assert!(next.contains("refers to missing template"), "{next}");
     let twice = damaged(|tables| {
-        record::replace(tables, None, &Federation { id: id(5), serial: 1, members: vec![cluster, cluster], ..Federation::default() });
+        record::replace(
+            tables,
+            None,
+            &Federation { id: id(5), serial: 1, members: vec![cluster, cluster], ..Federation::default() },
+        );
     });
     assert!(twice.contains("has duplicate or too many members"), "{twice}");
     let mut world = World::new();
     world.ready();
-    world.done(model::Command::ClusterRotate(ClusterRotate { id: cluster, operation: id(50), ..ClusterRotate::default() }));
+    world.done(model::Command::ClusterRotate(ClusterRotate {
+        id: cluster,
+        operation: id(50),
+        ..ClusterRotate::default()
+    }));
     let rotation = id::<model::id::kind::Operation>(50);
     change(&mut world.tables, rotation.bytes(), |operation: &mut Operation| operation.credentials = 9);
     let wrong = model::check::check(&world.tables).unwrap().join("; ");

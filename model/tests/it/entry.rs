@@ -1,8 +1,8 @@
 //! Handling common to all commands: log time and corrupt entries.
 
 use model::{
-    Actor, Class, Command, Entry, Fault, MemoryTables, Proposal, apply, command::*, container::ContainerSpec, federation::Federation,
-    keypair::KeyPairSpec, meta, template::TemplateSpec, workload::WorkloadSpec,
+    Actor, Class, Command, Entry, Fault, MemoryTables, Proposal, apply, command::*, container::ContainerSpec,
+    federation::Federation, keypair::KeyPairSpec, meta, template::TemplateSpec, workload::WorkloadSpec,
 };
 use proptest::prelude::*;
 use prost::Message;
@@ -22,7 +22,8 @@ fn log_time_never_goes_back() {
 #[test]
 fn garbage_is_a_fault() {
     let mut tables = MemoryTables::default();
-    let fault = apply(&mut tables, &Entry { index: 3, term: 1, at_ms: 1, payload: &[0xff, 0xff, 0xff] }).unwrap_err();
+    let fault =
+        apply(&mut tables, &Entry { index: 3, term: 1, at_ms: 1, payload: &[0xff, 0xff, 0xff] }).unwrap_err();
     assert!(matches!(fault, Fault::Entry { index: 3, .. }));
 }
 
@@ -35,15 +36,32 @@ fn text_invalid_in_a_key_is_refused() {
     let mut create = cluster_spec(11, id(1));
     create.spec.name.clone_from(&name);
     let spec = ContainerSpec { name: name.clone(), image: fine.clone(), ..ContainerSpec::default() };
-    let container = ContainerCreate { id: id(20), cluster, spec, operation: id(30), timeout_ms: 0, ..Default::default() };
+    let container =
+        ContainerCreate { id: id(20), cluster, spec, operation: id(30), timeout_ms: 0, ..Default::default() };
     let spec = KeyPairSpec { name: Some(name.clone()), ..KeyPairSpec::default() };
     let pair = KeyPairCreate { id: id(20), cluster, spec, secrets: None };
     let federation = Federation { id: id(20), name: name.clone(), host: cluster, ..Federation::default() };
     let workload = |namespace: &str, name: &str| {
-        let spec = WorkloadSpec { namespace: namespace.to_owned(), name: name.to_owned(), ..WorkloadSpec::default() };
-        Command::WorkloadCreate(WorkloadCreate { id: id(20), cluster, spec, operation: id(30), timeout_ms: 0, ..Default::default() })
+        let spec = WorkloadSpec {
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            ..WorkloadSpec::default()
+        };
+        Command::WorkloadCreate(WorkloadCreate {
+            id: id(20),
+            cluster,
+            spec,
+            operation: id(30),
+            timeout_ms: 0,
+            ..Default::default()
+        })
     };
-    let template = |name: String| Command::TemplateCreate(TemplateCreate { id: id(2), spec: TemplateSpec { name, ..Default::default() } });
+    let template = |name: String| {
+        Command::TemplateCreate(TemplateCreate {
+            id: id(2),
+            spec: TemplateSpec { name, ..Default::default() },
+        })
+    };
     for command in [
         template(name.clone()),
         Command::ClusterCreate(create),
@@ -52,7 +70,11 @@ fn text_invalid_in_a_key_is_refused() {
         Command::FederationSet(FederationSet { federation, ..FederationSet::default() }),
         workload(&fine, &name),
         workload(&name, &fine),
-        Command::QuotaSet(QuotaSet { project_id: name.clone(), resource: "Cluster".to_owned(), ..QuotaSet::default() }),
+        Command::QuotaSet(QuotaSet {
+            project_id: name.clone(),
+            resource: "Cluster".to_owned(),
+            ..QuotaSet::default()
+        }),
     ] {
         let refusal = world.refused(command.clone());
         assert_eq!((refusal.class(), refusal.code.as_str()), (Class::Invalid, "text-invalid"), "{command:?}");

@@ -12,7 +12,10 @@ use model::{
 use crate::world::{World, actor, id};
 
 fn create(number: u128) -> Command {
-    Command::TemplateCreate(TemplateCreate { id: id(number), spec: TemplateSpec { name: "t".to_owned(), ..TemplateSpec::default() } })
+    Command::TemplateCreate(TemplateCreate {
+        id: id(number),
+        spec: TemplateSpec { name: "t".to_owned(), ..TemplateSpec::default() },
+    })
 }
 
 #[test]
@@ -22,13 +25,22 @@ fn events_of_one_entry_are_never_split() {
     world.cluster(10, template);
     world.template(2, "swarm");
     let (events, cursor) = query::after(&world.tables, 0, 2, Scope::Project("p1")).unwrap();
-    let words: Vec<_> = events.iter().map(|event| (event.index, event.part, event.object.as_str(), event.action.as_str())).collect();
-    assert_eq!(words, [(1, 0, "template", "created"), (2, 0, "cluster", "created"), (2, 1, "operation", "accepted")]);
+    let words: Vec<_> = events
+        .iter()
+        .map(|event| (event.index, event.part, event.object.as_str(), event.action.as_str()))
+        .collect();
+    assert_eq!(
+        words,
+        [(1, 0, "template", "created"), (2, 0, "cluster", "created"), (2, 1, "operation", "accepted")]
+    );
     assert_eq!(events.first().unwrap().request_id, "req-1");
     let (rest, end) = query::after(&world.tables, cursor, 9, Scope::Project("p1")).unwrap();
     assert_eq!((rest.len(), end), (1, 3));
     assert_eq!(query::after(&world.tables, end, 9, Scope::All).unwrap(), (vec![], 3));
-    assert_eq!([0, 1, 9].map(|limit| query::of_cluster(&world.tables, id(10), 0, limit).unwrap().len()), [0, 2, 2]);
+    assert_eq!(
+        [0, 1, 9].map(|limit| query::of_cluster(&world.tables, id(10), 0, limit).unwrap().len()),
+        [0, 2, 2]
+    );
     assert_eq!(query::of_cluster(&world.tables, id(10), 2, 9).unwrap().len(), 0);
 }
 
@@ -51,7 +63,8 @@ fn oldest_events_are_pruned_and_the_floor_advances() {
     for number in 1..=201_030_u64 {
         let proposal = crate::world::proposal(actor("p1"), create(u128::from(number)));
         let payload = prost::Message::encode_to_vec(&proposal);
-        model::apply(&mut tables, &model::Entry { index: number, term: 1, at_ms: number, payload: &payload }).unwrap();
+        model::apply(&mut tables, &model::Entry { index: number, term: 1, at_ms: number, payload: &payload })
+            .unwrap();
         if number > 200_000 {
             floors.push(query::floor(&tables).unwrap());
         }
@@ -65,7 +78,8 @@ fn oldest_events_are_pruned_and_the_floor_advances() {
 }
 
 fn story(world: &World, kind: &str, limit: usize, after: (u64, u32)) -> query::EventPage {
-    let wanted = query::EventFilter { after, since_ms: 0, until_ms: u64::MAX, kind, limit, scope: Scope::All };
+    let wanted =
+        query::EventFilter { after, since_ms: 0, until_ms: u64::MAX, kind, limit, scope: Scope::All };
     query::story(&world.tables, id(10), &wanted).unwrap()
 }
 
@@ -76,7 +90,12 @@ fn event_records_requester_reporter_outcome_and_reason() {
     let template = world.template(1, "swarm");
     let cluster = world.cluster(10, template);
     let epoch = world.assign(cluster, 1, 1, 0);
-    let begin = StepBegin { operation: id(1_000_010), epoch, name: "provision.create".to_owned(), ..StepBegin::default() };
+    let begin = StepBegin {
+        operation: id(1_000_010),
+        epoch,
+        name: "provision.create".to_owned(),
+        ..StepBegin::default()
+    };
     world.try_as(Actor::default(), Command::StepBegin(begin)).unwrap();
     let end = OperationEnd {
         operation: id(1_000_010),
@@ -89,7 +108,10 @@ fn event_records_requester_reporter_outcome_and_reason() {
     world.try_as(Actor::default(), Command::OperationEnd(end)).unwrap();
 
     let events = story(&world, "", 99, (0, 0)).events;
-    let words: Vec<_> = events.iter().map(|event| (format!("{}.{}", event.object, event.action), event.verdict(), event.member)).collect();
+    let words: Vec<_> = events
+        .iter()
+        .map(|event| (format!("{}.{}", event.object, event.action), event.verdict(), event.member))
+        .collect();
     let expected = [
         ("cluster.created", Verdict::Pending, 0),
         ("operation.accepted", Verdict::Pending, 0),
@@ -100,10 +122,20 @@ fn event_records_requester_reporter_outcome_and_reason() {
     ];
     assert_eq!(words, expected.map(|(word, verdict, member)| (word.to_owned(), verdict, member)));
     let step = &events[3];
-    assert_eq!((step.step.as_str(), step.attempt, step.kind.as_str(), step.epoch), ("provision.create", 1, "cluster.create", epoch));
-    assert_eq!((step.user_id.as_str(), step.request_id.as_str()), ("u1", "req-1"), "who asked stands in what its owner reports, too");
+    assert_eq!(
+        (step.step.as_str(), step.attempt, step.kind.as_str(), step.epoch),
+        ("provision.create", 1, "cluster.create", epoch)
+    );
+    assert_eq!(
+        (step.user_id.as_str(), step.request_id.as_str()),
+        ("u1", "req-1"),
+        "who asked stands in what its owner reports, too"
+    );
     let status = &events[5];
-    assert_eq!((status.name.as_str(), status.detail.as_str(), status.reason.as_deref()), ("c10", "CREATE_FAILED", Some("no room")));
+    assert_eq!(
+        (status.name.as_str(), status.detail.as_str(), status.reason.as_deref()),
+        ("c10", "CREATE_FAILED", Some("no room"))
+    );
     assert_eq!(status.operation, Some(id(1_000_010)));
     assert!(events.windows(2).all(|pair| pair[0].serial < pair[1].serial));
 }
@@ -115,10 +147,18 @@ fn deletion_event_names_the_last_owner_and_outlives_the_cluster() {
     let template = world.template(1, "swarm");
     let cluster = world.cluster(10, template);
     let epoch = world.assign(cluster, 1, 1, 0);
-    world.done(Command::ClusterDelete(ClusterDelete { id: cluster, expected_revision: 0, operation: id(77), force: false }));
+    world.done(Command::ClusterDelete(ClusterDelete {
+        id: cluster,
+        expected_revision: 0,
+        operation: id(77),
+        force: false,
+    }));
     world.end(id(77), epoch, State::Succeeded).unwrap();
     let last = story(&world, "cluster.deleted", 9, (0, 0)).events.pop().unwrap();
-    assert_eq!((last.member, last.epoch, last.verdict(), last.kind.as_str()), (1, epoch, Verdict::Success, "cluster.delete"));
+    assert_eq!(
+        (last.member, last.epoch, last.verdict(), last.kind.as_str()),
+        (1, epoch, Verdict::Success, "cluster.delete")
+    );
 }
 
 #[test]
@@ -141,8 +181,18 @@ fn cluster_events_are_paged_and_filtered_by_kind() {
     let operations = story(&world, "operation", 99, (0, 0)).events;
     assert!(operations.len() >= 2 && operations.iter().all(|event| event.object == "operation"));
     assert_eq!(story(&world, "operation.accepted", 99, (0, 0)).events.len(), 1);
-    assert_eq!(story(&world, "", 99, (epoch, u32::MAX)).events.iter().map(|event| event.index).min(), Some(epoch + 1));
-    let none = query::EventFilter { after: (0, 0), since_ms: 2_000, until_ms: 3_000, kind: "", limit: 9, scope: Scope::All };
+    assert_eq!(
+        story(&world, "", 99, (epoch, u32::MAX)).events.iter().map(|event| event.index).min(),
+        Some(epoch + 1)
+    );
+    let none = query::EventFilter {
+        after: (0, 0),
+        since_ms: 2_000,
+        until_ms: 3_000,
+        kind: "",
+        limit: 9,
+        scope: Scope::All,
+    };
     assert!(query::story(&world.tables, id(10), &none).unwrap().events.is_empty());
     let foreign = query::EventFilter { since_ms: 0, scope: Scope::Project("p2"), ..none };
     assert!(query::story(&world.tables, id(10), &foreign).unwrap().events.is_empty());
@@ -155,16 +205,28 @@ fn unpolled_health_lapses_once_and_reason_changes_emit_no_event() {
     let look = |health: Health, word: &str| {
         let health_reason = [("api".to_owned(), word.to_owned())].into();
         let observed = Observed { health: Some(health.into()), health_reason, ..Observed::default() };
-        Command::Observe(Observe { observations: vec![Observation { cluster, epoch, observed: Some(observed), ..Observation::default() }] })
+        Command::Observe(Observe {
+            observations: vec![Observation {
+                cluster,
+                epoch,
+                observed: Some(observed),
+                ..Observation::default()
+            }],
+        })
     };
     let told = |world: &World| story(world, "cluster.observed", 99, (0, 0)).events;
     world.done(look(Health::Healthy, "ok"));
     world.done(look(Health::Unhealthy, "no room"));
     world.done(look(Health::Unhealthy, "no room at all"));
-    let words: Vec<_> = told(&world).iter().map(|event| (event.detail.clone(), event.reason.clone())).collect();
+    let words: Vec<_> =
+        told(&world).iter().map(|event| (event.detail.clone(), event.reason.clone())).collect();
     assert_eq!(words, [("HEALTHY".to_owned(), None), ("UNHEALTHY".to_owned(), Some("no room".to_owned()))]);
 
-    let lapse = |epoch| Command::HealthLapse(HealthLapse { clusters: vec![Lapsed { cluster, epoch, reason: "nobody".to_owned() }] });
+    let lapse = |epoch| {
+        Command::HealthLapse(HealthLapse {
+            clusters: vec![Lapsed { cluster, epoch, reason: "nobody".to_owned() }],
+        })
+    };
     assert_eq!(world.done(lapse(epoch - 1)).number, 0, "under an epoch that is over nobody says how it is");
     assert_eq!(world.done(lapse(epoch)).number, 1);
     assert_eq!(world.done(lapse(epoch)).number, 0);

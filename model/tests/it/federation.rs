@@ -43,7 +43,10 @@ fn clusters_join_and_leave() {
     join(&mut world, &[11]).unwrap();
     assert_eq!(join(&mut world, &[11, 11]).unwrap_err().code, "member-exists");
     assert_eq!(join(&mut world, &[11, 12]).unwrap_err().code, "cluster-missing");
-    assert_eq!((stored(&world).unwrap().status(), stored(&world).unwrap().members), (Status::UpdateFailed, vec![id(11)]));
+    assert_eq!(
+        (stored(&world).unwrap().status(), stored(&world).unwrap().members),
+        (Status::UpdateFailed, vec![id(11)])
+    );
     assert_eq!(world.refused(set(FederationChange::Update, spec(), 1)).class(), Class::Precondition);
     let foreign = world.refused_as(actor("p2"), set(FederationChange::Delete, spec(), 0));
     assert_eq!(foreign, (Class::Missing, "federation-missing".to_owned()));

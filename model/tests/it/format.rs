@@ -37,12 +37,12 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 fn bytes(hex: &str) -> Vec<u8> {
-    let digits: Vec<u8> = hex.chars().map(|digit| u8::try_from(digit.to_digit(16).unwrap()).unwrap()).collect();
+    let digits: Vec<u8> =
+        hex.chars().map(|digit| u8::try_from(digit.to_digit(16).unwrap()).unwrap()).collect();
     digits.chunks(2).map(|pair| pair.iter().fold(0, |byte, digit| byte * 16 + digit)).collect()
 }
 
-const TEMPLATE: &str =
-    "0a120a1000000000000000000000000000000102100718ac022201702a0175321b0a016e1205737761726d1a01696803a201060a0161120162b001013801";
+const TEMPLATE: &str = "0a120a1000000000000000000000000000000102100718ac022201702a0175321b0a016e1205737761726d1a01696803a201060a0161120162b001013801";
 const PROPOSAL: &str = concat!(
     "0a06080110021803120b0a01701201751a0172200120e80728018202310a120a1000000000000000000000000000000102",
     "121b0a016e1205737761726d1a01696803a201060a0161120162b00101"
@@ -77,6 +77,12 @@ fn a_proposal_of_the_first_version_is_read() {
 #[test]
 fn key_layout_is_unchanged() {
     let template = template();
-    assert_eq!(hex(&record::full_key(Template::TABLE, &template.key())), "7400000000000000000000000000000102");
-    assert_eq!(hex(&record::index_prefix(Index::TemplateByProject, &record::text_serial_key("p", 7))), "780170000000000000000007");
+    assert_eq!(
+        hex(&record::full_key(Template::TABLE, &template.key())),
+        "7400000000000000000000000000000102"
+    );
+    assert_eq!(
+        hex(&record::index_prefix(Index::TemplateByProject, &record::text_serial_key("p", 7))),
+        "780170000000000000000007"
+    );
 }

@@ -1,7 +1,9 @@
-//! Golden logs: entries that an earlier release applied must still give the same outcomes and the same rows, byte for byte.
+//! Golden logs: entries that an earlier release applied must still give the same outcomes and the same rows,
+//! byte for byte.
 //!
-//! A golden log holds every entry that the tests of this crate applied at one commit, a history per test. A line is `# test name`, or
-//! `index term time payload digest`. See docs/internals/compatibility.md for how to record one.
+//! A golden log holds every entry that the tests of this crate applied at one commit, a history per test. A
+//! line is `# test name`, or `index term time payload digest`. See docs/internals/compatibility.md for how to
+//! record one.
 
 use std::{
     cell::RefCell,
@@ -14,7 +16,10 @@ use std::{
 
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
-use model::{Command, Entry, Fault, KeyRange, MemoryTables, Proposal, Tables, View, Visit, apply_all, command::RaiseVersion, version};
+use model::{
+    Command, Entry, Fault, KeyRange, MemoryTables, Proposal, Tables, View, Visit, apply_all,
+    command::RaiseVersion, version,
+};
 use prost::Message;
 use sha2::{Digest, Sha256};
 
@@ -28,7 +33,11 @@ struct Replica {
 }
 
 fn hash(parts: [&[u8]; 2]) -> u64 {
-    let digest = Sha256::new().chain_update((parts[0].len() as u64).to_be_bytes()).chain_update(parts[0]).chain_update(parts[1]).finalize();
+    let digest = Sha256::new()
+        .chain_update((parts[0].len() as u64).to_be_bytes())
+        .chain_update(parts[0])
+        .chain_update(parts[1])
+        .finalize();
     u64::from_be_bytes(digest[..8].try_into().unwrap())
 }
 
@@ -63,7 +72,11 @@ impl Tables for Replica {
     }
 
     fn delete(&mut self, key: Vec<u8>) {
-        self.checksum ^= self.tables.rows().get(&key).map_or(0, |value| self.large.remove(&key).unwrap_or_else(|| hash([&key, value])));
+        self.checksum ^= self
+            .tables
+            .rows()
+            .get(&key)
+            .map_or(0, |value| self.large.remove(&key).unwrap_or_else(|| hash([&key, value])));
         self.tables.delete(key);
     }
 }
@@ -80,7 +93,12 @@ impl Recorder {
         writeln!(self.file, "# {test}").unwrap();
         self.replica = Some(Replica::default());
         let command = Command::RaiseVersion(RaiseVersion { version: model::VERSION });
-        let payload = Proposal { min_version: version::needed(&command), command: Some(command), ..Proposal::default() }.encode_to_vec();
+        let payload = Proposal {
+            min_version: version::needed(&command),
+            command: Some(command),
+            ..Proposal::default()
+        }
+        .encode_to_vec();
         self.append(&Entry { index: 0, term: 0, at_ms: 0, payload: &payload });
     }
 
@@ -89,7 +107,15 @@ impl Recorder {
             self.replica = None;
             return;
         };
-        writeln!(self.file, "{} {} {} {} {digest}", entry.index, entry.term, entry.at_ms, HEXLOWER.encode(entry.payload)).unwrap();
+        writeln!(
+            self.file,
+            "{} {} {} {} {digest}",
+            entry.index,
+            entry.term,
+            entry.at_ms,
+            HEXLOWER.encode(entry.payload)
+        )
+        .unwrap();
     }
 }
 
@@ -99,7 +125,11 @@ pub(crate) fn record(entry: &Entry<'_>) {
     let Some(directory) = std::env::var_os("JEROBOAM_GOLDEN") else { return };
     let test = std::thread::current().name().unwrap().to_owned();
     RECORDER.with_borrow_mut(|recorder| {
-        let create = || Recorder { file: File::create(Path::new(&directory).join(&test)).unwrap(), replica: None, index: u64::MAX };
+        let create = || Recorder {
+            file: File::create(Path::new(&directory).join(&test)).unwrap(),
+            replica: None,
+            index: u64::MAX,
+        };
         let recorder = recorder.get_or_insert_with(create);
         if entry.index <= recorder.index {
             recorder.begin_history(&test);
@@ -135,7 +165,12 @@ fn replay(mut log: impl BufRead) -> Result<usize, String> {
         }
         let length = HEXLOWER.decode_mut(hex.as_bytes(), &mut payload[..hex.len() / 2]).unwrap();
         let payload = &payload[..length];
-        let entry = Entry { index: index.parse().unwrap(), term: term.parse().unwrap(), at_ms: at_ms.parse().unwrap(), payload };
+        let entry = Entry {
+            index: index.parse().unwrap(),
+            term: term.parse().unwrap(),
+            at_ms: at_ms.parse().unwrap(),
+            payload,
+        };
         let found = replica.apply(&entry);
         if found.as_deref() != Ok(expected) {
             let proposal = format!("{:?}", Proposal::decode(payload));
@@ -147,7 +182,8 @@ fn replay(mut log: impl BufRead) -> Result<usize, String> {
 
 fn golden_log(version: u32) -> (process::Child, impl BufRead) {
     let path = Path::new("../tests/compat/fixtures").join(format!("v{version}/golden.log.gz"));
-    let mut gzip = process::Command::new("gzip").arg("-dc").arg(path).stdout(process::Stdio::piped()).spawn().unwrap();
+    let mut gzip =
+        process::Command::new("gzip").arg("-dc").arg(path).stdout(process::Stdio::piped()).spawn().unwrap();
     let log = BufReader::with_capacity(64 << 10, gzip.stdout.take().unwrap());
     (gzip, log)
 }
@@ -158,9 +194,16 @@ fn apply_is_unchanged_at_every_cluster_version() {
         let (mut gzip, log) = golden_log(version);
         let replayed = replay(log);
         let is_whole = gzip.wait().unwrap().success();
-        assert!(replayed.is_ok(), "apply has changed at cluster version {version}; put the change behind a version::Gate: {replayed:?}");
+        assert!(
+            replayed.is_ok(),
+            "apply has changed at cluster version {version}; put the change behind a version::Gate: \
+             {replayed:?}"
+        );
         assert!(is_whole, "the golden log of cluster version {version} is missing or damaged");
-        assert!(replayed.unwrap() > 10_000, "the golden log of version {version} is too short to cover apply");
+        assert!(
+            replayed.unwrap() > 10_000,
+            "the golden log of version {version} is too short to cover apply"
+        );
     }
 }
 

@@ -22,11 +22,22 @@ fn waiting(bay: &Bay, operation: u128) -> Vec<String> {
 }
 
 fn gpu() -> NodeGroup {
-    NodeGroup { id: id(GPU), cluster: id(10), name: "gpu".to_owned(), role: "gpu".to_owned(), node_count: 2, ..NodeGroup::default() }
+    NodeGroup {
+        id: id(GPU),
+        cluster: id(10),
+        name: "gpu".to_owned(),
+        role: "gpu".to_owned(),
+        node_count: 2,
+        ..NodeGroup::default()
+    }
 }
 
 fn create_gpu(bay: &mut Bay, operation: u128) {
-    bay.world.done(Command::NodeGroupCreate(NodeGroupCreate { group: gpu(), operation: id(operation), warning: None }));
+    bay.world.done(Command::NodeGroupCreate(NodeGroupCreate {
+        group: gpu(),
+        operation: id(operation),
+        warning: None,
+    }));
 }
 
 /// Two workers and a complete group `gpu` of two nodes.
@@ -42,24 +53,42 @@ fn resize_gpu(node_count: u32, remove: &str, operation: u128) -> Command {
     let group = Some(id(GPU));
     let remove = vec![remove.to_owned()];
     let operation = id(operation);
-    Command::ClusterResize(ClusterResize { id: id(10), group, node_count, remove, operation, ..ClusterResize::default() })
+    Command::ClusterResize(ClusterResize {
+        id: id(10),
+        group,
+        node_count,
+        remove,
+        operation,
+        ..ClusterResize::default()
+    })
 }
 
 fn patch_workers(node_count: u32, operation: u128, rollback: Option<u128>) -> Command {
     let node_count = Some(node_count);
     let operation = id(operation);
     let rollback = rollback.map(id);
-    Command::ClusterUpdate(ClusterUpdate { id: id(10), node_count, operation, rollback, ..ClusterUpdate::default() })
+    Command::ClusterUpdate(ClusterUpdate {
+        id: id(10),
+        node_count,
+        operation,
+        rollback,
+        ..ClusterUpdate::default()
+    })
 }
 
 fn set_max(bay: &mut Bay, group: u128, max: u32, operation: u128) {
     let group = NodeGroup { max_node_count: Some(max), ..bay.group(group) };
-    let update = NodeGroupUpdate { expected_revision: group.revision, group, operation: id(operation), warning: None };
+    let update =
+        NodeGroupUpdate { expected_revision: group.revision, group, operation: id(operation), warning: None };
     bay.world.done(Command::NodeGroupUpdate(update));
 }
 
 fn rotate(bay: &mut Bay, operation: u128) {
-    bay.world.done(Command::ClusterRotate(ClusterRotate { id: id(10), operation: id(operation), ..ClusterRotate::default() }));
+    bay.world.done(Command::ClusterRotate(ClusterRotate {
+        id: id(10),
+        operation: id(operation),
+        ..ClusterRotate::default()
+    }));
 }
 
 #[test]
@@ -111,7 +140,13 @@ fn a_node_is_named_in_any_of_magnums_ways_and_never_by_mistake() {
         ..machine(&format!("w{index}"))
     };
     let see = |bay: &mut Bay, nodes: Vec<Node>| {
-        let observation = Observation { cluster: id(10), epoch: bay.epoch, nodes, nodes_seen: true, ..Observation::default() };
+        let observation = Observation {
+            cluster: id(10),
+            epoch: bay.epoch,
+            nodes,
+            nodes_seen: true,
+            ..Observation::default()
+        };
         bay.world.done(Command::Observe(Observe { observations: vec![observation] }));
     };
     let mut bay = Bay::with(&[]);
@@ -119,12 +154,23 @@ fn a_node_is_named_in_any_of_magnums_ways_and_never_by_mistake() {
     let server_name = format!("jeroboam-{}-minion-0", bay.cluster().id);
     let provider_id = format!("openstack:///{}", server(0));
     let own_id = node(0, 10).id.to_string();
-    for entry in [&server(0), &server(0).to_uppercase(), &provider_id, &own_id, "0", "minion-000000", &server_name, "10.0.0.10"] {
+    for entry in [
+        &server(0),
+        &server(0).to_uppercase(),
+        &provider_id,
+        &own_id,
+        "0",
+        "minion-000000",
+        &server_name,
+        "10.0.0.10",
+    ] {
         let mut bay = Bay { world: bay.world.clone(), epoch: bay.epoch };
         bay.resize(1, &[entry], 0, 50).unwrap();
         assert_eq!(waiting(&bay, 50), [server(0)], "{entry}");
     }
-    for (entry, hint) in [("2", "use a node's"), (&server(2), "use a node's"), ("m1", "belongs to node group default-master")] {
+    for (entry, hint) in
+        [("2", "use a node's"), (&server(2), "use a node's"), ("m1", "belongs to node group default-master")]
+    {
         let refusal = bay.resize(1, &["0", entry], 0, 50).unwrap_err();
         assert!(refusal.code == "node-unknown" && refusal.message.contains(hint), "{refusal:?}");
     }
@@ -142,7 +188,8 @@ fn changes_of_several_groups_merge_and_fail_and_retry_together() {
     bay.resize(1, &["w0"], 0, 52).unwrap();
     set_max(&mut bay, WORKER, 9, 53);
     assert_eq!(waiting(&bay, 53), ["g0", "w0"]);
-    let state = |bay: &Bay| [GPU, WORKER].map(|group| (bay.group(group).node_count, bay.group(group).status()));
+    let state =
+        |bay: &Bay| [GPU, WORKER].map(|group| (bay.group(group).node_count, bay.group(group).status()));
     bay.world.end(id(53), bay.epoch, State::Failed).unwrap();
     assert_eq!(state(&bay), [(2, Status::UpdateFailed); 2]);
     bay.retry(53, 54).unwrap();
@@ -177,15 +224,27 @@ fn a_change_waits_for_another_operation_which_does_not_see_it() {
     rotate(&mut bay, 50);
     bay.resize(1, &["w0"], 0, 51).unwrap();
     create_gpu(&mut bay, 52);
-    assert_eq!((bay.held(52), bay.begin(52).unwrap_err().code.as_str()), (Some(Blocked::Queued), "operation-queued"));
+    assert_eq!(
+        (bay.held(52), bay.begin(52).unwrap_err().code.as_str()),
+        (Some(Blocked::Queued), "operation-queued")
+    );
     let in_effect = groups_in_effect(&bay.world.tables, &bay.cluster()).unwrap();
-    assert_eq!((in_effect.iter().map(|group| group.node_count).collect::<Vec<_>>(), bay.group(WORKER).node_count), (vec![1, 2], 1));
+    assert_eq!(
+        (in_effect.iter().map(|group| group.node_count).collect::<Vec<_>>(), bay.group(WORKER).node_count),
+        (vec![1, 2], 1)
+    );
     bay.world.end(id(50), bay.epoch, State::Succeeded).unwrap();
     let cluster = bay.cluster();
-    assert_eq!((cluster.credentials, cluster.operation, cluster.status()), (1, Some(id(52)), Status::UpdateInProgress));
+    assert_eq!(
+        (cluster.credentials, cluster.operation, cluster.status()),
+        (1, Some(id(52)), Status::UpdateInProgress)
+    );
     assert_eq!((waiting(&bay, 52), bay.group(WORKER).node_count), (vec!["w0".to_owned()], 1));
     bay.world.end(id(52), bay.epoch, State::Succeeded).unwrap();
-    assert_eq!((bay.group(GPU).status(), bay.cluster().status()), (Status::CreateComplete, Status::UpdateComplete));
+    assert_eq!(
+        (bay.group(GPU).status(), bay.cluster().status()),
+        (Status::CreateComplete, Status::UpdateComplete)
+    );
 }
 
 #[test]
@@ -204,17 +263,29 @@ fn a_queued_change_outlasts_a_timeout_and_does_not_hide_it() {
 
 #[test]
 fn a_queued_change_ends_with_a_cancel_a_reset_or_a_delete() {
-    let reset = ClusterReset { id: id(10), status: Status::UpdateComplete.into(), reason: "repaired".to_owned() };
+    let reset =
+        ClusterReset { id: id(10), status: Status::UpdateComplete.into(), reason: "repaired".to_owned() };
     for (command, running, size) in [
         (Command::OperationCancel(OperationCancel { operation: id(51) }), true, 2),
         (Command::ClusterReset(reset), false, 3),
-        (Command::ClusterDelete(ClusterDelete { id: id(10), operation: id(52), ..ClusterDelete::default() }), false, 3),
+        (
+            Command::ClusterDelete(ClusterDelete {
+                id: id(10),
+                operation: id(52),
+                ..ClusterDelete::default()
+            }),
+            false,
+            3,
+        ),
     ] {
         let mut bay = Bay::with(&[]);
         rotate(&mut bay, 50);
         bay.resize(3, &[], 0, 51).unwrap();
         bay.world.try_as(admin(), command).unwrap();
-        assert_eq!((bay.operation(50).open(), bay.operation(51).open(), bay.group(WORKER).node_count), (running, false, size));
+        assert_eq!(
+            (bay.operation(50).open(), bay.operation(51).open(), bay.group(WORKER).node_count),
+            (running, false, size)
+        );
     }
 }
 

@@ -22,7 +22,10 @@ use prost::Message as _;
 use crate::world::{World, actor, id, objects, proposal};
 
 fn create(number: u128) -> Command {
-    Command::TemplateCreate(TemplateCreate { id: id(number), spec: TemplateSpec { name: "t".to_owned(), ..TemplateSpec::default() } })
+    Command::TemplateCreate(TemplateCreate {
+        id: id(number),
+        spec: TemplateSpec { name: "t".to_owned(), ..TemplateSpec::default() },
+    })
 }
 
 fn from(member: u64, incarnation: u64, sequence: u64, command: Command) -> Proposal {
@@ -66,7 +69,11 @@ fn new_incarnation_restarts_its_sequence() {
     let first = world.propose(&from(1, 1, 1, create(1)));
     let second = world.propose(&from(1, 2, 1, create(2)));
     assert_ne!(first.outcome, second.outcome);
-    assert_eq!(class(&world.propose(&from(1, 1, 1, create(1))).outcome), Some(Class::Broken), "its slot was taken by a later one");
+    assert_eq!(
+        class(&world.propose(&from(1, 1, 1, create(1))).outcome),
+        Some(Class::Broken),
+        "its slot was taken by a later one"
+    );
 }
 
 #[test]
@@ -105,7 +112,11 @@ fn same_key_returns_the_first_response() {
     assert_eq!(class(&world.keyed("k", b"other", create(2))), Some(Class::KeyReused));
     assert_eq!(objects(&world.tables), before);
     assert_eq!(class(&world.keyed("l", b"d", create(1))), Some(Class::Conflict));
-    assert_eq!(class(&world.keyed("l", b"d", create(5))), Some(Class::Conflict), "a refusal is an answer too");
+    assert_eq!(
+        class(&world.keyed("l", b"d", create(5))),
+        Some(Class::Conflict),
+        "a refusal is an answer too"
+    );
     assert_eq!(model::check::check(&world.tables).unwrap(), Vec::<String>::new());
 }
 
@@ -148,7 +159,8 @@ fn version_16_deletes_each_key_exactly_at_its_ttl() {
         world.done(Command::Expire(Expire { limit: 9 })).number
     });
     assert_eq!(expired, [0, 1, 1]);
-    let is_free = [1, 2].map(|number| matches!(world.propose(&keyed(number, 1)).outcome.answer, Some(Answer::Done(_))));
+    let is_free =
+        [1, 2].map(|number| matches!(world.propose(&keyed(number, 1)).outcome.answer, Some(Answer::Done(_))));
     assert_eq!(is_free, [true, false], "only an expired key serves another request");
     assert_sound(&world);
 }
@@ -159,7 +171,10 @@ fn a_projects_keys_have_a_cap() {
         let mut world = World::at_version(version);
         (0..sent).for_each(|number| world.propose_in_bulk(&keyed(number, 0)));
         let keys = record::all::<IdempotencyRecord>(&world.tables).unwrap();
-        assert_eq!(BTreeSet::from_iter(keys.iter().map(|held| held.key[1..].parse().unwrap())), BTreeSet::from_iter(sent - kept..sent));
+        assert_eq!(
+            BTreeSet::from_iter(keys.iter().map(|held| held.key[1..].parse().unwrap())),
+            BTreeSet::from_iter(sent - kept..sent)
+        );
         assert_sound(&world);
     }
 }
@@ -169,11 +184,23 @@ fn a_bundle_needs_its_cluster_version_and_all_its_bytes() {
     let one = from(1, 1, 1, create(1)).encode_to_vec();
     let pack = |count| bundle::pack(std::iter::repeat_n(one.as_slice(), count));
     let apply = |version, payload: &[u8]| {
-        model::apply_all(&mut World::at_version(version).tables, &Entry { index: 1, term: 1, at_ms: 1, payload }, &mut |_, _| ())
+        model::apply_all(
+            &mut World::at_version(version).tables,
+            &Entry { index: 1, term: 1, at_ms: 1, payload },
+            &mut |_, _| (),
+        )
     };
     let payload = pack(2);
-    assert_eq!(Proposal::decode(payload.as_slice()), Ok(Proposal { min_version: 17, ..Proposal::default() }), "an earlier release's view");
-    assert!(apply(17, &payload).is_ok() && apply(16, &payload).is_err() && apply(17, &pack(bundle::PROPOSALS_MAX + 1)).is_err());
+    assert_eq!(
+        Proposal::decode(payload.as_slice()),
+        Ok(Proposal { min_version: 17, ..Proposal::default() }),
+        "an earlier release's view"
+    );
+    assert!(
+        apply(17, &payload).is_ok()
+            && apply(16, &payload).is_err()
+            && apply(17, &pack(bundle::PROPOSALS_MAX + 1)).is_err()
+    );
     assert!((0..payload.len()).all(|length| apply(17, &payload[..length]).is_err()));
 }
 

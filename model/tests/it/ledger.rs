@@ -25,16 +25,24 @@ fn names(world: &World, prefix: &str) -> Vec<String> {
 #[test]
 fn a_write_is_refused_as_a_whole_if_one_row_has_changed() {
     let (mut world, epoch) = World::begun();
-    let revision = world.done(write(epoch, &[change("head", Some(0), Some("1")), change("node/a", None, Some(""))])).revision;
+    let revision = world
+        .done(write(epoch, &[change("head", Some(0), Some("1")), change("node/a", None, Some(""))]))
+        .revision;
     for expected in [0, revision - 1, revision + 1] {
         let late = write(epoch, &[change("node/a", None, None), change("head", Some(expected), Some("2"))]);
         assert_eq!(world.refused(late).class(), Class::Precondition);
     }
-    assert_eq!(world.refused(write(epoch, &[change("node/a", None, None), change("", None, Some(""))])).class(), Class::Invalid);
+    assert_eq!(
+        world.refused(write(epoch, &[change("node/a", None, None), change("", None, Some(""))])).class(),
+        Class::Invalid
+    );
     assert_eq!(names(&world, "node/"), ["node/a"]);
     world.done(write(epoch, &[change("node/a", None, None), change("head", Some(revision), Some("2"))]));
     assert_eq!(names(&world, ""), ["head"]);
-    assert_eq!(world.refused(write(epoch, &[change("node/a", Some(revision), Some(""))])).class(), Class::Precondition);
+    assert_eq!(
+        world.refused(write(epoch, &[change("node/a", Some(revision), Some(""))])).class(),
+        Class::Precondition
+    );
 }
 
 #[test]
@@ -45,7 +53,11 @@ fn only_the_current_owner_writes_and_the_rows_go_with_the_cluster() {
     let member = world.join(1);
     let epoch = world.assign(id(10), member, 1, former);
     assert_eq!(world.refused(write(former, &row)).class(), Class::Stale);
-    world.done(Command::ClusterDelete(ClusterDelete { id: id(10), operation: id(77), ..ClusterDelete::default() }));
+    world.done(Command::ClusterDelete(ClusterDelete {
+        id: id(10),
+        operation: id(77),
+        ..ClusterDelete::default()
+    }));
     world.end(id(77), epoch, State::Succeeded).unwrap();
     assert_eq!(world.refused(write(epoch, &row)).class(), Class::Stale);
     assert!(names(&world, "").is_empty());
@@ -61,16 +73,30 @@ fn the_provisioners_secret_needs_the_current_data_key_and_is_reencrypted_with_th
     let mut world = World::new();
     let member = world.join(1);
     let template = world.template(1, "kubernetes");
-    world.done(Command::ClusterCreate(ClusterCreate { secrets: Some(secrets("k", 1, 1)), ..cluster_spec(10, template) }));
+    world.done(Command::ClusterCreate(ClusterCreate {
+        secrets: Some(secrets("k", 1, 1)),
+        ..cluster_spec(10, template)
+    }));
     let epoch = world.assign(id(10), member, 1, 0);
     let store = |data_key| {
-        let secret = Some(ProvisionerSecret { data_key: only_key("k", data_key).data_key, encrypted: Encrypted { bytes: vec![9] } });
-        Command::LedgerWrite(LedgerWrite { cluster: id(10), epoch, changes: vec![change("head", None, Some("1"))], secret })
+        let secret = Some(ProvisionerSecret {
+            data_key: only_key("k", data_key).data_key,
+            encrypted: Encrypted { bytes: vec![9] },
+        });
+        Command::LedgerWrite(LedgerWrite {
+            cluster: id(10),
+            epoch,
+            changes: vec![change("head", None, Some("1"))],
+            secret,
+        })
     };
     assert_eq!(world.refused(store(2)).code, "data-key-different");
     let revision = world.done(store(1)).revision;
     let mut contents = Contents::of(&world.tables, id(10)).unwrap().unwrap();
-    assert_eq!(contents.cluster_secrets.revision, revision, "a re-encryption that began earlier would lose the secret");
+    assert_eq!(
+        contents.cluster_secrets.revision, revision,
+        "a re-encryption that began earlier would lose the secret"
+    );
     assert!(contents.secrets().any(|(field, encrypted)| field == "provisioner" && encrypted.bytes == [9]));
 }
 
@@ -84,7 +110,8 @@ fn a_resync_stores_rows_and_groups_together_or_not_at_all() {
     let (_, epoch) = world.ready();
     let groups = |world: &World| nodegroup::query::of_cluster(&world.tables, id(10)).unwrap();
     let before = groups(&world);
-    let workers = NodeGroup { node_count: 7, ..before.iter().find(|group| group.role == "worker").unwrap().clone() };
+    let workers =
+        NodeGroup { node_count: 7, ..before.iter().find(|group| group.role == "worker").unwrap().clone() };
     let new = |number, name: &str| NodeGroup {
         id: id(number),
         name: name.to_owned(),
@@ -113,7 +140,10 @@ fn a_resync_stores_rows_and_groups_together_or_not_at_all() {
     }
     world.done(resync(epoch, 0, &[new(90, "a")]));
     let after = groups(&world);
-    assert!(after.iter().any(|group| group.node_count == 7) && after.iter().any(|group| group.name == "a" && group.serial > 50));
+    assert!(
+        after.iter().any(|group| group.node_count == 7)
+            && after.iter().any(|group| group.name == "a" && group.serial > 50)
+    );
     assert_eq!(names(&world, ""), ["head"]);
     assert_eq!(model::cluster::query::by_id(&world.tables, id(10)).unwrap().unwrap().operation, None);
 }

@@ -19,8 +19,9 @@ const READY: [&str; 4] = ["m1", "m2", "m3", "w1"];
 fn cluster_in(mut world: World, master_count: u32, machines: &[&str]) -> Bay {
     let member = world.join(1);
     let mut create = ClusterCreate { master_count, ..cluster_spec(10, world.template(1, "swarm")) };
-    create.spec.labels =
-        [("auto_healing_enabled", "true"), ("auto_healing_after", "0")].map(|(key, value)| (key.into(), value.into())).into();
+    create.spec.labels = [("auto_healing_enabled", "true"), ("auto_healing_after", "0")]
+        .map(|(key, value)| (key.into(), value.into()))
+        .into();
     world.done(Command::ClusterCreate(create));
     let epoch = world.assign(id(10), member, 1, 0);
     world.end(id(1_000_010), epoch, State::Succeeded).unwrap();
@@ -37,16 +38,30 @@ fn replace(bay: &mut Bay, node_count: u32, remove: &[&str], operation: u128) -> 
     let group = Some(id(MASTER));
     let remove = remove.iter().map(|name| (*name).to_owned()).collect();
     let operation = id(operation);
-    bay.world.ask(Command::ClusterResize(ClusterResize { id: id(10), group, node_count, remove, operation, ..ClusterResize::default() }))
+    bay.world.ask(Command::ClusterResize(ClusterResize {
+        id: id(10),
+        group,
+        node_count,
+        remove,
+        operation,
+        ..ClusterResize::default()
+    }))
 }
 
 fn observe(bay: &mut Bay, observation: Observation) {
-    bay.world.done(Command::Observe(Observe { observations: vec![Observation { cluster: id(10), epoch: bay.epoch, ..observation }] }));
+    bay.world.done(Command::Observe(Observe {
+        observations: vec![Observation { cluster: id(10), epoch: bay.epoch, ..observation }],
+    }));
 }
 
 /// Reports `server` under the name of `m1`, beside the other nodes.
 fn see_successor(bay: &mut Bay, server: &str) {
-    let nodes = vec![Node { name: machine("m1").name, ..machine(server) }, machine("m2"), machine("m3"), machine("w1")];
+    let nodes = vec![
+        Node { name: machine("m1").name, ..machine(server) },
+        machine("m2"),
+        machine("m3"),
+        machine("w1"),
+    ];
     observe(bay, Observation { nodes, nodes_seen: true, ..Observation::default() });
 }
 
@@ -54,7 +69,10 @@ fn see_successor(bay: &mut Bay, server: &str) {
 fn a_named_master_is_replaced_and_its_successor_takes_its_name() {
     let mut bay = three_masters();
     replace(&mut bay, 3, &["node-m1", "m1"], 50).unwrap();
-    assert_eq!((bay.operation(50).kind(), bay.group(MASTER).status()), (Kind::ClusterHeal, Status::UpdateInProgress));
+    assert_eq!(
+        (bay.operation(50).kind(), bay.group(MASTER).status()),
+        (Kind::ClusterHeal, Status::UpdateInProgress)
+    );
     assert!(bay.roll(50).waiting[0].pinned, "it is replaced although it is ready");
     assert_eq!(replace(&mut bay, 3, &["m2"], 51).unwrap_err().code, "cluster-not-idle");
     bay.begin(50).unwrap();
@@ -64,7 +82,11 @@ fn a_named_master_is_replaced_and_its_successor_takes_its_name() {
     bay.world.end(id(50), bay.epoch, State::Succeeded).unwrap();
     assert_eq!((bay.node("m1"), bay.node("m4").unwrap().name), (None, machine("m1").name));
     assert_eq!((bay.group(MASTER).node_count, bay.group(MASTER).status()), (3, Status::UpdateComplete));
-    assert_eq!(replace(&mut bay, 3, &["m1"], 51).unwrap_err().code, "master-replaced", "a repeated request spares the new server");
+    assert_eq!(
+        replace(&mut bay, 3, &["m1"], 51).unwrap_err().code,
+        "master-replaced",
+        "a repeated request spares the new server"
+    );
     replace(&mut bay, 3, &["node-m1"], 51).unwrap();
     assert_eq!(names(&bay.roll(51).waiting), ["m4"]);
 }
@@ -83,7 +105,12 @@ fn a_replacement_that_would_cost_the_quorum_is_refused() {
         (3, &READY, 3, &["w1"], Class::Invalid, "node-unknown"),
     ] {
         let refusal = replace(&mut cluster_in(World::new(), count, machines), size, named, 50).unwrap_err();
-        assert_eq!((refusal.class(), refusal.code.as_str()), (class, code), "{machines:?} {named:?}: {}", refusal.message);
+        assert_eq!(
+            (refusal.class(), refusal.code.as_str()),
+            (class, code),
+            "{machines:?} {named:?}: {}",
+            refusal.message
+        );
     }
     let mut bay = three_masters();
     let health_reason = [("api".to_owned(), "timed out".to_owned())].into();
@@ -100,7 +127,11 @@ fn one_failed_master_is_healed_while_the_others_stay_ready() {
     bay.see(&["m1!", "m2", "m3", "w1!"]);
     bay.heal("m1", 50).unwrap();
     bay.see(&["m1!", "m2", "m3!", "w1"]);
-    assert_eq!(bay.begin(50).unwrap_err().code, "machines-out-of-service", "the first master's data may be needed for a quorum");
+    assert_eq!(
+        bay.begin(50).unwrap_err().code,
+        "machines-out-of-service",
+        "the first master's data may be needed for a quorum"
+    );
     bay.see(&["m1!", "m2", "m3", "w1"]);
     bay.begin(50).unwrap();
     assert_eq!(bay.batch(50), ["m1"]);
@@ -118,7 +149,11 @@ fn a_retry_checks_the_quorum_again_and_follows_the_master_to_its_new_server() {
     bay.see(&["m2", "m3", "w1"]);
     bay.retry(50, 51).unwrap();
     let waiting = bay.roll(51).waiting;
-    assert_eq!((names(&waiting), waiting[0].pinned), (vec!["m1".to_owned()], true), "a master without a server has not recovered");
+    assert_eq!(
+        (names(&waiting), waiting[0].pinned),
+        (vec!["m1".to_owned()], true),
+        "a master without a server has not recovered"
+    );
     bay.world.end(id(51), bay.epoch, State::Failed).unwrap();
     see_successor(&mut bay, "m4!");
     bay.retry(51, 52).unwrap();
@@ -145,7 +180,10 @@ fn the_retry_of_an_upgrade_follows_a_master_to_its_new_server() {
     bay.world.end(id(50), bay.epoch, State::Failed).unwrap();
     bay.retry(50, 51).unwrap();
     bay.begin(51).unwrap();
-    assert_eq!((bay.batch(51), names(&bay.roll(51).waiting)), (vec!["m4".to_owned()], ["m2", "m3", "w1"].map(str::to_owned).into()));
+    assert_eq!(
+        (bay.batch(51), names(&bay.roll(51).waiting)),
+        (vec!["m4".to_owned()], ["m2", "m3", "w1"].map(str::to_owned).into())
+    );
 }
 
 #[test]

@@ -1,12 +1,16 @@
 //! Members and the cluster version.
 
-use model::{Change, Class, Command, Entry, Fault, MemoryTables, Proposal, VERSION, View, apply, command::*, member::Member, meta};
+use model::{
+    Change, Class, Command, Entry, Fault, MemoryTables, Proposal, VERSION, View, apply, command::*,
+    member::Member, meta,
+};
 use prost::Message;
 
 use crate::world::{World, actor, objects, proposal};
 
 fn started(number: u64, incarnation: u64, version_max: u32) -> Command {
-    let member = Member { number, incarnation, version_max, peer_address: "h:1".to_owned(), ..Member::default() };
+    let member =
+        Member { number, incarnation, version_max, peer_address: "h:1".to_owned(), ..Member::default() };
     Command::MemberStarted(MemberStarted { member })
 }
 
@@ -20,7 +24,14 @@ fn member_ids_are_never_reused() {
     assert_eq!((world.join(1), world.join(1)), (1, 2));
     world.done(Command::MemberRemove(MemberRemove { member: 2 }));
     assert_eq!(world.join(1), 3);
-    assert_eq!(model::member::query::all(&world.tables).unwrap().iter().map(|member| member.number).collect::<Vec<_>>(), [1, 3]);
+    assert_eq!(
+        model::member::query::all(&world.tables)
+            .unwrap()
+            .iter()
+            .map(|member| member.number)
+            .collect::<Vec<_>>(),
+        [1, 3]
+    );
     assert_eq!(world.refused(Command::MemberRemove(MemberRemove { member: 2 })).class(), Class::Missing);
 }
 
@@ -47,7 +58,10 @@ fn draining_begins_and_ends() {
         world.done(Command::MemberDrain(MemberDrain { member: 1, draining }));
         assert_eq!(stored(&world, 1).unwrap().draining, draining);
     }
-    assert_eq!(world.refused(Command::MemberDrain(MemberDrain { member: 9, draining: true })).class(), Class::Missing);
+    assert_eq!(
+        world.refused(Command::MemberDrain(MemberDrain { member: 9, draining: true })).class(),
+        Class::Missing
+    );
 }
 
 #[test]
@@ -75,9 +89,12 @@ fn version_is_raised_only_when_all_members_support_it() {
 fn an_unused_join_token_blocks_a_raise_only_at_version_four() {
     let refusal_at = |version| {
         let mut world = World::at_version(version);
-        let invitation = Member { name: "joining:digest:1".to_owned(), version_max: version, ..Member::default() };
+        let invitation =
+            Member { name: "joining:digest:1".to_owned(), version_max: version, ..Member::default() };
         world.done(Command::MemberJoin(MemberJoin { member: invitation }));
-        world.done(Command::MemberJoin(MemberJoin { member: Member { incarnation: 1, version_max: version, ..Member::default() } }));
+        world.done(Command::MemberJoin(MemberJoin {
+            member: Member { incarnation: 1, version_max: version, ..Member::default() },
+        }));
         world.refused(Command::RaiseVersion(RaiseVersion { version: version + 1 })).message
     };
     assert!(refusal_at(4).starts_with("member 1 supports"), "version 4 must refuse as its release does");
@@ -87,7 +104,8 @@ fn an_unused_join_token_blocks_a_raise_only_at_version_four() {
 #[test]
 fn an_entry_of_a_newer_version_stops_the_member() {
     let mut world = World::new();
-    let newer = Proposal { min_version: VERSION + 1, ..proposal(actor("p"), Command::Expire(Expire { limit: 1 })) };
+    let newer =
+        Proposal { min_version: VERSION + 1, ..proposal(actor("p"), Command::Expire(Expire { limit: 1 })) };
     let fault = world.payload(&newer.encode_to_vec()).unwrap_err();
     assert_eq!(fault, Fault::TooNew { index: 1, needed: VERSION + 1, supported: VERSION });
     assert!(fault.to_string().contains("upgrade this member"));
@@ -95,7 +113,9 @@ fn an_entry_of_a_newer_version_stops_the_member() {
 
 #[test]
 fn an_unknown_command_stops_the_member() {
-    let mut payload = Proposal { command: None, ..proposal(actor("p"), Command::Expire(Expire { limit: 1 })) }.encode_to_vec();
+    let mut payload =
+        Proposal { command: None, ..proposal(actor("p"), Command::Expire(Expire { limit: 1 })) }
+            .encode_to_vec();
     prost::encoding::encode_key(999, prost::encoding::WireType::LengthDelimited, &mut payload);
     prost::encoding::encode_varint(0, &mut payload);
     let mut tables = MemoryTables::default();

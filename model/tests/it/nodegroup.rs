@@ -19,7 +19,14 @@ struct Groups {
 
 fn spec(number: u128, name: &str) -> NodeGroup {
     let role = "worker".to_owned();
-    NodeGroup { id: id(number), cluster: id(10), name: name.to_owned(), role, node_count: 2, ..NodeGroup::default() }
+    NodeGroup {
+        id: id(number),
+        cluster: id(10),
+        name: name.to_owned(),
+        role,
+        node_count: 2,
+        ..NodeGroup::default()
+    }
 }
 
 impl Groups {
@@ -30,12 +37,21 @@ impl Groups {
     }
 
     fn make(&mut self, group: NodeGroup, operation: u128) -> Result<Done, Refusal> {
-        self.world.ask(Command::NodeGroupCreate(NodeGroupCreate { group, operation: id(operation), warning: None }))
+        self.world.ask(Command::NodeGroupCreate(NodeGroupCreate {
+            group,
+            operation: id(operation),
+            warning: None,
+        }))
     }
 
     fn change(&mut self, group: NodeGroup, operation: u128) -> Result<Done, Refusal> {
         let expected_revision = self.group(group.id.uuid().as_u128()).revision;
-        self.world.ask(Command::NodeGroupUpdate(NodeGroupUpdate { group, expected_revision, operation: id(operation), warning: None }))
+        self.world.ask(Command::NodeGroupUpdate(NodeGroupUpdate {
+            group,
+            expected_revision,
+            operation: id(operation),
+            warning: None,
+        }))
     }
 
     fn remove(&mut self, number: u128, operation: u128) -> Result<Done, Refusal> {
@@ -75,7 +91,14 @@ impl Groups {
         let nodes = machines.iter().map(node).collect();
         let node_addresses = machines.iter().map(|(number, _)| format!("10.0.0.{number}")).collect();
         let observed = Some(Observed { node_addresses, ..Observed::default() });
-        let observation = Observation { cluster: id(10), epoch: self.epoch, observed, nodes, nodes_seen: true, ..Observation::default() };
+        let observation = Observation {
+            cluster: id(10),
+            epoch: self.epoch,
+            observed,
+            nodes,
+            nodes_seen: true,
+            ..Observation::default()
+        };
         self.world.done(Command::Observe(Observe { observations: vec![observation] }));
     }
 
@@ -90,17 +113,34 @@ fn group_is_created_updated_and_deleted() {
     let mut groups = Groups::new();
     let made = groups.make(spec(20, "gpu"), 50).unwrap();
     assert_eq!((made.object, made.number), (id::<model::id::kind::NodeGroup>(20).bytes().to_vec(), 3));
-    assert_eq!((groups.group(20).status(), groups.status()), (Status::CreateInProgress, Status::UpdateInProgress));
-    assert_eq!((groups.operation(50).kind(), groups.operation(50).group), (Kind::NodeGroupCreate, Some(id(20))));
+    assert_eq!(
+        (groups.group(20).status(), groups.status()),
+        (Status::CreateInProgress, Status::UpdateInProgress)
+    );
+    assert_eq!(
+        (groups.operation(50).kind(), groups.operation(50).group),
+        (Kind::NodeGroupCreate, Some(id(20)))
+    );
     groups.end(50, State::Succeeded);
-    assert_eq!((groups.group(20).status(), groups.status()), (Status::CreateComplete, Status::UpdateComplete));
+    assert_eq!(
+        (groups.group(20).status(), groups.status()),
+        (Status::CreateComplete, Status::UpdateComplete)
+    );
 
     let taint = Taint { key: "gpu".to_owned(), value: None, effect: "NoSchedule".to_owned() };
-    let wanted = NodeGroup { max_node_count: Some(5), node_taints: vec![taint], node_count: 99, ..groups.group(20) };
+    let wanted =
+        NodeGroup { max_node_count: Some(5), node_taints: vec![taint], node_count: 99, ..groups.group(20) };
     groups.change(wanted.clone(), 51).unwrap();
-    assert_eq!((groups.group(20).status(), groups.group(20).node_count), (Status::UpdateInProgress, 2), "a size is no matter of this");
+    assert_eq!(
+        (groups.group(20).status(), groups.group(20).node_count),
+        (Status::UpdateInProgress, 2),
+        "a size is no matter of this"
+    );
     groups.end(51, State::Succeeded);
-    assert_eq!((groups.group(20).node_taints, groups.group(20).status()), (wanted.node_taints, Status::UpdateComplete));
+    assert_eq!(
+        (groups.group(20).node_taints, groups.group(20).status()),
+        (wanted.node_taints, Status::UpdateComplete)
+    );
     let same = groups.group(20);
     assert_eq!(groups.change(same, 52).unwrap().operation, Vec::<u8>::new(), "nothing to do");
 
@@ -145,7 +185,10 @@ fn operation_on_several_groups_ends_once() {
     groups.make(spec(21, "b"), 51).unwrap();
     let default = NodeGroup { max_node_count: Some(9), ..groups.group(2_000_020) };
     groups.change(default, 52).unwrap();
-    assert_eq!((groups.operation(50).state(), groups.operation(51).state()), (State::Superseded, State::Superseded));
+    assert_eq!(
+        (groups.operation(50).state(), groups.operation(51).state()),
+        (State::Superseded, State::Superseded)
+    );
     groups.end(52, State::Succeeded);
     let statuses = [20, 21, 2_000_020].map(|number| groups.group(number).status());
     assert_eq!(statuses, [Status::CreateComplete, Status::CreateComplete, Status::UpdateComplete]);
@@ -163,8 +206,17 @@ fn nodes_are_deleted_with_their_group_across_owners() {
     assert_eq!(groups.waiting(52), ["e1", "e3"]);
     groups.end(52, State::Failed);
     let statuses = [20, 21].map(|number| groups.group(number).status());
-    assert_eq!((statuses, groups.status()), ([Status::DeleteFailed, Status::CreateFailed], Status::UpdateFailed));
-    let size = ClusterResize { id: id(10), group: Some(id(20)), node_count: 2, operation: id(53), ..ClusterResize::default() };
+    assert_eq!(
+        (statuses, groups.status()),
+        ([Status::DeleteFailed, Status::CreateFailed], Status::UpdateFailed)
+    );
+    let size = ClusterResize {
+        id: id(10),
+        group: Some(id(20)),
+        node_count: 2,
+        operation: id(53),
+        ..ClusterResize::default()
+    };
     assert_eq!(groups.world.refused(Command::ClusterResize(size)).code, "nodegroup-going");
     let retry = OperationRetry { operation: id(52), retry: id(53), secrets: None };
     groups.world.done(Command::OperationRetry(retry));
@@ -184,14 +236,22 @@ fn address_is_listed_only_in_its_nodes_group() {
 #[test]
 fn cluster_deletion_removes_groups_and_credentials_are_numbered() {
     let mut groups = Groups::new();
-    let credentials = ClusterCredentials { id: id(10), expected_revision: 0, operation: id(50), secrets: None };
+    let credentials =
+        ClusterCredentials { id: id(10), expected_revision: 0, operation: id(50), secrets: None };
     groups.world.done(Command::ClusterCredentials(credentials));
-    assert_eq!((groups.operation(50).kind(), groups.operation(50).credentials), (Kind::ClusterCredentials, 1));
+    assert_eq!(
+        (groups.operation(50).kind(), groups.operation(50).credentials),
+        (Kind::ClusterCredentials, 1)
+    );
     groups.end(50, State::Succeeded);
     let cluster = cluster::query::by_id(&groups.world.tables, id(10)).unwrap().unwrap();
     assert_eq!((cluster.credentials, cluster.status()), (1, Status::UpdateComplete));
     groups.make(spec(20, "a"), 51).unwrap();
-    groups.world.done(Command::ClusterDelete(ClusterDelete { id: id(10), operation: id(52), ..ClusterDelete::default() }));
+    groups.world.done(Command::ClusterDelete(ClusterDelete {
+        id: id(10),
+        operation: id(52),
+        ..ClusterDelete::default()
+    }));
     groups.end(52, State::Succeeded);
     assert_eq!(groups.find(20), None);
 }

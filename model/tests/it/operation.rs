@@ -15,7 +15,16 @@ use crate::world::{World, id};
 fn begin(operation: OperationId, epoch: u64) -> Command {
     let name = "network.create".to_owned();
     let target = "jeroboam-10".to_owned();
-    Command::StepBegin(StepBegin { operation, epoch, name, target, effect_ms: 5_000, goes_on: false, batch: false, progress: None })
+    Command::StepBegin(StepBegin {
+        operation,
+        epoch,
+        name,
+        target,
+        effect_ms: 5_000,
+        goes_on: false,
+        batch: false,
+        progress: None,
+    })
 }
 
 fn step_end(operation: OperationId, epoch: u64) -> StepEnd {
@@ -70,8 +79,18 @@ fn an_old_epoch_reports_nothing() {
     world.done(begin(id(CREATE), old));
     let other = world.join(1);
     let new = world.assign(id(10), other, 1, old);
-    let seen = Observation { cluster: id(10), epoch: old, observed: Some(Observed::default()), ..Observation::default() };
-    let end = OperationEnd { operation: id(CREATE), epoch: old, state: State::Succeeded.into(), ..OperationEnd::default() };
+    let seen = Observation {
+        cluster: id(10),
+        epoch: old,
+        observed: Some(Observed::default()),
+        ..Observation::default()
+    };
+    let end = OperationEnd {
+        operation: id(CREATE),
+        epoch: old,
+        state: State::Succeeded.into(),
+        ..OperationEnd::default()
+    };
     for command in [
         begin(id(CREATE), old),
         Command::StepEnd(step_end(id(CREATE), old)),
@@ -124,31 +143,64 @@ fn report_carries_observations() {
         ..Default::default()
     };
     let seen = Observation { cluster, epoch, containers: vec![seen], ..Observation::default() };
-    let end = StepEnd { seen: Some(seen), ends: Some(State::Succeeded.into()), ..step_end(id(1_000_020), epoch) };
+    let end =
+        StepEnd { seen: Some(seen), ends: Some(State::Succeeded.into()), ..step_end(id(1_000_020), epoch) };
     world.done(Command::StepEnd(end));
     let container = container::query::by_id(&world.tables, id(20)).unwrap().unwrap();
-    assert_eq!((container.status(), container.engine_id.as_deref()), (ContainerStatus::Paused, Some("e")), "what was seen counts");
+    assert_eq!(
+        (container.status(), container.engine_id.as_deref()),
+        (ContainerStatus::Paused, Some("e")),
+        "what was seen counts"
+    );
 }
 
 #[test]
 fn observations_write_only_differences() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
-    let observed = Observed { api_address: Some("tcp://h".to_owned()), node_addresses: vec!["n".to_owned()], ..Observed::default() };
+    let observed = Observed {
+        api_address: Some("tcp://h".to_owned()),
+        node_addresses: vec!["n".to_owned()],
+        ..Observed::default()
+    };
     let machine = Node { id: id(40), name: Some("host".to_owned()), ..Node::default() };
-    let seen = Observation { cluster, epoch, observed: Some(observed), nodes: vec![machine], nodes_seen: true, ..Observation::default() };
+    let seen = Observation {
+        cluster,
+        epoch,
+        observed: Some(observed),
+        nodes: vec![machine],
+        nodes_seen: true,
+        ..Observation::default()
+    };
     let observe = |seen: &Observation| Command::Observe(Observe { observations: vec![seen.clone()] });
     assert_eq!(world.done(observe(&seen)).number, 1);
-    let before = (cluster::query::by_id(&world.tables, cluster).unwrap(), node::query::of_cluster(&world.tables, cluster).unwrap());
-    assert_eq!(before.1.iter().map(|node| (node.serial, node.project_id.as_str())).collect::<Vec<_>>(), [(1, "p1")]);
+    let before = (
+        cluster::query::by_id(&world.tables, cluster).unwrap(),
+        node::query::of_cluster(&world.tables, cluster).unwrap(),
+    );
+    assert_eq!(
+        before.1.iter().map(|node| (node.serial, node.project_id.as_str())).collect::<Vec<_>>(),
+        [(1, "p1")]
+    );
     assert_eq!(world.done(observe(&seen)).number, 0);
     assert!(world.changes.is_empty());
-    let after = (cluster::query::by_id(&world.tables, cluster).unwrap(), node::query::of_cluster(&world.tables, cluster).unwrap());
+    let after = (
+        cluster::query::by_id(&world.tables, cluster).unwrap(),
+        node::query::of_cluster(&world.tables, cluster).unwrap(),
+    );
     assert_eq!(after, before);
 
     let report = HealthReport { health: Some(Health::Healthy.into()), ..HealthReport::default() };
-    world.done(Command::ClusterUpdate(ClusterUpdate { id: cluster, health: Some(report), ..ClusterUpdate::default() }));
-    assert_eq!(world.done(observe(&seen)).number, 0, "an owner that did not look at the health leaves it alone");
+    world.done(Command::ClusterUpdate(ClusterUpdate {
+        id: cluster,
+        health: Some(report),
+        ..ClusterUpdate::default()
+    }));
+    assert_eq!(
+        world.done(observe(&seen)).number,
+        0,
+        "an owner that did not look at the health leaves it alone"
+    );
     assert_eq!(world.done(observe(&Observation { nodes: vec![], ..seen })).number, 1);
     assert!(node::query::of_cluster(&world.tables, cluster).unwrap().is_empty());
 }
@@ -177,7 +229,10 @@ fn failed_attempts_keep_their_messages_up_to_a_limit() {
     world.wait(600_000);
     world.done(Command::Expire(Expire { limit: 10 }));
     let ended = operation(&world, CREATE);
-    assert_eq!((ended.failure(), ended.reason.as_deref()), (Failure::Busy, Some("timed out after 600 s: no 10")));
+    assert_eq!(
+        (ended.failure(), ended.reason.as_deref()),
+        (Failure::Busy, Some("timed out after 600 s: no 10"))
+    );
 }
 
 #[test]
@@ -202,7 +257,10 @@ fn redeclared_attempt_is_not_counted_again() {
     world.wait(4_000);
     world.done(again(epoch));
     let step = operation(&world, CREATE).steps.first().unwrap().clone();
-    assert_eq!((step.attempts, step.begun_ms, step.may_still_act(world.at_ms + 4_999)), (1, world.at_ms, true));
+    assert_eq!(
+        (step.attempts, step.begun_ms, step.may_still_act(world.at_ms + 4_999)),
+        (1, world.at_ms, true)
+    );
     world.done(Command::StepEnd(step_end(id(CREATE), epoch)));
     assert_eq!(world.refused(again(epoch)).code, "step-not-open");
 }
@@ -213,7 +271,10 @@ fn operation_ends_once() {
     world.done(begin(id(CREATE), epoch));
     world.end(id(CREATE), epoch, State::Failed).unwrap();
     let present = operation(&world, CREATE);
-    assert_eq!((present.state(), present.steps.first().unwrap().outcome()), (State::Failed, StepOutcome::Unknown));
+    assert_eq!(
+        (present.state(), present.steps.first().unwrap().outcome()),
+        (State::Failed, StepOutcome::Unknown)
+    );
     assert!(may_still_act(&world, world.at_ms), "its call may still take effect");
     assert!(!may_still_act(&world, world.at_ms + 5_000));
     world.end(id(CREATE), epoch, State::Failed).unwrap();
@@ -230,7 +291,10 @@ fn operations_time_out_by_log_time() {
     let expire = Command::Expire(Expire { limit: 10 });
     assert_eq!(world.done(expire.clone()).number, 0);
     let deadline = operation(&world, CREATE).deadline_ms;
-    assert_eq!([deadline - 1, deadline].map(|at_ms| query::expire_due(&world.tables, at_ms).unwrap()), [false, true]);
+    assert_eq!(
+        [deadline - 1, deadline].map(|at_ms| query::expire_due(&world.tables, at_ms).unwrap()),
+        [false, true]
+    );
     world.wait(600_000);
     assert!(query::expire_due(&world.tables, world.at_ms).unwrap());
     assert_eq!(world.done(expire.clone()).number, 1);
@@ -238,11 +302,21 @@ fn operations_time_out_by_log_time() {
     let present = operation(&world, CREATE);
     assert_eq!((present.state(), present.reason.as_deref()), (State::Failed, Some("timed out after 600 s")));
     let cluster = cluster::query::by_id(&world.tables, id(10)).unwrap().unwrap();
-    assert_eq!((cluster.status(), cluster.status_reason.as_deref()), (Status::CreateFailed, Some("timed out after 600 s")));
+    assert_eq!(
+        (cluster.status(), cluster.status_reason.as_deref()),
+        (Status::CreateFailed, Some("timed out after 600 s"))
+    );
     assert_eq!(present.open_step().unwrap().epoch, epoch, "nobody looked, so the step stays open");
-    world.done(Command::StepEnd(StepEnd { ends: Some(State::Succeeded.into()), ..step_end(id(CREATE), epoch) }));
+    world.done(Command::StepEnd(StepEnd {
+        ends: Some(State::Succeeded.into()),
+        ..step_end(id(CREATE), epoch)
+    }));
     let present = operation(&world, CREATE);
-    assert_eq!((present.state(), present.open_step()), (State::Failed, None), "a late report ends the step, not the operation again");
+    assert_eq!(
+        (present.state(), present.open_step()),
+        (State::Failed, None),
+        "a late report ends the step, not the operation again"
+    );
 }
 
 #[test]
@@ -269,7 +343,11 @@ fn ended_operations_are_kept_in_a_bounded_number() {
         world.act(container, Kind::ContainerReboot, 100 + number).unwrap();
         world.end(id(100 + number), epoch, State::Succeeded).unwrap();
         if number == 99 {
-            assert_eq!(query::of_cluster(&world.tables, cluster, usize::MAX).unwrap().len(), 102, "what ended just now is kept");
+            assert_eq!(
+                query::of_cluster(&world.tables, cluster, usize::MAX).unwrap().len(),
+                102,
+                "what ended just now is kept"
+            );
         }
         world.wait(if number < 100 { 0 } else { 60_000 });
     }
@@ -289,7 +367,10 @@ fn expired_in_doubt_operation_ends_as_unknown() {
     world.done(begin(id(30), epoch));
     world.wait(60_000);
     world.done(Command::Expire(Expire { limit: 10 }));
-    assert_eq!((operation(&world, 30).state(), operation(&world, 31).state()), (State::Unknown, State::Failed));
+    assert_eq!(
+        (operation(&world, 30).state(), operation(&world, 31).state()),
+        (State::Unknown, State::Failed)
+    );
     world.done(Command::StepEnd(StepEnd { outcome: StepOutcome::Unknown.into(), ..step_end(id(30), epoch) }));
     assert_eq!(operation(&world, 30).open_step(), None, "its owner says later that it heard nothing");
 }

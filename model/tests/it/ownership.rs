@@ -12,7 +12,13 @@ use crate::world::{World, id};
 fn assign(world: &mut World, assignments: &[(ClusterId, u64, u64, u64)]) -> u64 {
     let assignments = assignments
         .iter()
-        .map(|&(cluster, member, incarnation, expected_epoch)| Assignment { cluster, member, incarnation, expected_epoch, reason: 0 })
+        .map(|&(cluster, member, incarnation, expected_epoch)| Assignment {
+            cluster,
+            member,
+            incarnation,
+            expected_epoch,
+            reason: 0,
+        })
         .collect();
     world.done(Command::Assign(Assign { assignments, term: 0 })).number
 }
@@ -34,7 +40,10 @@ fn the_entrys_index_is_the_epoch() {
     assert!(world.changes.contains(&Change::Ownership(id(10))));
     for (number, member, incarnation) in [(10, 1, 1), (11, 2, 4)] {
         let ownership = query::of(&world.tables, id(number)).unwrap().unwrap();
-        assert_eq!((ownership.member, ownership.incarnation, ownership.epoch), (member, incarnation, world.index));
+        assert_eq!(
+            (ownership.member, ownership.incarnation, ownership.epoch),
+            (member, incarnation, world.index)
+        );
     }
     assert_eq!(query::by_member(&world.tables, MemberId(1), 9).unwrap().len(), 1);
     assert!(query::unowned(&world.tables, 9).unwrap().is_empty());
@@ -67,7 +76,9 @@ fn new_incarnation_gets_its_own_epoch() {
     let mut world = two_clusters();
     let first = world.assign(id(10), 1, 1, 0);
     let record = model::member::query::by_number(&world.tables, MemberId(1)).unwrap().unwrap();
-    world.done(Command::MemberStarted(MemberStarted { member: model::member::Member { incarnation: 2, ..record } }));
+    world.done(Command::MemberStarted(MemberStarted {
+        member: model::member::Member { incarnation: 2, ..record },
+    }));
     world.assign(id(10), 1, 2, first);
     let row = query::of(&world.tables, id(10)).unwrap().unwrap();
     assert_eq!((row.incarnation, row.epoch), (2, world.index));
@@ -84,7 +95,10 @@ fn a_removed_members_clusters_lose_their_owner() {
     world.assign(id(11), 2, 4, 0);
     world.done(Command::MemberRemove(MemberRemove { member: 1 }));
     let unowned = query::unowned(&world.tables, 9).unwrap();
-    assert_eq!(unowned.iter().map(|ownership| (ownership.cluster, ownership.epoch)).collect::<Vec<_>>(), [(id(10), epoch)]);
+    assert_eq!(
+        unowned.iter().map(|ownership| (ownership.cluster, ownership.epoch)).collect::<Vec<_>>(),
+        [(id(10), epoch)]
+    );
     assert!(world.changes.contains(&Change::Ownership(id(10))));
 }
 
@@ -145,10 +159,22 @@ fn moves_appear_in_cluster_events_with_reasons() {
     let mut world = two_clusters();
     let epoch = world.assign(id(10), 1, 1, 0);
     world.done(Command::Release(Release { cluster: id(10), epoch, reason: Reason::Drain.into() }));
-    let lost = Assignment { cluster: id(10), member: 2, incarnation: 4, expected_epoch: epoch, reason: Reason::Drain.into() };
+    let lost = Assignment {
+        cluster: id(10),
+        member: 2,
+        incarnation: 4,
+        expected_epoch: epoch,
+        reason: Reason::Drain.into(),
+    };
     world.done(Command::Assign(Assign { assignments: vec![lost], term: 0 }));
     let epoch = query::of(&world.tables, id(10)).unwrap().unwrap().epoch;
-    let lost = Assignment { cluster: id(10), member: 1, incarnation: 1, expected_epoch: epoch, reason: Reason::Lost.into() };
+    let lost = Assignment {
+        cluster: id(10),
+        member: 1,
+        incarnation: 1,
+        expected_epoch: epoch,
+        reason: Reason::Lost.into(),
+    };
     world.done(Command::Assign(Assign { assignments: vec![lost], term: 0 }));
     let told: Vec<String> = model::event::query::of_cluster(&world.tables, id(10), 0, 99)
         .unwrap()
@@ -158,6 +184,11 @@ fn moves_appear_in_cluster_events_with_reasons() {
         .collect();
     assert_eq!(
         told,
-        ["assigned member 1 (new)", "released member 1 (drain)", "assigned member 2 (drain)", "assigned member 1 (lost, before: member 2)"]
+        [
+            "assigned member 1 (new)",
+            "released member 1 (drain)",
+            "assigned member 2 (drain)",
+            "assigned member 1 (lost, before: member 2)"
+        ]
     );
 }

@@ -10,16 +10,32 @@ use model::{
 use crate::world::{World, id};
 
 /// Container `number` in `cluster`, with one TCP port for each of `host_ports`.
-fn create(cluster: u128, number: u128, host_ports: &[u32], change: impl FnOnce(&mut ContainerCreate)) -> Command {
+fn create(
+    cluster: u128,
+    number: u128,
+    host_ports: &[u32],
+    change: impl FnOnce(&mut ContainerCreate),
+) -> Command {
     let (id, cluster, operation) = (id(number), id(cluster), id(1_000_000 + number));
-    let mut create = ContainerCreate { id, cluster, operation, timeout_ms: 60_000, ..ContainerCreate::default() };
-    create.spec.ports = host_ports.iter().map(|&host_port| Port { container_port: 80, host_port, ..Port::default() }).collect();
+    let mut create =
+        ContainerCreate { id, cluster, operation, timeout_ms: 60_000, ..ContainerCreate::default() };
+    create.spec.ports = host_ports
+        .iter()
+        .map(|&host_port| Port { container_port: 80, host_port, ..Port::default() })
+        .collect();
     change(&mut create);
     Command::ContainerCreate(create)
 }
 
 fn host_ports(world: &World, number: u128) -> Vec<u32> {
-    query::by_id(&world.tables, id(number)).unwrap().unwrap().spec.ports.iter().flat_map(Port::host_ports).collect()
+    query::by_id(&world.tables, id(number))
+        .unwrap()
+        .unwrap()
+        .spec
+        .ports
+        .iter()
+        .flat_map(Port::host_ports)
+        .collect()
 }
 
 #[test]
@@ -29,9 +45,15 @@ fn a_port_is_taken_until_its_container_is_deleted() {
     world.done(create(10, 20, &[8080], |create| create.spec.replicas = Some(3)));
     assert_eq!(host_ports(&world, 20), [8080, 8081, 8082]);
     assert_eq!(world.refused(create(10, 21, &[8082], |_| ())).code, "port-taken");
-    assert_eq!(world.refused(create(10, 21, &[8079], |create| create.spec.replicas = Some(2))).code, "port-taken");
+    assert_eq!(
+        world.refused(create(10, 21, &[8079], |create| create.spec.replicas = Some(2))).code,
+        "port-taken"
+    );
     assert_eq!(world.refused(create(10, 21, &[9000, 9000], |_| ())).code, "port-taken");
-    assert_eq!(world.refused(create(10, 21, &[65_535], |create| create.spec.replicas = Some(2))).code, "port-invalid");
+    assert_eq!(
+        world.refused(create(10, 21, &[65_535], |create| create.spec.replicas = Some(2))).code,
+        "port-invalid"
+    );
     world.done(create(10, 21, &[8080], |create| create.spec.ports[0].udp = true));
     world.act(id(20), Kind::ContainerDelete, 30).unwrap();
     assert_eq!(world.refused(create(10, 22, &[8080], |_| ())).code, "port-taken");

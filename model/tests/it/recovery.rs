@@ -34,15 +34,29 @@ fn retry(operation: u128, retry: u128) -> Command {
 }
 
 fn resize(node_count: u32, operation: u128) -> Command {
-    Command::ClusterUpdate(ClusterUpdate { id: id(10), node_count: Some(node_count), operation: id(operation), ..ClusterUpdate::default() })
+    Command::ClusterUpdate(ClusterUpdate {
+        id: id(10),
+        node_count: Some(node_count),
+        operation: id(operation),
+        ..ClusterUpdate::default()
+    })
 }
 
 fn delete(operation: u128, force: bool) -> Command {
-    Command::ClusterDelete(ClusterDelete { id: id(10), expected_revision: 0, operation: id(operation), force })
+    Command::ClusterDelete(ClusterDelete {
+        id: id(10),
+        expected_revision: 0,
+        operation: id(operation),
+        force,
+    })
 }
 
 fn reset(status: Status) -> Command {
-    Command::ClusterReset(ClusterReset { id: id(10), status: status.into(), reason: "put right by hand".to_owned() })
+    Command::ClusterReset(ClusterReset {
+        id: id(10),
+        status: status.into(),
+        reason: "put right by hand".to_owned(),
+    })
 }
 
 fn expire(world: &mut World) -> u64 {
@@ -54,14 +68,20 @@ fn cancelled_create_can_be_retried() {
     let (mut world, epoch) = World::begun();
     let done = world.done(cancel(CREATE));
     assert_eq!(world.done(cancel(CREATE)).object, done.object, "asked again it is cancelled");
-    assert_eq!((stored(&world).status(), stored(&world).status_reason.as_deref()), (Status::CreateFailed, Some("cancelled on request")));
+    assert_eq!(
+        (stored(&world).status(), stored(&world).status_reason.as_deref()),
+        (Status::CreateFailed, Some("cancelled on request"))
+    );
     assert_eq!(operation(&world, CREATE).state(), State::Cancelled);
     let late = world.end(id(CREATE), epoch, State::Succeeded).unwrap_err();
     assert_eq!(late.code, "operation-ended", "the owner's late success changes nothing");
     assert_eq!(world.refused(resize(3, 50)).class(), Class::Invalid);
     let done = world.done(retry(CREATE, 51));
     assert_eq!(done.operation, id::<model::id::kind::Operation>(51).bytes());
-    assert_eq!((stored(&world).status(), operation(&world, 51).retry_of), (Status::CreateInProgress, Some(id(CREATE))));
+    assert_eq!(
+        (stored(&world).status(), operation(&world, 51).retry_of),
+        (Status::CreateInProgress, Some(id(CREATE)))
+    );
     assert_eq!(operation(&world, 51).deadline_ms, world.at_ms + 600_000, "it has its whole time again");
     assert_eq!(world.refused(retry(CREATE, 52)).code, "operation-overtaken");
     assert_eq!(world.refused(retry(51, 52)).code, "operation-open");
@@ -76,17 +96,28 @@ fn a_second_resize_replaces_the_target_of_the_first() {
     let (_, epoch) = world.ready();
     world.done(resize(7, 50));
     world.done(resize(4, 51));
-    assert_eq!((operation(&world, 50).state(), operation(&world, 51).state()), (State::Superseded, State::Open));
+    assert_eq!(
+        (operation(&world, 50).state(), operation(&world, 51).state()),
+        (State::Superseded, State::Open)
+    );
     assert_eq!((stored(&world).operation, workers(&world)), (Some(id(51)), 4));
     assert_eq!(world.end(id(50), epoch, State::Succeeded).unwrap_err().code, "operation-ended");
     world.end(id(51), epoch, State::Failed).unwrap();
-    assert_eq!((stored(&world).status(), workers(&world)), (Status::UpdateFailed, 2), "the size from before both is back");
+    assert_eq!(
+        (stored(&world).status(), workers(&world)),
+        (Status::UpdateFailed, 2),
+        "the size from before both is back"
+    );
     world.done(retry(51, 52));
     assert_eq!((operation(&world, 52).node_count, workers(&world)), (Some(4), 4));
     world.done(cancel(52));
     assert_eq!((stored(&world).status(), workers(&world)), (Status::UpdateFailed, 2));
     world.done(resize(3, 53));
-    assert_eq!(world.refused(retry(52, 54)).code, "operation-overtaken", "nobody is led back to what was given up");
+    assert_eq!(
+        world.refused(retry(52, 54)).code,
+        "operation-overtaken",
+        "nobody is led back to what was given up"
+    );
     world.end(id(53), epoch, State::Succeeded).unwrap();
     assert_eq!((stored(&world).status(), workers(&world)), (Status::UpdateComplete, 3));
 }
@@ -106,7 +137,14 @@ fn step(operation: u128, epoch: u64) -> [Command; 2] {
         progress: None,
     };
     let ends = Some(State::Succeeded.into());
-    let end = StepEnd { operation: id(operation), epoch, name, outcome: StepOutcome::Done.into(), ends, ..StepEnd::default() };
+    let end = StepEnd {
+        operation: id(operation),
+        epoch,
+        name,
+        outcome: StepOutcome::Done.into(),
+        ends,
+        ..StepEnd::default()
+    };
     [Command::StepBegin(begin), Command::StepEnd(end)]
 }
 
@@ -120,13 +158,20 @@ fn late_end_of_a_superseded_operation_keeps_the_status() {
     world.done(resize(4, 51));
     world.done(late);
     assert_eq!(operation(&world, 50).state(), State::Superseded);
-    assert_eq!((stored(&world).status(), stored(&world).operation, workers(&world)), (Status::UpdateInProgress, Some(id(51)), 4));
+    assert_eq!(
+        (stored(&world).status(), stored(&world).operation, workers(&world)),
+        (Status::UpdateInProgress, Some(id(51)), 4)
+    );
     let [begin, late] = step(51, epoch);
     world.done(begin);
     world.done(delete(60, false));
     world.done(late);
     assert_eq!(operation(&world, 51).state(), State::Superseded);
-    assert_eq!((stored(&world).status(), stored(&world).operation), (Status::DeleteInProgress, Some(id(60))), "the deletion has won");
+    assert_eq!(
+        (stored(&world).status(), stored(&world).operation),
+        (Status::DeleteInProgress, Some(id(60))),
+        "the deletion has won"
+    );
     world.end(id(60), epoch, State::Succeeded).unwrap();
     assert_eq!(cluster::query::by_id(&world.tables, id(10)).unwrap(), None);
 }
@@ -142,7 +187,10 @@ fn deletion_can_be_retried_but_not_cancelled() {
     assert_eq!(world.refused(cancel(60)).code, "deletion-final");
     world.end(id(60), epoch, State::Failed).unwrap();
     world.done(retry(60, 61));
-    assert_eq!((stored(&world).status(), operation(&world, 61).retry_of), (Status::DeleteInProgress, Some(id(60))));
+    assert_eq!(
+        (stored(&world).status(), operation(&world, 61).retry_of),
+        (Status::DeleteInProgress, Some(id(60)))
+    );
     world.end(id(61), epoch, State::Succeeded).unwrap();
     assert_eq!(cluster::query::by_id(&world.tables, id(10)).unwrap(), None);
 }
@@ -162,13 +210,19 @@ fn container_actions_are_cancelled_and_retried() {
     world.act(id(20), Kind::ContainerExecute, 42).unwrap();
     world.done(cancel(41));
     world.done(cancel(42));
-    assert_eq!((operation(&world, 41).state(), stored(&world).status()), (State::Cancelled, ContainerStatus::Stopped));
+    assert_eq!(
+        (operation(&world, 41).state(), stored(&world).status()),
+        (State::Cancelled, ContainerStatus::Stopped)
+    );
     assert_eq!(world.refused(retry(42, 43)).code, "execute-not-repeated");
     assert_eq!(world.refused(retry(41, 43)).code, "operation-overtaken");
     world.act(id(20), Kind::ContainerReboot, 44).unwrap();
     world.end(id(44), epoch, State::Unknown).unwrap();
     world.done(retry(44, 45));
-    assert_eq!((operation(&world, 45).kind(), stored(&world).wanted()), (Kind::ContainerReboot, Wanted::Running));
+    assert_eq!(
+        (operation(&world, 45).kind(), stored(&world).wanted()),
+        (Kind::ContainerReboot, Wanted::Running)
+    );
     world.end(id(45), epoch, State::Succeeded).unwrap();
     world.act(id(20), Kind::ContainerDelete, 46).unwrap();
     world.end(id(46), epoch, State::Failed).unwrap();
@@ -229,8 +283,18 @@ fn force(world: &mut World, epoch: u64) {
         engine_id: Some("e20".to_owned()),
         ..Default::default()
     };
-    let observed = Observed { backend_id: Some("net-1".to_owned()), api_address: Some("tcp://h".to_owned()), ..Observed::default() };
-    let seen = Observation { cluster, epoch, observed: Some(observed), containers: vec![seen], ..Observation::default() };
+    let observed = Observed {
+        backend_id: Some("net-1".to_owned()),
+        api_address: Some("tcp://h".to_owned()),
+        ..Observed::default()
+    };
+    let seen = Observation {
+        cluster,
+        epoch,
+        observed: Some(observed),
+        containers: vec![seen],
+        ..Observation::default()
+    };
     world.done(Command::Observe(Observe { observations: vec![seen] }));
     world.done(delete(60, true));
 }
@@ -269,16 +333,24 @@ fn names(operation: &Operation) -> Vec<(&str, &str)> {
 fn forced_deletion_lists_leftovers_the_owner_found() {
     let (mut world, epoch) = forced();
     begin(&mut world, epoch);
-    let left = vec![Leftover { what: "network".to_owned(), name: "jeroboam-10".to_owned(), id: "net-1".to_owned() }];
+    let left =
+        vec![Leftover { what: "network".to_owned(), name: "jeroboam-10".to_owned(), id: "net-1".to_owned() }];
     world.done(Command::StepEnd(StepEnd { left, ..given_up(epoch) }));
     assert_eq!(cluster::query::by_id(&world.tables, id(10)).unwrap(), None);
     let ended = operation(&world, 60);
-    assert_eq!((ended.state(), ended.reason.as_deref()), (State::Succeeded, Some("forced deletion left 1 resource behind")));
+    assert_eq!(
+        (ended.state(), ended.reason.as_deref()),
+        (State::Succeeded, Some("forced deletion left 1 resource behind"))
+    );
     assert_eq!(names(&ended), [("network", "net-1")]);
     assert_eq!(query::with_leftovers(&world.tables, 10).unwrap(), std::slice::from_ref(&ended));
     world.wait(3_700_000);
     expire(&mut world);
-    assert_eq!(query::with_leftovers(&world.tables, 10).unwrap(), [ended], "it is remembered for longer than others");
+    assert_eq!(
+        query::with_leftovers(&world.tables, 10).unwrap(),
+        [ended],
+        "it is remembered for longer than others"
+    );
     world.wait(31 * 24 * 3_600_000);
     expire(&mut world);
     assert_eq!(query::with_leftovers(&world.tables, 10).unwrap(), []);
@@ -296,13 +368,29 @@ fn leftovers_come_from_records_if_the_backend_was_not_observed() {
 fn earlier_group_deletion_does_not_count_as_bay_deletion() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
-    let group = NodeGroup { id: id(30), cluster, name: "gpu".to_owned(), role: "gpu".to_owned(), ..NodeGroup::default() };
+    let group = NodeGroup {
+        id: id(30),
+        cluster,
+        name: "gpu".to_owned(),
+        role: "gpu".to_owned(),
+        ..NodeGroup::default()
+    };
     world.done(Command::NodeGroupCreate(NodeGroupCreate { group, operation: id(31), warning: None }));
     world.end(id(31), epoch, State::Succeeded).unwrap();
-    world.done(Command::NodeGroupDelete(NodeGroupDelete { id: id(30), expected_revision: 0, operation: id(32) }));
+    world.done(Command::NodeGroupDelete(NodeGroupDelete {
+        id: id(30),
+        expected_revision: 0,
+        operation: id(32),
+    }));
     let name = "provision".to_owned();
     let target = "jeroboam-10/nodes/1".to_owned();
-    world.done(Command::StepBegin(StepBegin { operation: id(32), epoch, name, target, ..StepBegin::default() }));
+    world.done(Command::StepBegin(StepBegin {
+        operation: id(32),
+        epoch,
+        name,
+        target,
+        ..StepBegin::default()
+    }));
     let [_, removed] = step(32, epoch);
     world.done(removed);
     assert_eq!(operation(&world, 32).state(), State::Succeeded);
@@ -311,7 +399,11 @@ fn earlier_group_deletion_does_not_count_as_bay_deletion() {
     expire(&mut world);
     let ended = operation(&world, 60);
     assert_eq!(names(&ended), [("local", "net-1"), ("container", "e20")]);
-    assert_eq!(ended.left.first().unwrap().name, "jeroboam-10", "what to search for is the name of the whole");
+    assert_eq!(
+        ended.left.first().unwrap().name,
+        "jeroboam-10",
+        "what to search for is the name of the whole"
+    );
 }
 
 #[test]
@@ -333,9 +425,16 @@ fn a_deletion_under_way_is_forced_and_a_clean_one_leaves_nothing() {
     assert_eq!(operation(&world, 60).deadline_ms, world.at_ms + 600_000);
     let again = world.done(delete(61, true));
     assert_eq!(again.operation, id::<model::id::kind::Operation>(60).bytes(), "it is the same deletion");
-    assert_eq!((operation(&world, 60).force, operation(&world, 60).deadline_ms), (true, world.at_ms + FORCE_TIMEOUT_MS));
+    assert_eq!(
+        (operation(&world, 60).force, operation(&world, 60).deadline_ms),
+        (true, world.at_ms + FORCE_TIMEOUT_MS)
+    );
     begin(&mut world, epoch);
-    world.done(Command::StepEnd(StepEnd { outcome: StepOutcome::Done.into(), reason: None, ..given_up(epoch) }));
+    world.done(Command::StepEnd(StepEnd {
+        outcome: StepOutcome::Done.into(),
+        reason: None,
+        ..given_up(epoch)
+    }));
     let ended = operation(&world, 60);
     assert_eq!((ended.state(), ended.reason, ended.left), (State::Succeeded, None, vec![]));
 }
@@ -358,7 +457,10 @@ fn unreported_create_may_have_leftovers() {
     world.wait(FORCE_TIMEOUT_MS);
     expire(&mut world);
     let left = operation(&world, 60).left;
-    assert_eq!(left, [Leftover { what: "unknown".to_owned(), name: "jeroboam-10".to_owned(), id: String::new() }]);
+    assert_eq!(
+        left,
+        [Leftover { what: "unknown".to_owned(), name: "jeroboam-10".to_owned(), id: String::new() }]
+    );
 }
 
 #[test]
@@ -399,7 +501,11 @@ fn no_failed_status_is_a_dead_end() {
             let (mut world, epoch, _) = fail(kind);
             world.done(delete(71, force));
             world.end(id(71), epoch, State::Succeeded).unwrap();
-            assert_eq!(cluster::query::by_id(&world.tables, id(10)).unwrap(), None, "{kind:?}: by a deletion");
+            assert_eq!(
+                cluster::query::by_id(&world.tables, id(10)).unwrap(),
+                None,
+                "{kind:?}: by a deletion"
+            );
         }
         let (mut world, _, _) = fail(kind);
         world.try_as(admin(), reset(Status::UpdateComplete)).unwrap();

@@ -18,7 +18,12 @@ fn old() -> Encrypted {
 
 fn pair(number: u128, data_key: u8) -> Command {
     let spec = KeyPairSpec { private_key: Some(old()), ..KeyPairSpec::default() };
-    Command::KeyPairCreate(KeyPairCreate { id: id(number), cluster: id(10), spec, secrets: Some(only_key("k", data_key)) })
+    Command::KeyPairCreate(KeyPairCreate {
+        id: id(number),
+        cluster: id(10),
+        spec,
+        secrets: Some(only_key("k", data_key)),
+    })
 }
 
 /// Cluster 10 during its creation, with three CAs, a trustor and a key pair; and its owner's epoch.
@@ -26,9 +31,11 @@ fn begun() -> (World, u64) {
     let mut world = World::new();
     let member = world.join(1);
     let template = world.template(1, "kubernetes");
-    let mut secrets = Secrets { trustor: Some(Trustor { token: old(), password: old() }), ..secrets("k", 1, 1) };
+    let mut secrets =
+        Secrets { trustor: Some(Trustor { token: old(), password: old() }), ..secrets("k", 1, 1) };
     secrets.authorities.iter_mut().for_each(|authority| authority.key = old());
-    world.done(Command::ClusterCreate(ClusterCreate { secrets: Some(secrets), ..cluster_spec(10, template) }));
+    world
+        .done(Command::ClusterCreate(ClusterCreate { secrets: Some(secrets), ..cluster_spec(10, template) }));
     world.done(pair(1, 1));
     let epoch = world.assign(id(10), member, 1, 0);
     (world, epoch)
@@ -41,8 +48,10 @@ fn contents(world: &World) -> Contents {
 /// The current secrets under data key 2, each encoded as its field name.
 fn reseal(world: &World) -> Command {
     let mut contents = contents(world);
-    let secrets =
-        contents.secrets().map(|(field, _)| Reencrypted { encrypted: Encrypted { bytes: field.clone().into() }, field }).collect();
+    let secrets = contents
+        .secrets()
+        .map(|(field, _)| Reencrypted { encrypted: Encrypted { bytes: field.clone().into() }, field })
+        .collect();
     let expected_revision = contents.cluster_secrets.revision;
     let data_key = only_key("k", 2).data_key;
     Command::SecretsReseal(SecretsReseal { cluster: id(10), expected_revision, data_key, secrets })
@@ -56,7 +65,15 @@ fn rewrap(to: &str, generation: u64) -> Command {
 #[test]
 fn no_row_keeps_ciphertext_under_the_old_key() {
     let (mut world, _) = begun();
-    let left = |world: &World| world.tables.rows().values().flat_map(|row| row.windows(OLD.len())).filter(|part| *part == OLD).count();
+    let left = |world: &World| {
+        world
+            .tables
+            .rows()
+            .values()
+            .flat_map(|row| row.windows(OLD.len()))
+            .filter(|part| *part == OLD)
+            .count()
+    };
     assert_eq!(left(&world), 6);
     world.done(reseal(&world));
     assert_eq!(left(&world), 0);
@@ -77,7 +94,12 @@ fn reencryption_of_stale_secrets_is_refused() {
     overtaken(&|world| drop(world.end(id(1_000_010), epoch, State::Succeeded).unwrap()));
     overtaken(&|world| {
         let secrets = Some(secrets("k", 1, 2));
-        world.done(Command::ClusterRotate(ClusterRotate { id: id(10), expected_revision: 0, operation: id(50), secrets }));
+        world.done(Command::ClusterRotate(ClusterRotate {
+            id: id(10),
+            expected_revision: 0,
+            operation: id(50),
+            secrets,
+        }));
         world.end(id(50), epoch, State::Succeeded).unwrap();
     });
     overtaken(&|world| drop(world.done(rewrap("l", 0))));

@@ -61,7 +61,8 @@ impl Bay {
         let member = world.join(1);
         let template = world.template(1, "swarm");
         let mut create = cluster_spec(10, template);
-        create.spec.labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+        create.spec.labels =
+            labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         world.done(Command::ClusterCreate(create));
         let epoch = world.assign(id(10), member, 1, 0);
         world.end(id(1_000_010), epoch, State::Succeeded).unwrap();
@@ -73,7 +74,13 @@ impl Bay {
     /// Reports exactly these nodes.
     pub(crate) fn see(&mut self, machines: &[&str]) {
         let nodes = machines.iter().map(|word| machine(word)).collect();
-        let observation = Observation { cluster: id(10), epoch: self.epoch, nodes, nodes_seen: true, ..Observation::default() };
+        let observation = Observation {
+            cluster: id(10),
+            epoch: self.epoch,
+            nodes,
+            nodes_seen: true,
+            ..Observation::default()
+        };
         self.world.done(Command::Observe(Observe { observations: vec![observation] }));
     }
 
@@ -82,8 +89,13 @@ impl Bay {
     }
 
     pub(crate) fn begin(&mut self, operation: u128) -> Result<Done, Refusal> {
-        let begin =
-            StepBegin { operation: id(operation), epoch: self.epoch, name: "batch".to_owned(), batch: true, ..StepBegin::default() };
+        let begin = StepBegin {
+            operation: id(operation),
+            epoch: self.epoch,
+            name: "batch".to_owned(),
+            batch: true,
+            ..StepBegin::default()
+        };
         self.world.ask(Command::StepBegin(begin))
     }
 
@@ -126,14 +138,32 @@ impl Bay {
         node::query::by_id(&self.world.tables, machine(name).id).unwrap()
     }
 
-    pub(crate) fn resize(&mut self, node_count: u32, remove: &[&str], max_batch_size: u32, operation: u128) -> Result<Done, Refusal> {
+    pub(crate) fn resize(
+        &mut self,
+        node_count: u32,
+        remove: &[&str],
+        max_batch_size: u32,
+        operation: u128,
+    ) -> Result<Done, Refusal> {
         let remove = remove.iter().map(|name| (*name).to_owned()).collect();
         let operation = id(operation);
-        let command = ClusterResize { id: id(10), node_count, remove, max_batch_size, operation, ..ClusterResize::default() };
+        let command = ClusterResize {
+            id: id(10),
+            node_count,
+            remove,
+            max_batch_size,
+            operation,
+            ..ClusterResize::default()
+        };
         self.world.ask(Command::ClusterResize(command))
     }
 
-    pub(crate) fn upgrade(&mut self, template: u128, max_batch_size: u32, operation: u128) -> Result<Done, Refusal> {
+    pub(crate) fn upgrade(
+        &mut self,
+        template: u128,
+        max_batch_size: u32,
+        operation: u128,
+    ) -> Result<Done, Refusal> {
         let operation = id(operation);
         self.world.ask(Command::ClusterUpgrade(ClusterUpgrade {
             id: id(10),
@@ -156,7 +186,11 @@ impl Bay {
     }
 
     pub(crate) fn retry(&mut self, operation: u128, retry: u128) -> Result<Done, Refusal> {
-        self.world.ask(Command::OperationRetry(OperationRetry { operation: id(operation), retry: id(retry), secrets: None }))
+        self.world.ask(Command::OperationRetry(OperationRetry {
+            operation: id(operation),
+            retry: id(retry),
+            secrets: None,
+        }))
     }
 }
 
@@ -171,14 +205,23 @@ fn removal_order_is_named_then_down_then_newest() {
     assert_eq!(names(&bay.roll(50).waiting), ["w1", "w2", "w4"]);
     let operation = bay.operation(50);
     let group = bay.group(WORKER);
-    assert_eq!((operation.kind(), operation.previous_node_count, group.node_count), (Kind::ClusterResize, Some(2), 1));
-    assert_eq!((group.status(), bay.group(MASTER).status()), (Status::UpdateInProgress, Status::CreateComplete));
+    assert_eq!(
+        (operation.kind(), operation.previous_node_count, group.node_count),
+        (Kind::ClusterResize, Some(2), 1)
+    );
+    assert_eq!(
+        (group.status(), bay.group(MASTER).status()),
+        (Status::UpdateInProgress, Status::CreateComplete)
+    );
     bay.begin(50).unwrap();
     assert_eq!(bay.batch(50), ["w2", "w1", "w4"], "all at once, where nobody said otherwise");
     bay.end(50, StepOutcome::Done);
     assert_eq!(bay.begin(50).unwrap_err().code, "machines-done");
     bay.world.end(id(50), bay.epoch, State::Succeeded).unwrap();
-    assert_eq!((bay.cluster().status(), bay.group(WORKER).status()), (Status::UpdateComplete, Status::UpdateComplete));
+    assert_eq!(
+        (bay.cluster().status(), bay.group(WORKER).status()),
+        (Status::UpdateComplete, Status::UpdateComplete)
+    );
 }
 
 #[test]
@@ -206,13 +249,21 @@ fn down_nodes_count_toward_the_unavailable_limit() {
     bay.resize(0, &["w1", "w2"], 2, 50).unwrap();
     bay.see(&["w1", "w2", "w3!", "w4"]);
     bay.begin(50).unwrap();
-    assert_eq!((bay.batch(50), bay.roll(50).fresh, bay.roll(50).beside), (vec!["w3".to_owned(), "w1".to_owned()], 1, 0));
-    let roll =
-        |batch_max, waiting: &[&str]| Rollout::new(batch_max, waiting.iter().filter_map(|word| Machine::of(&machine(word))).collect());
+    assert_eq!(
+        (bay.batch(50), bay.roll(50).fresh, bay.roll(50).beside),
+        (vec!["w3".to_owned(), "w1".to_owned()], 1, 0)
+    );
+    let roll = |batch_max, waiting: &[&str]| {
+        Rollout::new(batch_max, waiting.iter().filter_map(|word| Machine::of(&machine(word))).collect())
+    };
     let nodes = |words: &[&str]| words.iter().map(|word| machine(word)).collect::<Vec<_>>();
     assert_eq!(roll(1, &["w1"]).pick(&nodes(&["w1", "w2!"])), Pick::Full);
-    assert!(matches!(roll(1, &["w1", "w2"]).pick(&nodes(&["w1", "w2!", "w3!"])), Pick::Begins(batch) if names(&batch) == ["w2"]));
-    assert!(matches!(roll(9, &["m1", "m2", "w1"]).pick(&nodes(&["m1", "m2", "w1"])), Pick::Begins(batch) if names(&batch) == ["m1"]));
+    assert!(
+        matches!(roll(1, &["w1", "w2"]).pick(&nodes(&["w1", "w2!", "w3!"])), Pick::Begins(batch) if names(&batch) == ["w2"])
+    );
+    assert!(
+        matches!(roll(9, &["m1", "m2", "w1"]).pick(&nodes(&["m1", "m2", "w1"])), Pick::Begins(batch) if names(&batch) == ["m1"])
+    );
     assert_eq!(roll(9, &["m1"]).pick(&nodes(&["m1", "m2!"])), Pick::Full, "one master at a time");
     assert_eq!(roll(1, &[]).pick(&[]), Pick::Finished);
 }
@@ -223,10 +274,17 @@ fn a_later_size_takes_over_a_half_removed_batch() {
     bay.resize(2, &["w1"], 1, 50).unwrap();
     bay.begin(50).unwrap();
     bay.resize(4, &[], 1, 51).unwrap();
-    assert_eq!((bay.operation(50).state(), names(&bay.roll(51).waiting)), (State::Superseded, vec!["w1".to_owned()]));
+    assert_eq!(
+        (bay.operation(50).state(), names(&bay.roll(51).waiting)),
+        (State::Superseded, vec!["w1".to_owned()])
+    );
     assert_eq!((bay.group(WORKER).node_count, bay.operation(51).previous_node_count), (4, Some(2)));
     bay.world.end(id(51), bay.epoch, State::Failed).unwrap();
-    assert_eq!((bay.cluster().status(), bay.group(WORKER).node_count), (Status::UpdateFailed, 4), "all four nodes are still there");
+    assert_eq!(
+        (bay.cluster().status(), bay.group(WORKER).node_count),
+        (Status::UpdateFailed, 4),
+        "all four nodes are still there"
+    );
     bay.retry(51, 52).unwrap();
     assert_eq!((names(&bay.roll(52).waiting), bay.group(WORKER).node_count), (vec!["w1".to_owned()], 4));
     bay.world.done(Command::OperationCancel(OperationCancel { operation: id(52) }));
@@ -240,9 +298,21 @@ fn a_later_size_takes_over_a_half_removed_batch() {
 fn sizes_out_of_bounds_and_masters_are_refused() {
     let mut bay = Bay::labelled(&[], &[("min_node_count", "1")]);
     assert_eq!(bay.resize(0, &[], 0, 50).unwrap_err().code, "node-count-out-of-bounds");
-    let masters = ClusterResize { id: id(10), group: Some(id(MASTER)), node_count: 3, operation: id(50), ..ClusterResize::default() };
+    let masters = ClusterResize {
+        id: id(10),
+        group: Some(id(MASTER)),
+        node_count: 3,
+        operation: id(50),
+        ..ClusterResize::default()
+    };
     assert_eq!(bay.world.refused(Command::ClusterResize(masters)).code, "masters-fixed");
-    let unknown = ClusterResize { id: id(10), group: Some(id(9)), node_count: 3, operation: id(50), ..ClusterResize::default() };
+    let unknown = ClusterResize {
+        id: id(10),
+        group: Some(id(9)),
+        node_count: 3,
+        operation: id(50),
+        ..ClusterResize::default()
+    };
     assert_eq!(bay.world.refused(Command::ClusterResize(unknown)).code, "nodegroup-missing");
     bay.resize(3, &[], 0, 50).unwrap();
     assert_eq!(bay.operation(50).roll, None, "where nobody knows the machines, the number says all");
@@ -266,8 +336,14 @@ fn an_upgrade_goes_masters_first_and_can_be_paused_between_batches() {
     bay.upgrade(2, 2, 50).unwrap();
     let deadline = bay.operation(50).deadline_ms;
     let delete = Command::TemplateDelete(TemplateDelete { id: id(2), expected_revision: 0 });
-    assert_eq!(bay.world.refused(delete).code, "template-referenced", "neither template goes while both are used");
-    for (batch, paused) in [(vec!["m1"], false), (vec!["m2"], true), (vec!["w1", "w2"], false), (vec!["w3"], false)] {
+    assert_eq!(
+        bay.world.refused(delete).code,
+        "template-referenced",
+        "neither template goes while both are used"
+    );
+    for (batch, paused) in
+        [(vec!["m1"], false), (vec!["m2"], true), (vec!["w1", "w2"], false), (vec!["w3"], false)]
+    {
         bay.begin(50).unwrap();
         assert_eq!(bay.batch(50), batch);
         assert_eq!(bay.held(50), None, "a batch is under work");
@@ -281,8 +357,14 @@ fn an_upgrade_goes_masters_first_and_can_be_paused_between_batches() {
         }
         bay.end(50, StepOutcome::Done);
         if paused {
-            assert_eq!(bay.begin(50).unwrap_err().code, "operation-paused", "a batch that was begun is ended, and no other one begins");
-            let Some(Blocked::Paused { event: Some(event), waiting: 3 }) = bay.held(50) else { panic!("{:?}", bay.held(50)) };
+            assert_eq!(
+                bay.begin(50).unwrap_err().code,
+                "operation-paused",
+                "a batch that was begun is ended, and no other one begins"
+            );
+            let Some(Blocked::Paused { event: Some(event), waiting: 3 }) = bay.held(50) else {
+                panic!("{:?}", bay.held(50))
+            };
             assert_eq!((event.action.as_str(), event.user_id), ("paused", actor("p").user_id));
             assert_eq!(bay.operation(50).deadline_ms, bay.operation(50).accepted_ms + LONGEST_MS);
             bay.world.wait(3_600_000);
@@ -294,7 +376,10 @@ fn an_upgrade_goes_masters_first_and_can_be_paused_between_batches() {
     assert_eq!(bay.cluster().template_id, id(1));
     bay.world.end(id(50), bay.epoch, State::Succeeded).unwrap();
     let cluster = bay.cluster();
-    assert_eq!((cluster.template_id, cluster.next_template_id, cluster.status()), (id(2), None, Status::UpdateComplete));
+    assert_eq!(
+        (cluster.template_id, cluster.next_template_id, cluster.status()),
+        (id(2), None, Status::UpdateComplete)
+    );
     assert_eq!(
         (cluster.wanted.labels.get("kube_tag").map(String::as_str), bay.group(WORKER).image_id.as_deref()),
         (Some("v2"), Some("image-2"))
@@ -330,16 +415,25 @@ fn failed_upgrade_resumes_where_it_stopped() {
     bay.begin(50).unwrap();
     bay.world.end(id(50), bay.epoch, State::Failed).unwrap();
     let cluster = bay.cluster();
-    assert_eq!((cluster.template_id, cluster.next_template_id, cluster.status()), (id(1), None, Status::UpdateFailed));
+    assert_eq!(
+        (cluster.template_id, cluster.next_template_id, cluster.status()),
+        (id(1), None, Status::UpdateFailed)
+    );
     bay.retry(50, 51).unwrap();
-    assert_eq!((names(&bay.roll(51).waiting), bay.operation(51).template), (vec!["w2".to_owned(), "w3".to_owned()], Some(id(2))));
+    assert_eq!(
+        (names(&bay.roll(51).waiting), bay.operation(51).template),
+        (vec!["w2".to_owned(), "w3".to_owned()], Some(id(2)))
+    );
     assert_eq!(bay.pause(50, true).unwrap_err().code, "operation-ended");
-    bay.world.try_as(actor("p2"), Command::OperationPause(OperationPause { operation: id(51), paused: true })).unwrap_err();
+    bay.world
+        .try_as(actor("p2"), Command::OperationPause(OperationPause { operation: id(51), paused: true }))
+        .unwrap_err();
 }
 
 #[test]
 fn node_is_replaced_once_per_failure_across_owners() {
-    let mut bay = Bay::labelled(&["w1", "w2", "m1"], &[("auto_healing_enabled", "True"), ("auto_healing_after", "60")]);
+    let mut bay =
+        Bay::labelled(&["w1", "w2", "m1"], &[("auto_healing_enabled", "True"), ("auto_healing_after", "60")]);
     assert_eq!(bay.heal("w1", 50).unwrap_err().code, "node-not-due", "it is well");
     bay.see(&["w1!", "w2", "m1!"]);
     assert_eq!(bay.heal("w1", 50).unwrap_err().code, "node-not-due", "not yet");
@@ -351,7 +445,10 @@ fn node_is_replaced_once_per_failure_across_owners() {
     assert_eq!(bay.heal("w1", 50).unwrap_err().code, "epoch-stale");
     bay.epoch += 1;
     bay.heal("w1", 50).unwrap();
-    assert_eq!((bay.operation(50).kind(), bay.cluster().status()), (Kind::ClusterHeal, Status::UpdateInProgress));
+    assert_eq!(
+        (bay.operation(50).kind(), bay.cluster().status()),
+        (Kind::ClusterHeal, Status::UpdateInProgress)
+    );
     bay.begin(50).unwrap();
     assert_eq!(bay.batch(50), ["w1"]);
     assert_eq!(bay.pause(50, true).unwrap_err().code, "operation-unpausable");
@@ -367,7 +464,10 @@ fn node_is_replaced_once_per_failure_across_owners() {
     bay.end(51, StepOutcome::Done);
     bay.see(&["w3", "w2", "m1"]);
     bay.world.end(id(51), bay.epoch, State::Succeeded).unwrap();
-    assert_eq!((bay.node("w1"), bay.node("w3").unwrap().healed_by, bay.cluster().status()), (None, None, Status::UpdateComplete));
+    assert_eq!(
+        (bay.node("w1"), bay.node("w3").unwrap().healed_by, bay.cluster().status()),
+        (None, None, Status::UpdateComplete)
+    );
     bay.see(&["w3!", "w2", "m1"]);
     bay.see(&["w3", "w2", "m1"]);
     bay.see(&["w3!", "w2", "m1"]);
@@ -375,18 +475,33 @@ fn node_is_replaced_once_per_failure_across_owners() {
     bay.world.wait(60_000);
     bay.heal("w3", 52).unwrap();
     let events = model::event::query::of_cluster(&bay.world.tables, id(10), 0, 1000).unwrap();
-    let replaced: Vec<_> = events.iter().filter(|event| event.action == "replacing").map(|event| event.name.as_str()).collect();
+    let replaced: Vec<_> =
+        events.iter().filter(|event| event.action == "replacing").map(|event| event.name.as_str()).collect();
     assert_eq!(replaced, ["node-w1", "node-w3"]);
 }
 
 #[test]
 fn nodes_of_a_deleting_group_are_not_replaced_or_upgraded() {
     let mut bay = Bay::labelled(&["w1"], &[("auto_healing_enabled", "true"), ("auto_healing_after", "0")]);
-    let gpu = NodeGroup { id: id(30), cluster: id(10), name: "gpu".to_owned(), role: "gpu".to_owned(), ..NodeGroup::default() };
-    bay.world.done(Command::NodeGroupCreate(NodeGroupCreate { group: gpu, operation: id(50), warning: None }));
+    let gpu = NodeGroup {
+        id: id(30),
+        cluster: id(10),
+        name: "gpu".to_owned(),
+        role: "gpu".to_owned(),
+        ..NodeGroup::default()
+    };
+    bay.world.done(Command::NodeGroupCreate(NodeGroupCreate {
+        group: gpu,
+        operation: id(50),
+        warning: None,
+    }));
     bay.world.end(id(50), bay.epoch, State::Succeeded).unwrap();
     bay.see(&["w1!", "g1!"]);
-    bay.world.done(Command::NodeGroupDelete(NodeGroupDelete { id: id(30), expected_revision: 0, operation: id(51) }));
+    bay.world.done(Command::NodeGroupDelete(NodeGroupDelete {
+        id: id(30),
+        expected_revision: 0,
+        operation: id(51),
+    }));
     bay.world.end(id(51), bay.epoch, State::Failed).unwrap();
     let upgrade = ClusterUpgrade {
         id: id(10),
@@ -398,9 +513,14 @@ fn nodes_of_a_deleting_group_are_not_replaced_or_upgraded() {
     };
     assert_eq!(bay.heal("g1", 52).unwrap_err().code, "node-not-due");
     assert_eq!(bay.world.refused(Command::ClusterUpgrade(upgrade)).code, "nodegroup-going");
-    let reset = ClusterReset { id: id(10), status: Status::UpdateComplete.into(), reason: "by hand".to_owned() };
+    let reset =
+        ClusterReset { id: id(10), status: Status::UpdateComplete.into(), reason: "by hand".to_owned() };
     bay.world.try_as(admin(), Command::ClusterReset(reset)).unwrap();
-    assert_eq!((bay.cluster().status(), bay.group(30).status()), (Status::UpdateComplete, Status::DeleteFailed), "it is still to go");
+    assert_eq!(
+        (bay.cluster().status(), bay.group(30).status()),
+        (Status::UpdateComplete, Status::DeleteFailed),
+        "it is still to go"
+    );
     assert_eq!(bay.heal("g1", 52).unwrap_err().code, "node-not-due");
     bay.heal("w1", 52).unwrap();
 }

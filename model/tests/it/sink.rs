@@ -62,8 +62,13 @@ fn a_cursor_moves_once_and_only_for_the_leader_that_delivers() {
     world.done(open("file"));
     world.done(advance("file", 0, 3));
     assert_eq!((sink(&world, "file").cursor, sink(&world, "file").records, lag(&world, "file")), (3, 2, 1));
-    assert_eq!(world.refused(advance("file", 0, 3)).code, "sink-moved", "a second delivery of the same events counts once");
-    let later = Command::SinkAdvance(SinkAdvance { term: 2, from: 3, to: 4, name: "file".to_owned(), records: 0 });
+    assert_eq!(
+        world.refused(advance("file", 0, 3)).code,
+        "sink-moved",
+        "a second delivery of the same events counts once"
+    );
+    let later =
+        Command::SinkAdvance(SinkAdvance { term: 2, from: 3, to: 4, name: "file".to_owned(), records: 0 });
     assert_eq!(world.refused(later).code, "sink-overtaken");
     assert_eq!(world.refused(advance("file", 3, 3)).code, "sink-cursor");
     assert_eq!(world.refused(advance("file", 3, 99)).code, "sink-cursor");
@@ -72,7 +77,11 @@ fn a_cursor_moves_once_and_only_for_the_leader_that_delivers() {
     assert_eq!(lag(&world, "file"), 0);
     let events = Meta::read(&world.tables).unwrap().events;
     world.done(advance("file", 4, 9));
-    assert_eq!(Meta::read(&world.tables).unwrap().events, events, "an advance is no event, or there would be no end of them");
+    assert_eq!(
+        Meta::read(&world.tables).unwrap().events,
+        events,
+        "an advance is no event, or there would be no end of them"
+    );
     world.done(Command::SinkClose(SinkClose { name: "file".to_owned() }));
     assert_eq!(Meta::read(&world.tables).unwrap().sinks_low, None);
 }
@@ -93,7 +102,10 @@ fn kept(world: &World) -> u64 {
 #[test]
 fn events_wait_for_a_slow_sink_within_the_bound_and_losses_are_counted() {
     let mut world = world();
-    assert_eq!(world.refused(Command::EventsKeep(EventsKeep { keep: 9, backlog: 1_000 })).code, "keep-invalid");
+    assert_eq!(
+        world.refused(Command::EventsKeep(EventsKeep { keep: 9, backlog: 1_000 })).code,
+        "keep-invalid"
+    );
     world.done(Command::EventsKeep(EventsKeep { keep: 1_000, backlog: 1_000 }));
     world.done(open("slow"));
     world.done(open("quick"));
@@ -104,7 +116,11 @@ fn events_wait_for_a_slow_sink_within_the_bound_and_losses_are_counted() {
     world.done(advance("quick", 0, to));
     fill(&mut world, 1);
     let floor = event::query::floor(&world.tables).unwrap();
-    assert!((1_000..1_600).contains(&kept(&world)) && floor <= to, "what was delivered goes: {}", kept(&world));
+    assert!(
+        (1_000..1_600).contains(&kept(&world)) && floor <= to,
+        "what was delivered goes: {}",
+        kept(&world)
+    );
 
     // No sink advances any more: the bound holds, and the sinks count their lost events.
     fill(&mut world, 4_000);

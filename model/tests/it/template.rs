@@ -11,7 +11,12 @@ use model::{
 use crate::world::{World, actor, admin, id};
 
 fn spec(name: &str) -> TemplateSpec {
-    TemplateSpec { name: name.to_owned(), coe: "swarm".to_owned(), image_id: "i".to_owned(), ..TemplateSpec::default() }
+    TemplateSpec {
+        name: name.to_owned(),
+        coe: "swarm".to_owned(),
+        image_id: "i".to_owned(),
+        ..TemplateSpec::default()
+    }
 }
 
 fn create(number: u128, spec: TemplateSpec) -> Command {
@@ -34,7 +39,10 @@ fn stored(world: &World, number: u128) -> Template {
 fn template_is_created_updated_and_deleted() {
     let mut world = World::new();
     let done = world.done(create(1, spec("a")));
-    assert_eq!((done.object.as_slice(), done.revision), (id::<model::id::kind::Template>(1).bytes().as_slice(), 1));
+    assert_eq!(
+        (done.object.as_slice(), done.revision),
+        (id::<model::id::kind::Template>(1).bytes().as_slice(), 1)
+    );
     let first = stored(&world, 1);
     assert_eq!((first.serial, first.project_id.as_str(), first.updated_ms), (1, "p1", None));
 
@@ -54,7 +62,14 @@ fn template_is_created_updated_and_deleted() {
 fn import_keeps_owner_and_times_and_needs_version_10() {
     let project_id = "p2".to_owned();
     let user_id = "u2".to_owned();
-    let new = TemplateImport { id: id(1), spec: spec("a"), project_id, user_id, created_ms: 7, updated_ms: Some(9) };
+    let new = TemplateImport {
+        id: id(1),
+        spec: spec("a"),
+        project_id,
+        user_id,
+        created_ms: 7,
+        updated_ms: Some(9),
+    };
     let import = || Command::TemplateImport(new.clone());
     let mut world = World::at_version(9);
     assert_eq!(world.refused_as(admin(), import()).1, "version-not-raised");
@@ -99,7 +114,11 @@ fn others_see_public_templates_and_cannot_change_them() {
     assert_eq!(world.refused_as(other.clone(), delete(3, 0)).0, Class::Missing);
 
     let names = |scope, page: Page| -> Vec<u64> {
-        query::list(&world.tables, scope, &page).unwrap().into_iter().map(|template| template.serial).collect()
+        query::list(&world.tables, scope, &page)
+            .unwrap()
+            .into_iter()
+            .map(|template| template.serial)
+            .collect()
     };
     assert_eq!(names(Scope::Project("p1"), Page::ALL), [1, 2, 3]);
     assert_eq!(names(Scope::Project("p2"), Page::ALL), [2]);
@@ -109,8 +128,12 @@ fn others_see_public_templates_and_cannot_change_them() {
     assert_eq!(names(Scope::All, Page { after: None, limit: 2, descending: true }), [3, 2]);
 
     let find = |ident, scope| query::find(&world.tables, ident, scope).unwrap();
-    assert!(matches!(find(Ident::Name("shared"), Scope::Project("p1")), Found::Several(ids) if ids.len() == 2));
-    assert!(matches!(find(Ident::Name("shared"), Scope::Project("p2")), Found::One(template) if template.serial == 2));
+    assert!(
+        matches!(find(Ident::Name("shared"), Scope::Project("p1")), Found::Several(ids) if ids.len() == 2)
+    );
+    assert!(
+        matches!(find(Ident::Name("shared"), Scope::Project("p2")), Found::One(template) if template.serial == 2)
+    );
     assert_eq!(find(Ident::Name("own"), Scope::Project("p2")), Found::Missing);
     let text = id::<model::id::kind::Template>(1).to_string().to_uppercase();
     assert!(matches!(find(Ident::parse(&text), Scope::All), Found::One(_)));
@@ -128,7 +151,10 @@ fn a_referenced_template_changes_in_one_harmless_way_at_a_time() {
         assert_eq!((refusal.class(), refusal.code.as_str()), (Class::Invalid, "template-referenced"));
     };
     refused(&mut world, TemplateSpec { image_id: "j".to_owned(), ..present.spec.clone() });
-    refused(&mut world, TemplateSpec { name: "n".to_owned(), tags: Some("t".to_owned()), ..present.spec.clone() });
+    refused(
+        &mut world,
+        TemplateSpec { name: "n".to_owned(), tags: Some("t".to_owned()), ..present.spec.clone() },
+    );
     for change in [
         |spec: &mut TemplateSpec| spec.name = "n".to_owned(),
         |spec: &mut TemplateSpec| spec.tags = Some("t".to_owned()),

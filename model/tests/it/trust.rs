@@ -16,7 +16,10 @@ const CREATE: u128 = 1_000_010;
 /// Adds a trustor to the secrets.
 fn lending(secrets: Secrets) -> Option<Secrets> {
     let encrypted = |text: &[u8]| Encrypted { bytes: text.to_vec() };
-    Some(Secrets { trustor: Some(Trustor { token: encrypted(TOKEN), password: encrypted(b"the sealed password") }), ..secrets })
+    Some(Secrets {
+        trustor: Some(Trustor { token: encrypted(TOKEN), password: encrypted(b"the sealed password") }),
+        ..secrets
+    })
 }
 
 /// A cluster 10 whose creation is open and begins with a trust, and its owner's epoch.
@@ -24,7 +27,10 @@ fn begun() -> (World, u64) {
     let mut world = World::new();
     let member = world.join(1);
     let template = world.template(1, "kubernetes");
-    world.done(Command::ClusterCreate(ClusterCreate { secrets: lending(secrets("k", 1, 1)), ..cluster_spec(10, template) }));
+    world.done(Command::ClusterCreate(ClusterCreate {
+        secrets: lending(secrets("k", 1, 1)),
+        ..cluster_spec(10, template)
+    }));
     let epoch = world.assign(id(10), member, 1, 0);
     (world, epoch)
 }
@@ -78,17 +84,28 @@ fn done(delegated: Option<DelegatedTrust>) -> StepEnd {
 
 /// The step that creates a trust.
 fn delegate(world: &mut World, at: (u128, u64), trust: &str) {
-    let delegated = DelegatedTrust { trustee_user_id: format!("user of {trust}"), trust_id: trust.to_owned() };
+    let delegated =
+        DelegatedTrust { trustee_user_id: format!("user of {trust}"), trust_id: trust.to_owned() };
     step(world, at, "trust.lend", done(Some(delegated)));
 }
 
 fn renew(operation: u128) -> Command {
     let secrets = lending(only_key("k", 1));
-    Command::ClusterCredentials(ClusterCredentials { id: id(10), expected_revision: 0, operation: id(operation), secrets })
+    Command::ClusterCredentials(ClusterCredentials {
+        id: id(10),
+        expected_revision: 0,
+        operation: id(operation),
+        secrets,
+    })
 }
 
 fn delete(operation: u128, force: bool) -> Command {
-    Command::ClusterDelete(ClusterDelete { id: id(10), expected_revision: 0, operation: id(operation), force })
+    Command::ClusterDelete(ClusterDelete {
+        id: id(10),
+        expected_revision: 0,
+        operation: id(operation),
+        force,
+    })
 }
 
 #[test]
@@ -126,7 +143,9 @@ fn any_end_of_the_operation_wipes_the_token() {
 fn retry_of_a_failed_delegation_takes_a_new_token() {
     let (mut world, epoch) = begun();
     world.end(id(CREATE), epoch, State::Failed).unwrap();
-    let retry = |operation, retry, secrets| Command::OperationRetry(OperationRetry { operation: id(operation), retry: id(retry), secrets });
+    let retry = |operation, retry, secrets| {
+        Command::OperationRetry(OperationRetry { operation: id(operation), retry: id(retry), secrets })
+    };
     assert_eq!(world.refused(retry(CREATE, 30, None)).code, "lender-missing");
     assert_eq!(world.refused(retry(CREATE, 30, Some(only_key("k", 1)))).code, "lender-missing");
     assert_eq!(world.refused(retry(CREATE, 30, lending(only_key("k", 2)))).code, "data-key-different");
@@ -146,7 +165,10 @@ fn current_trust_stays_until_replaced() {
         world.done(renew(number));
         delegate(&mut world, (number, epoch), trust);
         let cluster_secrets = secrets_of(&world);
-        assert_eq!((trust_id(cluster_secrets.trust.as_ref()), trust_id(cluster_secrets.last_trust())), ("t1", trust));
+        assert_eq!(
+            (trust_id(cluster_secrets.trust.as_ref()), trust_id(cluster_secrets.last_trust())),
+            ("t1", trust)
+        );
         assert_eq!(cluster_secrets.last_trust().unwrap().turn, 1, "the name in use is not taken");
         if trust == "t2" {
             world.end(id(number), epoch, State::Failed).unwrap();
@@ -155,7 +177,11 @@ fn current_trust_stays_until_replaced() {
     step(&mut world, (51, epoch), "provision.rotate", done(None));
     let cluster_secrets = secrets_of(&world);
     assert_eq!(
-        (trust_id(cluster_secrets.trust.as_ref()), cluster_secrets.pending_trust.clone(), cluster_secrets.next_turn()),
+        (
+            trust_id(cluster_secrets.trust.as_ref()),
+            cluster_secrets.pending_trust.clone(),
+            cluster_secrets.next_turn()
+        ),
         ("t3", None, 0)
     );
     assert!(operation(&world, 51).returns, "the one before is to be given back");
@@ -176,7 +202,11 @@ fn trust_delivered_at_the_deadline_is_used() {
     ends(&mut world, (50, epoch), "provision.rotate", done(None));
     let cluster_secrets = secrets_of(&world);
     assert_eq!(
-        (trust_id(cluster_secrets.trust.as_ref()), cluster_secrets.pending_trust.clone(), cluster_secrets.next_turn()),
+        (
+            trust_id(cluster_secrets.trust.as_ref()),
+            cluster_secrets.pending_trust.clone(),
+            cluster_secrets.next_turn()
+        ),
         ("t2", None, 0)
     );
 }
@@ -189,9 +219,17 @@ fn a_forced_deletion_names_the_trustees_that_it_leaves() {
     world.done(renew(50));
     world.done(delete(60, true));
     assert!(operation(&world, 60).returns);
-    let gives_up = StepEnd { outcome: StepOutcome::Failed.into(), ends: Some(State::Succeeded.into()), ..StepEnd::default() };
+    let gives_up = StepEnd {
+        outcome: StepOutcome::Failed.into(),
+        ends: Some(State::Succeeded.into()),
+        ..StepEnd::default()
+    };
     step(&mut world, (60, epoch), "trust.return", gives_up);
-    let left = |turn, user: &str| Leftover { what: "trustee".to_owned(), name: trustee(id(10), turn), id: user.to_owned() };
+    let left = |turn, user: &str| Leftover {
+        what: "trustee".to_owned(),
+        name: trustee(id(10), turn),
+        id: user.to_owned(),
+    };
     assert_eq!(operation(&world, 60).left, [left(0, "user of t1"), left(1, "")]);
 }
 
@@ -230,7 +268,8 @@ fn only_clusters_from_version_16_on_count_as_new() {
     world.ready();
     let covered = |world: &World, number| {
         let cluster = model::cluster::query::by_id(&world.tables, id(number)).unwrap().unwrap();
-        [Coverage::New, Coverage::All, Coverage::None].map(|coverage| coverage.includes(&world.tables, &cluster).unwrap())
+        [Coverage::New, Coverage::All, Coverage::None]
+            .map(|coverage| coverage.includes(&world.tables, &cluster).unwrap())
     };
     assert_eq!(covered(&world, 10), [false, true, false]);
     world.done(Command::RaiseVersion(RaiseVersion { version: 16 }));

@@ -43,7 +43,12 @@ fn create(cluster: ClusterId, number: u128, spec: WorkloadSpec) -> Command {
 }
 
 fn delete(number: u128, operation: u128) -> Command {
-    Command::WorkloadDelete(WorkloadDelete { id: id(number), expected_revision: 0, operation: id(operation), timeout_ms: 60_000 })
+    Command::WorkloadDelete(WorkloadDelete {
+        id: id(number),
+        expected_revision: 0,
+        operation: id(operation),
+        timeout_ms: 60_000,
+    })
 }
 
 fn update(world: &World, number: u128, spec: WorkloadSpec, operation: u128) -> Command {
@@ -102,7 +107,10 @@ fn invalid_creates_are_refused() {
 #[test]
 fn a_cluster_has_no_more_workloads_than_one_entry_can_delete() {
     let (mut world, cluster, _) = begun();
-    let long = |name: &str, length: usize| WorkloadSpec { manifest: "x".repeat(length), ..spec(WorkloadKind::Pod, name) };
+    let long = |name: &str, length: usize| WorkloadSpec {
+        manifest: "x".repeat(length),
+        ..spec(WorkloadKind::Pod, name)
+    };
     let most = u128::from(MAX_CLUSTER_WEIGHT) / (MANIFEST_MAX as u128 + 4096);
     for number in 0..most {
         let create = create(cluster, 100 + number, long(&format!("w{number}"), MANIFEST_MAX));
@@ -112,7 +120,11 @@ fn a_cluster_has_no_more_workloads_than_one_entry_can_delete() {
     let same = update(&world, 100, long("w0", MANIFEST_MAX), 30);
     world.done(same);
     world.done(delete(101, 31));
-    assert_eq!(world.refused(create(cluster, 20, long("more", MANIFEST_MAX))).code, "cluster-full", "it is still there");
+    assert_eq!(
+        world.refused(create(cluster, 20, long("more", MANIFEST_MAX))).code,
+        "cluster-full",
+        "it is still there"
+    );
 }
 
 #[test]
@@ -122,12 +134,26 @@ fn failed_create_is_marked_and_failed_update_is_reverted() {
     world.end(id(1_000_020), epoch, State::Failed).unwrap();
     let failed = stored(&world, 20).unwrap();
     assert_eq!((failed.status(), failed.status_reason.as_deref()), (WorkloadStatus::Failed, Some("because")));
-    let again = world.done(Command::OperationRetry(OperationRetry { operation: id(1_000_020), retry: id(31), secrets: None }));
+    let again = world.done(Command::OperationRetry(OperationRetry {
+        operation: id(1_000_020),
+        retry: id(31),
+        secrets: None,
+    }));
     assert_eq!(again.object, failed.id.bytes());
-    let running =
-        WorkloadObservation { id: id(20), status: WorkloadStatus::Running.into(), engine_id: Some("e".to_owned()), ..Default::default() };
+    let running = WorkloadObservation {
+        id: id(20),
+        status: WorkloadStatus::Running.into(),
+        engine_id: Some("e".to_owned()),
+        ..Default::default()
+    };
     let seen = Some(Observation { cluster, epoch, workloads: vec![running], ..Observation::default() });
-    let end = OperationEnd { operation: id(31), epoch, state: State::Succeeded.into(), seen, ..OperationEnd::default() };
+    let end = OperationEnd {
+        operation: id(31),
+        epoch,
+        state: State::Succeeded.into(),
+        seen,
+        ..OperationEnd::default()
+    };
     world.done(Command::OperationEnd(end));
     assert_eq!(stored(&world, 20).unwrap().status(), WorkloadStatus::Running);
     let changed = WorkloadSpec { manifest: "another".to_owned(), ..spec(WorkloadKind::Pod, "web") };
@@ -145,7 +171,13 @@ fn a_refused_create_frees_the_name_unless_an_update_waits() {
     let refuse = |world: &mut World| {
         let state = State::Failed.into();
         let failure = operation::Failure::Refused.into();
-        world.done(Command::OperationEnd(OperationEnd { operation: id(1_000_020), epoch, state, failure, ..OperationEnd::default() }));
+        world.done(Command::OperationEnd(OperationEnd {
+            operation: id(1_000_020),
+            epoch,
+            state,
+            failure,
+            ..OperationEnd::default()
+        }));
     };
     world.done(create(cluster, 20, spec(WorkloadKind::Pod, "web")));
     refuse(&mut world);
@@ -167,14 +199,20 @@ fn a_stored_manifest_is_encrypted_only_as_it_was_read() {
     let encrypt = |world: &World, data_key| {
         let Workload { id, revision: expected_revision, .. } = stored(world, 20).unwrap();
         let data_key = only_key("k", data_key).data_key;
-        Command::SpecEncrypt(SpecEncrypt { object: id.bytes().to_vec(), expected_revision, data_key, envelope: envelope.clone() })
+        Command::SpecEncrypt(SpecEncrypt {
+            object: id.bytes().to_vec(),
+            expected_revision,
+            data_key,
+            envelope: envelope.clone(),
+        })
     };
     let late = encrypt(&world, 1);
     world.done(update(&world, 20, spec(WorkloadKind::Pod, "web"), 30));
     assert_eq!(world.refused(late).class(), Class::Precondition);
     let before = stored(&world, 20).unwrap();
     world.done(encrypt(&world, 1));
-    let spec = WorkloadSpec { manifest: String::new(), envelope: Some(envelope.clone()), ..before.spec.clone() };
+    let spec =
+        WorkloadSpec { manifest: String::new(), envelope: Some(envelope.clone()), ..before.spec.clone() };
     assert_eq!(stored(&world, 20).unwrap(), Workload { spec, ..before });
     assert_eq!(world.refused(encrypt(&world, 2)).code, "data-key-different");
 }
@@ -199,8 +237,12 @@ fn deletion_supersedes_the_queue_and_is_deduplicated() {
 fn workloads_are_deleted_with_their_cluster_or_listed_as_leftovers() {
     let (mut world, cluster, epoch) = begun();
     world.done(create(cluster, 20, spec(WorkloadKind::ReplicationController, "many")));
-    let seen =
-        WorkloadObservation { id: id(20), engine_id: Some("uid-1".to_owned()), replicas: Some(20), ..WorkloadObservation::default() };
+    let seen = WorkloadObservation {
+        id: id(20),
+        engine_id: Some("uid-1".to_owned()),
+        replicas: Some(20),
+        ..WorkloadObservation::default()
+    };
     let observation = Observation { cluster, epoch, workloads: vec![seen], ..Observation::default() };
     assert_eq!(world.done(Command::Observe(Observe { observations: vec![observation] })).number, 1);
     let forced = ClusterDelete { id: cluster, expected_revision: 0, operation: id(40), force: true };
@@ -216,20 +258,39 @@ fn workloads_are_deleted_with_their_cluster_or_listed_as_leftovers() {
 #[test]
 fn lists_are_of_one_kind() {
     let (mut world, cluster, _) = begun();
-    for (number, kind, name) in [(20, WorkloadKind::Pod, "a"), (21, WorkloadKind::Service, "a"), (22, WorkloadKind::Pod, "b")] {
+    for (number, kind, name) in
+        [(20, WorkloadKind::Pod, "a"), (21, WorkloadKind::Service, "a"), (22, WorkloadKind::Pod, "b")]
+    {
         world.done(create(cluster, number, spec(kind, name)));
     }
     let scope = Scope::Project(PROJECT);
-    let names = |found: Vec<Workload>| found.into_iter().map(|workload| workload.spec.name).collect::<Vec<_>>();
+    let names =
+        |found: Vec<Workload>| found.into_iter().map(|workload| workload.spec.name).collect::<Vec<_>>();
     assert_eq!(names(query::list(&world.tables, WorkloadKind::Pod, scope, &Page::ALL).unwrap()), ["a", "b"]);
-    assert_eq!(names(query::list(&world.tables, WorkloadKind::Pod, Scope::All, &Page::ALL).unwrap()), ["a", "b"]);
-    assert_eq!(names(query::of_kind(&world.tables, cluster, WorkloadKind::Service, &Page::ALL).unwrap()), ["a"]);
+    assert_eq!(
+        names(query::list(&world.tables, WorkloadKind::Pod, Scope::All, &Page::ALL).unwrap()),
+        ["a", "b"]
+    );
+    assert_eq!(
+        names(query::of_kind(&world.tables, cluster, WorkloadKind::Service, &Page::ALL).unwrap()),
+        ["a"]
+    );
     let stranger = Scope::Project("p2");
     assert!(query::list(&world.tables, WorkloadKind::Pod, stranger, &Page::ALL).unwrap().is_empty());
-    let found = query::find(&world.tables, WorkloadKind::Pod, Some(cluster), Ident::Name("a"), scope).unwrap().one();
+    let found =
+        query::find(&world.tables, WorkloadKind::Pod, Some(cluster), Ident::Name("a"), scope).unwrap().one();
     assert_eq!(found.map(|workload| workload.id), Some(id(20)));
-    assert!(query::find(&world.tables, WorkloadKind::Service, None, Ident::Name("b"), scope).unwrap().one().is_none());
-    let kinds: Vec<Kind> = operation::query::open(&world.tables, cluster).unwrap().iter().map(|operation| operation.kind()).collect();
+    assert!(
+        query::find(&world.tables, WorkloadKind::Service, None, Ident::Name("b"), scope)
+            .unwrap()
+            .one()
+            .is_none()
+    );
+    let kinds: Vec<Kind> = operation::query::open(&world.tables, cluster)
+        .unwrap()
+        .iter()
+        .map(|operation| operation.kind())
+        .collect();
     assert_eq!(kinds, [Kind::WorkloadCreate; 3]);
 }
 
@@ -245,7 +306,11 @@ fn corrupt_workloads_are_reported() {
         model::check::check(&tables).unwrap().join("; ")
     };
     let twice = damaged(&|tables, workload| {
-        record::replace(tables, Some(&workload), &Workload { spec: spec(WorkloadKind::Pod, "b"), ..workload.clone() });
+        record::replace(
+            tables,
+            Some(&workload),
+            &Workload { spec: spec(WorkloadKind::Pod, "b"), ..workload.clone() },
+        );
     });
     assert!(twice.contains("has the name of another one"), "{twice}");
     let homeless = damaged(&|tables, workload| {

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use model::{
-    Actor, Applied, Change, Class, Command, Done, Entry, Fault, IdempotencyKey, KeyRange, MemoryTables, Origin, Proposal, Refusal, View,
-    Visit, apply, cluster_secrets::*, command::*, id::*, member::Member, operation::Kind, template::TemplateSpec,
+    Actor, Applied, Change, Class, Command, Done, Entry, Fault, IdempotencyKey, KeyRange, MemoryTables,
+    Origin, Proposal, Refusal, View, Visit, apply, cluster_secrets::*, command::*, id::*, member::Member,
+    operation::Kind, template::TemplateSpec,
 };
 use prost::Message;
 use uuid::Uuid;
@@ -23,7 +24,12 @@ pub(crate) struct World {
 }
 
 pub(crate) fn actor(project: &str) -> Actor {
-    Actor { project_id: project.to_owned(), user_id: "u1".to_owned(), request_id: "req-1".to_owned(), ..Actor::default() }
+    Actor {
+        project_id: project.to_owned(),
+        user_id: "u1".to_owned(),
+        request_id: "req-1".to_owned(),
+        ..Actor::default()
+    }
 }
 
 pub(crate) fn admin() -> Actor {
@@ -37,7 +43,14 @@ pub(crate) fn id<K>(number: u128) -> Id<K> {
 pub(crate) fn proposal(actor: Actor, command: impl Into<Command>) -> Proposal {
     let command = command.into();
     let min_version = model::version::needed(&command);
-    Proposal { origin: None, actor: Some(actor), key: None, wall_ms: 1_000, min_version, command: Some(command) }
+    Proposal {
+        origin: None,
+        actor: Some(actor),
+        key: None,
+        wall_ms: 1_000,
+        min_version,
+        command: Some(command),
+    }
 }
 
 /// All rows of a state.
@@ -86,22 +99,29 @@ impl World {
         let applied = apply(&mut tables, &entry)?;
         assert_eq!(previewed, Ok((applied.clone(), tables.rows().clone())), "a rehearsal is what happens");
         for cluster in model::record::all::<model::cluster::Cluster>(&tables).unwrap_or_default() {
-            let before = model::cluster::query::by_id(&self.tables, cluster.id).ok().flatten().map(|before| before.status);
+            let before = model::cluster::query::by_id(&self.tables, cluster.id)
+                .ok()
+                .flatten()
+                .map(|before| before.status);
             let announced = applied.changes.contains(&Change::Cluster(cluster.id));
-            assert!(announced || before == Some(cluster.status), "the leader counts clusters by status from their notifications");
+            assert!(
+                announced || before == Some(cluster.status),
+                "the leader counts clusters by status from their notifications"
+            );
         }
         self.tables = tables;
         self.changes.clone_from(&applied.changes);
         Ok(applied)
     }
 
-    /// [`Self::propose`] for thousands of like entries. Copying the state for each would take minutes, so the rows of the dry run are
-    /// compared only when the entry drops old events; its outcome always is.
+    /// [`Self::propose`] for thousands of like entries. Copying the state for each would take minutes, so the
+    /// rows of the dry run are compared only when the entry drops old events; its outcome always is.
     pub(crate) fn propose_in_bulk(&mut self, proposal: &Proposal) {
         let payload = proposal.encode_to_vec();
         let entry = Entry { index: self.index + 1, term: 1, at_ms: self.at_ms + 1, payload: &payload };
         let floor = |state: &dyn View| model::event::query::floor(state).unwrap();
-        let (previewed, floor_after) = model::preview(&self.tables, &entry).map(|(applied, state)| (applied, floor(&state))).unwrap();
+        let (previewed, floor_after) =
+            model::preview(&self.tables, &entry).map(|(applied, state)| (applied, floor(&state))).unwrap();
         if floor_after != floor(&self.tables) {
             self.propose(proposal);
             return;
@@ -177,12 +197,23 @@ impl World {
     }
 
     pub(crate) fn join(&mut self, incarnation: u64) -> u64 {
-        let member = Member { name: "m".to_owned(), incarnation, version_max: model::VERSION, weight: 100, ..Member::default() };
+        let member = Member {
+            name: "m".to_owned(),
+            incarnation,
+            version_max: model::VERSION,
+            weight: 100,
+            ..Member::default()
+        };
         self.done(Command::MemberJoin(MemberJoin { member })).number
     }
 
     pub(crate) fn template(&mut self, number: u128, coe: &str) -> TemplateId {
-        let spec = TemplateSpec { name: format!("t{number}"), coe: coe.to_owned(), image_id: "i".to_owned(), ..TemplateSpec::default() };
+        let spec = TemplateSpec {
+            name: format!("t{number}"),
+            coe: coe.to_owned(),
+            image_id: "i".to_owned(),
+            ..TemplateSpec::default()
+        };
         self.done(Command::TemplateCreate(TemplateCreate { id: id(number), spec }));
         id(number)
     }
@@ -193,16 +224,33 @@ impl World {
     }
 
     /// Assigns a cluster to a member and returns the epoch.
-    pub(crate) fn assign(&mut self, cluster: ClusterId, member: u64, incarnation: u64, expected_epoch: u64) -> u64 {
+    pub(crate) fn assign(
+        &mut self,
+        cluster: ClusterId,
+        member: u64,
+        incarnation: u64,
+        expected_epoch: u64,
+    ) -> u64 {
         let assignment = Assignment { cluster, member, incarnation, expected_epoch, reason: 0 };
         let done = self.done(Command::Assign(Assign { assignments: vec![assignment], term: 0 }));
         assert_eq!(done.number, 1);
         self.index
     }
 
-    pub(crate) fn end(&mut self, operation: OperationId, epoch: u64, state: model::operation::State) -> Result<Done, Refusal> {
+    pub(crate) fn end(
+        &mut self,
+        operation: OperationId,
+        epoch: u64,
+        state: model::operation::State,
+    ) -> Result<Done, Refusal> {
         let reason = (state != model::operation::State::Succeeded).then(|| "because".to_owned());
-        self.ask(Command::OperationEnd(OperationEnd { operation, epoch, state: state.into(), reason, ..OperationEnd::default() }))
+        self.ask(Command::OperationEnd(OperationEnd {
+            operation,
+            epoch,
+            state: state.into(),
+            reason,
+            ..OperationEnd::default()
+        }))
     }
 
     /// A swarm cluster that is complete, with its owner's epoch.
@@ -220,14 +268,25 @@ impl World {
         id(number)
     }
 
-    pub(crate) fn act(&mut self, container: ContainerId, kind: Kind, operation: u128) -> Result<Done, Refusal> {
+    pub(crate) fn act(
+        &mut self,
+        container: ContainerId,
+        kind: Kind,
+        operation: u128,
+    ) -> Result<Done, Refusal> {
         self.ask(act(container, kind, operation))
     }
 }
 
 pub(crate) fn act(container: ContainerId, kind: Kind, operation: u128) -> Command {
     let command = (kind == Kind::ContainerExecute).then(|| "ls".to_owned());
-    Command::ContainerAct(ContainerAct { id: container, kind: kind.into(), operation: id(operation), timeout_ms: 60_000, command })
+    Command::ContainerAct(ContainerAct {
+        id: container,
+        kind: kind.into(),
+        operation: id(operation),
+        timeout_ms: 60_000,
+        command,
+    })
 }
 
 /// A cluster with the operation 1,000,000 + its number.
@@ -240,7 +299,11 @@ pub(crate) fn cluster_spec(number: u128, template_id: TemplateId) -> ClusterCrea
     ClusterCreate {
         id: id(number),
         template_id,
-        spec: model::cluster::ClusterSpec { name: format!("c{number}"), create_timeout: Some(10), ..Default::default() },
+        spec: model::cluster::ClusterSpec {
+            name: format!("c{number}"),
+            create_timeout: Some(10),
+            ..Default::default()
+        },
         node_count: 2,
         master_count: 1,
         worker_group: id(2_000_000 + number * 2),
@@ -282,7 +345,11 @@ pub(crate) fn container_create(cluster: ClusterId, number: u128) -> Command {
     Command::ContainerCreate(ContainerCreate {
         id: id(number),
         cluster,
-        spec: model::container::ContainerSpec { name: format!("k{number}"), image: "busybox".to_owned(), ..Default::default() },
+        spec: model::container::ContainerSpec {
+            name: format!("k{number}"),
+            image: "busybox".to_owned(),
+            ..Default::default()
+        },
         operation: id(1_000_000 + number),
         timeout_ms: 60_000,
         ..Default::default()
@@ -297,5 +364,10 @@ pub(crate) fn objects(tables: &MemoryTables) -> Vec<(Vec<u8>, Bytes)> {
         [table::INDEX, index, ..] => matches!(*index, 20 | 21 | 241),
         _ => false,
     };
-    tables.rows().iter().filter(|(key, _)| !bookkeeping(key)).map(|(key, value)| (key.clone(), value.clone())).collect()
+    tables
+        .rows()
+        .iter()
+        .filter(|(key, _)| !bookkeeping(key))
+        .map(|(key, value)| (key.clone(), value.clone()))
+        .collect()
 }

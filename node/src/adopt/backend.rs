@@ -41,10 +41,13 @@ pub(super) fn is_stack(backend_name: &str) -> bool {
 
 impl Backend {
     pub(super) fn management(&self, name: &str) -> Result<&Management, String> {
-        self.management.as_ref().ok_or_else(|| format!("the Cluster {name} is in a management cluster; give --kubeconfig"))
+        self.management
+            .as_ref()
+            .ok_or_else(|| format!("the Cluster {name} is in a management cluster; give --kubeconfig"))
     }
 
-    /// Completes the evidence, and returns the management cluster's objects with their secrets. A failure becomes part of the evidence.
+    /// Completes the evidence, and returns the management cluster's objects with their secrets. A failure
+    /// becomes part of the evidence.
     pub(super) async fn read(&self, evidence: &mut Evidence) -> Vec<Value> {
         let mut objects = Vec::new();
         if let Err(reason) = self.read_into(evidence, &mut objects).await {
@@ -60,15 +63,26 @@ impl Backend {
         }
         let read = self.management(&name)?.read(&name, objects).await;
         objects.iter().for_each(|object| evidence.add_object(object));
-        let expiry = |authority: CertificateAuthority| CertificateAuthority::not_after(authority.certificate_pem()).unwrap_or_default();
-        let key = |suffix: &str| Some((suffix.to_owned(), management::key(objects, &name, suffix)?.map(|authority| authority.map(expiry))));
+        let expiry = |authority: CertificateAuthority| {
+            CertificateAuthority::not_after(authority.certificate_pem()).unwrap_or_default()
+        };
+        let key = |suffix: &str| {
+            Some((
+                suffix.to_owned(),
+                management::key(objects, &name, suffix)?.map(|authority| authority.map(expiry)),
+            ))
+        };
         evidence.keys.extend(KEYS.into_iter().filter_map(key));
         read.map_err(|error| format!("the management cluster: {error}"))?;
         // Without an address or a CA, the inspection has other reasons to refuse.
         if let (Some(address), Some(Ok(_))) = (evidence.api_address(), evidence.keys.get("ca")) {
-            match async { self.connect(&name, objects)?.nodes().await.map_err(|error| error.to_string()) }.await {
+            match async { self.connect(&name, objects)?.nodes().await.map_err(|error| error.to_string()) }
+                .await
+            {
                 Ok(nodes) => nodes.iter().for_each(|node| evidence.add_node(node)),
-                Err(error) => fail(evidence, Code::Api, format!("its Nodes cannot be listed at {address}: {error}")),
+                Err(error) => {
+                    fail(evidence, Code::Api, format!("its Nodes cannot be listed at {address}: {error}"))
+                }
             }
         }
         cloud::read_resources(&self.cloud, evidence).await.map_err(|error| error.to_string())
@@ -76,11 +90,21 @@ impl Backend {
 
     /// Returns a client for the API of the Cluster `name`, given its objects.
     pub(super) fn connect(&self, name: &str, objects: &[Value]) -> Result<Workload, String> {
-        let authority =
-            management::key(objects, name, "ca").transpose()?.flatten().ok_or_else(|| format!("the Secret {name}-ca does not exist"))?;
-        let endpoint = of_kind(objects, "Cluster").next().map_or(&Value::Null, |cluster| &cluster["spec"]["controlPlaneEndpoint"]);
-        let address = format!("https://{}:{}", endpoint["host"].as_str().unwrap_or_default(), endpoint["port"]);
-        let connected = Workload::connect(&address, &authority, &self.management(name)?.host(), (OsWallClock.now_ms(), self.lifetime));
+        let authority = management::key(objects, name, "ca")
+            .transpose()?
+            .flatten()
+            .ok_or_else(|| format!("the Secret {name}-ca does not exist"))?;
+        let endpoint = of_kind(objects, "Cluster")
+            .next()
+            .map_or(&Value::Null, |cluster| &cluster["spec"]["controlPlaneEndpoint"]);
+        let address =
+            format!("https://{}:{}", endpoint["host"].as_str().unwrap_or_default(), endpoint["port"]);
+        let connected = Workload::connect(
+            &address,
+            &authority,
+            &self.management(name)?.host(),
+            (OsWallClock.now_ms(), self.lifetime),
+        );
         connected.map_err(|error| error.to_string())
     }
 }

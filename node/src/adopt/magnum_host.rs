@@ -1,5 +1,5 @@
-//! Magnum's database and certificate store, which have no API. The operator names a command that starts Magnum's Python, and
-//! `magnum_host.py` goes to its standard input.
+//! Magnum's database and certificate store, which have no API. The operator names a command that starts
+//! Magnum's Python, and `magnum_host.py` goes to its standard input.
 
 use std::{collections::BTreeMap, process::Stdio, time::Duration};
 
@@ -60,7 +60,11 @@ impl MagnumHost {
     }
 
     pub(super) async fn ca(&self, cluster: &Value) -> Result<KeyPair, String> {
-        self.call("read_ca", json!({"cluster": {"uuid": cluster["uuid"], "ca_cert_ref": cluster["ca_cert_ref"]}})).await
+        self.call(
+            "read_ca",
+            json!({"cluster": {"uuid": cluster["uuid"], "ca_cert_ref": cluster["ca_cert_ref"]}}),
+        )
+        .await
     }
 
     /// Hides a cluster from Magnum, unless that is changing it.
@@ -69,7 +73,11 @@ impl MagnumHost {
     }
 
     /// Undoes [`Self::withdraw`], with these sizes of the node groups.
-    pub(super) async fn restore(&self, uuid: &str, node_counts: &BTreeMap<String, u32>) -> Result<(), String> {
+    pub(super) async fn restore(
+        &self,
+        uuid: &str,
+        node_counts: &BTreeMap<String, u32>,
+    ) -> Result<(), String> {
         self.call("restore", json!({"uuid": uuid, "node_counts": node_counts})).await
     }
 
@@ -86,24 +94,33 @@ impl MagnumHost {
         let ran = ran.map_err(|_| format!("--magnum-python has not ended within {} s", TIMEOUT.as_secs()))?;
         let (output, errors) = ran.map_err(|error| format!("--magnum-python cannot be run: {error}"))?;
         let Some(response) = output.lines().find_map(|line| line.strip_prefix(RESPONSE)) else {
-            let cause = errors.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("it has printed no error");
-            return Err(format!("--magnum-python must start Magnum's Python, and pass on its standard input: {cause:.300}"));
+            let cause =
+                errors.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("it has printed no error");
+            return Err(format!(
+                "--magnum-python must start Magnum's Python, and pass on its standard input: {cause:.300}"
+            ));
         };
         // The parser's message could quote a key.
-        let response: Result<T, String> =
-            serde_json::from_str(response).map_err(|_| format!("Magnum's host sent an invalid response to {action}"))?;
+        let response: Result<T, String> = serde_json::from_str(response)
+            .map_err(|_| format!("Magnum's host sent an invalid response to {action}"))?;
         response.map_err(|reason| format!("Magnum's host: {reason:.500}"))
     }
 
     async fn run(&self, program: String) -> std::io::Result<(String, String)> {
         let (name, arguments) = self.command.split_first().ok_or(std::io::ErrorKind::InvalidInput)?;
         let mut command = Command::new(name);
-        let mut child =
-            command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn()?;
+        let mut child = command
+            .args(arguments)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()?;
         let input = child.stdin.take();
         // A command that fails early closes its input, and its own error tells more than that.
         let write = async move { input?.write_all(program.as_bytes()).await.ok() };
-        let (_, output, errors) = tokio::join!(write, read_all(child.stdout.take()), read_all(child.stderr.take()));
+        let (_, output, errors) =
+            tokio::join!(write, read_all(child.stdout.take()), read_all(child.stderr.take()));
         child.wait().await?;
         Ok((output?, errors?))
     }

@@ -1,8 +1,8 @@
-//! The operator's side of the adoption of Magnum's running clusters. It runs in `jeroboam adopt`, so that no member holds the credentials
-//! of the management cluster or of Magnum's database.
+//! The operator's side of the adoption of Magnum's running clusters. It runs in `jeroboam adopt`, so that no
+//! member holds the credentials of the management cluster or of Magnum's database.
 //!
-//! The crate `adoption` judges and describes a cluster. `procedure` runs the `steps` on the `members`, on `magnum_host`, on the old
-//! `controllers`, and on the cluster itself (`workload`).
+//! The crate `adoption` judges and describes a cluster. `procedure` runs the `steps` on the `members`, on
+//! `magnum_host`, on the old `controllers`, and on the cluster itself (`workload`).
 
 pub(crate) mod backend;
 mod cloud;

@@ -1,4 +1,5 @@
-//! Runs one step of the adoption on several clusters, and reports on each. A failure concerns only its cluster.
+//! Runs one step of the adoption on several clusters, and reports on each. A failure concerns only its
+//! cluster.
 
 use std::{collections::BTreeSet, fmt::Display, time::Duration};
 
@@ -74,7 +75,11 @@ impl Run<'_> {
     }
 
     /// Every change goes through this, so a plan makes none.
-    pub(super) async fn act<T, E: Display>(&self, action: &str, work: impl Future<Output = Result<T, E>>) -> Result<(), String> {
+    pub(super) async fn act<T, E: Display>(
+        &self,
+        action: &str,
+        work: impl Future<Output = Result<T, E>>,
+    ) -> Result<(), String> {
         self.edit(|outcome| outcome.actions.push(action.to_owned()));
         if self.procedure.is_plan {
             return Ok(());
@@ -84,7 +89,10 @@ impl Run<'_> {
     }
 
     /// Polls until `pending` returns no reason to wait. A failed poll is repeated too.
-    pub(super) async fn wait(&self, pending: impl AsyncFn() -> Result<Option<String>, String>) -> Result<(), String> {
+    pub(super) async fn wait(
+        &self,
+        pending: impl AsyncFn() -> Result<Option<String>, String>,
+    ) -> Result<(), String> {
         let deadline = Instant::now() + self.procedure.timeout;
         loop {
             let Some(reason) = pending().await.unwrap_or_else(Some) else { return Ok(()) };
@@ -103,7 +111,8 @@ impl Procedure {
         if let Some(management) = &self.backend.management {
             management.check().await?;
         }
-        let clusters = stream::iter(self.select(wanted).await?).map(|id| Box::pin(self.run_one(id, wanted.is_empty())));
+        let clusters =
+            stream::iter(self.select(wanted).await?).map(|id| Box::pin(self.run_one(id, wanted.is_empty())));
         Ok(Report { plan: self.is_plan, clusters: clusters.buffered(CONCURRENT_CLUSTERS).collect().await })
     }
 
@@ -123,7 +132,9 @@ impl Procedure {
             match ids(Some(name)) {
                 named if named.len() == 1 => selected.extend(named),
                 named if named.is_empty() => {
-                    return Err(format!("Magnum has no cluster with the name {name:?}; a committed one needs its UUID"));
+                    return Err(format!(
+                        "Magnum has no cluster with the name {name:?}; a committed one needs its UUID"
+                    ));
                 }
                 named => return Err(format!("{} clusters have the name {name:?}; give a UUID", named.len())),
             }
@@ -145,7 +156,11 @@ impl Report {
     }
 
     pub(crate) fn text(&self) -> String {
-        let changed = self.clusters.iter().filter(|outcome| outcome.error.is_none() && !outcome.actions.is_empty()).count();
+        let changed = self
+            .clusters
+            .iter()
+            .filter(|outcome| outcome.error.is_none() && !outcome.actions.is_empty())
+            .count();
         let done = if self.plan { "planned" } else { "done" };
         let unchanged = self.clusters.len() - changed - self.failures();
         let mut lines = Vec::new();
@@ -157,13 +172,20 @@ impl Report {
             } else {
                 done
             };
-            lines.push(if name.is_empty() { format!("cluster {uuid}: {result}") } else { format!("cluster {uuid} ({name}): {result}") });
+            lines.push(if name.is_empty() {
+                format!("cluster {uuid}: {result}")
+            } else {
+                format!("cluster {uuid} ({name}): {result}")
+            });
             lines.extend(actions.iter().filter(|_| self.plan).map(|action| format!("  - {action}")));
             lines.extend(notes.iter().map(|note| format!("  note: {note}")));
             lines.extend(error.iter().map(|error| format!("  error: {error}")));
         }
         let ending = if self.plan { " Nothing was changed." } else { "" };
-        lines.push(format!("Clusters: {changed} {done}, {unchanged} unchanged, {} failed.{ending}", self.failures()));
+        lines.push(format!(
+            "Clusters: {changed} {done}, {unchanged} unchanged, {} failed.{ending}",
+            self.failures()
+        ));
         lines.iter().map(|line| printable(line) + "\n").collect()
     }
 }

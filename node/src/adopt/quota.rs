@@ -4,8 +4,13 @@ use input::percent::encoded;
 use openstack_client::{Collection, Error, Session, Target};
 use serde_json::Value;
 
-/// Describes the first of Nova's limits that is too low. With unified limits, Nova shows 0 for one that is not set.
-pub(super) async fn shortage(session: &Session, project: &str, servers: &[&String]) -> Result<Option<String>, Error> {
+/// Describes the first of Nova's limits that is too low. With unified limits, Nova shows 0 for one that is
+/// not set.
+pub(super) async fn shortage(
+    session: &Session,
+    project: &str,
+    servers: &[&String],
+) -> Result<Option<String>, Error> {
     let mut cores = 0;
     let mut memory = 0;
     for id in servers {
@@ -16,7 +21,12 @@ pub(super) async fn shortage(session: &Session, project: &str, servers: &[&Strin
     let limits: Value = session.get(Target::NOVA, &format!("/limits?tenant_id={}", encoded(project))).await?;
     let number = |field: &str| limits["limits"]["absolute"][field].as_i64();
     let needs = [
-        ("instances", i64::try_from(servers.len()).unwrap_or(i64::MAX), "maxTotalInstances", "totalInstancesUsed"),
+        (
+            "instances",
+            i64::try_from(servers.len()).unwrap_or(i64::MAX),
+            "maxTotalInstances",
+            "totalInstancesUsed",
+        ),
         ("cores", cores, "maxTotalCores", "totalCoresUsed"),
         ("MiB of RAM", memory, "maxTotalRAMSize", "totalRAMUsed"),
     ];

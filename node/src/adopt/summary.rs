@@ -20,8 +20,11 @@ impl Summary {
     }
 
     pub(crate) fn text(&self) -> String {
-        let [adoptable, held, refused] = [Verdict::Adoptable, Verdict::HoldOnly, Verdict::Refused].map(|verdict| self.count(verdict));
-        let totals = format!("Clusters: {adoptable} adoptable, {held} hold only, {refused} refused. Nothing was changed.");
+        let [adoptable, held, refused] =
+            [Verdict::Adoptable, Verdict::HoldOnly, Verdict::Refused].map(|verdict| self.count(verdict));
+        let totals = format!(
+            "Clusters: {adoptable} adoptable, {held} hold only, {refused} refused. Nothing was changed."
+        );
         self.clusters.iter().flat_map(lines).chain([totals]).map(|line| printable(&line) + "\n").collect()
     }
 }
@@ -33,7 +36,8 @@ fn lines(report: &Report) -> Vec<String> {
         Verdict::HoldOnly => "hold only, because it is a Heat stack",
         Verdict::Refused => "refused",
     };
-    let details = if project_id.is_empty() { String::new() } else { format!(" ({name}) of project {project_id}") };
+    let details =
+        if project_id.is_empty() { String::new() } else { format!(" ({name}) of project {project_id}") };
     let mut lines = vec![format!("cluster {uuid}{details}: {verdict}")];
     for obstacles in report.obstacles.chunk_by(|first, second| first.code == second.code) {
         lines.extend(obstacles.iter().map(|obstacle| format!("  - {}", obstacle.reason)));

@@ -43,14 +43,26 @@ impl Workload {
         (now_ms, valid): (u64, Duration),
     ) -> Result<Self, Error> {
         addresses::check_api("cluster", address, management_host)?;
-        let user = certificates::Client { name: "jeroboam".to_owned(), organization: "system:masters".to_owned(), now_ms, valid };
+        let user = certificates::Client {
+            name: "jeroboam".to_owned(),
+            organization: "system:masters".to_owned(),
+            now_ms,
+            valid,
+        };
         let issued = authority.issue_client(&user).map_err(|error| Error::Refused(error.to_string()))?;
-        let identity = Identity::Certificate { key: issued.key.pem().to_owned(), certificate: issued.certificate_pem };
-        Client::new(address, Access { authority: Some(authority.certificate_pem().to_owned()), identity }).map(Self)
+        let identity =
+            Identity::Certificate { key: issued.key.pem().to_owned(), certificate: issued.certificate_pem };
+        Client::new(address, Access { authority: Some(authority.certificate_pem().to_owned()), identity })
+            .map(Self)
     }
 
     pub(super) async fn nodes(&self) -> Result<Vec<Value>, Error> {
-        with_timeout(limit::LOOK, "list the nodes", list_all(&self.0, "/api/v1/nodes?", FIELDS, |node| Some(node.clone()))).await
+        with_timeout(
+            limit::LOOK,
+            "list the nodes",
+            list_all(&self.0, "/api/v1/nodes?", FIELDS, |node| Some(node.clone())),
+        )
+        .await
     }
 
     async fn get(&self, path: &str) -> Result<Value, Error> {
@@ -59,10 +71,14 @@ impl Workload {
 
     /// Reads the settings with which the control plane really runs.
     pub(super) async fn read_settings(&self, master: &str, originals: &mut Originals) -> Result<(), Error> {
-        let document = async |name: &str, key: &str| match self.get(&format!("{SYSTEM}/configmaps/{name}")).await?["data"][key].as_str() {
-            Some(text) => serde_saphyr::from_str(text).map_err(|_| Error::Refused(format!("its ConfigMap {name} is no valid YAML"))),
-            None => Ok(Value::Null),
-        };
+        let document =
+            async |name: &str, key: &str| {
+                match self.get(&format!("{SYSTEM}/configmaps/{name}")).await?["data"][key].as_str() {
+                    Some(text) => serde_saphyr::from_str(text)
+                        .map_err(|_| Error::Refused(format!("its ConfigMap {name} is no valid YAML"))),
+                    None => Ok(Value::Null),
+                }
+            };
         originals.cluster_configuration = document("kubeadm-config", "ClusterConfiguration").await?;
         originals.proxy_configuration = document("kube-proxy", "config.conf").await?;
         originals.api_server = self.get(&format!("{SYSTEM}/pods/kube-apiserver-{}", encoded(master))).await?;
@@ -87,13 +103,18 @@ impl Workload {
     pub(super) async fn is_claimed(&self, masters: &[String]) -> Result<bool, Error> {
         let mut nodes = self.nodes().await?;
         nodes.retain(|node| masters.iter().any(|name| node["metadata"]["name"] == *name));
-        Ok(!nodes.is_empty() && nodes.iter().all(|node| node["metadata"]["annotations"][OWNER_ANNOTATION] == OWNER))
+        Ok(!nodes.is_empty()
+            && nodes.iter().all(|node| node["metadata"]["annotations"][OWNER_ANNOTATION] == OWNER))
     }
 
     /// Makes one attempt to drain these nodes. Returns the reason to try again.
     pub(super) async fn drain(&self, cluster: Uuid, names: &[&str]) -> Result<Option<String>, Error> {
         let mark = Mark { cluster: cluster.into(), epoch: u64::MAX, operation: cluster.into() };
-        let request = |name: &&str| NodeDrain { name: (*name).to_owned(), server: String::new(), leaves_balancers: true };
+        let request = |name: &&str| NodeDrain {
+            name: (*name).to_owned(),
+            server: String::new(),
+            leaves_balancers: true,
+        };
         let nodes = Vec::from_iter(names.iter().map(request));
         Ok(match with_timeout(limit::CHANGE, "drain the nodes", drain(&self.0, &mark, &nodes)).await? {
             Drain::Done => None,
@@ -106,8 +127,12 @@ impl Workload {
     }
 
     pub(super) async fn delete_node(&self, name: &str) -> Result<(), Error> {
-        let deleted =
-            async { self.0.bytes(Method::DELETE, &format!("/api/v1/nodes/{}", encoded(name)), &Payload::Nothing).await.map(drop) };
+        let deleted = async {
+            self.0
+                .bytes(Method::DELETE, &format!("/api/v1/nodes/{}", encoded(name)), &Payload::Nothing)
+                .await
+                .map(drop)
+        };
         with_timeout(limit::CHANGE, "delete a Node", async {
             deleted.await.or_else(|error| if error.is(404) { Ok(()) } else { Err(error) })
         })

@@ -1,8 +1,9 @@
-//! Writes audit records as JSON lines to a local file, rotated by size: `audit.jsonl`, `audit.jsonl.1` (the newest backup), `.2`, ….
+//! Writes audit records as JSON lines to a local file, rotated by size: `audit.jsonl`, `audit.jsonl.1` (the
+//! newest backup), `.2`, ….
 //!
-//! Records are acknowledged after fsync. A line torn by a crash is terminated before the next write, so it corrupts no other line, and its
-//! record is delivered again. Only the current leader writes, to its own file; the full audit log is the union of all members' files,
-//! deduplicated by ID.
+//! Records are acknowledged after fsync. A line torn by a crash is terminated before the next write, so it
+//! corrupts no other line, and its record is delivered again. Only the current leader writes, to its own
+//! file; the full audit log is the union of all members' files, deduplicated by ID.
 
 use std::{
     fs,
@@ -61,7 +62,8 @@ impl Sink for File {
 fn append(settings: &AuditFile, text: &str) -> io::Result<()> {
     let path = &settings.path;
     let length = fs::metadata(path).map_or(0, |known| known.len());
-    let new = length.saturating_add(u64::try_from(text.len()).unwrap_or(u64::MAX)) > settings.bytes && length > 0;
+    let new =
+        length.saturating_add(u64::try_from(text.len()).unwrap_or(u64::MAX)) > settings.bytes && length > 0;
     if new {
         rotate(path, settings.keep)?;
     }
@@ -74,7 +76,8 @@ fn append(settings: &AuditFile, text: &str) -> io::Result<()> {
     file.sync_data()?;
     if created && let Some(directory) = path.parent() {
         // The directory entry must survive a crash too.
-        fs::File::open(if directory.as_os_str().is_empty() { Path::new(".") } else { directory })?.sync_all()?;
+        fs::File::open(if directory.as_os_str().is_empty() { Path::new(".") } else { directory })?
+            .sync_all()?;
     }
     Ok(())
 }
@@ -162,8 +165,10 @@ mod tests {
         for index in 1..=5 {
             assert_eq!(sink.take(&[event(index)]).await, Ok(1));
         }
-        let mut names: Vec<_> =
-            fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+        let mut names: Vec<_> = fs::read_dir(directory.path())
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+            .collect();
         names.sort();
         assert_eq!(names, ["audit.jsonl", "audit.jsonl.1", "audit.jsonl.2"]);
         for (name, id) in [("audit.jsonl", "5:0"), ("audit.jsonl.1", "4:0"), ("audit.jsonl.2", "3:0")] {
@@ -176,6 +181,12 @@ mod tests {
     async fn unwritable_path_accepts_no_records() {
         let directory = tempfile::tempdir().unwrap();
         let sink = sink(&directory.path().join("missing"), 100, 2);
-        assert!(sink.take(&[event(1)]).await.unwrap_err().to_string().contains("missing/audit.jsonl: No such file"));
+        assert!(
+            sink.take(&[event(1)])
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("missing/audit.jsonl: No such file")
+        );
     }
 }

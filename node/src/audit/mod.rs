@@ -1,7 +1,7 @@
 //! The audit sinks of the conductor's outbox.
 //!
-//! `api::audit` builds the records; a sink acknowledges them only once they are stored. Sinks have no queue of their own, because
-//! undelivered events stay in the replicated state.
+//! `api::audit` builds the records; a sink acknowledges them only once they are stored. Sinks have no queue
+//! of their own, because undelivered events stay in the replicated state.
 
 mod file;
 mod webhook;
@@ -37,7 +37,10 @@ struct RecordEncoder {
 impl RecordEncoder {
     /// Returns one line of JSON for each event that has an audit record.
     fn lines(&self, events: &[Event]) -> Result<Vec<String>, SinkError> {
-        let records = events.iter().filter_map(|event| api::audit::record(event, self.group, &self.publisher));
-        records.map(|record| serde_json::to_string(&record).map_err(|error| SinkError(error.to_string()))).collect()
+        let records =
+            events.iter().filter_map(|event| api::audit::record(event, self.group, &self.publisher));
+        records
+            .map(|record| serde_json::to_string(&record).map_err(|error| SinkError(error.to_string())))
+            .collect()
     }
 }

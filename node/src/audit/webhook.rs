@@ -1,7 +1,8 @@
 //! Posts audit records to a webhook in batches, as `{"records": […]}`.
 //!
-//! Only a 2xx response acknowledges a batch. After any other response or a timeout, the conductor retries the same records with exponential
-//! backoff. Redirects are not followed, so records go only to the configured URL.
+//! Only a 2xx response acknowledges a batch. After any other response or a timeout, the conductor retries the
+//! same records with exponential backoff. Redirects are not followed, so records go only to the configured
+//! URL.
 
 use std::time::Duration;
 
@@ -31,7 +32,10 @@ impl Webhook {
         if let Some(token) = &settings.token {
             let value = header::HeaderValue::from_str(&format!("Bearer {token}"));
             let mut value = value.map_err(|_| {
-                crate::config::Error("audit.webhook_token_file contains characters that are invalid in an HTTP header".to_owned())
+                crate::config::Error(
+                    "audit.webhook_token_file contains characters that are invalid in an HTTP header"
+                        .to_owned(),
+                )
             })?;
             value.set_sensitive(true);
             headers.insert(header::AUTHORIZATION, value);
@@ -50,7 +54,8 @@ impl Webhook {
 
     async fn post(&self, lines: &[String]) -> Result<(), SinkError> {
         let body = format!("{{\"records\":[{}]}}", lines.join(","));
-        let request = self.client.post(&self.settings.url).header(header::CONTENT_TYPE, "application/json").body(body);
+        let request =
+            self.client.post(&self.settings.url).header(header::CONTENT_TYPE, "application/json").body(body);
         let failed = |error: reqwest::Error| SinkError(error_chain(&error.without_url()));
         let response = request.send().await.map_err(failed)?;
         let status = response.status();
@@ -112,12 +117,19 @@ mod tests {
     }
 
     fn webhook(url: String) -> Webhook {
-        let settings = AuditWebhook { url, timeout: Duration::from_millis(500), token: Some("secret".to_owned()) };
-        Webhook::new(settings, RecordEncoder { group: Uuid::from_u128(7), publisher: "one".to_owned() }).unwrap()
+        let settings =
+            AuditWebhook { url, timeout: Duration::from_millis(500), token: Some("secret".to_owned()) };
+        Webhook::new(settings, RecordEncoder { group: Uuid::from_u128(7), publisher: "one".to_owned() })
+            .unwrap()
     }
 
     fn events(number: u64) -> Vec<Event> {
-        let event = |index| Event { index, object: "template".to_owned(), action: "created".to_owned(), ..Event::default() };
+        let event = |index| Event {
+            index,
+            object: "template".to_owned(),
+            action: "created".to_owned(),
+            ..Event::default()
+        };
         (1..=number).map(event).collect()
     }
 
@@ -150,7 +162,8 @@ mod tests {
     #[tokio::test]
     async fn non_audit_events_are_not_sent() {
         let (url, got) = receiver(200).await;
-        let steps = Event { object: "operation".to_owned(), action: "step.begun".to_owned(), ..Event::default() };
+        let steps =
+            Event { object: "operation".to_owned(), action: "step.begun".to_owned(), ..Event::default() };
         assert_eq!(webhook(url).take(&[steps]).await, Ok(0));
         assert!(got.lock().unwrap().bodies.is_empty());
     }

@@ -1,7 +1,9 @@
-//! Identifies the cluster behind a client certificate: its common name is `autoscaler:CLUSTER`, and that cluster's CA has signed it.
+//! Identifies the cluster behind a client certificate: its common name is `autoscaler:CLUSTER`, and that
+//! cluster's CA has signed it.
 //!
-//! The CA depends on the name, so the handshake only proves that the client has the certificate's key, and [`authenticate`] does the rest
-//! before any request is read. A kubelet's certificate has another name, and a CA rotation revokes all earlier ones.
+//! The CA depends on the name, so the handshake only proves that the client has the certificate's key, and
+//! [`authenticate`] does the rest before any request is read. A kubelet's certificate has another name, and a
+//! CA rotation revokes all earlier ones.
 
 use std::time::Duration;
 
@@ -40,7 +42,12 @@ impl ClientCertVerifier for KeyHolder {
         &[]
     }
 
-    fn verify_client_cert(&self, _: &CertificateDer<'_>, _: &[CertificateDer<'_>], _: UnixTime) -> Verified<ClientCertVerified> {
+    fn verify_client_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: UnixTime,
+    ) -> Verified<ClientCertVerified> {
         Ok(ClientCertVerified::assertion())
     }
 
@@ -67,20 +74,34 @@ impl ClientCertVerifier for KeyHolder {
     }
 }
 
-/// Returns the cluster whose autoscaler has this certificate. It reads only the local state, so a stranger causes no call to a member.
-pub(super) async fn authenticate(handle: &Handle, certificate: &CertificateDer<'_>) -> Result<ClusterId, String> {
+/// Returns the cluster whose autoscaler has this certificate. It reads only the local state, so a stranger
+/// causes no call to a member.
+pub(super) async fn authenticate(
+    handle: &Handle,
+    certificate: &CertificateDer<'_>,
+) -> Result<ClusterId, String> {
     let id = named_cluster(certificate).ok_or("the client certificate names no cluster")?;
-    let view = handle.read(Consistency::Stale, Instant::now() + READ_TIMEOUT).await.map_err(|error| error.to_string())?.view;
+    let view = handle
+        .read(Consistency::Stale, Instant::now() + READ_TIMEOUT)
+        .await
+        .map_err(|error| error.to_string())?
+        .view;
     let cluster = cluster::query::by_id(&*view, id).map_err(|fault| fault.to_string())?;
-    if !cluster.is_some_and(|cluster| cluster.driver == drivers_openstack::NAME && drivers_openstack::scaling::is_enabled(&cluster.wanted))
-    {
-        return Err(format!("there is no cluster {id} of the driver openstack with the label auto_scaling_enabled"));
+    if !cluster.is_some_and(|cluster| {
+        cluster.driver == drivers_openstack::NAME && drivers_openstack::scaling::is_enabled(&cluster.wanted)
+    }) {
+        return Err(format!(
+            "there is no cluster {id} of the driver openstack with the label auto_scaling_enabled"
+        ));
     }
     let secrets = cluster_secrets::query::of(&*view, id).map_err(|fault| fault.to_string())?;
-    let trusted = CertificateAuthorities::new(secrets, None, false).trusted(cluster_secrets::Purpose::Cluster);
+    let trusted =
+        CertificateAuthorities::new(secrets, None, false).trusted(cluster_secrets::Purpose::Cluster);
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(CertificateDer::pem_slice_iter(trusted.as_bytes()).flatten());
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), aws_lc_rs::default_provider().into()).build();
+    let verifier =
+        WebPkiClientVerifier::builder_with_provider(roots.into(), aws_lc_rs::default_provider().into())
+            .build();
     let now = UnixTime::since_unix_epoch(Duration::from_millis(handle.platform().wall.now_ms()));
     let verified = verifier.map_err(|error| error.to_string())?.verify_client_cert(certificate, &[], now);
     verified.map(|_| id).map_err(|error| format!("cluster {id}: {error}"))

@@ -1,7 +1,8 @@
 //! The calls of one cluster's autoscaler.
 //!
-//! It asks about every node in each of its loops, so calls share a snapshot, which the call `Refresh` at the start of a loop replaces. A
-//! change is computed from a new snapshot, and is proposed for the cluster's revision in it.
+//! It asks about every node in each of its loops, so calls share a snapshot, which the call `Refresh` at the
+//! start of a loop replaces. A change is computed from a new snapshot, and is proposed for the cluster's
+//! revision in it.
 
 use std::{fmt::Display, time::Duration};
 
@@ -65,19 +66,38 @@ fn decode<T: Message + Default>(body: Bytes) -> Result<T, Status> {
 
 /// Returns the size of a change, which must have this sign.
 fn magnitude(delta: i32, sign: i32) -> Result<u32, Status> {
-    if delta.signum() == sign { Ok(delta.unsigned_abs()) } else { Err(Status::invalid_argument(format!("{delta} is not a valid delta"))) }
+    if delta.signum() == sign {
+        Ok(delta.unsigned_abs())
+    } else {
+        Err(Status::invalid_argument(format!("{delta} is not a valid delta")))
+    }
 }
 
 impl Snapshot {
     fn read(view: &dyn View, id: ClusterId) -> Result<Self, Status> {
-        let cluster = cluster::query::by_id(view, id).map_err(unavailable)?.ok_or_else(|| Status::not_found("the cluster is deleted"))?;
+        let cluster = cluster::query::by_id(view, id)
+            .map_err(unavailable)?
+            .ok_or_else(|| Status::not_found("the cluster is deleted"))?;
         let all = nodegroup::query::of_cluster(view, id).map_err(unavailable)?;
-        let changes = operation::query::open(view, id).map_err(unavailable)?.into_iter().filter(|open| open.kind().leads());
-        let leaving = Vec::from_iter(changes.filter_map(|change| change.roll).flat_map(|roll| [roll.batch, roll.waiting].concat()));
-        let groups = scaling::groups(&all, &ledger::rows(view, id, "").map_err(unavailable)?, &leaving).map_err(unavailable)?;
-        let template = template::query::by_id(view, cluster.template_id).map_err(unavailable)?.unwrap_or_default();
-        let ranges = OpenStackCapabilities.ranges(Subject { cluster: &cluster.wanted, template: &template.spec });
-        Ok(Self { cluster, groups, nodes: all.iter().fold(0, |sum, group| group.node_count.saturating_add(sum)), ranges })
+        let changes = operation::query::open(view, id)
+            .map_err(unavailable)?
+            .into_iter()
+            .filter(|open| open.kind().leads());
+        let leaving = Vec::from_iter(
+            changes.filter_map(|change| change.roll).flat_map(|roll| [roll.batch, roll.waiting].concat()),
+        );
+        let groups = scaling::groups(&all, &ledger::rows(view, id, "").map_err(unavailable)?, &leaving)
+            .map_err(unavailable)?;
+        let template =
+            template::query::by_id(view, cluster.template_id).map_err(unavailable)?.unwrap_or_default();
+        let ranges =
+            OpenStackCapabilities.ranges(Subject { cluster: &cluster.wanted, template: &template.spec });
+        Ok(Self {
+            cluster,
+            groups,
+            nodes: all.iter().fold(0, |sum, group| group.node_count.saturating_add(sum)),
+            ranges,
+        })
     }
 
     fn group(&self, name: &str) -> Result<&Group, Status> {
@@ -106,7 +126,8 @@ impl Snapshot {
             }
             "NodeGroupTargetSize" => wire::TargetSize::of(group(body)?).encode_to_vec(),
             "NodeGroupNodes" => wire::Instances::of(group(body)?).encode_to_vec(),
-            // The autoscaler skips a group for this code. Older releases give up their whole loop for any other.
+            // The autoscaler skips a group for this code. Older releases give up their whole loop for any
+            // other.
             "NodeGroupTemplateNodeInfo" => wire::NodeTemplate::of(group(body)?)
                 .ok_or_else(|| Status::unimplemented("the group's flavor is not known"))?
                 .encode_to_vec(),
@@ -124,7 +145,11 @@ impl Provider {
     pub(super) async fn call(&self, method: String, body: Bytes) -> Result<Vec<u8>, Status> {
         match method.as_str() {
             "Refresh" => self.with_snapshot(Duration::ZERO, |_| Ok(Vec::new())).await,
-            "NodeGroups" | "NodeGroupForNode" | "NodeGroupTargetSize" | "NodeGroupNodes" | "NodeGroupTemplateNodeInfo" => {
+            "NodeGroups"
+            | "NodeGroupForNode"
+            | "NodeGroupTargetSize"
+            | "NodeGroupNodes"
+            | "NodeGroupTemplateNodeInfo" => {
                 self.with_snapshot(MAX_AGE, |snapshot| snapshot.respond(&method, body)).await
             }
             "NodeGroupIncreaseSize" => {
@@ -148,7 +173,11 @@ impl Provider {
         }
     }
 
-    async fn with_snapshot<T>(&self, max_age: Duration, read: impl FnOnce(&Snapshot) -> Result<T, Status>) -> Result<T, Status> {
+    async fn with_snapshot<T>(
+        &self,
+        max_age: Duration,
+        read: impl FnOnce(&Snapshot) -> Result<T, Status>,
+    ) -> Result<T, Status> {
         let mut guard = self.snapshot.lock().await;
         let (read_at, cached) = &mut *guard;
         if let Some(snapshot) = cached.as_ref().filter(|_| read_at.is_some_and(|at| at.elapsed() < max_age)) {
@@ -159,13 +188,24 @@ impl Provider {
             sleep_until(at + MIN_AGE).await;
         }
         *read_at = Some(Instant::now());
-        let view = self.handle.read(Consistency::Linearizable, Instant::now() + TIMEOUT).await.map_err(unavailable)?.view;
+        let view = self
+            .handle
+            .read(Consistency::Linearizable, Instant::now() + TIMEOUT)
+            .await
+            .map_err(unavailable)?
+            .view;
         read(cached.insert(Snapshot::read(&*view, self.cluster)?))
     }
 
-    async fn resize(&self, name: &str, plan: impl Fn(&Group) -> Result<Option<Resize>, String>) -> Result<Vec<u8>, Status> {
+    async fn resize(
+        &self,
+        name: &str,
+        plan: impl Fn(&Group) -> Result<Option<Resize>, String>,
+    ) -> Result<Vec<u8>, Status> {
         for _ in 0..ATTEMPTS {
-            let Some(write) = self.with_snapshot(Duration::ZERO, |snapshot| self.command(snapshot, name, &plan)).await? else {
+            let Some(write) =
+                self.with_snapshot(Duration::ZERO, |snapshot| self.command(snapshot, name, &plan)).await?
+            else {
                 return Ok(Vec::new());
             };
             let written = self.handle.write(write, Instant::now() + TIMEOUT).await;
@@ -187,8 +227,12 @@ impl Provider {
     ) -> Result<Option<Write>, Status> {
         let group = snapshot.group(name)?;
         let platform = self.handle.platform();
-        let Some(Resize { node_count, remove }) = plan(group).map_err(Status::failed_precondition)? else { return Ok(None) };
-        snapshot.check_growth(node_count.saturating_sub(group.spec.node_count)).map_err(Status::failed_precondition)?;
+        let Some(Resize { node_count, remove }) = plan(group).map_err(Status::failed_precondition)? else {
+            return Ok(None);
+        };
+        snapshot
+            .check_growth(node_count.saturating_sub(group.spec.node_count))
+            .map_err(Status::failed_precondition)?;
         let resize = ClusterResize {
             id: self.cluster,
             expected_revision: snapshot.cluster.revision,

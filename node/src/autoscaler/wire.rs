@@ -1,4 +1,5 @@
-//! Unary gRPC calls, and the fields of the autoscaler's `externalgrpc.proto` and Kubernetes' `v1.Node` that are used here.
+//! Unary gRPC calls, and the fields of the autoscaler's `externalgrpc.proto` and Kubernetes' `v1.Node` that
+//! are used here.
 //!
 //! Messages with the same layout share a type: a repeated field also encodes and decodes an optional one.
 
@@ -21,7 +22,10 @@ const MAX_REQUEST_BYTES: usize = 256 << 10;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Passes a request's method and message to `call`.
-pub(super) async fn respond<F>(request: Request<Incoming>, call: impl FnOnce(String, Bytes) -> F) -> Response<Body>
+pub(super) async fn respond<F>(
+    request: Request<Incoming>,
+    call: impl FnOnce(String, Bytes) -> F,
+) -> Response<Body>
 where
     F: Future<Output = Result<Vec<u8>, Status>>,
 {
@@ -32,15 +36,19 @@ where
         let body = Limited::new(request.into_body(), MAX_REQUEST_BYTES);
         let mut messages = Streaming::new_request(RawCodec, body, None, Some(MAX_REQUEST_BYTES));
         let (Ok(Some(message)), Ok(None)) = (messages.message().await, messages.message().await) else {
-            return Err(Status::invalid_argument("the request is not one uncompressed message within the size limit"));
+            return Err(Status::invalid_argument(
+                "the request is not one uncompressed message within the size limit",
+            ));
         };
         call(method, message).await
     });
-    let reply = match result.await.unwrap_or_else(|_| Err(Status::deadline_exceeded("the call has timed out"))) {
-        Ok(reply) => stream::iter([Ok(Bytes::from(reply))]),
-        Err(status) => return status.into_http(),
-    };
-    let mut response = Response::new(Body::new(EncodeBody::new_server(RawCodec, reply, None, Default::default(), None)));
+    let reply =
+        match result.await.unwrap_or_else(|_| Err(Status::deadline_exceeded("the call has timed out"))) {
+            Ok(reply) => stream::iter([Ok(Bytes::from(reply))]),
+            Err(status) => return status.into_http(),
+        };
+    let mut response =
+        Response::new(Body::new(EncodeBody::new_server(RawCodec, reply, None, Default::default(), None)));
     response.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
     response
 }
@@ -163,7 +171,11 @@ impl Instances {
                 InstanceState::Failed(reason) => (CREATING, Some(reason.clone())),
                 InstanceState::Deleting => (DELETING, None),
             };
-            let error = reason.map(|message| InstanceError { code: "NodeFailed".to_owned(), message, class: OTHER_ERROR_CLASS });
+            let error = reason.map(|message| InstanceError {
+                code: "NodeFailed".to_owned(),
+                message,
+                class: OTHER_ERROR_CLASS,
+            });
             Instance { id: instance.id.clone(), status: InstanceStatus { state, error } }
         };
         Self { instances: group.instances.iter().map(instance).collect() }
@@ -239,11 +251,20 @@ struct Condition {
 
 impl NodeTemplate {
     pub(super) fn of(group: &scaling::Group) -> Option<Self> {
-        let scaling::Template { cores, memory_mb, pods, resources: extended, labels } = group.template.clone()?;
-        let resources = [("cpu", cores.to_string()), ("memory", format!("{memory_mb}Mi")), ("pods", pods.to_string())];
-        let resources = resources.into_iter().chain(extended.iter().map(|(name, amount)| (name.as_str(), amount.to_string())));
-        let capacity = BTreeMap::from_iter(resources.map(|(name, text)| (name.to_owned(), Quantity { text })));
-        let taint = |taint: model::nodegroup::Taint| Taint { key: taint.key, value: taint.value.unwrap_or_default(), effect: taint.effect };
+        let scaling::Template { cores, memory_mb, pods, resources: extended, labels } =
+            group.template.clone()?;
+        let resources =
+            [("cpu", cores.to_string()), ("memory", format!("{memory_mb}Mi")), ("pods", pods.to_string())];
+        let resources = resources
+            .into_iter()
+            .chain(extended.iter().map(|(name, amount)| (name.as_str(), amount.to_string())));
+        let capacity =
+            BTreeMap::from_iter(resources.map(|(name, text)| (name.to_owned(), Quantity { text })));
+        let taint = |taint: model::nodegroup::Taint| Taint {
+            key: taint.key,
+            value: taint.value.unwrap_or_default(),
+            effect: taint.effect,
+        };
         let conditions = vec![Condition { kind: "Ready".to_owned(), status: "True".to_owned() }];
         let node = Node {
             metadata: Metadata { name: format!("template-{}", group.spec.serial), labels },

@@ -13,7 +13,8 @@ use tempfile::NamedTempFile;
 /// The suffix of an unfinished file. Its name begins with a dot and the final name.
 pub(super) const PARTIAL: &str = ".partial";
 
-/// The free space that a backup must leave on a member's file system, so that it never raises the space alarm or stops the member.
+/// The free space that a backup must leave on a member's file system, so that it never raises the space alarm
+/// or stops the member.
 #[derive(Clone, Debug)]
 pub(crate) struct Reserve {
     pub(crate) data_dir: PathBuf,
@@ -31,17 +32,25 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// Starts the file at `path`. An existing one is an error unless `replace` is set, and stays intact until [`Self::finish`].
+    /// Starts the file at `path`. An existing one is an error unless `replace` is set, and stays intact until
+    /// [`Self::finish`].
     pub(crate) fn create(path: &Path, replace: bool) -> io::Result<Self> {
         match fs::symlink_metadata(path) {
             // Renaming over a device or a link would destroy it instead of writing to it.
-            Ok(existing) if !existing.is_file() => return Err(io::Error::other("it is not a regular file; name a new file")),
-            Ok(_) if !replace => return Err(io::Error::new(ErrorKind::AlreadyExists, "the file exists; --force replaces it")),
+            Ok(existing) if !existing.is_file() => {
+                return Err(io::Error::other("it is not a regular file; name a new file"));
+            }
+            Ok(_) if !replace => {
+                return Err(io::Error::new(ErrorKind::AlreadyExists, "the file exists; --force replaces it"));
+            }
             _ => {}
         }
         let name = path.file_name().filter(|_| !path.as_os_str().as_encoded_bytes().ends_with(b"/"));
         let mut prefix = OsString::from(".");
-        prefix.extend([name.ok_or_else(|| io::Error::other("it names a directory; name a new file"))?, ".".as_ref()]);
+        prefix.extend([
+            name.ok_or_else(|| io::Error::other("it names a directory; name a new file"))?,
+            ".".as_ref(),
+        ]);
         fs::metadata(directory(path))?;
         let file = tempfile::Builder::new().prefix(&prefix).suffix(PARTIAL).tempfile_in(directory(path))?;
         Ok(Self { file, path: path.to_owned(), replace, reserve: 0 })
@@ -65,8 +74,10 @@ impl Target {
     fn require_space(&self, bytes: u64) -> io::Result<()> {
         let space = rustix::fs::fstatvfs(self.file.as_file())?;
         let reserve = self.reserve.min(space.f_blocks.saturating_mul(space.f_frsize) / 2);
-        if space.f_blocks > 0 && space.f_bavail.saturating_mul(space.f_frsize) < reserve.saturating_add(bytes) {
-            let reason = "the backup would use the member's reserve of free space (member.space_reserve_bytes); write it to another disk";
+        if space.f_blocks > 0 && space.f_bavail.saturating_mul(space.f_frsize) < reserve.saturating_add(bytes)
+        {
+            let reason = "the backup would use the member's reserve of free space \
+                          (member.space_reserve_bytes); write it to another disk";
             return Err(io::Error::new(ErrorKind::StorageFull, reason));
         }
         Ok(())
@@ -101,11 +112,17 @@ mod tests {
         fs::write(&path, "old").unwrap();
         assert_eq!(Target::create(&path, false).unwrap_err().kind(), ErrorKind::AlreadyExists);
         Target::create(&path, true).unwrap().write_all(b"new").unwrap();
-        assert_eq!((fs::read_to_string(&path).unwrap().as_str(), fs::read_dir(directory.path()).unwrap().count()), ("old", 1));
+        assert_eq!(
+            (fs::read_to_string(&path).unwrap().as_str(), fs::read_dir(directory.path()).unwrap().count()),
+            ("old", 1)
+        );
         let mut target = Target::create(&path, true).unwrap();
         target.write_all(b"new").unwrap();
         target.finish().unwrap();
-        assert_eq!((fs::read_to_string(&path).unwrap().as_str(), fs::metadata(&path).unwrap().mode() & 0o777), ("new", 0o600));
+        assert_eq!(
+            (fs::read_to_string(&path).unwrap().as_str(), fs::metadata(&path).unwrap().mode() & 0o777),
+            ("new", 0o600)
+        );
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! Carries a backup in a response of the REST API. Its format proves that it is complete, so the client verifies it as it arrives.
+//! Carries a backup in a response of the REST API. Its format proves that it is complete, so the client
+//! verifies it as it arrives.
 
 use std::{
     io::{self, BufReader, BufWriter, Read, Write},
@@ -41,11 +42,15 @@ impl Write for ChannelWriter {
 }
 
 /// Starts a backup for `user`. Dropping the stream ends it.
-pub(crate) async fn send(backups: &Backups, user: String) -> Result<BoxStream<'static, io::Result<Bytes>>, String> {
+pub(crate) async fn send(
+    backups: &Backups,
+    user: String,
+) -> Result<BoxStream<'static, io::Result<Bytes>>, String> {
     let started = backups.start().await?;
     let (sender, mut receiver) = mpsc::channel(1);
     tracing::info!(user, "sending a backup through the API");
-    let written = started.write(BufWriter::with_capacity(BUFFER_BYTES, ChannelWriter(sender, Handle::current())));
+    let written =
+        started.write(BufWriter::with_capacity(BUFFER_BYTES, ChannelWriter(sender, Handle::current())));
     let failure = written.map(move |result| {
         let reason = result.err()?;
         tracing::warn!(user, reason, "failed to send a backup through the API");
@@ -80,8 +85,11 @@ impl Read for BodyReader<'_> {
 /// # Errors
 /// Fails if the API refuses, or the backup does not arrive intact.
 pub(crate) fn receive(api: &Api, target: &mut impl Write, stop: CancellationToken) -> Result<Summary, Error> {
-    let opened = api.block_on(stop.run_until_cancelled(api.open(&Request::get(&["jeroboam", "backup"])?.timeout(START_TIMEOUT))));
-    let body = opened.ok_or_else(|| Error::Refused("no backup was saved: interrupted by a signal".to_owned()))??;
+    let opened = api.block_on(
+        stop.run_until_cancelled(api.open(&Request::get(&["jeroboam", "backup"])?.timeout(START_TIMEOUT))),
+    );
+    let body =
+        opened.ok_or_else(|| Error::Refused("no backup was saved: interrupted by a signal".to_owned()))??;
     let input = Progress::new(BodyReader { api, body, chunk: Bytes::new() }, "saving", None, stop);
     copy_verified(BufReader::with_capacity(BUFFER_BYTES, input), target)
 }

@@ -25,9 +25,21 @@ impl Metrics {
     pub(super) fn encoder(&self, interval: Duration) -> impl Fn() -> String + Send + Sync + use<> {
         let Self { last_success, last_duration, last_size, failures } = self.clone();
         let mut registry = Registry::with_prefix("jeroboam_backup");
-        registry.register("interval_seconds", "The interval of scheduled backups", ConstGauge::new(interval.as_secs_f64()));
-        registry.register("last_success_timestamp_seconds", "Unix time of this member's newest scheduled backup; 0 if none", last_success);
-        registry.register("last_duration_seconds", "Duration of the last scheduled backup since the start", last_duration);
+        registry.register(
+            "interval_seconds",
+            "The interval of scheduled backups",
+            ConstGauge::new(interval.as_secs_f64()),
+        );
+        registry.register(
+            "last_success_timestamp_seconds",
+            "Unix time of this member's newest scheduled backup; 0 if none",
+            last_success,
+        );
+        registry.register(
+            "last_duration_seconds",
+            "Duration of the last scheduled backup since the start",
+            last_duration,
+        );
         registry.register("last_size_bytes", "Size of the last scheduled backup since the start", last_size);
         registry.register("failures", "Failed scheduled backups, and failed removals of old ones", failures);
         move || {

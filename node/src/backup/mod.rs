@@ -1,8 +1,8 @@
-//! Backups of a running member: on request through the control socket (`stream`) or the API (`http`), or into a directory at an
-//! interval (`schedule`).
+//! Backups of a running member: on request through the control socket (`stream`) or the API (`http`), or into
+//! a directory at an interval (`schedule`).
 //!
-//! [`raft::backup`] takes the consistent view and restores it. A member writes one backup at a time, on a blocking thread, so that neither
-//! requests nor Raft wait for it.
+//! [`raft::backup`] takes the consistent view and restores it. A member writes one backup at a time, on a
+//! blocking thread, so that neither requests nor Raft wait for it.
 
 mod file;
 pub(crate) mod http;
@@ -57,26 +57,37 @@ impl Backups {
 
     async fn start(&self) -> Result<Started, String> {
         let Ok(Ok(turn)) = timeout(QUEUE_TIMEOUT, self.turn.clone().acquire_owned()).await else {
-            return Err("this member is still writing another backup; try again later, or on another member".to_owned());
+            return Err("this member is still writing another backup; try again later, or on another member"
+                .to_owned());
         };
-        let backup = Backup::begin(&self.handle, Instant::now() + READ_TIMEOUT).await.map_err(|error| match error {
-            raft::Error::Timeout | raft::Error::NoLeader { .. } => "no quorum confirms that this member's state is current".to_owned(),
-            other => other.to_string(),
-        })?;
+        let backup =
+            Backup::begin(&self.handle, Instant::now() + READ_TIMEOUT).await.map_err(
+                |error| match error {
+                    raft::Error::Timeout | raft::Error::NoLeader { .. } => {
+                        "no quorum confirms that this member's state is current".to_owned()
+                    }
+                    other => other.to_string(),
+                },
+            )?;
         Ok(Started { backup, turn })
     }
 }
 
 impl Started {
-    /// Writes the backup on a blocking thread, and returns the output. Dropping the future ends the thread at its next write.
-    async fn write<W: Write + Send + 'static>(self, output: W) -> Result<(storage::backup::Summary, W), String> {
+    /// Writes the backup on a blocking thread, and returns the output. Dropping the future ends the thread at
+    /// its next write.
+    async fn write<W: Write + Send + 'static>(
+        self,
+        output: W,
+    ) -> Result<(storage::backup::Summary, W), String> {
         let Self { backup, turn } = self;
         let stop = CancellationToken::new();
         let _stop_on_drop = stop.clone().drop_guard();
         blocking(move || {
             let mut output = Stoppable { output, stop };
             let summary = backup.write(&mut output).map_err(|error| error.to_string());
-            let summary = summary.and_then(|summary| output.flush().map(|()| summary).map_err(|error| error.to_string()));
+            let summary = summary
+                .and_then(|summary| output.flush().map(|()| summary).map_err(|error| error.to_string()));
             drop(turn);
             summary.map(|summary| (summary, output.output))
         })
@@ -84,9 +95,14 @@ impl Started {
     }
 }
 
-/// Runs file operations off the runtime's workers; a backup directory may be on a network file system that hangs.
-async fn blocking<T: Send + 'static, E: ToString>(work: impl FnOnce() -> Result<T, E> + Send + 'static) -> Result<T, String> {
-    tokio::task::spawn_blocking(move || work().map_err(|error| error.to_string())).await.map_err(|error| error.to_string())?
+/// Runs file operations off the runtime's workers; a backup directory may be on a network file system that
+/// hangs.
+async fn blocking<T: Send + 'static, E: ToString>(
+    work: impl FnOnce() -> Result<T, E> + Send + 'static,
+) -> Result<T, String> {
+    tokio::task::spawn_blocking(move || work().map_err(|error| error.to_string()))
+        .await
+        .map_err(|error| error.to_string())?
 }
 
 struct Stoppable<W> {
@@ -96,7 +112,11 @@ struct Stoppable<W> {
 
 impl<W: Write> Write for Stoppable<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.stop.is_cancelled() { Err(io::Error::other("the member is stopping")) } else { self.output.write(bytes) }
+        if self.stop.is_cancelled() {
+            Err(io::Error::other("the member is stopping"))
+        } else {
+            self.output.write(bytes)
+        }
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -11,7 +11,8 @@ use tokio_util::sync::CancellationToken;
 const TERMINAL_INTERVAL: Duration = Duration::from_millis(250);
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The time limit for the next bytes from a member. Longer than its wait for a previous backup and for a quorum.
+/// The time limit for the next bytes from a member. Longer than its wait for a previous backup and for a
+/// quorum.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A reader that reports its progress.
@@ -29,7 +30,16 @@ pub(crate) struct Progress<R> {
 impl<R: Read> Progress<R> {
     /// Wraps `input`, whose length is `total` if that is known. Reads fail once `stop` is cancelled.
     pub(crate) fn new(input: R, action: &'static str, total: Option<u64>, stop: CancellationToken) -> Self {
-        Self { input, action, total, done: 0, stop, terminal: io::stderr().is_terminal(), reported: Instant::now(), line_open: false }
+        Self {
+            input,
+            action,
+            total,
+            done: 0,
+            stop,
+            terminal: io::stderr().is_terminal(),
+            reported: Instant::now(),
+            line_open: false,
+        }
     }
 
     fn report(&mut self) {
@@ -37,7 +47,12 @@ impl<R: Read> Progress<R> {
             return;
         }
         let percent = self.total.and_then(|total| self.done.saturating_mul(100).checked_div(total));
-        let line = format!("{}: {}{}", self.action, size(self.done), percent.map(|percent| format!(" ({percent}%)")).unwrap_or_default());
+        let line = format!(
+            "{}: {}{}",
+            self.action,
+            size(self.done),
+            percent.map(|percent| format!(" ({percent}%)")).unwrap_or_default()
+        );
         note(&if self.terminal { format!("\r{line:<40}") } else { line + "\n" });
         self.reported = Instant::now();
         self.line_open = self.terminal;
@@ -61,7 +76,10 @@ impl<R: Read> Read for Progress<R> {
                 }
             }
         }
-        Err(io::Error::new(ErrorKind::TimedOut, format!("the member sent nothing for {} s", STALL_TIMEOUT.as_secs())))
+        Err(io::Error::new(
+            ErrorKind::TimedOut,
+            format!("the member sent nothing for {} s", STALL_TIMEOUT.as_secs()),
+        ))
     }
 }
 

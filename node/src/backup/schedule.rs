@@ -1,7 +1,8 @@
 //! Scheduled backups and their retention.
 //!
-//! Every member with a schedule writes its own files, so there is no leader to lose. The file names are the only record: a restart neither
-//! repeats nor postpones a backup, and members can share a directory, because each removes only files with its own group and number.
+//! Every member with a schedule writes its own files, so there is no leader to lose. The file names are the
+//! only record: a restart neither repeats nor postpones a backup, and members can share a directory, because
+//! each removes only files with its own group and number.
 
 use std::{
     fs,
@@ -82,10 +83,13 @@ impl Scheduler {
         }
     }
 
-    /// Returns the time until the newest file is one interval old. An unreadable directory is reported by the backup that follows.
+    /// Returns the time until the newest file is one interval old. An unreadable directory is reported by the
+    /// backup that follows.
     async fn first_delay(&self) -> Duration {
         let files = self.files.clone();
-        let Some((newest, _)) = blocking(move || files.list()).await.unwrap_or_default().pop() else { return Duration::ZERO };
+        let Some((newest, _)) = blocking(move || files.list()).await.unwrap_or_default().pop() else {
+            return Duration::ZERO;
+        };
         self.metrics.last_success.set(newest.as_second());
         let now = timestamp(self.backups.handle.platform().wall.now_ms());
         self.interval.saturating_sub(now.duration_since(newest).try_into().unwrap_or_default())
@@ -104,7 +108,10 @@ impl Scheduler {
         let path = self.files.path(created);
         let files = self.files.clone();
         let reserve = self.backups.reserve.clone();
-        let target = blocking(move || files.create(created).and_then(|mut target| target.respect(&reserve).map(|()| target))).await?;
+        let target = blocking(move || {
+            files.create(created).and_then(|mut target| target.respect(&reserve).map(|()| target))
+        })
+        .await?;
         let (summary, target) = started.write(target).await?;
         blocking(move || target.finish()).await?;
         self.metrics.last_success.set(created.as_second());
@@ -138,16 +145,24 @@ impl Files {
     }
 
     fn names(&self) -> io::Result<Vec<String>> {
-        fs::read_dir(&self.directory)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+        fs::read_dir(&self.directory)?
+            .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
+            .collect()
     }
 
     /// Lists the finished backups, oldest first.
     fn list(&self) -> io::Result<Vec<(Timestamp, PathBuf)>> {
         let created = |name: &str| {
-            let time = DateTime::strptime(TIME_FORMAT, name.strip_prefix(&self.prefix)?.strip_suffix(SUFFIX)?).ok()?;
+            let time =
+                DateTime::strptime(TIME_FORMAT, name.strip_prefix(&self.prefix)?.strip_suffix(SUFFIX)?)
+                    .ok()?;
             Offset::UTC.to_timestamp(time).ok()
         };
-        let mut found: Vec<_> = self.names()?.iter().filter_map(|name| Some((created(name)?, self.directory.join(name)))).collect();
+        let mut found: Vec<_> = self
+            .names()?
+            .iter()
+            .filter_map(|name| Some((created(name)?, self.directory.join(name))))
+            .collect();
         found.sort();
         Ok(found)
     }
@@ -166,7 +181,8 @@ impl Files {
         Target::create(&self.path(created), false)
     }
 
-    /// Removes the oldest backups, but never `newest`: after the clock has gone back, its name is not the last.
+    /// Removes the oldest backups, but never `newest`: after the clock has gone back, its name is not the
+    /// last.
     fn prune(&self, newest: &Path) -> io::Result<()> {
         let others = self.list()?.into_iter().rev().filter(|(_, path)| path != newest);
         others.skip(self.keep.saturating_sub(1)).try_for_each(|(_, path)| fs::remove_file(path))
@@ -180,8 +196,10 @@ mod tests {
     #[test]
     fn retention_removes_only_own_old_files() {
         let directory = tempfile::tempdir().unwrap();
-        let files = Files { directory: directory.path().to_owned(), prefix: "jeroboam-g-1-".to_owned(), keep: 2 };
-        let foreign = [".jeroboam-g-2-x.partial", "jeroboam-g-1-mine.backup", "jeroboam-g-11-19700101T000001Z.backup"];
+        let files =
+            Files { directory: directory.path().to_owned(), prefix: "jeroboam-g-1-".to_owned(), keep: 2 };
+        let foreign =
+            [".jeroboam-g-2-x.partial", "jeroboam-g-1-mine.backup", "jeroboam-g-11-19700101T000001Z.backup"];
         for name in foreign.iter().chain(&[".jeroboam-g-1-x.partial"]) {
             fs::write(directory.path().join(name), "").unwrap();
         }

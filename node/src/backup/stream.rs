@@ -1,6 +1,8 @@
-//! Carries a backup over the control socket, so that the command writes the file: the member's sandbox may not allow the path.
+//! Carries a backup over the control socket, so that the command writes the file: the member's sandbox may
+//! not allow the path.
 //!
-//! The response to [`Request::Backup`] is one line with a [`Reply`], followed by the backup if the reply is not a refusal.
+//! The response to [`Request::Backup`] is one line with a [`Reply`], followed by the backup if the reply is
+//! not a refusal.
 
 use std::{
     io::{self, BufRead as _, BufReader, Read, Write},
@@ -46,7 +48,11 @@ pub(crate) async fn send(backups: &Backups, mut stream: UnixStream) {
         _ => Err("the client is gone".to_owned()),
     };
     match sent {
-        Ok(summary) => tracing::info!(index = summary.header.index, bytes = summary.bytes, "sent a backup to the command line"),
+        Ok(summary) => tracing::info!(
+            index = summary.header.index,
+            bytes = summary.bytes,
+            "sent a backup to the command line"
+        ),
         Err(reason) => tracing::warn!(reason, "failed to send a backup to the command line"),
     }
 }
@@ -61,8 +67,8 @@ async fn send_rows(started: Started, stream: UnixStream) -> Result<Summary, Stri
     Ok(summary)
 }
 
-/// Receives a backup from the member that runs on `data_dir`, and verifies it while writing it to `target`. Before that, `reserve`
-/// learns the space that the member needs.
+/// Receives a backup from the member that runs on `data_dir`, and verifies it while writing it to `target`.
+/// Before that, `reserve` learns the space that the member needs.
 ///
 /// # Errors
 /// Fails if no member runs there, it refuses, or the backup does not arrive intact.
@@ -81,7 +87,8 @@ pub(crate) fn receive<W: Write>(
         return Err(Error::Unreachable("the member stopped before it responded".to_owned()));
     }
     let accepted: Accepted = control::decode_reply(&line)?;
-    reserve(target, &Reserve { data_dir: data_dir.to_owned(), bytes: accepted.space_reserve_bytes }).map_err(failed())?;
+    reserve(target, &Reserve { data_dir: data_dir.to_owned(), bytes: accepted.space_reserve_bytes })
+        .map_err(failed())?;
     copy_verified(input, target)
 }
 
@@ -89,7 +96,8 @@ pub(crate) fn receive<W: Write>(
 pub(super) fn copy_verified(input: impl Read, target: &mut impl Write) -> Result<Summary, Error> {
     let mut copy = Tee { input, target, ended: false };
     Reader::open(&mut copy).and_then(Reader::verify).map_err(|error| {
-        let reason = if copy.ended { "the member stopped sending; see its log".to_owned() } else { error.to_string() };
+        let reason =
+            if copy.ended { "the member stopped sending; see its log".to_owned() } else { error.to_string() };
         Error::Refused(format!("no backup was saved: {reason}"))
     })
 }

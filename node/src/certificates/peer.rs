@@ -1,4 +1,5 @@
-//! A member's certificate from `peer.tls_dir`, with the checks that a start, a reload and `jeroboam doctor` share.
+//! A member's certificate from `peer.tls_dir`, with the checks that a start, a reload and `jeroboam doctor`
+//! share.
 
 use std::{
     path::{Path, PathBuf},
@@ -45,18 +46,27 @@ impl PeerCertificate {
         let path = directory.join(CERTIFICATE);
         let ca = read_certificates(&ca_path)?;
         let chain = read_certificates(&path)?;
-        let tls = PeerTls::from_pem(ca.as_bytes(), chain.as_bytes(), read_key(&directory.join(KEY))?.as_bytes())
-            .map_err(|error| Error::Certificates(format!("{}: {error}", directory.display())))?;
+        let tls =
+            PeerTls::from_pem(ca.as_bytes(), chain.as_bytes(), read_key(&directory.join(KEY))?.as_bytes())
+                .map_err(|error| Error::Certificates(format!("{}: {error}", directory.display())))?;
         let validity = Validity::of_file(&path, &chain)?;
         let chain = parse(&chain);
         // The period has a check of its own, so the chain is verified at a time within it.
         verify(parse(&ca), &chain, now_s().min(validity.until_s).max(validity.from_s)).map_err(|error| {
             let path = path.display();
             let ca = ca_path.display();
-            Error::Certificates(format!("the certificate {path} cannot be verified with {ca} ({error}); install files of the same CA"))
+            Error::Certificates(format!(
+                "the certificate {path} cannot be verified with {ca} ({error}); install files of the same CA"
+            ))
         })?;
         let holder = chain.first().and_then(holder);
-        Ok(Self { tls, cluster_id: cluster_id(directory)?, directory: directory.to_owned(), holder, validity })
+        Ok(Self {
+            tls,
+            cluster_id: cluster_id(directory)?,
+            directory: directory.to_owned(),
+            holder,
+            validity,
+        })
     }
 
     /// Returns the Raft group that the directory was made for.
@@ -64,22 +74,32 @@ impl PeerCertificate {
         self.cluster_id.or(self.holder.map(|(group, _)| group))
     }
 
-    /// Checks that peers would accept the certificate from this member. `context` says why that member is expected.
+    /// Checks that peers would accept the certificate from this member. `context` says why that member is
+    /// expected.
     ///
     /// # Errors
     /// Fails if it is for another member or Raft group.
     pub(crate) fn require_holder(&self, group: Uuid, member: MemberId, context: &str) -> Result<(), Error> {
         let path = self.directory.join(CERTIFICATE);
         let path = path.display();
-        let problem = match (self.tls.is_issued_to(group, member), self.cluster_id.filter(|id| *id != group), self.holder) {
+        let problem = match (
+            self.tls.is_issued_to(group, member),
+            self.cluster_id.filter(|id| *id != group),
+            self.holder,
+        ) {
             (true, None, _) => return Ok(()),
-            (true, Some(other), _) => format!("{} names Raft group {other}", self.directory.join(CLUSTER).display()),
-            (false, _, Some((other, number))) => format!("the certificate {path} is for member {number} of Raft group {other}"),
+            (true, Some(other), _) => {
+                format!("{} names Raft group {other}", self.directory.join(CLUSTER).display())
+            }
+            (false, _, Some((other, number))) => {
+                format!("the certificate {path} is for member {number} of Raft group {other}")
+            }
             (false, _, None) => format!("the certificate {path} names no member"),
         };
         let flag = if self.group() == Some(group) { String::new() } else { format!(" --cluster {group}") };
         Err(Error::Certificates(format!(
-            "{context} member {member} of Raft group {group}, but {problem}; install the files from `jeroboam pki member {member}{flag}`"
+            "{context} member {member} of Raft group {group}, but {problem}; install the files from \
+             `jeroboam pki member {member}{flag}`"
         )))
     }
 
@@ -116,15 +136,29 @@ fn parse(pem: &str) -> Vec<CertificateDer<'static>> {
 }
 
 /// Verifies a chain as peers do, both for a server and for a client.
-fn verify(ca: Vec<CertificateDer<'static>>, chain: &[CertificateDer<'static>], at_s: i64) -> Result<(), Box<dyn std::error::Error>> {
+fn verify(
+    ca: Vec<CertificateDer<'static>>,
+    chain: &[CertificateDer<'static>],
+    at_s: i64,
+) -> Result<(), Box<dyn std::error::Error>> {
     let (leaf, intermediates) = chain.split_first().ok_or("there is no certificate")?;
     let at = UnixTime::since_unix_epoch(Duration::from_secs(u64::try_from(at_s)?));
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(ca);
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let algorithms = provider.signature_verification_algorithms.all;
-    verify_server_cert_signed_by_trust_anchor(&ParsedCertificate::try_from(leaf)?, &roots, intermediates, at, algorithms)?;
-    WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build()?.verify_client_cert(leaf, intermediates, at)?;
+    verify_server_cert_signed_by_trust_anchor(
+        &ParsedCertificate::try_from(leaf)?,
+        &roots,
+        intermediates,
+        at,
+        algorithms,
+    )?;
+    WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build()?.verify_client_cert(
+        leaf,
+        intermediates,
+        at,
+    )?;
     Ok(())
 }
 

@@ -1,7 +1,8 @@
 //! The validity period of a certificate file.
 //!
-//! A start only warns about a certificate outside its period: the clock may be the wrong part, and a running member recovers by itself when
-//! either is corrected. A reload has something to lose, so it keeps the certificate in use.
+//! A start only warns about a certificate outside its period: the clock may be the wrong part, and a running
+//! member recovers by itself when either is corrected. A reload has something to lose, so it keeps the
+//! certificate in use.
 
 use std::{
     path::Path,
@@ -30,7 +31,9 @@ impl Validity {
 
     /// Like [`Validity::of`], for the contents of `path`.
     pub(crate) fn of_file(path: &Path, pem: &str) -> Result<Self, Error> {
-        Self::of(pem).ok_or_else(|| Error::Certificates(format!("{}: its first certificate cannot be parsed", path.display())))
+        Self::of(pem).ok_or_else(|| {
+            Error::Certificates(format!("{}: its first certificate cannot be parsed", path.display()))
+        })
     }
 
     pub(crate) fn require_current(self, path: &Path) -> Result<(), Error> {
@@ -40,7 +43,10 @@ impl Validity {
             now_s if now_s >= self.until_s => format!("expired at {}", time(self.until_s)),
             _ => return Ok(()),
         };
-        Err(Error::Certificates(format!("the certificate {} {problem}; replace it, or correct this host's clock", path.display())))
+        Err(Error::Certificates(format!(
+            "the certificate {} {problem}; replace it, or correct this host's clock",
+            path.display()
+        )))
     }
 }
 
@@ -57,7 +63,8 @@ impl ValidityInUse {
         Self(Mutex::new(validity))
     }
 
-    /// Refuses a replacement that is not current. The certificate in use passes, so that its expiry does not block every reload.
+    /// Refuses a replacement that is not current. The certificate in use passes, so that its expiry does not
+    /// block every reload.
     pub(crate) fn check_replacement(&self, path: &Path, new: Validity) -> Result<(), Error> {
         if new == *self.lock() { Ok(()) } else { new.require_current(path) }
     }
@@ -90,7 +97,15 @@ mod tests {
         in_use.check_replacement(path, expired).unwrap();
         in_use.check_replacement(path, current).unwrap();
         in_use.set(current);
-        assert!(in_use.check_replacement(path, expired).unwrap_err().to_string().contains("a.pem expired at"));
-        assert!(in_use.check_replacement(path, around_now(100, 200)).unwrap_err().to_string().contains("a.pem is not valid before"));
+        assert!(
+            in_use.check_replacement(path, expired).unwrap_err().to_string().contains("a.pem expired at")
+        );
+        assert!(
+            in_use
+                .check_replacement(path, around_now(100, 200))
+                .unwrap_err()
+                .to_string()
+                .contains("a.pem is not valid before")
+        );
     }
 }

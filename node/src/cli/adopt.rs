@@ -35,13 +35,14 @@ const MAX_WAIT: Duration = Duration::from_secs(24 * 3600);
 pub(super) enum Adopt {
     /// Report for each of Magnum's clusters whether it meets the conditions for an adoption, and why not
     ///
-    /// Changes nothing, and needs no running member. Needs an administrator's credentials in clouds.yaml or the OS_* variables.
-    /// Exits with 6 if a cluster is refused.
+    /// Changes nothing, and needs no running member. Needs an administrator's credentials in clouds.yaml or
+    /// the OS_* variables. Exits with 6 if a cluster is refused.
     Inspect(Inspect),
     /// Show Magnum's clusters in Jeroboam, with their health and kubeconfigs
     ///
-    /// A cluster of Cluster API stays with Magnum and is not changed; run this again to renew its records. A Heat cluster leaves Magnum's
-    /// tables, and can then be deleted through Jeroboam. Exits with 6 if a cluster has failed.
+    /// A cluster of Cluster API stays with Magnum and is not changed; run this again to renew its records. A
+    /// Heat cluster leaves Magnum's tables, and can then be deleted through Jeroboam. Exits with 6 if a
+    /// cluster has failed.
     Hold(Handover),
     /// Hold clusters, pause their old controllers, and let Jeroboam resize and heal their workers
     ///
@@ -49,11 +50,13 @@ pub(super) enum Adopt {
     Manage(Handover),
     /// Hand held or managed clusters back to Magnum
     ///
-    /// Cluster API replaces the workers that Jeroboam has added before those are drained. Exits with 6 if a cluster has failed.
+    /// Cluster API replaces the workers that Jeroboam has added before those are drained. Exits with 6 if a
+    /// cluster has failed.
     GoBack(Handover),
     /// Take managed clusters from their old controllers for good, and allow all operations
     ///
-    /// Deletes their objects in the management cluster, and Magnum's rows and keys. Exits with 6 if a cluster has failed.
+    /// Deletes their objects in the management cluster, and Magnum's rows and keys. Exits with 6 if a cluster
+    /// has failed.
     Commit(Commit),
 }
 
@@ -77,7 +80,8 @@ pub(super) struct Handover {
     /// Check the clusters and list the actions, but change nothing
     #[arg(long)]
     plan: bool,
-    /// A command that starts the Python of Magnum's conductor, such as "ssh ctl1 docker exec -i magnum_conductor python3"
+    /// A command that starts the Python of Magnum's conductor, such as "ssh ctl1 docker exec -i
+    /// magnum_conductor python3"
     #[arg(long, value_name = "COMMAND")]
     magnum_python: String,
     /// A configuration file for that Python, on its host; may be repeated [default: Magnum's usual files]
@@ -116,7 +120,10 @@ pub(super) struct Inspect {
 impl Adopt {
     pub(super) fn run(&self, common: &Common, output: Output) -> Result<u8, Error> {
         if common.data_dir.is_some() || !common.set.is_empty() {
-            return Err(config::Error("an adoption uses no member's files; remove --data-dir and --set".to_owned()).into());
+            return Err(config::Error(
+                "an adoption uses no member's files; remove --data-dir and --set".to_owned(),
+            )
+            .into());
         }
         match self {
             Self::Inspect(inspect) => inspect.run(common, output),
@@ -128,15 +135,24 @@ impl Adopt {
     }
 }
 
-fn backend(administrator: &Administrator, kubeconfig: Option<&Path>, lifetime: Duration) -> Result<Backend, config::Error> {
-    let management = kubeconfig.map(Management::open).transpose().map_err(|error| config::Error(error.to_string()))?;
+fn backend(
+    administrator: &Administrator,
+    kubeconfig: Option<&Path>,
+    lifetime: Duration,
+) -> Result<Backend, config::Error> {
+    let management =
+        kubeconfig.map(Management::open).transpose().map_err(|error| config::Error(error.to_string()))?;
     Ok(Backend { cloud: administrator.session(&[])?, management, lifetime })
 }
 
 impl Inspect {
     fn run(&self, common: &Common, output: Output) -> Result<u8, Error> {
         if let Some(path) = self.evidence.as_ref().filter(|path| path.exists()) {
-            return Err(config::Error(format!("--evidence: {} exists already; name a new file", path.display())).into());
+            return Err(config::Error(format!(
+                "--evidence: {} exists already; name a new file",
+                path.display()
+            ))
+            .into());
         }
         let administrator = Administrator::find(common, "the inspection")?;
         let backend = backend(&administrator, self.kubeconfig.as_deref(), LIFETIME)?;
@@ -146,7 +162,8 @@ impl Inspect {
         output.print(&summary, &summary.text())?;
         if let Some(path) = &self.evidence {
             let text = serde_json::to_string_pretty(&evidence).map_err(std::io::Error::from);
-            text.and_then(|text| private_file::create(path, &text)).map_err(Error::system(path.display().to_string()))?;
+            text.and_then(|text| private_file::create(path, &text))
+                .map_err(Error::system(path.display().to_string()))?;
         }
         Ok(if summary.count(Verdict::Refused) == 0 { 0 } else { INCOMPLETE })
     }
@@ -165,12 +182,17 @@ impl Handover {
             step,
             magnum: MagnumHost { command, config_files: self.magnum_config.clone() },
             members: Members(administrator.service("Jeroboam", self.to.as_deref())?),
-            backend: backend(&administrator, self.kubeconfig.as_deref(), LIFETIME + self.settle + 2 * self.timeout)?,
+            backend: backend(
+                &administrator,
+                self.kubeconfig.as_deref(),
+                LIFETIME + self.settle + 2 * self.timeout,
+            )?,
             is_plan: self.plan,
             settle: self.settle,
             timeout: self.timeout,
         };
-        let report = administrator.runtime()?.block_on(procedure.run(&self.clusters)).map_err(Error::Refused)?;
+        let report =
+            administrator.runtime()?.block_on(procedure.run(&self.clusters)).map_err(Error::Refused)?;
         output.print(&report, &report.text())?;
         Ok(if report.failures() == 0 { 0 } else { INCOMPLETE })
     }

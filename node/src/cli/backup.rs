@@ -46,7 +46,8 @@ pub(super) struct Backup {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Save a backup from the member on this host, or through the API. It includes every write that was acknowledged before the command began
+    /// Save a backup from the member on this host, or through the API. It includes every write that was
+    /// acknowledged before the command began
     Save {
         /// The file to create; - is standard output
         file: PathBuf,
@@ -126,8 +127,12 @@ impl Backup {
         match &self.action {
             Action::Save { file, force, url } => self.save(&Source::select(common, url)?, file, *force, stop),
             Action::Verify { file } => {
-                let verified = Description::new(file, open(file, "verifying", stop)?.verify().map_err(refused(file))?);
-                Ok(self.output.print(&verified, &format!("{} is complete and intact\n{}", verified.file, verified.text()))?)
+                let verified =
+                    Description::new(file, open(file, "verifying", stop)?.verify().map_err(refused(file))?);
+                Ok(self.output.print(
+                    &verified,
+                    &format!("{} is complete and intact\n{}", verified.file, verified.text()),
+                )?)
             }
             Action::Restore(restore) => {
                 let report = runtime.block_on(restore.run(common, stop))?;
@@ -140,7 +145,8 @@ impl Backup {
         if file.as_os_str() == "-" {
             let mut out = std::io::stdout().lock();
             if out.is_terminal() || force || self.output.json {
-                let reason = "a backup on standard output needs a pipe or a redirection, and takes neither --json nor --force";
+                let reason = "a backup on standard output needs a pipe or a redirection, and takes neither \
+                              --json nor --force";
                 return Err(config::Error(reason.to_owned()).into());
             }
             let saved = Description::new(file, source.receive(&mut out, |_, _| Ok(()), stop)?);
@@ -164,12 +170,17 @@ enum Source {
 }
 
 impl Source {
-    /// A member on this host comes before the `OS_*` variables, which a script may have set for other commands.
+    /// A member on this host comes before the `OS_*` variables, which a script may have set for other
+    /// commands.
     fn select(common: &Common, url: &[String]) -> Result<Self, Error> {
         let has_member = || common.directory().is_ok_and(|directory| control::has_socket(&directory));
-        if url.is_empty() && common.os_cloud.is_none() && (has_member() || !matches!(common.cloud(), Ok(Some(_)))) {
+        if url.is_empty()
+            && common.os_cloud.is_none()
+            && (has_member() || !matches!(common.cloud(), Ok(Some(_))))
+        {
             // A login that cannot be read still shows that the development server is not meant.
-            return if common.cloud().is_ok() { common.running_directory() } else { common.directory() }.map(Self::Local);
+            return if common.cloud().is_ok() { common.running_directory() } else { common.directory() }
+                .map(Self::Local);
         }
         Ok(commands::connect(common, url).map(Self::Remote)?)
     }
@@ -194,27 +205,40 @@ impl Restore {
         let directory = layers.data_dir()?;
         let peer = self.peer.clone().map_or_else(|| layers.peer_address(), Ok)?;
         if !config::is_dialable(&peer) {
-            return Err(config::Error(format!("{peer:?} is not a peer address; write --peer HOST:PORT")).into());
+            return Err(
+                config::Error(format!("{peer:?} is not a peer address; write --peer HOST:PORT")).into()
+            );
         }
         let id = self.cluster.unwrap_or_else(|| OsRandom.uuid());
         let addresses = Addresses { peer: peer.clone(), ..Addresses::default() };
-        let group = NewGroup { id, member: self.member.map(MemberId), addresses, now_ms: OsWallClock.now_ms() };
+        let group =
+            NewGroup { id, member: self.member.map(MemberId), addresses, now_ms: OsWallClock.now_ms() };
 
         // A first pass refuses a bad file before the directory is touched.
         let backup = open(file, "checking", stop.clone())?;
         let origin = &backup.header().group;
         if let Some(expected) = self.from.filter(|expected| expected.to_string() != *origin) {
-            return Err(refused(file)(format!("the backup comes from Raft group {origin}, not from {expected}")));
+            return Err(refused(file)(format!(
+                "the backup comes from Raft group {origin}, not from {expected}"
+            )));
         }
         group.check(backup.header()).map_err(|error| Error::Refused(error.to_string()))?;
         backup.check_frames().map_err(refused(file))?;
 
-        let restored = restore_into(&directory, open(file, "restoring", stop)?, group).await.map_err(|error| match error {
-            raft::Error::Storage(reason) => Error::Directory(reason),
-            other => refused(file)(other),
-        })?;
+        let restored = restore_into(&directory, open(file, "restoring", stop)?, group).await.map_err(
+            |error| match error {
+                raft::Error::Storage(reason) => Error::Directory(reason),
+                other => refused(file)(other),
+            },
+        )?;
         // From now on this host holds real data, even if the member is never started.
-        Records::write_offline(&layers, id, restored.member, &peer, restored.backup.header.group.parse().ok())?;
+        Records::write_offline(
+            &layers,
+            id,
+            restored.member,
+            &peer,
+            restored.backup.header.group.parse().ok(),
+        )?;
         Ok(RestoreReport {
             backup: Description::new(file, restored.backup),
             data_dir: directory.display().to_string(),
@@ -227,13 +251,20 @@ impl Restore {
     }
 }
 
-async fn restore_into(directory: &Path, backup: Reader<impl Read>, group: NewGroup) -> Result<Restored, raft::Error> {
+async fn restore_into(
+    directory: &Path,
+    backup: Reader<impl Read>,
+    group: NewGroup,
+) -> Result<Restored, raft::Error> {
     let unusable = |error: storage::Error| raft::Error::Storage(error.to_string());
     let existed = directory.exists();
     let disk = RocksDisk::open(directory).map_err(unusable)?;
     if storage::DataDirectory::exists(&*disk).map_err(unusable)? {
         let advice = "a restore never overwrites one: move its files aside, or use another --data-dir";
-        return Err(raft::Error::Storage(format!("the data directory {} holds a member, and {advice}", directory.display())));
+        return Err(raft::Error::Storage(format!(
+            "the data directory {} holds a member, and {advice}",
+            directory.display()
+        )));
     }
     let restored = raft::backup::restore(disk.clone(), backup, group).await;
     // The lock is still held, so nothing else can have begun to use the directory.
@@ -247,7 +278,11 @@ async fn restore_into(directory: &Path, backup: Reader<impl Read>, group: NewGro
 }
 
 /// Opens a backup file and reads its header.
-fn open(path: &Path, action: &'static str, stop: CancellationToken) -> Result<Reader<impl Read + use<>>, Error> {
+fn open(
+    path: &Path,
+    action: &'static str,
+    stop: CancellationToken,
+) -> Result<Reader<impl Read + use<>>, Error> {
     let failed = || Error::system(path.display().to_string());
     let metadata = path.metadata().map_err(failed())?;
     if !metadata.is_file() {
@@ -275,7 +310,9 @@ fn cancel_on_signal() -> Result<CancellationToken, Error> {
 
 impl Description {
     fn new(file: &Path, Summary { header, rows, bytes, digest }: Summary) -> Self {
-        let created = i64::try_from(header.created_ms / 1000).ok().and_then(|second| jiff::Timestamp::from_second(second).ok());
+        let created = i64::try_from(header.created_ms / 1000)
+            .ok()
+            .and_then(|second| jiff::Timestamp::from_second(second).ok());
         Self {
             file: file.display().to_string(),
             format_version: storage::backup::VERSION,
@@ -294,10 +331,24 @@ impl Description {
 
     fn text(&self) -> String {
         let lines = [
-            ("taken", format!("{} on member {} of Raft group {}", self.created_at, self.member, self.raft_group)),
+            (
+                "taken",
+                format!("{} on member {} of Raft group {}", self.created_at, self.member, self.raft_group),
+            ),
             ("log index", self.index.to_string()),
-            ("versions", format!("format {}, cluster version {}, Jeroboam {}", self.format_version, self.cluster_version, self.program)),
-            ("master key", self.master_key.as_ref().map_or("none".to_owned(), |name| format!("{name} (not in the backup)"))),
+            (
+                "versions",
+                format!(
+                    "format {}, cluster version {}, Jeroboam {}",
+                    self.format_version, self.cluster_version, self.program
+                ),
+            ),
+            (
+                "master key",
+                self.master_key
+                    .as_ref()
+                    .map_or("none".to_owned(), |name| format!("{name} (not in the backup)")),
+            ),
             ("size", format!("{} rows in {}", self.rows, size(self.bytes))),
             ("digest", self.digest.clone()),
         ];
@@ -309,14 +360,14 @@ impl RestoreReport {
     fn text(&self) -> String {
         let Self { backup, data_dir, raft_group, member, peer, .. } = self;
         format!(
-            "restored {}; the digest of the data on disk matches\n{}\n\
-             {data_dir} is now member {member}, the only voter of the new Raft group {raft_group}\n\
-             new members will connect to it at {peer}\n\n\
-             1. Make sure that all old members are stopped. They cannot reach the new group, but they can still reach the cloud.\n\
-             2. With TLS, create a certificate where the CA is kept, and make the printed directory this member's peer.tls_dir:\n   \
-             jeroboam pki member {member} --dir PKI --cluster {raft_group}\n\
-             3. Start this member, and run `jeroboam member add` for each new one.\n\
-             4. Run `jeroboam operation orphans` to list what exists in the cloud but not in the backup.\n",
+            "restored {}; the digest of the data on disk matches\n{}\n{data_dir} is now member {member}, \
+             the only voter of the new Raft group {raft_group}\nnew members will connect to it at \
+             {peer}\n\n1. Make sure that all old members are stopped. They cannot reach the new group, but \
+             they can still reach the cloud.\n2. With TLS, create a certificate where the CA is kept, and \
+             make the printed directory this member's peer.tls_dir:\n   jeroboam pki member {member} --dir \
+             PKI --cluster {raft_group}\n3. Start this member, and run `jeroboam member add` for each new \
+             one.\n4. Run `jeroboam operation orphans` to list what exists in the cloud but not in the \
+             backup.\n",
             backup.file,
             backup.text()
         )

@@ -17,14 +17,17 @@ pub(super) enum Configuration {
     Show,
     /// Print the configuration reference: every key with its default and description
     Defaults,
-    /// Make the local member reload its policy, tokens, limits and log level, as SIGHUP does; fails if it rejects them
+    /// Make the local member reload its policy, tokens, limits and log level, as SIGHUP does; fails if it
+    /// rejects them
     Reload,
 }
 
 impl Configuration {
     pub(super) fn run(&self, common: &Common, output: Output) -> Result<(), Error> {
         match self {
-            Self::Defaults => Ok(output.print(&config::show_json(&Layers::load(&Sources::default())?), config::DEFAULTS)?),
+            Self::Defaults => {
+                Ok(output.print(&config::show_json(&Layers::load(&Sources::default())?), config::DEFAULTS)?)
+            }
             Self::Reload => {
                 let reloaded: Reloaded = control::call(&common.running_directory()?, &Request::Reload)?;
                 Ok(output.print(&reloaded, &describe(&reloaded))?)
@@ -42,7 +45,10 @@ impl Configuration {
 
 fn describe(reloaded: &Reloaded) -> String {
     let mut text = "reloaded the configuration, the policy and the tokens\n".to_owned();
-    for (label, keys) in [("changed", &reloaded.applied), ("changed, but in effect only after a restart", &reloaded.restart_required)] {
+    for (label, keys) in [
+        ("changed", &reloaded.applied),
+        ("changed, but in effect only after a restart", &reloaded.restart_required),
+    ] {
         if !keys.is_empty() {
             text += &format!("{label}: {}\n", keys.join(", "));
         }

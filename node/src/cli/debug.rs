@@ -23,7 +23,8 @@ const ROOT: &str = "jeroboam-debug";
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Diagnose {
-    /// Collect every member's Guru Meditation Report and metrics into one archive, without secrets; works without a quorum
+    /// Collect every member's Guru Meditation Report and metrics into one archive, without secrets; works
+    /// without a quorum
     Bundle {
         /// The archive to create; it must not exist [default: jeroboam-debug-TIME.tar.gz]
         #[arg(value_name = "FILE")]
@@ -65,7 +66,8 @@ impl Diagnose {
 
 fn bundle(common: &Common, output: Output, file: Option<&Path>) -> Result<(), Error> {
     let now = jiff::Timestamp::now();
-    let path = file.map_or_else(|| format!("{ROOT}-{}.tar.gz", now.strftime("%Y%m%d%H%M%S")).into(), Path::to_owned);
+    let path =
+        file.map_or_else(|| format!("{ROOT}-{}.tar.gz", now.strftime("%Y%m%d%H%M%S")).into(), Path::to_owned);
     let failed = || Error::system(format!("failed to write {}", path.display()));
     // The archive gets its name only once it is complete.
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -78,11 +80,19 @@ fn bundle(common: &Common, output: Output, file: Option<&Path>) -> Result<(), Er
         let number = member.number;
         match common.call(&Request::Diagnostics { member: Some(number) }) {
             Ok(Collected { report, metrics }) => {
-                let own = [("report.txt", report.to_string()), ("report.json", format!("{:#}\n", json!(report))), ("metrics.txt", metrics)];
+                let own = [
+                    ("report.txt", report.to_string()),
+                    ("report.json", format!("{:#}\n", json!(report))),
+                    ("metrics.txt", metrics),
+                ];
                 files.extend(own.map(|(name, text)| (format!("member-{number}/{name}"), text)));
                 manifest.collected.push(number);
             }
-            Err(error) => manifest.unreachable.push(Unreachable { member: number, name: member.name.clone(), reason: error.to_string() }),
+            Err(error) => manifest.unreachable.push(Unreachable {
+                member: number,
+                name: member.name.clone(),
+                reason: error.to_string(),
+            }),
         }
     }
     if let ([], [first, ..]) = (manifest.collected.as_slice(), manifest.unreachable.as_slice()) {
@@ -98,8 +108,14 @@ fn bundle(common: &Common, output: Output, file: Option<&Path>) -> Result<(), Er
     for Unreachable { member, name, reason } in &manifest.unreachable {
         text += &format!("member {member} ({name}) is missing: {reason}\n");
     }
-    Ok(output
-        .print(&json!({"file": path.to_string_lossy(), "collected": manifest.collected, "unreachable": manifest.unreachable}), &text)?)
+    Ok(output.print(
+        &json!({
+            "file": path.to_string_lossy(),
+            "collected": manifest.collected,
+            "unreachable": manifest.unreachable,
+        }),
+        &text,
+    )?)
 }
 
 /// Writes the files as a gzipped tar archive.

@@ -10,15 +10,17 @@ use crate::{
     doctor::{Finding, Verdict, examine, trial},
 };
 
-/// Checks this member's configuration and cloud services, and suggests fixes. The exit status is 1 if a check fails.
+/// Checks this member's configuration and cloud services, and suggests fixes. The exit status is 1 if a check
+/// fails.
 ///
-/// It fails if the member runs and cannot write, or if it is stopped and would refuse to start. Give it the same flags as the server.
+/// It fails if the member runs and cannot write, or if it is stopped and would refuse to start. Give it the
+/// same flags as the server.
 #[derive(Args)]
 pub(super) struct Doctor {
     #[command(flatten)]
     member: MemberFlags,
-    /// Also boot one server of a template, check that it reaches api_url, the cloud's endpoints and the registry, and delete it
-    /// [default: the newest public template]
+    /// Also boot one server of a template, check that it reaches api_url, the cloud's endpoints and the
+    /// registry, and delete it [default: the newest public template]
     #[arg(long, value_name = "TEMPLATE")]
     trial: Option<Option<String>>,
     /// Print JSON

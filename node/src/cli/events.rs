@@ -48,9 +48,16 @@ impl Events {
 
     fn read(&self, common: &Common) -> Result<EventPage, Error> {
         let now = i64::max(jiff::Timestamp::now().as_millisecond(), 0).unsigned_abs();
-        let since_ms = self.last.map_or(0, |last| now.saturating_sub(u64::try_from(last.as_millis()).unwrap_or(u64::MAX)));
-        let mut query =
-            EventQuery { bay: self.bay.clone(), after: self.after.clone(), kind: self.kind.clone(), since_ms, limit: self.limit.max(1) };
+        let since_ms = self
+            .last
+            .map_or(0, |last| now.saturating_sub(u64::try_from(last.as_millis()).unwrap_or(u64::MAX)));
+        let mut query = EventQuery {
+            bay: self.bay.clone(),
+            after: self.after.clone(),
+            kind: self.kind.clone(),
+            since_ms,
+            limit: self.limit.max(1),
+        };
         let mut all: EventPage = common.call(&Request::Events(query.clone()))?;
         while let Some(more) = all.more.take() {
             let count = u32::try_from(all.events.len()).unwrap_or(u32::MAX);
@@ -59,7 +66,8 @@ impl Events {
                 break;
             }
             // Continue by ID: the name may belong to another cluster by now.
-            query = EventQuery { bay: all.bay.clone(), after: Some(more), limit: self.limit - count, ..query };
+            query =
+                EventQuery { bay: all.bay.clone(), after: Some(more), limit: self.limit - count, ..query };
             let next: EventPage = common.call(&Request::Events(query.clone()))?;
             all.events.extend(next.events);
             all.more = next.more;
@@ -74,7 +82,11 @@ fn render(page: &EventPage) -> String {
     for event in &page.events {
         let good = !matches!(event.verdict.as_str(), "failure" | "unknown");
         let text = describe(event);
-        rows.add_row(vec![time(event.at_ms).into(), actor(event).into(), if good { text.into() } else { coloured(&text, false) }]);
+        rows.add_row(vec![
+            time(event.at_ms).into(),
+            actor(event).into(),
+            if good { text.into() } else { coloured(&text, false) },
+        ]);
     }
     let first = page.events.first().map_or_else(String::new, |event| format!(", from {}", date(event.at_ms)));
     let head = format!("cluster {} ({}): {} events{first}\n\n", page.name, page.bay, page.events.len());
@@ -83,7 +95,10 @@ fn render(page: &EventPage) -> String {
 }
 
 fn moment(at_ms: u64) -> jiff::civil::DateTime {
-    let stamp = i64::try_from(at_ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok()).unwrap_or_default();
+    let stamp = i64::try_from(at_ms)
+        .ok()
+        .and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok())
+        .unwrap_or_default();
     jiff::tz::Offset::UTC.to_datetime(stamp)
 }
 
@@ -123,11 +138,15 @@ fn describe(event: &EventRow) -> String {
         ("cluster", "expiring") => format!("warns of expiry{because}"),
         ("cluster", "reset") => format!("resets the status: {}", event.detail),
         ("operation", "accepted") => format!("{kind} is accepted"),
-        ("operation", "step.begun") => format!("begins {step} (attempt {}, epoch {})", event.attempt, event.epoch),
+        ("operation", "step.begun") => {
+            format!("begins {step} (attempt {}, epoch {})", event.attempt, event.epoch)
+        }
         ("operation", "step.progress") => format!("{step}: {}", event.detail),
         ("operation", "step.ended") => format!("{step}: {}{because}", event.verdict),
         ("operation", "ended") => format!("{kind} ends: {}{because}", event.verdict),
-        ("ownership", "assigned") => format!("the cluster is assigned to {}, epoch {}", event.detail, event.epoch),
+        ("ownership", "assigned") => {
+            format!("the cluster is assigned to {}, epoch {}", event.detail, event.epoch)
+        }
         ("ownership", "released") => format!("the cluster is released: {}", event.detail),
         ("container", "created") => format!("requests container {name}{}", request_id(event)),
         ("container", "observed") => format!("observes container {name}: {}", event.detail),
@@ -148,15 +167,31 @@ mod tests {
     use super::*;
 
     fn event(object: &str, action: &str) -> EventRow {
-        EventRow { object: object.to_owned(), action: action.to_owned(), at_ms: 1_795_164_725_718, ..EventRow::default() }
+        EventRow {
+            object: object.to_owned(),
+            action: action.to_owned(),
+            at_ms: 1_795_164_725_718,
+            ..EventRow::default()
+        }
     }
 
     #[test]
     fn events_are_printed_readably() {
         let events = vec![
             EventRow { user: "alice".to_owned(), request: "req-1".to_owned(), ..event("cluster", "created") },
-            EventRow { detail: "member 2 (new)".to_owned(), epoch: 18, member: 2, ..event("ownership", "assigned") },
-            EventRow { step: "provision.create".to_owned(), attempt: 1, epoch: 18, member: 2, ..event("operation", "step.begun") },
+            EventRow {
+                detail: "member 2 (new)".to_owned(),
+                epoch: 18,
+                member: 2,
+                ..event("ownership", "assigned")
+            },
+            EventRow {
+                step: "provision.create".to_owned(),
+                attempt: 1,
+                epoch: 18,
+                member: 2,
+                ..event("operation", "step.begun")
+            },
             EventRow {
                 kind: "cluster.create".to_owned(),
                 verdict: "failure".to_owned(),
@@ -165,9 +200,11 @@ mod tests {
             },
             event("cluster", "something.new"),
         ];
-        let page = EventPage { bay: "b".to_owned(), name: "web".to_owned(), events, more: Some("18:0".to_owned()) };
+        let page =
+            EventPage { bay: "b".to_owned(), name: "web".to_owned(), events, more: Some("18:0".to_owned()) };
         let output = render(&page);
-        let lines: Vec<String> = output.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
+        let lines: Vec<String> =
+            output.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
         assert_eq!(
             lines,
             [

@@ -34,9 +34,9 @@ impl Fault {
     pub(super) fn run(&self, common: &Common, output: Output) -> Result<(), Error> {
         let (document, text) = match self {
             Self::Points => (json!(faults::points()), points()),
-            Self::Arm { orders } => {
-                common.call(&Request::Fault { orders: orders.clone() }).map(|Empty {}| (json!({"armed": orders}), String::new()))?
-            }
+            Self::Arm { orders } => common
+                .call(&Request::Fault { orders: orders.clone() })
+                .map(|Empty {}| (json!({"armed": orders}), String::new()))?,
             Self::Clear => common.call(&Request::FaultClear).map(|Empty {}| (json!({}), String::new()))?,
             Self::Armed => {
                 let armed: Vec<String> = common.call(&Request::Faults)?;

@@ -23,8 +23,9 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 pub(super) enum Import {
     /// Copy the cluster templates and quotas of all projects from a running Magnum
     ///
-    /// Keeps UUIDs, owners and timestamps. Never changes Magnum and never overwrites, so it is safe to repeat. Needs an administrator's
-    /// credentials in clouds.yaml or the OS_* variables. Exits with 6 if an object was refused or differs from the one in Jeroboam.
+    /// Keeps UUIDs, owners and timestamps. Never changes Magnum and never overwrites, so it is safe to
+    /// repeat. Needs an administrator's credentials in clouds.yaml or the OS_* variables. Exits with 6 if an
+    /// object was refused or differs from the one in Jeroboam.
     Magnum(Objects),
     /// Translate magnum.conf into a configuration file, and name each option that has no equivalent
     MagnumConf(Conf),
@@ -80,7 +81,10 @@ impl Objects {
     fn run(&self, common: &Common, output: Output) -> Result<u8, Error> {
         let usage = |message: &str| config::Error(message.to_owned());
         if common.data_dir.is_some() || !common.set.is_empty() {
-            return Err(usage("the import reaches Jeroboam through its REST API; remove --data-dir and --set, and use --to").into());
+            return Err(usage(
+                "the import reaches Jeroboam through its REST API; remove --data-dir and --set, and use --to",
+            )
+            .into());
         }
         let drivers: BTreeMap<_, _> = self.map_driver.iter().cloned().collect();
         if drivers.len() < self.map_driver.len() {
@@ -89,11 +93,19 @@ impl Objects {
         let administrator = Administrator::find(common, "the import")?;
         let magnum = administrator.service("Magnum", self.from.as_deref())?;
         let jeroboam = administrator.service("Jeroboam", self.to.as_deref())?;
-        let import = objects::Import { magnum, jeroboam, dry_run: self.dry_run, skip_lookups: self.skip_lookups, drivers };
+        let import = objects::Import {
+            magnum,
+            jeroboam,
+            dry_run: self.dry_run,
+            skip_lookups: self.skip_lookups,
+            drivers,
+        };
         let report = administrator.runtime()?.block_on(import.run())?;
         output.print(&report, &report.text())?;
         match &report.error {
-            Some(error) => Err(Error::Unreachable(format!("the import stopped early, and can be repeated: {error}"))),
+            Some(error) => {
+                Err(Error::Unreachable(format!("the import stopped early, and can be repeated: {error}")))
+            }
             None if report.is_complete() => Ok(0),
             None => Ok(INCOMPLETE),
         }
@@ -106,12 +118,18 @@ pub(super) struct Administrator(pub(super) Profile);
 impl Administrator {
     /// `action` names the command in errors.
     pub(super) fn find(common: &Common, action: &str) -> Result<Self, Error> {
-        let missing = || config::Error(format!("{action} needs an administrator's credentials; use --os-cloud or an openrc file"));
+        let missing = || {
+            config::Error(format!(
+                "{action} needs an administrator's credentials; use --os-cloud or an openrc file"
+            ))
+        };
         Ok(Self(login::profile(common.os_cloud.as_deref(), &login::variables(common))?.ok_or_else(missing)?))
     }
 
     pub(super) fn session(&self, types: &[&str]) -> Result<Session, config::Error> {
-        self.0.service_session(Limits { whole: TIMEOUT, ..Limits::default() }, types).map_err(|error| config::Error(error.to_string()))
+        self.0
+            .service_session(Limits { whole: TIMEOUT, ..Limits::default() }, types)
+            .map_err(|error| config::Error(error.to_string()))
     }
 
     /// Without a `url`, the service is that of the catalog.
@@ -128,7 +146,8 @@ impl Administrator {
 impl Conf {
     fn run(&self, common: &Common, output: Output) -> Result<(), Error> {
         let overrides = common.sources(Vec::new())?.flags;
-        let mut translation = conf::translate(&self.files, overrides, self.show_secrets || self.destination.is_some())?;
+        let mut translation =
+            conf::translate(&self.files, overrides, self.show_secrets || self.destination.is_some())?;
         if let Some(path) = &self.destination {
             let text = translation.config.take().unwrap_or_default();
             private_file::create(path, &text).map_err(Error::system(path.display().to_string()))?;
@@ -142,7 +161,10 @@ impl Conf {
 }
 
 pub(super) fn parse_url(text: &str) -> Result<String, &'static str> {
-    let uri = text.parse::<http::Uri>().ok().filter(|uri| matches!(uri.scheme_str(), Some("http" | "https")) && uri.query().is_none());
+    let uri = text
+        .parse::<http::Uri>()
+        .ok()
+        .filter(|uri| matches!(uri.scheme_str(), Some("http" | "https")) && uri.query().is_none());
     uri.map(|_| text.to_owned()).ok_or("must be a URL such as https://controller:9511/v1")
 }
 

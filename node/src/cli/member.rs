@@ -79,21 +79,36 @@ impl Member {
         let (request, done) = match *self {
             Self::List => return list(common, output),
             Self::Add { valid, quiet } => return add(common, output, valid, quiet),
-            Self::Promote { member } => (Request::Promote { member }, format!("member {member} is now a voter")),
-            Self::Demote { member } => (Request::Demote { member }, format!("member {member} is now a learner")),
-            Self::Replace { old, new } => (Request::Replace { old, new }, format!("member {new} has replaced member {old}")),
+            Self::Promote { member } => {
+                (Request::Promote { member }, format!("member {member} is now a voter"))
+            }
+            Self::Demote { member } => {
+                (Request::Demote { member }, format!("member {member} is now a learner"))
+            }
+            Self::Replace { old, new } => {
+                (Request::Replace { old, new }, format!("member {new} has replaced member {old}"))
+            }
             Self::Remove { member } => {
-                let done = format!("member {member} is removed; you can stop its process and delete its data directory");
+                let done = format!(
+                    "member {member} is removed; you can stop its process and delete its data directory"
+                );
                 (Request::Remove { member }, done)
             }
-            Self::SetAddress { member, ref peer } => {
-                (Request::SetAddress { member, peer: peer.clone() }, format!("member {member} now has the peer address {peer}"))
+            Self::SetAddress { member, ref peer } => (
+                Request::SetAddress { member, peer: peer.clone() },
+                format!("member {member} now has the peer address {peer}"),
+            ),
+            Self::TransferLeader { member } => {
+                (Request::Transfer { to: member }, "leadership transferred".to_owned())
             }
-            Self::TransferLeader { member } => (Request::Transfer { to: member }, "leadership transferred".to_owned()),
-            Self::Drain { member } => {
-                (Request::Drain { member, draining: true }, format!("member {member} is draining; see: jeroboam ownership map"))
-            }
-            Self::Undrain { member } => (Request::Drain { member, draining: false }, format!("member {member} accepts clusters again")),
+            Self::Drain { member } => (
+                Request::Drain { member, draining: true },
+                format!("member {member} is draining; see: jeroboam ownership map"),
+            ),
+            Self::Undrain { member } => (
+                Request::Drain { member, draining: false },
+                format!("member {member} accepts clusters again"),
+            ),
         };
         let Empty {} = common.call(&request)?;
         // The request names the change and the members that it concerns.
@@ -108,7 +123,9 @@ fn list(common: &Common, output: Output) -> Result<(), Error> {
 
 /// Formats the table of members.
 pub(super) fn members(report: &Report) -> String {
-    let mut rows = table(&["MEMBER", "NAME", "ROLE", "APPLIED", "LAG", "CLUSTERS", "API", "PEER", "DRIVERS", "STARTS", "STATE"]);
+    let mut rows = table(&[
+        "MEMBER", "NAME", "ROLE", "APPLIED", "LAG", "CLUSTERS", "API", "PEER", "DRIVERS", "STARTS", "STATE",
+    ]);
     for member in &report.members {
         let known = |number: Option<u64>| number.map_or_else(|| "-".to_owned(), |number| number.to_string());
         let invited = member.role == "invited";
@@ -149,7 +166,12 @@ pub(super) fn members(report: &Report) -> String {
 fn add(common: &Common, output: Output, valid: std::time::Duration, quiet: bool) -> Result<(), Error> {
     let valid_ms = u64::try_from(valid.as_millis()).unwrap_or(u64::MAX);
     let invitation: Invitation = common.call(&Request::Token { valid_ms })?;
-    let result = json!({"member": invitation.member, "token": invitation.token, "insecure": invitation.insecure, "valid_ms": valid_ms});
+    let result = json!({
+        "member": invitation.member,
+        "token": invitation.token,
+        "insecure": invitation.insecure,
+        "valid_ms": valid_ms,
+    });
     if quiet {
         return Ok(output.print(&result, &format!("{}\n", invitation.token))?);
     }
@@ -157,10 +179,15 @@ fn add(common: &Common, output: Output, valid: std::time::Duration, quiet: bool)
         ("--insecure", "Start the new member with:\n\n".to_owned())
     } else {
         // After `jeroboam recover`, the Raft group's ID differs from the one in the CA's directory.
-        let cluster = invitation.token.parse::<raft::JoinToken>().map_err(|error| Error::Refused(error.to_string()))?.cluster;
+        let cluster = invitation
+            .token
+            .parse::<raft::JoinToken>()
+            .map_err(|error| Error::Refused(error.to_string()))?
+            .cluster;
         let first = format!(
-            "First create its certificate on the host that holds the CA, and copy the printed directory to the new host:\n\n    \
-             jeroboam pki member {} --dir PKI --cluster {cluster}\n\nThen start it there:\n\n",
+            "First create its certificate on the host that holds the CA, and copy the printed directory to \
+             the new host:\n\n    jeroboam pki member {} --dir PKI --cluster {cluster}\n\nThen start it \
+             there:\n\n",
             invitation.member
         );
         ("--tls-dir CERTIFICATES", first)
@@ -169,8 +196,9 @@ fn add(common: &Common, output: Output, valid: std::time::Duration, quiet: bool)
         &result,
         &format!(
             "Join token for member number {}, valid once and for {}:\n\n    {}\n\n{certificates}    \
-         jeroboam server --data-dir DIR --listen HOST:9511 --peer-listen HOST:9512 {security} --token {}\n\n\
-         It becomes a voter automatically once it has caught up (unless cluster.promote = false).\n",
+             jeroboam server --data-dir DIR --listen HOST:9511 --peer-listen HOST:9512 {security} --token \
+             {}\n\nIt becomes a voter automatically once it has caught up (unless cluster.promote = \
+             false).\n",
             invitation.member,
             format_duration(valid),
             invitation.token,

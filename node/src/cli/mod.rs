@@ -1,11 +1,13 @@
 //! The command line.
 //!
-//! `server` runs a member. `status`, `events`, `member`, `ownership`, `operation`, `secrets`, `upgrade`, `snapshot` and `debug` call a running
-//! member: locally through the socket in its data directory (see [`crate::control`]), as the member's user or root; remotely as a cloud
-//! administrator, with `clouds.yaml` or the `OS_*` variables. `doctor`, `pki`, `policy`, `recover`, `completion`, `man`, `config` and
+//! `server` runs a member. `status`, `events`, `member`, `ownership`, `operation`, `secrets`, `upgrade`,
+//! `snapshot` and `debug` call a running member: locally through the socket in its data directory (see
+//! [`crate::control`]), as the member's user or root; remotely as a cloud administrator, with `clouds.yaml`
+//! or the `OS_*` variables. `doctor`, `pki`, `policy`, `recover`, `completion`, `man`, `config` and
 //! `secrets store` need no running member. The commands of [`jeroboam_client`] call the public REST API.
 //!
-//! Every command takes `--json`. A failure prints one line, `jeroboam: …`, on standard error and sets the exit status ([`crate::Error::exit_code`]).
+//! Every command takes `--json`. A failure prints one line, `jeroboam: …`, on standard error and sets the
+//! exit status ([`crate::Error::exit_code`]).
 
 mod adopt;
 mod backup;
@@ -37,7 +39,9 @@ mod upgrade;
 use std::{ffi::OsString, io::Write as _, path::PathBuf};
 
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
-use jeroboam_client::{Selection, commands, completion, credential, dev_servers, environment, hint, login, output::Group};
+use jeroboam_client::{
+    Selection, commands, completion, credential, dev_servers, environment, hint, login, output::Group,
+};
 use openstack_client::Profile;
 
 use crate::{
@@ -66,14 +70,15 @@ struct Common {
     /// The configuration file [default: /etc/jeroboam/jeroboam.toml, if it exists]
     #[arg(long, short, global = true, env = "JEROBOAM_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Set a configuration key, for example --set raft.heartbeat=100ms. Write a list with commas, or as JSON if an item contains a comma
+    /// Set a configuration key, for example --set raft.heartbeat=100ms. Write a list with commas, or as JSON
+    /// if an item contains a comma
     #[arg(long = "set", global = true, value_name = "KEY=VALUE")]
     set: Vec<String>,
     /// The member's data directory (member.data_dir)
     #[arg(long, short, global = true, value_name = "DIR")]
     data_dir: Option<String>,
-    /// Connect through this cloud in clouds.yaml. OS_CLOUD or the OS_* variables of an openrc file do the same, unless
-    /// --data-dir, JEROBOAM__MEMBER__DATA_DIR, --config or --set selects a local member
+    /// Connect through this cloud in clouds.yaml. OS_CLOUD or the OS_* variables of an openrc file do the
+    /// same, unless --data-dir, JEROBOAM__MEMBER__DATA_DIR, --config or --set selects a local member
     #[arg(long, global = true, value_name = "NAME", conflicts_with = "data_dir")]
     os_cloud: Option<String>,
     /// The cloud's region, instead of OS_REGION_NAME
@@ -155,8 +160,8 @@ impl Command {
     }
 }
 
-/// Runs a command line, and ends the process without running C++'s static destructors. They destroy RocksDB's global locks, and a storage
-/// thread that is still closing a database would then abort the process.
+/// Runs a command line, and ends the process without running C++'s static destructors. They destroy RocksDB's
+/// global locks, and a storage thread that is still closing a database would then abort the process.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ! {
     let status = exit_status(arguments);
     // As at a normal exit, a closed output is no error.
@@ -177,8 +182,12 @@ fn exit_status(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     match run(&cli) {
         Ok(code) => code,
         Err(error) => {
-            let hint = hint::detach(&arguments).filter(|_| error.exit_code() == 2 && cli.common.data_dir.is_some());
-            jeroboam_client::note!("jeroboam: {error}{}", hint.map(|hint| format!("; {hint}")).unwrap_or_default());
+            let hint =
+                hint::detach(&arguments).filter(|_| error.exit_code() == 2 && cli.common.data_dir.is_some());
+            jeroboam_client::note!(
+                "jeroboam: {error}{}",
+                hint.map(|hint| format!("; {hint}")).unwrap_or_default()
+            );
             error.exit_code()
         }
     }
@@ -187,7 +196,9 @@ fn exit_status(arguments: impl IntoIterator<Item = OsString>) -> u8 {
 fn run(cli: &Cli) -> Result<u8, Error> {
     let common = &cli.common;
     if common.os_cloud.is_some() && !cli.command.needs_running_member() {
-        return Err(crate::config::Error("this command runs only locally; remove --os-cloud".to_owned()).into());
+        return Err(
+            crate::config::Error("this command runs only locally; remove --os-cloud".to_owned()).into()
+        );
     }
     match &cli.command {
         Command::Server(server) => server.run(common),
@@ -238,7 +249,10 @@ impl Selection for Common {
     }
 
     fn data_dir(&self) -> Result<Option<PathBuf>, jeroboam_client::Error> {
-        self.selects_local_member().then(|| self.directory()).transpose().map_err(|error| jeroboam_client::Error::Usage(error.to_string()))
+        self.selects_local_member()
+            .then(|| self.directory())
+            .transpose()
+            .map_err(|error| jeroboam_client::Error::Usage(error.to_string()))
     }
 }
 
@@ -257,7 +271,11 @@ impl Common {
             all.push(("member.data_dir".to_owned(), directory.clone(), "--data-dir".to_owned()));
         }
         all.extend(flags.into_iter().map(|(key, value, flag)| (key.to_owned(), value, flag.to_owned())));
-        Ok(Sources { file: self.config.clone().or_else(fallback), environment: environment().collect(), flags: all })
+        Ok(Sources {
+            file: self.config.clone().or_else(fallback),
+            environment: environment().collect(),
+            flags: all,
+        })
     }
 
     /// Returns the data directory without validating the rest of the configuration.
@@ -265,25 +283,34 @@ impl Common {
         Ok(Layers::load(&self.sources(Vec::new())?)?.data_dir()?)
     }
 
-    /// Returns the data directory of the member to call. On a host without a member, it is that of the user's development server.
+    /// Returns the data directory of the member to call. On a host without a member, it is that of the user's
+    /// development server.
     fn running_directory(&self) -> Result<PathBuf, Error> {
         let directory = self.directory()?;
         // A development server must not stand in for a member that is down, least of all in a backup.
-        if self.selects_local_member() || self.sources(Vec::new())?.file.is_some() || !matches!(directory.try_exists(), Ok(false)) {
+        if self.selects_local_member()
+            || self.sources(Vec::new())?.file.is_some()
+            || !matches!(directory.try_exists(), Ok(false))
+        {
             return Ok(directory);
         }
         match dev_servers::running().as_slice() {
             [] => Ok(directory),
             [server] => Ok(server.data_dir.clone()),
             servers => {
-                let all = Vec::from_iter(servers.iter().map(|server| server.data_dir.to_string_lossy())).join(", ");
-                Err(crate::config::Error(format!("several development servers are running; select one with --data-dir: {all}")).into())
+                let all =
+                    Vec::from_iter(servers.iter().map(|server| server.data_dir.to_string_lossy())).join(", ");
+                Err(crate::config::Error(format!(
+                    "several development servers are running; select one with --data-dir: {all}"
+                ))
+                .into())
             }
         }
     }
 
     fn selects_local_member(&self) -> bool {
-        let directory = self.data_dir.is_some() || environment().any(|(name, _)| name == "JEROBOAM__MEMBER__DATA_DIR");
+        let directory =
+            self.data_dir.is_some() || environment().any(|(name, _)| name == "JEROBOAM__MEMBER__DATA_DIR");
         self.os_cloud.is_none() && (directory || self.config.is_some() || !self.set.is_empty())
     }
 
@@ -317,7 +344,10 @@ mod tests {
     fn every_command_and_flag_has_help() {
         fn check(command: &clap::Command, path: &str) {
             assert!(command.get_about().is_some(), "{path} has no help");
-            for argument in command.get_arguments().filter(|argument| !matches!(argument.get_id().as_str(), "help" | "version")) {
+            for argument in command
+                .get_arguments()
+                .filter(|argument| !matches!(argument.get_id().as_str(), "help" | "version"))
+            {
                 assert!(argument.get_help().is_some(), "{path} {} has no help", argument.get_id());
             }
             for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help") {
@@ -331,13 +361,18 @@ mod tests {
     fn every_command_has_json() {
         fn without_json(command: &clap::Command, path: &str) -> Vec<String> {
             let inner = command.get_subcommands().filter(|inner| inner.get_name() != "help");
-            let mut found: Vec<_> = inner.flat_map(|inner| without_json(inner, &format!("{path} {}", inner.get_name()))).collect();
-            if !command.has_subcommands() && command.get_arguments().all(|argument| argument.get_long() != Some("json")) {
+            let mut found: Vec<_> = inner
+                .flat_map(|inner| without_json(inner, &format!("{path} {}", inner.get_name())))
+                .collect();
+            if !command.has_subcommands()
+                && command.get_arguments().all(|argument| argument.get_long() != Some("json"))
+            {
                 found.push(path.to_owned());
             }
             found
         }
-        // Building copies a group's flags to its commands. The root has no --json, so each command or group has to declare and read it.
+        // Building copies a group's flags to its commands. The root has no --json, so each command or group
+        // has to declare and read it.
         let mut root = Cli::command();
         root.build();
         assert!(root.get_arguments().all(|argument| argument.get_long() != Some("json")));
@@ -346,20 +381,34 @@ mod tests {
 
     #[test]
     fn flags_become_keys_with_their_own_name_as_origin() {
-        let cli = Cli::try_parse_from(["jeroboam", "server", "-d", "/tmp/x", "--set", "raft.heartbeat=40ms"]).unwrap();
+        let cli = Cli::try_parse_from(["jeroboam", "server", "-d", "/tmp/x", "--set", "raft.heartbeat=40ms"])
+            .unwrap();
         let sources = cli.common.sources(vec![("api.listen", "a:1".into(), "--listen")]).unwrap();
-        let flags: Vec<_> = sources.flags.iter().map(|(key, value, flag)| (key.as_str(), value.as_str(), flag.as_str())).collect();
+        let flags: Vec<_> = sources
+            .flags
+            .iter()
+            .map(|(key, value, flag)| (key.as_str(), value.as_str(), flag.as_str()))
+            .collect();
         assert_eq!(
             flags,
-            [("raft.heartbeat", "40ms", "--set"), ("member.data_dir", "/tmp/x", "--data-dir"), ("api.listen", "a:1", "--listen")]
+            [
+                ("raft.heartbeat", "40ms", "--set"),
+                ("member.data_dir", "/tmp/x", "--data-dir"),
+                ("api.listen", "a:1", "--listen")
+            ]
         );
         let odd = Cli::try_parse_from(["jeroboam", "--set", "raft.heartbeat", "status"]).unwrap();
-        assert_eq!(odd.common.sources(vec![]).unwrap_err().to_string(), "--set raft.heartbeat: must be KEY=VALUE");
+        assert_eq!(
+            odd.common.sources(vec![]).unwrap_err().to_string(),
+            "--set raft.heartbeat: must be KEY=VALUE"
+        );
     }
 
     #[test]
     fn wrong_use_is_status_two() {
-        for arguments in [vec!["jeroboam"], vec!["jeroboam", "member", "promote", "three"], vec!["jeroboam", "nonsense"]] {
+        for arguments in
+            [vec!["jeroboam"], vec!["jeroboam", "member", "promote", "three"], vec!["jeroboam", "nonsense"]]
+        {
             let error = Cli::try_parse_from(&arguments).unwrap_err();
             assert_eq!(error.exit_code(), 2, "{arguments:?}");
         }

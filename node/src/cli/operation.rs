@@ -82,7 +82,8 @@ pub(super) enum Operation {
         #[arg(long)]
         reason: String,
     },
-    /// List orphaned resources: leftovers of forced deletions, resources of unknown clusters, and those that a restored backup lacks
+    /// List orphaned resources: leftovers of forced deletions, resources of unknown clusters, and those that
+    /// a restored backup lacks
     Orphans {
         /// The maximum number of forced deletions
         #[arg(long, default_value_t = 100, value_name = "NUMBER")]
@@ -104,7 +105,10 @@ impl Operation {
             }
             Self::Retry { operation } => {
                 let row: OperationRow = common.call(&Request::Retry { id: operation.clone() })?;
-                Ok(output.print(&row, &format!("retrying as operation {}; see: jeroboam operation show {}\n", row.id, row.id))?)
+                Ok(output.print(
+                    &row,
+                    &format!("retrying as operation {}; see: jeroboam operation show {}\n", row.id, row.id),
+                )?)
             }
             Self::Cancel { operation } => {
                 let row: OperationRow = common.call(&Request::Cancel { id: operation.clone() })?;
@@ -113,29 +117,56 @@ impl Operation {
             Self::Supersede { operation, node_count, delete: _ } => {
                 let by = node_count.map_or(Successor::Delete, Successor::Resize);
                 let row: OperationRow = common.call(&Request::Supersede { id: operation.clone(), by })?;
-                Ok(output.print(&row, &format!("superseded by a {}; see: jeroboam operation show {}\n", row.kind, row.id))?)
+                Ok(output.print(
+                    &row,
+                    &format!("superseded by a {}; see: jeroboam operation show {}\n", row.kind, row.id),
+                )?)
             }
             Self::Pause { operation } => {
-                let row: OperationRow = common.call(&Request::Pause { id: operation.clone(), paused: true })?;
-                Ok(output.print(&row, &format!("{} of cluster {} is paused: {}\n", row.kind, bay(&row), rollout_progress(&row)))?)
+                let row: OperationRow =
+                    common.call(&Request::Pause { id: operation.clone(), paused: true })?;
+                Ok(output.print(
+                    &row,
+                    &format!("{} of cluster {} is paused: {}\n", row.kind, bay(&row), rollout_progress(&row)),
+                )?)
             }
             Self::Resume { operation } => {
-                let row: OperationRow = common.call(&Request::Pause { id: operation.clone(), paused: false })?;
-                Ok(output.print(&row, &format!("{} of cluster {} is resumed: {}\n", row.kind, bay(&row), rollout_progress(&row)))?)
+                let row: OperationRow =
+                    common.call(&Request::Pause { id: operation.clone(), paused: false })?;
+                Ok(output.print(
+                    &row,
+                    &format!(
+                        "{} of cluster {} is resumed: {}\n",
+                        row.kind,
+                        bay(&row),
+                        rollout_progress(&row)
+                    ),
+                )?)
             }
             Self::ForceDelete { bay: name } => {
                 let row: OperationRow = common.call(&Request::ForceDelete { cluster: name.clone() })?;
                 let within = format_duration(row.left_ms);
                 Ok(output.print(
                     &row,
-                    &format!("cluster {name} will be deleted within {within}; for leftovers see: jeroboam operation show {}\n", row.id),
+                    &format!(
+                        "cluster {name} will be deleted within {within}; for leftovers see: jeroboam \
+                         operation show {}\n",
+                        row.id
+                    ),
                 )?)
             }
             Self::ResetStatus { bay, status, reason } => {
-                let request = Request::ResetStatus { cluster: bay.clone(), status: status.clone(), reason: reason.clone() };
+                let request = Request::ResetStatus {
+                    cluster: bay.clone(),
+                    status: status.clone(),
+                    reason: reason.clone(),
+                };
                 let Empty {} = common.call(&request)?;
                 let status = status.to_uppercase();
-                Ok(output.print(&json!({"cluster": bay, "status": status}), &format!("cluster {bay} is now {status}\n"))?)
+                Ok(output.print(
+                    &json!({"cluster": bay, "status": status}),
+                    &format!("cluster {bay} is now {status}\n"),
+                )?)
             }
             Self::Orphans { limit } => {
                 let found: Orphans = common.call(&Request::Orphans { limit: *limit })?;
@@ -167,9 +198,15 @@ fn rollout_progress(row: &OperationRow) -> String {
     let now = match (roll.batch.as_slice(), roll.paused) {
         ([], true) => "paused".to_owned(),
         ([], false) => "none in progress".to_owned(),
-        (batch, paused) => format!("{} in progress{}", batch.join(", "), if paused { ", then paused" } else { "" }),
+        (batch, paused) => {
+            format!("{} in progress{}", batch.join(", "), if paused { ", then paused" } else { "" })
+        }
     };
-    let most = if roll.max_batch_size == 0 { "all at once".to_owned() } else { format!("{} at a time", roll.max_batch_size) };
+    let most = if roll.max_batch_size == 0 {
+        "all at once".to_owned()
+    } else {
+        format!("{} at a time", roll.max_batch_size)
+    };
     format!("{} nodes done, {} waiting, {most}; {now}", roll.done, roll.waiting)
 }
 
@@ -185,12 +222,16 @@ fn list(rows: &[OperationRow], limit: u32) -> String {
     if rows.is_empty() {
         return "no operations\n".to_owned();
     }
-    let mut table = table(&["OPERATION", "CLUSTER", "KIND", "STATE", "AGE", "TIME", "ATTEMPTS", "STEP", "REASON"]);
+    let mut table =
+        table(&["OPERATION", "CLUSTER", "KIND", "STATE", "AGE", "TIME", "ATTEMPTS", "STEP", "REASON"]);
     for row in rows {
         let (state, good) = state(row);
-        let time =
-            row.took_ms.map_or_else(|| format!("{} to go", format_duration(row.left_ms)), |took| format!("took {}", format_duration(took)));
-        let step = row.steps.last().map_or_else(|| "-".to_owned(), |step| format!("{} {}", step.name, step.outcome));
+        let time = row.took_ms.map_or_else(
+            || format!("{} to go", format_duration(row.left_ms)),
+            |took| format!("took {}", format_duration(took)),
+        );
+        let step =
+            row.steps.last().map_or_else(|| "-".to_owned(), |step| format!("{} {}", step.name, step.outcome));
         table.add_row(vec![
             row.id.clone().into(),
             bay(row).into(),
@@ -258,7 +299,10 @@ fn steps(steps: &[StepRow]) -> String {
             step.attempts.to_string().into(),
             format_duration(step.age_ms).into(),
             step.epoch.to_string().into(),
-            step.external_id.as_ref().map_or_else(|| step.target.clone(), |id| format!("{} ({id})", step.target)).into(),
+            step.external_id
+                .as_ref()
+                .map_or_else(|| step.target.clone(), |id| format!("{} ({id})", step.target))
+                .into(),
             "".into(),
         ]);
     }
@@ -266,18 +310,29 @@ fn steps(steps: &[StepRow]) -> String {
 }
 
 fn orphans(found: &Orphans) -> String {
-    let mut output = if found.left.is_empty() { "no leftovers from forced deletions\n".to_owned() } else { left(&found.left) };
+    let mut output = if found.left.is_empty() {
+        "no leftovers from forced deletions\n".to_owned()
+    } else {
+        left(&found.left)
+    };
     let Outside { strays, unseen } = &found.outside;
     if strays.is_empty() {
         output += "no resources are tagged with an unknown cluster\n";
     } else {
-        output +=
-            "\nresources tagged with an unknown cluster (they may belong to another installation), or missing from a restored backup:\n";
+        output += "\nresources tagged with an unknown cluster (they may belong to another installation), or \
+                   missing from a restored backup:\n";
         let mut table = table(&["CLUSTER", "DRIVER", "TYPE", "NAME", "ID", "SEEN BY"]);
         for row in strays {
             let bay = row.cluster.to_string();
             let member = format!("member {}", row.member);
-            table.add_row(vec![bay, row.driver.clone(), row.what.clone(), row.name.clone(), row.id.clone(), member]);
+            table.add_row(vec![
+                bay,
+                row.driver.clone(),
+                row.what.clone(),
+                row.name.clone(),
+                row.id.clone(),
+                member,
+            ]);
         }
         output += &text(&table);
     }
@@ -294,7 +349,10 @@ fn left(rows: &[OperationRow]) -> String {
             table.add_row(vec![
                 row.cluster.clone(),
                 row.project.clone(),
-                format!("{} ago", format_duration(row.age_ms.saturating_sub(row.took_ms.unwrap_or_default()))),
+                format!(
+                    "{} ago",
+                    format_duration(row.age_ms.saturating_sub(row.took_ms.unwrap_or_default()))
+                ),
                 left.what.clone(),
                 left.name.clone(),
                 left.id.clone(),
@@ -355,18 +413,30 @@ mod tests {
     #[test]
     fn operation_is_shown_with_all_failed_attempts() {
         let output = show(&row());
-        for words in
-            ["58 min to its deadline, 3 attempts so far", "next attempt in 4 s", "reason: connection refused (broken)", "jeroboam-c1"]
-        {
+        for words in [
+            "58 min to its deadline, 3 attempts so far",
+            "next attempt in 4 s",
+            "reason: connection refused (broken)",
+            "jeroboam-c1",
+        ] {
             assert!(output.contains(words), "{words}: {output}");
         }
-        let roll = RolloutRow { max_batch_size: 2, done: 3, batch: vec!["node-4".into()], waiting: 1, paused: true };
+        let roll =
+            RolloutRow { max_batch_size: 2, done: 3, batch: vec!["node-4".into()], waiting: 1, paused: true };
         let rolling = show(&OperationRow { roll: Some(roll), ..row() });
-        assert!(rolling.contains("3 nodes done, 1 waiting, 2 at a time; node-4 in progress, then paused"), "{rolling}");
+        assert!(
+            rolling.contains("3 nodes done, 1 waiting, 2 at a time; node-4 in progress, then paused"),
+            "{rolling}"
+        );
         let left = vec![LeftoverRow { what: "network".into(), name: "jeroboam-c1".into(), id: "n1".into() }];
         let ended = OperationRow { state: "SUCCEEDED".into(), took_ms: Some(500), left, ..row() };
-        assert!(show(&ended).contains("leftover resources:") && show(&ended).contains("n1"), "{}", show(&ended));
-        let stray = api::orphans::Row { what: "container".into(), id: "e9".into(), member: 2, ..Default::default() };
+        assert!(
+            show(&ended).contains("leftover resources:") && show(&ended).contains("n1"),
+            "{}",
+            show(&ended)
+        );
+        let stray =
+            api::orphans::Row { what: "container".into(), id: "e9".into(), member: 2, ..Default::default() };
         let outside = Outside { strays: vec![stray], unseen: vec!["member 3: no answer".into()] };
         let output = orphans(&Orphans { left: vec![ended], outside });
         for words in ["network", "container", "e9", "member 2", "could not check: member 3: no answer"] {

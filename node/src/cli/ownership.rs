@@ -88,15 +88,30 @@ impl Ownership {
                 Ok(output.print(&planned, &planned.text)?)
             }
             Self::Rebalance { dry_run } => {
-                let request = if *dry_run { Request::Plan { question: Scenario::Even, limit: 40 } } else { Request::Rebalance };
+                let request = if *dry_run {
+                    Request::Plan { question: Scenario::Even, limit: 40 }
+                } else {
+                    Request::Rebalance
+                };
                 let planned: Planned = common.call(&request)?;
-                let done = if *dry_run || planned.total == 0 { "" } else { "\nrebalancing; see: jeroboam ownership map\n" };
+                let done = if *dry_run || planned.total == 0 {
+                    ""
+                } else {
+                    "\nrebalancing; see: jeroboam ownership map\n"
+                };
                 Ok(output.print(&planned, &format!("{}{done}", planned.text))?)
             }
             Self::Pin { bay, member } => {
-                let pinned: Pinned = common.call(&Request::Pin { bay: bay.clone(), member: Some(*member) })?;
-                let remark = pinned.remark.as_ref().map_or_else(String::new, |remark| format!("not in effect yet: {remark}\n"));
-                Ok(output.print(&pinned, &format!("cluster {} is pinned to member {member}\n{remark}", pinned.bay))?)
+                let pinned: Pinned =
+                    common.call(&Request::Pin { bay: bay.clone(), member: Some(*member) })?;
+                let remark = pinned
+                    .remark
+                    .as_ref()
+                    .map_or_else(String::new, |remark| format!("not in effect yet: {remark}\n"));
+                Ok(output.print(
+                    &pinned,
+                    &format!("cluster {} is pinned to member {member}\n{remark}", pinned.bay),
+                )?)
             }
             Self::Unpin { bay } => {
                 let pinned: Pinned = common.call(&Request::Pin { bay: bay.clone(), member: None })?;
@@ -124,7 +139,11 @@ fn render_map(map: &Map, limit: usize) -> String {
             coloured(&state(member), !member.draining && member.suspect != Some(true)),
         ]);
     }
-    let unowned = if map.unowned == 0 { "each has an owner".to_owned() } else { format!("{} without an owner", map.unowned) };
+    let unowned = if map.unowned == 0 {
+        "each has an owner".to_owned()
+    } else {
+        format!("{} without an owner", map.unowned)
+    };
     format!("{leader}; {total} clusters, {unowned}\n\n{}{}", text(&rows), bays(&map.ownership, limit))
 }
 
@@ -145,7 +164,11 @@ fn bays(all: &[MapCluster], limit: usize) -> String {
         ]);
     }
     let hidden = all.len().saturating_sub(limit);
-    let more = if hidden == 0 { String::new() } else { format!("… and {hidden} more (--clusters {})\n", all.len()) };
+    let more = if hidden == 0 {
+        String::new()
+    } else {
+        format!("… and {hidden} more (--clusters {})\n", all.len())
+    };
     format!("\n{}{more}", text(&rows))
 }
 
@@ -177,17 +200,33 @@ mod tests {
 
     #[test]
     fn map_shows_shares_leases_and_omitted_rows() {
-        let member = |member, clusters| MapMember { member, clusters, weight: 100, lease_age_ms: Some(1234), ..MapMember::default() };
-        let bay = |name: &str, owner| MapCluster { name: name.into(), member: owner, reason: "new".into(), ..MapCluster::default() };
+        let member = |member, clusters| MapMember {
+            member,
+            clusters,
+            weight: 100,
+            lease_age_ms: Some(1234),
+            ..MapMember::default()
+        };
+        let bay = |name: &str, owner| MapCluster {
+            name: name.into(),
+            member: owner,
+            reason: "new".into(),
+            ..MapCluster::default()
+        };
         let map = Map {
             leader: Some(1),
-            members: vec![member(1, 8), MapMember { draining: true, suspect: Some(true), pinned: 2, ..member(2, 1) }],
+            members: vec![
+                member(1, 8),
+                MapMember { draining: true, suspect: Some(true), pinned: 2, ..member(2, 1) },
+            ],
             ownership: vec![bay("web", Some(1)), bay("db", None), bay("more", Some(1))],
             unowned: 1,
         };
         let shown = render_map(&map, 2);
         assert!(shown.starts_with("member 1 leads; 10 clusters, 1 without an owner\n"), "{shown}");
-        for part in ["1.2 s ago", &"█".repeat(24), "suspect, draining, 2 pinned", "… and 1 more (--clusters 3)"] {
+        for part in
+            ["1.2 s ago", &"█".repeat(24), "suspect, draining, 2 pinned", "… and 1 more (--clusters 3)"]
+        {
             assert!(shown.contains(part), "{part}: {shown}");
         }
         assert!(shown.lines().all(|line| line == line.trim_end()), "{shown}");

@@ -29,8 +29,8 @@ pub(super) enum Policy {
 pub(super) struct Check {
     /// The rule to test, for example cluster:create; without it, all allowed rules are listed
     rule: Option<String>,
-    /// A role of the caller; may be repeated. Implied roles are added as in Keystone: admin implies manager, member and reader, in that
-    /// order
+    /// A role of the caller; may be repeated. Implied roles are added as in Keystone: admin implies manager,
+    /// member and reader, in that order
     #[arg(long = "role", value_name = "ROLE")]
     roles: Vec<String>,
     /// The caller's project; empty for an unscoped token
@@ -53,8 +53,14 @@ pub(super) struct Check {
 impl Policy {
     pub(super) fn run(&self, common: &Common, output: Output) -> Result<(), Error> {
         if let Self::Sample = self {
-            let rules =
-                DEFAULTS.iter().map(|rule| json!({"rule": rule.name, "check": rule.check, "description": rule.what, "routes": rule.asked}));
+            let rules = DEFAULTS.iter().map(|rule| {
+                json!({
+                    "rule": rule.name,
+                    "check": rule.check,
+                    "description": rule.what,
+                    "routes": rule.asked,
+                })
+            });
             return Ok(output.print(&rules.collect::<Vec<_>>(), &sample())?);
         }
         let config = Layers::load(&common.sources(Vec::new())?)?.policy()?;
@@ -98,8 +104,10 @@ impl Check {
             }
             None => {
                 let asked = DEFAULTS.iter().filter(|rule| !rule.asked.is_empty());
-                let allowed: Vec<_> = asked.map(|rule| rule.name).filter(|rule| rules.allows(&caller, rule, &target)).collect();
-                Ok(output.print(&allowed, &allowed.iter().fold(String::new(), |all, rule| all + rule + "\n"))?)
+                let allowed: Vec<_> =
+                    asked.map(|rule| rule.name).filter(|rule| rules.allows(&caller, rule, &target)).collect();
+                Ok(output
+                    .print(&allowed, &allowed.iter().fold(String::new(), |all, rule| all + rule + "\n"))?)
             }
         }
     }
@@ -126,7 +134,8 @@ fn sample() -> String {
     for rule in DEFAULTS {
         // Writing into a string does not fail.
         let asked = if rule.asked.is_empty() { String::new() } else { format!(" ({})", rule.asked) };
-        write!(text, "\n# {}{asked}\n#\"{}\": \"{}\"\n", rule.what, rule.name, rule.check).unwrap_or_default();
+        write!(text, "\n# {}{asked}\n#\"{}\": \"{}\"\n", rule.what, rule.name, rule.check)
+            .unwrap_or_default();
     }
     text
 }
@@ -138,7 +147,11 @@ mod tests {
     #[test]
     fn sample_equals_the_defaults_commented_or_not() {
         let off = sample();
-        let on: String = off.lines().filter_map(|line| line.strip_prefix("#\"")).map(|rule| format!("\"{rule}\n")).collect();
+        let on: String = off
+            .lines()
+            .filter_map(|line| line.strip_prefix("#\""))
+            .map(|rule| format!("\"{rule}\n"))
+            .collect();
         assert_eq!(on.lines().count(), DEFAULTS.len());
         let default_rules = Rules::default();
         for text in [&off, &on] {

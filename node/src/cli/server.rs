@@ -16,12 +16,13 @@ use crate::{
 
 /// Runs a member until SIGTERM or SIGINT; a second signal exits immediately.
 ///
-/// Start the first member with --bootstrap, and each further one with the --token from `jeroboam member add`. Both flags are ignored if the
-/// data directory already holds a member, and a member that has lost its data refuses --bootstrap. Alternatively, give all members the
-/// same --peers.
+/// Start the first member with --bootstrap, and each further one with the --token from `jeroboam member add`.
+/// Both flags are ignored if the data directory already holds a member, and a member that has lost its data
+/// refuses --bootstrap. Alternatively, give all members the same --peers.
 #[derive(Args)]
 pub(super) struct Server {
-    /// Run a single member for trying things out: no files to prepare, loopback only, temporary data unless --data-dir is given
+    /// Run a single member for trying things out: no files to prepare, loopback only, temporary data unless
+    /// --data-dir is given
     #[arg(long)]
     dev: bool,
     #[command(flatten)]
@@ -58,6 +59,10 @@ impl Server {
             ("log.format", self.json.then(|| "json".to_owned()), "--json"),
             ("log.filter", self.log.clone(), "--log"),
         ];
-        self.member.given().into_iter().chain(log.into_iter().filter_map(|(key, value, flag)| Some((key, value?, flag)))).collect()
+        self.member
+            .given()
+            .into_iter()
+            .chain(log.into_iter().filter_map(|(key, value, flag)| Some((key, value?, flag))))
+            .collect()
     }
 }

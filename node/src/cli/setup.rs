@@ -16,9 +16,10 @@ use crate::{
 
 /// Prepare an OpenStack cloud for Jeroboam, and write the members' files
 ///
-/// Needs an administrator's credentials in clouds.yaml or the OS_* variables, and stores none of them. It shows a plan, and creates only
-/// what is missing. Run it again once the members run, without options: it then adds them to the catalog and publishes a template.
-/// Exits with 6 if it could do nothing because they do not respond.
+/// Needs an administrator's credentials in clouds.yaml or the OS_* variables, and stores none of them. It
+/// shows a plan, and creates only what is missing. Run it again once the members run, without options: it
+/// then adds them to the catalog and publishes a template. Exits with 6 if it could do nothing because they
+/// do not respond.
 #[derive(Debug, Args)]
 pub(super) struct Setup {
     /// The directory for the members' files, the CAs and the inventory. It remembers the options
@@ -27,16 +28,19 @@ pub(super) struct Setup {
     /// The IP addresses of the members' hosts; usually three
     #[arg(long, value_name = "ADDRESS,…", value_delimiter = ',')]
     members: Vec<IpAddr>,
-    /// The URL at which tenants and their servers will reach the members, such as https://containers.example.org:9511/v1
+    /// The URL at which tenants and their servers will reach the members, such as
+    /// https://containers.example.org:9511/v1
     #[arg(long, value_name = "URL")]
     api_url: Option<ApiUrl>,
-    /// The range from which the members reach floating IPs; a cluster that restricts its API still admits it [default: their /24]
+    /// The range from which the members reach floating IPs; a cluster that restricts its API still admits it
+    /// [default: their /24]
     #[arg(long, value_name = "CIDR", value_parser = parse_range)]
     api_cidr: Option<String>,
     /// A node image to upload, or the name or ID of a public one in Glance
     #[arg(long, value_name = "FILE|IMAGE")]
     image: Option<String>,
-    /// A property of the uploaded image; may be repeated [default: os_distro=debian, and kube_version from the file's name]
+    /// A property of the uploaded image; may be repeated [default: os_distro=debian, and kube_version from
+    /// the file's name]
     #[arg(long, value_name = "KEY=VALUE", requires = "image", value_parser = parse_property)]
     image_property: Vec<(String, String)>,
     /// The template's flavor [default: the smallest with 2 CPUs and a disk, preferably with 4 GiB and 20 GB]
@@ -78,7 +82,10 @@ pub(super) struct Setup {
 impl Setup {
     pub(super) fn run(&self, common: &Common) -> Result<u8, Error> {
         if common.data_dir.is_some() || !common.set.is_empty() {
-            return Err(config::Error("the setup uses no member's files; remove --data-dir and --set".to_owned()).into());
+            return Err(config::Error(
+                "the setup uses no member's files; remove --data-dir and --set".to_owned(),
+            )
+            .into());
         }
         let administrator = Administrator::find(common, "the setup")?;
         let tls = self.tls_certificate.as_deref().zip(self.tls_key.as_deref());
@@ -95,11 +102,20 @@ impl Setup {
         };
         let setup = setup::Setup {
             session: administrator.session(&[])?,
-            cloud_authorities: administrator.0.authorities().map_err(|error| config::Error(error.to_string()))?,
+            cloud_authorities: administrator
+                .0
+                .authorities()
+                .map_err(|error| config::Error(error.to_string()))?,
             directory: self.dir.clone(),
             given,
-            image: self.image.as_deref().map(|image| ImageSource::of(image, &self.image_property)).transpose()?,
-            tls: tls.map(|(certificate, key)| TlsFiles::read(certificate, key, self.tls_ca.as_deref())).transpose()?,
+            image: self
+                .image
+                .as_deref()
+                .map(|image| ImageSource::of(image, &self.image_property))
+                .transpose()?,
+            tls: tls
+                .map(|(certificate, key)| TlsFiles::read(certificate, key, self.tls_ca.as_deref()))
+                .transpose()?,
             replaces_endpoint: self.replace_endpoint,
         };
         let runtime = administrator.runtime()?;
@@ -109,8 +125,14 @@ impl Setup {
             self.consent.ask("Go on?")?;
             report = runtime.block_on(setup.apply())?;
         }
-        self.output
-            .print(&report, &if self.plan { report.plan_text() + "Nothing was changed.\n" } else { report.result_text(&self.dir) })?;
+        self.output.print(
+            &report,
+            &if self.plan {
+                report.plan_text() + "Nothing was changed.\n"
+            } else {
+                report.result_text(&self.dir)
+            },
+        )?;
         Ok(if !self.plan && report.actions.is_empty() && report.waiting.is_some() { INCOMPLETE } else { 0 })
     }
 }
@@ -121,5 +143,7 @@ fn parse_property(text: &str) -> Result<(String, String), &'static str> {
 }
 
 fn parse_range(text: &str) -> Result<String, &'static str> {
-    model::network::parse(text).map(|range| range.trunc().to_string()).ok_or("must be an IPv4 range such as 192.0.2.0/24")
+    model::network::parse(text)
+        .map(|range| range.trunc().to_string())
+        .ok_or("must be an IPv4 range such as 192.0.2.0/24")
 }

@@ -19,6 +19,9 @@ pub(super) struct Snapshot {
 impl Snapshot {
     pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
         let done: SnapshotTaken = common.call(&Request::Snapshot)?;
-        Ok(self.output.print(&done, &format!("snapshot at log index {}; the log begins at {}\n", done.snapshot, done.purged + 1))?)
+        Ok(self.output.print(
+            &done,
+            &format!("snapshot at log index {}; the log begins at {}\n", done.snapshot, done.purged + 1),
+        )?)
     }
 }

@@ -9,7 +9,8 @@ use crate::{
     control::{Health, Report, Request},
 };
 
-/// Shows the Raft group as one member sees it: the members with their roles and lag, and the clusters with their owners.
+/// Shows the Raft group as one member sees it: the members with their roles and lag, and the clusters with
+/// their owners.
 ///
 /// The exit status is 1 if that member cannot write. With --json it is 0 whenever a report is printed.
 #[derive(Debug, Args)]
@@ -32,7 +33,9 @@ impl Status {
             return Ok(print(&(document.to_string() + "\n"))?);
         }
         print(&format!("{}\n{}\n{}", headline(&report), members(&report), bays(&report)))?;
-        report.outage().map_or(Ok(()), |reason| Err(Error::Refused(format!("member {} cannot write: {reason}", report.asked))))
+        report.outage().map_or(Ok(()), |reason| {
+            Err(Error::Refused(format!("member {} cannot write: {reason}", report.asked)))
+        })
     }
 }
 
@@ -51,12 +54,21 @@ fn headline(report: &Report) -> String {
         Health::Alarm => "alarm",
         Health::CannotWrite => "cannot write",
     };
-    let needed = |set: &Vec<u64>| (set.len() / 2 + 1).to_string() + &if report.is_joint() { format!(" of {set:?}") } else { String::new() };
+    let needed = |set: &Vec<u64>| {
+        (set.len() / 2 + 1).to_string()
+            + &if report.is_joint() { format!(" of {set:?}") } else { String::new() }
+    };
     let quorum = report.quorums().iter().map(needed).collect::<Vec<_>>().join(" and ");
-    let bays = if report.bays_total == 1 { "1 cluster".to_owned() } else { format!("{} clusters", report.bays_total) };
+    let bays = if report.bays_total == 1 {
+        "1 cluster".to_owned()
+    } else {
+        format!("{} clusters", report.bays_total)
+    };
     let age = match report.stale_ms {
         None => String::new(),
-        Some(u64::MAX) => format!("stale: member {} has not reached a quorum since it started\n", report.asked),
+        Some(u64::MAX) => {
+            format!("stale: member {} has not reached a quorum since it started\n", report.asked)
+        }
         Some(age) => format!("stale: as member {} saw it {age} ms ago or earlier\n", report.asked),
     };
     let upgrade = report.upgrade.as_ref().and_then(super::upgrade::pending).unwrap_or_default();
@@ -69,8 +81,8 @@ fn headline(report: &Report) -> String {
     };
     let abstentions: String = report.abstentions().map(|line| line + "\n").collect();
     format!(
-        "Raft group {}: {health}\n{leader}; {alive} of {voters} voters up, {quorum} needed; {bays}; log at {}; version {}\n\
-         {tolerance}{abstentions}{alarms}{age}{upgrade}",
+        "Raft group {}: {health}\n{leader}; {alive} of {voters} voters up, {quorum} needed; {bays}; log at \
+         {}; version {}\n{tolerance}{abstentions}{alarms}{age}{upgrade}",
         report.cluster, report.applied, report.program
     )
 }
@@ -93,7 +105,11 @@ fn bays(report: &Report) -> String {
         ]);
     }
     let hidden = report.bays_total.saturating_sub(report.bays.len() as u64);
-    let more = if hidden == 0 { String::new() } else { format!("… and {hidden} more (--clusters {})\n", report.bays_total) };
+    let more = if hidden == 0 {
+        String::new()
+    } else {
+        format!("… and {hidden} more (--clusters {})\n", report.bays_total)
+    };
     text(&rows) + &more
 }
 
@@ -112,8 +128,13 @@ mod tests {
             applied: reachable.then_some(7),
             ..MemberRow::default()
         };
-        let bay =
-            ClusterRow { name: "web".into(), phase: "CREATE_COMPLETE".into(), owner: Some(2), epoch: Some(6), ..ClusterRow::default() };
+        let bay = ClusterRow {
+            name: "web".into(),
+            phase: "CREATE_COMPLETE".into(),
+            owner: Some(2),
+            epoch: Some(6),
+            ..ClusterRow::default()
+        };
         Report {
             cluster: "c".into(),
             asked: 1,
@@ -130,7 +151,11 @@ mod tests {
     #[test]
     fn headline_shows_failure_tolerance() {
         let mut report = report();
-        assert!(headline(&report).contains("degraded, one more failure loses the quorum"), "{}", headline(&report));
+        assert!(
+            headline(&report).contains("degraded, one more failure loses the quorum"),
+            "{}",
+            headline(&report)
+        );
         report.members.iter_mut().for_each(|member| member.reachable = true);
         assert!(headline(&report).contains("healthy"), "{}", headline(&report));
         assert!(headline(&report).contains("survives 1 more failure"), "{}", headline(&report));
@@ -166,12 +191,17 @@ mod tests {
 
     #[test]
     fn a_joint_configuration_needs_both_majorities() {
-        let mut report = Report { voter_sets: vec![vec![1, 2, 3], vec![1, 3]], stale_ms: Some(900), ..report() };
+        let mut report =
+            Report { voter_sets: vec![vec![1, 2, 3], vec![1, 3]], stale_ms: Some(900), ..report() };
         assert_eq!(report.outage(), Some("no quorum of the voters responds"));
         report.members[2].reachable = true;
         report.stale_ms = None;
         let shown = headline(&report);
-        assert!(shown.contains("one more failure") && shown.contains("3 of 3 voters up, 2 of [1, 2, 3] and 2 of [1, 3] needed"), "{shown}");
+        assert!(
+            shown.contains("one more failure")
+                && shown.contains("3 of 3 voters up, 2 of [1, 2, 3] and 2 of [1, 3] needed"),
+            "{shown}"
+        );
     }
 
     #[test]

@@ -42,9 +42,15 @@ fn status(common: &Common, output: Output) -> Result<(), Error> {
     for member in report.members.iter().filter(|member| member.role != "invited") {
         let current = !upgrade.outdated_members.contains(&member.number);
         let state = coloured(if current { "up to date" } else { "needs upgrade" }, current);
-        rows.add_row(vec![member.number.to_string().into(), member.name.clone().into(), member.program.clone().into(), state]);
+        rows.add_row(vec![
+            member.number.to_string().into(),
+            member.name.clone().into(),
+            member.program.clone().into(),
+            state,
+        ]);
     }
-    let headline = pending(upgrade).unwrap_or_else(|| format!("cluster version {}; no upgrade is pending\n", upgrade.cluster_version));
+    let headline = pending(upgrade)
+        .unwrap_or_else(|| format!("cluster version {}; no upgrade is pending\n", upgrade.cluster_version));
     Ok(output.print(upgrade, &format!("{headline}\n{}", text(&rows)))?)
 }
 
@@ -65,8 +71,14 @@ pub(super) fn pending(upgrade: &UpgradeStatus) -> Option<String> {
     let next = if outdated_members.is_empty() {
         "all members are upgraded, run `jeroboam upgrade finalize`".to_owned()
     } else {
-        format!("members still to upgrade: {}", outdated_members.iter().map(u64::to_string).collect::<Vec<_>>().join(", "))
+        format!(
+            "members still to upgrade: {}",
+            outdated_members.iter().map(u64::to_string).collect::<Vec<_>>().join(", ")
+        )
     };
-    (cluster_version < supported_version)
-        .then(|| format!("upgrade from cluster version {cluster_version} to {supported_version} is not finalized; {next}\n"))
+    (cluster_version < supported_version).then(|| {
+        format!(
+            "upgrade from cluster version {cluster_version} to {supported_version} is not finalized; {next}\n"
+        )
+    })
 }

@@ -85,7 +85,8 @@ impl Layers {
     /// Reads all sources.
     ///
     /// # Errors
-    /// Fails on an unreadable file, an unknown key, a value of the wrong type, or different values for the two names of a renamed key.
+    /// Fails on an unreadable file, an unknown key, a value of the wrong type, or different values for the
+    /// two names of a renamed key.
     pub fn load(sources: &Sources) -> Result<Self, Error> {
         let mut layers = Self { sources: sources.clone(), values: BTreeMap::new(), former: BTreeMap::new() };
         for (key, value, _) in flatten(DEFAULTS, "default.toml")? {
@@ -153,11 +154,25 @@ impl Layers {
         &self.sources
     }
 
-    /// Takes the values of the `wanted` keys from `newer`. Returns the keys that changed, and those that differ but were not taken.
-    pub(crate) fn adopt(&mut self, newer: &Self, wanted: impl Fn(&str) -> bool) -> (Vec<String>, Vec<String>) {
-        let differs = |(key, (value, _)): &(&String, &(Value, Origin))| self.values.get(*key).is_none_or(|(own, _)| own != value);
-        let changed = newer.values.iter().filter(differs).map(|(key, _)| key.clone()).partition(|key| wanted(key));
-        self.values.extend(newer.values.iter().filter(|(key, _)| wanted(key)).map(|(key, entry)| (key.clone(), entry.clone())));
+    /// Takes the values of the `wanted` keys from `newer`. Returns the keys that changed, and those that
+    /// differ but were not taken.
+    pub(crate) fn adopt(
+        &mut self,
+        newer: &Self,
+        wanted: impl Fn(&str) -> bool,
+    ) -> (Vec<String>, Vec<String>) {
+        let differs = |(key, (value, _)): &(&String, &(Value, Origin))| {
+            self.values.get(*key).is_none_or(|(own, _)| own != value)
+        };
+        let changed =
+            newer.values.iter().filter(differs).map(|(key, _)| key.clone()).partition(|key| wanted(key));
+        self.values.extend(
+            newer
+                .values
+                .iter()
+                .filter(|(key, _)| wanted(key))
+                .map(|(key, entry)| (key.clone(), entry.clone())),
+        );
         changed
     }
 
@@ -168,7 +183,10 @@ impl Layers {
 
     /// Returns the value of a key in `default.toml`.
     pub(super) fn get(&self, key: &str) -> Result<(&Value, &Origin), Error> {
-        self.values.get(key).map(|(value, origin)| (value, origin)).ok_or_else(|| Error(format!("no key {key} in default.toml")))
+        self.values
+            .get(key)
+            .map(|(value, origin)| (value, origin))
+            .ok_or_else(|| Error(format!("no key {key} in default.toml")))
     }
 
     fn known(&self, key: &str, origin: &Origin) -> Result<&Value, Error> {
@@ -177,7 +195,10 @@ impl Layers {
             return Ok(value);
         }
         let hint = suggest::nearest(key, self.values.keys().map(String::as_str));
-        let hint = hint.map_or_else(|| " (see: jeroboam config defaults)".to_owned(), |name| format!("; did you mean {name}?"));
+        let hint = hint.map_or_else(
+            || " (see: jeroboam config defaults)".to_owned(),
+            |name| format!("; did you mean {name}?"),
+        );
         Err(Error(format!("{origin}: unknown key {key}{hint}")))
     }
 
@@ -192,7 +213,9 @@ impl Layers {
 
     fn put_text(&mut self, key: &str, text: &str, origin: Origin) -> Result<(), Error> {
         let known = self.known(key, &origin)?;
-        let value = known.parse_like(text).ok_or_else(|| Error(format!("{origin}: {key} must be {}, not {text:?}", known.type_name())))?;
+        let value = known
+            .parse_like(text)
+            .ok_or_else(|| Error(format!("{origin}: {key} must be {}, not {text:?}", known.type_name())))?;
         self.insert(key, value, origin);
         Ok(())
     }
@@ -209,7 +232,9 @@ impl Layers {
             let Some((value, origin)) = self.former.remove(former) else { continue };
             let (other, other_origin) = self.get(current)?;
             if *other_origin != Origin::Default && *other != value {
-                let conflict = format!("{origin}: {former} = {value} conflicts with {current} = {other} ({other_origin})");
+                let conflict = format!(
+                    "{origin}: {former} = {value} conflicts with {current} = {other} ({other_origin})"
+                );
                 return Err(Error(format!("{conflict}; both name the same setting, so remove {former}")));
             }
             self.values.insert(current.to_owned(), (value, origin));
@@ -225,13 +250,20 @@ fn flatten(text: &str, name: &str) -> Result<Vec<(String, Value, usize)>, Error>
         let (line, hint) = input::locate(text, error.span().map_or(0, |span| span.start));
         // Only a key is repeated; any other text could be a secret.
         let key = error.span().and_then(|span| text.get(span)).filter(|_| error.message() == "duplicate key");
-        Error(format!("{name}:{line}: {}{}{hint}", error.message(), key.map(|key| format!(" {key}")).unwrap_or_default()))
+        Error(format!(
+            "{name}:{line}: {}{}{hint}",
+            error.message(),
+            key.map(|key| format!(" {key}")).unwrap_or_default()
+        ))
     })?;
     let mut found = Vec::new();
     walk("", table.get_ref(), &mut |key, value, offset| {
         let line = line_at(offset);
-        let value = convert(value)
-            .ok_or_else(|| Error(format!("{name}:{line}: {key} must be a string, an integer, a boolean or a list of strings")))?;
+        let value = convert(value).ok_or_else(|| {
+            Error(format!(
+                "{name}:{line}: {key} must be a string, an integer, a boolean or a list of strings"
+            ))
+        })?;
         found.push((key, value, line));
         Ok(())
     })?;
@@ -242,7 +274,8 @@ type Found<'a> = dyn FnMut(String, &DeValue<'_>, usize) -> Result<(), Error> + '
 
 fn walk(prefix: &str, table: &DeTable<'_>, found: &mut Found<'_>) -> Result<(), Error> {
     for (key, value) in table {
-        let name = if prefix.is_empty() { key.get_ref().to_string() } else { format!("{prefix}.{}", key.get_ref()) };
+        let name =
+            if prefix.is_empty() { key.get_ref().to_string() } else { format!("{prefix}.{}", key.get_ref()) };
         match value.get_ref() {
             DeValue::Table(inner) => walk(&name, inner, found)?,
             other => found(name, other, key.span().start)?,
@@ -256,7 +289,9 @@ fn convert(value: &DeValue<'_>) -> Option<Value> {
         DeValue::String(text) => Value::Text(text.to_string()),
         DeValue::Integer(number) => Value::Number(i64::from_str_radix(number.as_str(), number.radix()).ok()?),
         DeValue::Boolean(flag) => Value::Flag(*flag),
-        DeValue::Array(items) => Value::List(items.iter().map(|item| item.get_ref().as_str().map(str::to_owned)).collect::<Option<_>>()?),
+        DeValue::Array(items) => Value::List(
+            items.iter().map(|item| item.get_ref().as_str().map(str::to_owned)).collect::<Option<_>>()?,
+        ),
         _ => return None,
     })
 }
@@ -278,7 +313,8 @@ mod tests {
 
     #[test]
     fn later_layers_win_and_record_their_origin() {
-        let (_directory, mut sources) = file("[api]\nlisten = \"file:1\"\nadvertise = \"file:2\"\ntokens = \"file\"\n");
+        let (_directory, mut sources) =
+            file("[api]\nlisten = \"file:1\"\nadvertise = \"file:2\"\ntokens = \"file\"\n");
         sources.environment = vec![
             ("PATH".into(), "x".into()),
             ("JEROBOAM__API__ADVERTISE".into(), "env:2".into()),
@@ -290,8 +326,14 @@ mod tests {
             (Value::Text(text), origin) => (text.clone(), origin.clone()),
             other => panic!("{other:?}"),
         };
-        assert_eq!(text("api.listen"), ("file:1".into(), Origin::File { path: sources.file.clone().unwrap(), line: 2 }));
-        assert_eq!(text("api.advertise"), ("env:2".into(), Origin::Variable("JEROBOAM__API__ADVERTISE".into())));
+        assert_eq!(
+            text("api.listen"),
+            ("file:1".into(), Origin::File { path: sources.file.clone().unwrap(), line: 2 })
+        );
+        assert_eq!(
+            text("api.advertise"),
+            ("env:2".into(), Origin::Variable("JEROBOAM__API__ADVERTISE".into()))
+        );
         assert_eq!(text("api.tokens"), ("flag".into(), Origin::Flag("--set".into())));
         assert_eq!(text("peer.listen").1, Origin::Default);
     }
@@ -299,11 +341,13 @@ mod tests {
     #[test]
     fn a_former_name_sets_the_renamed_key_from_every_source() {
         for (former, current) in RENAMED {
-            let (text, expected) = if former == "api.page" { ("7", Value::Number(7)) } else { ("7s", Value::Text("7s".into())) };
+            let (text, expected) =
+                if former == "api.page" { ("7", Value::Number(7)) } else { ("7s", Value::Text("7s".into())) };
             let (_directory, in_file) = file(&format!("{former} = {expected}\n"));
             let variable = format!("{PREFIX}{}", former.to_uppercase().replace('.', "__"));
             let in_environment = Sources { environment: vec![(variable, text.into())], ..Sources::default() };
-            let in_flag = Sources { flags: vec![(former.into(), text.into(), "--set".into())], ..Sources::default() };
+            let in_flag =
+                Sources { flags: vec![(former.into(), text.into(), "--set".into())], ..Sources::default() };
             for sources in [in_file, in_environment, in_flag] {
                 let layers = Layers::load(&sources).unwrap();
                 assert_eq!(*layers.get(current).unwrap().0, expected, "{former}");
@@ -318,22 +362,40 @@ mod tests {
         Layers::load(&sources).unwrap();
         sources.flags = vec![("conductor.look_min".into(), "3s".into(), "--set".into())];
         let error = complaint(&sources);
-        assert!(error.starts_with("--set: conductor.look_min = \"3s\" conflicts with conductor.poll_min = \"2s\" ("), "{error}");
-        assert!(error.ends_with("jeroboam.toml:2); both name the same setting, so remove conductor.look_min"), "{error}");
+        assert!(
+            error.starts_with(
+                "--set: conductor.look_min = \"3s\" conflicts with conductor.poll_min = \"2s\" ("
+            ),
+            "{error}"
+        );
+        assert!(
+            error.ends_with("jeroboam.toml:2); both name the same setting, so remove conductor.look_min"),
+            "{error}"
+        );
     }
 
     #[test]
     fn an_unknown_key_is_refused_with_its_line_and_a_suggestion() {
         let (_directory, sources) = file("[raft]\n# a comment\nheartbeet = \"50ms\"\n");
-        assert!(complaint(&sources).ends_with("jeroboam.toml:3: unknown key raft.heartbeet; did you mean raft.heartbeat?"));
-        let sources = Sources { environment: vec![("JEROBOAM__API__LISTN".into(), "x".into())], ..Sources::default() };
-        assert_eq!(complaint(&sources), "environment variable JEROBOAM__API__LISTN: unknown key api.listn; did you mean api.listen?");
+        assert!(
+            complaint(&sources)
+                .ends_with("jeroboam.toml:3: unknown key raft.heartbeet; did you mean raft.heartbeat?")
+        );
+        let sources =
+            Sources { environment: vec![("JEROBOAM__API__LISTN".into(), "x".into())], ..Sources::default() };
+        assert_eq!(
+            complaint(&sources),
+            "environment variable JEROBOAM__API__LISTN: unknown key api.listn; did you mean api.listen?"
+        );
     }
 
     #[test]
     fn a_wrong_type_and_a_broken_file_are_refused_with_their_line() {
         let (_directory, sources) = file("\n[api]\nconnections = \"many\"\n");
-        assert!(complaint(&sources).ends_with("jeroboam.toml:3: api.connections must be an integer, for example 10000"));
+        assert!(
+            complaint(&sources)
+                .ends_with("jeroboam.toml:3: api.connections must be an integer, for example 10000")
+        );
         let (_directory, sources) = file("[api]\nlisten = \n");
         assert!(complaint(&sources).contains("jeroboam.toml:2: "));
         let missing = Sources { file: Some("/nonexistent/j.toml".into()), ..Sources::default() };

@@ -1,10 +1,11 @@
 //! A member's configuration, merged from embedded defaults, a file, the environment and flags.
 //!
-//! The embedded `default.toml` is both the schema and the reference: it lists every key, a value must have the type of its default, and
-//! this crate has no other defaults. Each layer is flattened to dotted keys that record their origin before they are read into [`Config`],
-//! so an error can name the line, variable or flag.
+//! The embedded `default.toml` is both the schema and the reference: it lists every key, a value must have
+//! the type of its default, and this crate has no other defaults. Each layer is flattened to dotted keys that
+//! record their origin before they are read into [`Config`], so an error can name the line, variable or flag.
 //!
-//! `layers` merges the sources, `read` validates the values, `show` prints them, and `redact` prepares them for reports.
+//! `layers` merges the sources, `read` validates the values, `show` prints them, and `redact` prepares them
+//! for reports.
 
 mod export;
 mod host;

@@ -21,7 +21,8 @@ use std::{
 use model::version::Coverage;
 
 use super::{
-    Audit, AuditFile, AuditWebhook, Cluster, Conductor, Config, Error, Events, Format, Layers, Log, Member, Peer, Runtime, Secrets, Stop,
+    Audit, AuditFile, AuditWebhook, Cluster, Conductor, Config, Error, Events, Format, Layers, Log, Member,
+    Peer, Runtime, Secrets, Stop,
     value::{Value, is_address},
 };
 
@@ -111,9 +112,12 @@ impl Reader<'_> {
         let listen = self.address("peer.listen")?;
         let tls_dir = self.path("peer.tls_dir")?;
         match (&tls_dir, self.flag("peer.insecure")?) {
-            (Some(_), true) => return Err(self.invalid("peer.insecure", "and peer.tls_dir exclude each other")),
+            (Some(_), true) => {
+                return Err(self.invalid("peer.insecure", "and peer.tls_dir exclude each other"));
+            }
             (None, false) => {
-                let hint = "must name the directory that `jeroboam pki member` created (or set peer.insecure = true)";
+                let hint = "must name the directory that `jeroboam pki member` created (or set \
+                            peer.insecure = true)";
                 return Err(self.invalid("peer.tls_dir", hint));
             }
             _ => {}
@@ -129,7 +133,9 @@ impl Reader<'_> {
     fn cluster(&self) -> Result<Cluster, Error> {
         let join = self.list("cluster.join")?;
         if let Some(bad) = join.iter().find(|address| !is_address(address)) {
-            return Err(self.invalid("cluster.join", &format!("must hold addresses as host:port, not {bad:?}")));
+            return Err(
+                self.invalid("cluster.join", &format!("must hold addresses as host:port, not {bad:?}"))
+            );
         }
         let bootstrap = self.flag("cluster.bootstrap")?;
         if bootstrap && !join.is_empty() {
@@ -140,10 +146,19 @@ impl Reader<'_> {
         if bootstrap && token.is_some() {
             return Err(self.invalid("cluster.bootstrap", "and a join token exclude each other"));
         }
-        let token = token.map(|token| openstack_client::Secret::new(token.trim_start_matches('\u{feff}').trim()));
+        let token =
+            token.map(|token| openstack_client::Secret::new(token.trim_start_matches('\u{feff}').trim()));
         let promote = self.flag("cluster.promote")?;
         let auto_finalize = self.flag("cluster.auto_finalize")?;
-        Ok(Cluster { bootstrap, record_dir: self.path("cluster.record_dir")?, is_development: false, join, token, promote, auto_finalize })
+        Ok(Cluster {
+            bootstrap,
+            record_dir: self.path("cluster.record_dir")?,
+            is_development: false,
+            join,
+            token,
+            promote,
+            auto_finalize,
+        })
     }
 
     fn secrets(&self) -> Result<Secrets, Error> {
@@ -161,11 +176,17 @@ impl Reader<'_> {
             "barbican" => self.require_keystone(store).map(|()| true)?,
             _ => return Err(self.invalid(store, "must be log or barbican")),
         };
-        Ok(Secrets { key_file, barbican, certificates_in_barbican, key_reload: self.duration("secrets.key_reload")? })
+        Ok(Secrets {
+            key_file,
+            barbican,
+            certificates_in_barbican,
+            key_reload: self.duration("secrets.key_reload")?,
+        })
     }
 
     fn require_keystone(&self, key: &str) -> Result<(), Error> {
-        let missing = || self.invalid(key, "needs keystone.auth_url and the [keystone] credentials to access Barbican");
+        let missing =
+            || self.invalid(key, "needs keystone.auth_url and the [keystone] credentials to access Barbican");
         self.optional("keystone.auth_url", |_, _| Ok(()))?.ok_or_else(missing)
     }
 
@@ -208,12 +229,18 @@ impl Reader<'_> {
     fn conductor(&self) -> Result<Conductor, Error> {
         let lease = self.duration("conductor.lease")?;
         if lease < Duration::from_millis(500) {
-            return Err(self.invalid("conductor.lease", "must be at least 500ms, because it is renewed several times before it expires"));
+            return Err(self.invalid(
+                "conductor.lease",
+                "must be at least 500ms, because it is renewed several times before it expires",
+            ));
         }
         let poll_min = self.duration("conductor.poll_min")?;
         let poll_max = self.duration("conductor.poll_max")?;
         if poll_min < Duration::from_secs(1) || poll_max < poll_min {
-            return Err(self.invalid("conductor.poll_min", "must be at least 1s and not longer than conductor.poll_max"));
+            return Err(self.invalid(
+                "conductor.poll_min",
+                "must be at least 1s and not longer than conductor.poll_max",
+            ));
         }
         Ok(Conductor {
             lease,
@@ -235,7 +262,9 @@ impl Reader<'_> {
     fn audit(&self) -> Result<Audit, Error> {
         let bytes = self.number("audit.file_bytes", 64 << 10, i64::MAX)?;
         let keep = self.number("audit.file_keep", 1, 10_000)?;
-        let file = self.optional("audit.file", |read, key| Ok(AuditFile { path: PathBuf::from(read.text(key)?), bytes, keep }))?;
+        let file = self.optional("audit.file", |read, key| {
+            Ok(AuditFile { path: PathBuf::from(read.text(key)?), bytes, keep })
+        })?;
         let webhook = self.optional("audit.webhook", Self::webhook)?;
         Ok(Audit { file, webhook })
     }
@@ -244,7 +273,10 @@ impl Reader<'_> {
         let url = self.url(key)?;
         let timeout = self.duration("audit.webhook_timeout")?;
         if timeout > Duration::from_secs(15) {
-            return Err(self.invalid("audit.webhook_timeout", "must be at most 15s, because a pending request blocks further deliveries"));
+            return Err(self.invalid(
+                "audit.webhook_timeout",
+                "must be at most 15s, because a pending request blocks further deliveries",
+            ));
         }
         let token = self.optional("audit.webhook_token_file", Self::token_file)?;
         Ok(AuditWebhook { url, timeout, token })
@@ -274,22 +306,32 @@ impl Reader<'_> {
             "json" => Format::Json,
             "auto" if std::io::IsTerminal::is_terminal(&std::io::stderr()) => Format::Human,
             "auto" => Format::Json,
-            other => return Err(self.invalid("log.format", &format!("must be human, json or auto, not {other:?}"))),
+            other => {
+                return Err(
+                    self.invalid("log.format", &format!("must be human, json or auto, not {other:?}"))
+                );
+            }
         };
         let filter = self.text("log.filter")?.to_owned();
-        tracing_subscriber::EnvFilter::try_new(&filter).map_err(|error| self.invalid("log.filter", &error.to_string()))?;
+        tracing_subscriber::EnvFilter::try_new(&filter)
+            .map_err(|error| self.invalid("log.filter", &error.to_string()))?;
         Ok(Log { format, filter, report_dir: self.path("log.report_dir")? })
     }
 
     fn host_address(&self, key: &str) -> Result<std::net::IpAddr, Error> {
-        let address = self.text(key)?.parse::<std::net::IpAddr>().ok().filter(|address| !address.is_unspecified());
+        let address =
+            self.text(key)?.parse::<std::net::IpAddr>().ok().filter(|address| !address.is_unspecified());
         address.ok_or_else(|| self.invalid(key, "must be the IP address at which users reach the host"))
     }
 
     fn docker_endpoint(&self, key: &str) -> Result<String, Error> {
         let endpoint = self.text(key)?;
         let good = ["unix:///", "tcp://", "http://"].iter().any(|scheme| endpoint.starts_with(scheme));
-        if good { Ok(endpoint.to_owned()) } else { Err(self.invalid(key, "must begin with unix:/// or tcp://")) }
+        if good {
+            Ok(endpoint.to_owned())
+        } else {
+            Err(self.invalid(key, "must begin with unix:/// or tcp://"))
+        }
     }
 
     /// Reads the file that a key names.
@@ -305,7 +347,10 @@ impl Reader<'_> {
         let password = self.file(key, input::read_password)?;
         // Probably a mistake, but a password may contain line breaks. Logging has not started yet.
         if password.contains(['\n', '\r']) {
-            jeroboam_client::note!("jeroboam: warning: {key} {} has several lines; all of them are used as the password", self.text(key)?);
+            jeroboam_client::note!(
+                "jeroboam: warning: {key} {} has several lines; all of them are used as the password",
+                self.text(key)?
+            );
         } else if password.is_empty() {
             jeroboam_client::note!("jeroboam: warning: {key} {} is empty", self.text(key)?);
         }
@@ -317,7 +362,11 @@ impl Reader<'_> {
     }
 
     /// Returns `None` if the value is blank.
-    fn optional<T>(&self, key: &str, read: impl FnOnce(&Self, &str) -> Result<T, Error>) -> Result<Option<T>, Error> {
+    fn optional<T>(
+        &self,
+        key: &str,
+        read: impl FnOnce(&Self, &str) -> Result<T, Error>,
+    ) -> Result<Option<T>, Error> {
         if self.text(key)?.trim().is_empty() { Ok(None) } else { read(self, key).map(Some) }
     }
 
@@ -362,7 +411,8 @@ impl Reader<'_> {
 
     fn duration(&self, key: &str) -> Result<Duration, Error> {
         let text = self.text(key)?;
-        let invalid = || self.invalid(key, &format!("must be a duration such as \"150ms\" or \"5s\", not {text:?}"));
+        let invalid =
+            || self.invalid(key, &format!("must be a duration such as \"150ms\" or \"5s\", not {text:?}"));
         let duration = input::duration(text).ok_or_else(invalid)?;
         if duration > MAX_DURATION {
             return Err(self.invalid(key, "must be at most 365 days"));
@@ -380,13 +430,18 @@ impl Reader<'_> {
 
     fn url(&self, key: &str) -> Result<String, Error> {
         let url = self.text(key)?.trim();
-        let good = ["http://", "https://"].iter().any(|scheme| url.len() > scheme.len() && url.starts_with(scheme));
+        let good =
+            ["http://", "https://"].iter().any(|scheme| url.len() > scheme.len() && url.starts_with(scheme));
         if good { Ok(url.to_owned()) } else { Err(self.invalid(key, "must begin with http:// or https://")) }
     }
 
     fn address(&self, key: &str) -> Result<String, Error> {
         let text = self.text(key)?;
-        if is_address(text) { Ok(text.to_owned()) } else { Err(self.invalid(key, &format!("must be host:port, not {text:?}"))) }
+        if is_address(text) {
+            Ok(text.to_owned())
+        } else {
+            Err(self.invalid(key, &format!("must be host:port, not {text:?}")))
+        }
     }
 
     fn invalid(&self, key: &str, reason: &str) -> Error {
@@ -405,7 +460,8 @@ mod tests {
     use crate::config::Sources;
 
     fn load(flags: &[(&str, &str)]) -> Result<Config, String> {
-        let flags = flags.iter().map(|(key, value)| ((*key).into(), (*value).into(), "--set".into())).collect();
+        let flags =
+            flags.iter().map(|(key, value)| ((*key).into(), (*value).into(), "--set".into())).collect();
         Config::load(&Sources { flags, ..Sources::default() }).map_err(|error| error.0)
     }
 
@@ -422,7 +478,8 @@ mod tests {
     fn raft_defaults_match_the_crate() {
         let ours = load(&[("peer.insecure", "true")]).unwrap().raft;
         // The crate's default does not wait at a bootstrap, which would slow down its tests.
-        let theirs = raft::Settings { bootstrap_wait: Duration::from_millis(1_500), ..raft::Settings::default() };
+        let theirs =
+            raft::Settings { bootstrap_wait: Duration::from_millis(1_500), ..raft::Settings::default() };
         assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));
     }
 
@@ -435,27 +492,52 @@ mod tests {
 
     #[test]
     fn errors_name_key_origin_and_fix() {
-        let complaint = |key: &str, value: &str| load(&[("peer.insecure", "true"), (key, value)]).unwrap_err();
+        let complaint =
+            |key: &str, value: &str| load(&[("peer.insecure", "true"), (key, value)]).unwrap_err();
         assert_eq!(
             complaint("raft.heartbeat", "soon"),
             "--set: raft.heartbeat must be a duration such as \"150ms\" or \"5s\", not \"soon\""
         );
-        assert_eq!(complaint("raft.heartbeat", "100ms"), "default: raft.election_min must be at least three times raft.heartbeat");
+        assert_eq!(
+            complaint("raft.heartbeat", "100ms"),
+            "default: raft.election_min must be at least three times raft.heartbeat"
+        );
         assert!(complaint("raft.batch_delay", "2s").ends_with("raft.batch_delay must be at most 1s"));
         assert_eq!(complaint("api.listen", "9511"), "--set: api.listen must be host:port, not \"9511\"");
-        assert_eq!(complaint("runtime.workers", "257"), "--set: runtime.workers must be from 0 to 256, not 257");
-        assert_eq!(complaint("log.format", "xml"), "--set: log.format must be human, json or auto, not \"xml\"");
+        assert_eq!(
+            complaint("runtime.workers", "257"),
+            "--set: runtime.workers must be from 0 to 256, not 257"
+        );
+        assert_eq!(
+            complaint("log.format", "xml"),
+            "--set: log.format must be human, json or auto, not \"xml\""
+        );
         assert!(complaint("log.filter", "a=b=c").starts_with("--set: log.filter "));
         let invalid = "--set: conductor.poll_min must be at least 1s and not longer than conductor.poll_max";
         assert_eq!(
             (complaint("conductor.poll_min", "5m"), complaint("conductor.look_min", "10ms")),
             (invalid.to_owned(), invalid.to_owned())
         );
-        assert_eq!(complaint("audit.webhook", "example.org"), "--set: audit.webhook must begin with http:// or https://");
-        assert!(complaint("cluster.token_file", "/nonexistent").starts_with("--set: cluster.token_file /nonexistent: "));
-        assert_eq!(complaint("keystone.auth_url", "keystone:5000"), "--set: keystone.auth_url must begin with http:// or https://");
-        assert!(complaint("keystone.auth_url", "http://k:5000").starts_with("default: keystone.username must be given"));
-        assert_eq!(complaint("cluster.join", "here"), "--set: cluster.join must hold addresses as host:port, not \"here\"");
+        assert_eq!(
+            complaint("audit.webhook", "example.org"),
+            "--set: audit.webhook must begin with http:// or https://"
+        );
+        assert!(
+            complaint("cluster.token_file", "/nonexistent")
+                .starts_with("--set: cluster.token_file /nonexistent: ")
+        );
+        assert_eq!(
+            complaint("keystone.auth_url", "keystone:5000"),
+            "--set: keystone.auth_url must begin with http:// or https://"
+        );
+        assert!(
+            complaint("keystone.auth_url", "http://k:5000")
+                .starts_with("default: keystone.username must be given")
+        );
+        assert_eq!(
+            complaint("cluster.join", "here"),
+            "--set: cluster.join must hold addresses as host:port, not \"here\""
+        );
     }
 
     #[test]
@@ -464,11 +546,18 @@ mod tests {
         let password = [("keystone.username", "jeroboam"), ("keystone.password", "pw")];
         let keystone = load(&[common, password].concat()).unwrap().keystone.unwrap();
         assert_eq!(keystone.advertised, "http://k:5000/v3");
-        assert!(matches!(keystone.credentials, openstack_client::Credentials::Password { .. }), "{keystone:?}");
+        assert!(
+            matches!(keystone.credentials, openstack_client::Credentials::Password { .. }),
+            "{keystone:?}"
+        );
         assert!(!format!("{keystone:?}").contains("pw"));
-        let application = [("keystone.application_credential_id", "i"), ("keystone.application_credential_secret", "s")];
+        let application =
+            [("keystone.application_credential_id", "i"), ("keystone.application_credential_secret", "s")];
         let keystone = load(&[common, application].concat()).unwrap().keystone.unwrap();
-        assert!(matches!(keystone.credentials, openstack_client::Credentials::Application { .. }), "{keystone:?}");
+        assert!(
+            matches!(keystone.credentials, openstack_client::Credentials::Application { .. }),
+            "{keystone:?}"
+        );
         let both = [common.as_slice(), &password, &[("api.tokens", "/tmp/tokens")]].concat();
         assert!(load(&both).unwrap_err().contains("exclude each other"));
         let without = load(&[common[0], common[1], ("keystone.username", "jeroboam")]).unwrap_err();
@@ -479,10 +568,17 @@ mod tests {
     fn master_keys_come_from_a_file_or_barbican() {
         let mut flags = vec![("peer.insecure", "true"), ("secrets.barbican", "jeroboam")];
         assert!(load(&flags).unwrap_err().starts_with("--set: secrets.barbican needs keystone.auth_url"));
-        flags.extend([("keystone.auth_url", "http://k:5000"), ("keystone.username", "jeroboam"), ("keystone.password", "pw")]);
+        flags.extend([
+            ("keystone.auth_url", "http://k:5000"),
+            ("keystone.username", "jeroboam"),
+            ("keystone.password", "pw"),
+        ]);
         assert_eq!(load(&flags).unwrap().secrets.barbican.as_deref(), Some("jeroboam"));
         flags.push(("secrets.key_file", "/tmp/key"));
-        assert_eq!(load(&flags).unwrap_err(), "--set: secrets.barbican and secrets.key_file exclude each other");
+        assert_eq!(
+            load(&flags).unwrap_err(),
+            "--set: secrets.barbican and secrets.key_file exclude each other"
+        );
     }
 
     #[test]
@@ -497,13 +593,20 @@ mod tests {
     fn lookups_need_a_cloud_or_keystone() {
         let mut flags = vec![("peer.insecure", "true")];
         assert!(load(&flags).unwrap().lookups.is_none());
-        flags.extend([("keystone.auth_url", "http://k:5000"), ("keystone.username", "jeroboam"), ("keystone.password", "pw")]);
+        flags.extend([
+            ("keystone.auth_url", "http://k:5000"),
+            ("keystone.username", "jeroboam"),
+            ("keystone.password", "pw"),
+        ]);
         let usual = load(&flags).unwrap().lookups.unwrap();
         assert_eq!(format!("{usual:?}"), format!("{:?}", ::api::LookupSettings::default()));
         let with = |services| load(&[flags.as_slice(), &[("lookups.services", services)]].concat());
         assert_eq!(with("glance").unwrap().lookups.unwrap().services, [::api::LookupService::Glance]);
         assert!(with("").unwrap().lookups.is_none());
-        assert_eq!(with("nova,cinder").unwrap_err(), "--set: lookups.services \"cinder\" is not nova, glance or neutron");
+        assert_eq!(
+            with("nova,cinder").unwrap_err(),
+            "--set: lookups.services \"cinder\" is not nova, glance or neutron"
+        );
     }
 
     #[test]
@@ -529,7 +632,9 @@ mod tests {
         assert!(load(&flags).unwrap_err().contains("application_credential_secret_file"));
         flags.push(("drivers.heat.application_credential_secret_file", secret));
         let heat = load(&flags).unwrap().drivers.heat.unwrap();
-        assert!(matches!(heat.credentials, openstack_client::Credentials::Application { ref id, .. } if id == "c1"));
+        assert!(
+            matches!(heat.credentials, openstack_client::Credentials::Application { ref id, .. } if id == "c1")
+        );
         flags.push(("drivers.heat.auth_url", "cloud.example"));
         assert!(load(&flags).unwrap_err().contains("including the version"));
     }

@@ -1,4 +1,5 @@
-//! The configuration for reports that leave the host. It hides more than `config show`, whose reader can open the file anyway.
+//! The configuration for reports that leave the host. It hides more than `config show`, whose reader can open
+//! the file anyway.
 
 use serde_json::{Map, Value as Json};
 
@@ -17,7 +18,9 @@ pub(crate) fn redacted(layers: &Layers) -> Json {
     for (key, value, _) in layers.iter() {
         let Some((section, name)) = key.rsplit_once('.') else { continue };
         let secret = SECRETS.contains(&key) || SECRET_ENDINGS.iter().any(|ending| key.ends_with(ending));
-        let hide = |text: &String| if secret && !text.is_empty() { MASK.to_owned() } else { without_credentials(text) };
+        let hide = |text: &String| {
+            if secret && !text.is_empty() { MASK.to_owned() } else { without_credentials(text) }
+        };
         sections[section][name] = match value {
             Value::Text(text) => hide(text).into(),
             Value::List(items) => items.iter().map(hide).collect(),
@@ -34,8 +37,8 @@ mod tests {
 
     #[test]
     fn secrets_are_masked_and_unset_ones_stay_empty() {
-        let flags =
-            ["keystone.password", "audit.webhook", "keystone.password_file"].map(|key| (key.into(), "/text".into(), "--set".into()));
+        let flags = ["keystone.password", "audit.webhook", "keystone.password_file"]
+            .map(|key| (key.into(), "/text".into(), "--set".into()));
         let shown = redacted(&Layers::load(&Sources { flags: flags.into(), ..Sources::default() }).unwrap());
         assert_eq!([&shown["keystone"]["password"], &shown["audit"]["webhook"]], [MASK; 2]);
         assert_eq!([&shown["keystone"]["password_file"], &shown["cluster"]["token"]], ["/text", ""]);

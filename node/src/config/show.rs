@@ -8,8 +8,12 @@ use super::{
 };
 
 /// Keys whose values are redacted.
-pub(super) const SECRETS: [&str; 4] =
-    ["cluster.token", "keystone.application_credential_secret", "keystone.password", "keystone.trustee_domain_admin_password"];
+pub(super) const SECRETS: [&str; 4] = [
+    "cluster.token",
+    "keystone.application_credential_secret",
+    "keystone.password",
+    "keystone.trustee_domain_admin_password",
+];
 
 /// The mask of oslo.reports.
 pub(super) const MASK: &str = "***";
@@ -39,7 +43,9 @@ pub fn show(layers: &Layers) -> String {
 pub(crate) fn show_json(layers: &Layers) -> serde_json::Value {
     layers
         .iter()
-        .map(|(key, value, origin)| (key, serde_json::json!({"value": visible(key, value).to_json(), "source": origin.to_string()})))
+        .map(|(key, value, origin)| {
+            (key, serde_json::json!({"value": visible(key, value).to_json(), "source": origin.to_string()}))
+        })
         .collect()
 }
 
@@ -54,14 +60,16 @@ fn visible(key: &str, value: &Value) -> Value {
     }
 }
 
-/// Masks the user information and the query of a URL. It errs on the side of hiding, because a password may contain any character.
+/// Masks the user information and the query of a URL. It errs on the side of hiding, because a password may
+/// contain any character.
 pub(super) fn without_credentials(text: &str) -> String {
     let (scheme, rest) = text.split_at(text.find("://").map_or(0, |position| position + 3));
     match (rest.rfind('@'), rest.find('?')) {
         (None, None) => text.to_owned(),
         (Some(at), Some(query)) if query < at => format!("{scheme}{MASK}"),
         (at, query) => {
-            let address = rest.get(at.unwrap_or(0)..query.map_or(rest.len(), |query| query + 1)).unwrap_or_default();
+            let address =
+                rest.get(at.unwrap_or(0)..query.map_or(rest.len(), |query| query + 1)).unwrap_or_default();
             format!("{scheme}{}{address}{}", at.map_or("", |_| MASK), query.map_or("", |_| MASK))
         }
     }
@@ -89,9 +97,14 @@ mod tests {
     #[test]
     fn shown_config_parses_again_and_hides_secrets() {
         let secrets = SECRETS.map(|key| (key.to_owned(), "geheim".to_owned(), "--set".to_owned()));
-        let urls = [("audit.webhook", "https://u:geheim@host/?key=geheim"), ("drivers.marathon.servers", "lab=http://u:geheim@host")];
+        let urls = [
+            ("audit.webhook", "https://u:geheim@host/?key=geheim"),
+            ("drivers.marathon.servers", "lab=http://u:geheim@host"),
+        ];
         let urls = urls.map(|(key, url)| (key.to_owned(), url.to_owned(), "--set".to_owned()));
-        let flags = [secrets.to_vec(), urls.to_vec(), vec![("api.listen".into(), "a:1".into(), "--listen".into())]].concat();
+        let flags =
+            [secrets.to_vec(), urls.to_vec(), vec![("api.listen".into(), "a:1".into(), "--listen".into())]]
+                .concat();
         let sources = Sources { flags, ..Sources::default() };
         let layers = Layers::load(&sources).unwrap();
         assert!(!format!("{sources:?} {layers:?} {}", show_json(&layers)).contains("geheim"));
@@ -102,7 +115,9 @@ mod tests {
             let table: toml::Table = toml::from_str(text).unwrap();
             table
                 .into_iter()
-                .map(|(name, section)| (name, section.as_table().unwrap().keys().cloned().collect::<Vec<_>>()))
+                .map(|(name, section)| {
+                    (name, section.as_table().unwrap().keys().cloned().collect::<Vec<_>>())
+                })
                 .collect::<Vec<_>>()
         };
         assert_eq!(keys(&shown), keys(DEFAULTS));

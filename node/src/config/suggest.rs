@@ -1,6 +1,7 @@
 //! "Did you mean …?" suggestions for unknown keys.
 
-/// Returns the closest of `names` if `unknown` could be a typo of it: the same last segment, or a small edit distance.
+/// Returns the closest of `names` if `unknown` could be a typo of it: the same last segment, or a small edit
+/// distance.
 pub(super) fn nearest<'a>(unknown: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let last = |name: &str| name.rsplit('.').next().unwrap_or(name).to_owned();
     let limit = 2.max(unknown.len() / 4);

@@ -46,7 +46,12 @@ impl Value {
                 Ok(list) => list,
                 // Quotes mean that JSON was intended. A leading bracket does not: IPv6 addresses have one.
                 Err(_) if text.contains('"') => return None,
-                Err(_) => text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect(),
+                Err(_) => text
+                    .split(',')
+                    .map(str::trim)
+                    .filter(|part| !part.is_empty())
+                    .map(str::to_owned)
+                    .collect(),
             }),
         })
     }
@@ -59,7 +64,9 @@ impl fmt::Display for Value {
             Self::Text(text) => write!(f, "{}", toml::Value::String(text.clone())),
             Self::Number(number) => number.fmt(f),
             Self::Flag(flag) => flag.fmt(f),
-            Self::List(list) => write!(f, "{}", toml::Value::Array(list.iter().cloned().map(toml::Value::String).collect())),
+            Self::List(list) => {
+                write!(f, "{}", toml::Value::Array(list.iter().cloned().map(toml::Value::String).collect()))
+            }
         }
     }
 }
@@ -74,7 +81,8 @@ pub(super) fn is_address(text: &str) -> bool {
     port(text).is_some()
 }
 
-/// Returns whether the text is a `host:port` that a peer can connect to: a URI authority without a user, and a port other than 0.
+/// Returns whether the text is a `host:port` that a peer can connect to: a URI authority without a user, and
+/// a port other than 0.
 pub(crate) fn is_dialable(text: &str) -> bool {
     matches!(port(text), Some(1..)) && !text.contains('@') && text.parse::<http::uri::Authority>().is_ok()
 }
@@ -96,7 +104,10 @@ mod tests {
     fn texts_become_the_type_of_the_default() {
         assert_eq!(Value::Number(0).parse_like("1_000"), Some(Value::Number(1000)));
         assert_eq!(Value::Flag(false).parse_like("yes"), None);
-        assert_eq!(Value::List(vec![]).parse_like("a:1, b:2,"), Some(Value::List(vec!["a:1".into(), "b:2".into()])));
+        assert_eq!(
+            Value::List(vec![]).parse_like("a:1, b:2,"),
+            Some(Value::List(vec!["a:1".into(), "b:2".into()]))
+        );
         let list = |text: &str| match Value::List(vec![]).parse_like(text) {
             Some(Value::List(list)) => list.join(" "),
             other => format!("{other:?}"),
@@ -106,6 +117,9 @@ mod tests {
         assert_eq!(list("[]"), "");
         assert_eq!(list(r#"["a,b"#), "None");
         let shown = Value::List(vec!["a\"b".into()]).to_string();
-        assert_eq!(toml::from_str::<toml::Table>(&format!("x = {shown}")).unwrap()["x"][0].as_str(), Some("a\"b"));
+        assert_eq!(
+            toml::from_str::<toml::Table>(&format!("x = {shown}")).unwrap()["x"][0].as_str(),
+            Some("a\"b")
+        );
     }
 }

@@ -17,13 +17,19 @@ use super::wire::{EventPage, EventQuery, EventRow};
 const PAGE: usize = 500;
 
 /// Returns one page of a cluster's events.
-pub(super) async fn page(handle: &Handle, request: &EventQuery, deadline: Instant) -> Result<EventPage, String> {
-    let reading = handle.read(Consistency::Linearizable, deadline).await.map_err(|error| error.to_string())?;
+pub(super) async fn page(
+    handle: &Handle,
+    request: &EventQuery,
+    deadline: Instant,
+) -> Result<EventPage, String> {
+    let reading =
+        handle.read(Consistency::Linearizable, deadline).await.map_err(|error| error.to_string())?;
     let view = &*reading.view;
     let (id, name) = find(view, &request.bay)?;
     let after = match &request.after {
         None => (0, 0),
-        Some(text) => parse_cursor(text).ok_or_else(|| format!("{text} is neither an event ID (such as 120:0) nor a log index"))?,
+        Some(text) => parse_cursor(text)
+            .ok_or_else(|| format!("{text} is neither an event ID (such as 120:0) nor a log index"))?,
     };
     let wanted = EventFilter {
         after,
@@ -34,10 +40,16 @@ pub(super) async fn page(handle: &Handle, request: &EventQuery, deadline: Instan
         scope: Scope::All,
     };
     let story = query::story(view, id, &wanted).map_err(|fault| fault.to_string())?;
-    if name.is_none() && story.events.is_empty() && request.after.is_none() && request.kind.is_empty() && request.since_ms == 0 {
+    if name.is_none()
+        && story.events.is_empty()
+        && request.after.is_none()
+        && request.kind.is_empty()
+        && request.since_ms == 0
+    {
         return Err(format!("cluster {} does not exist and has no retained events", request.bay));
     }
-    let last_name = story.events.iter().find(|event| event.object == "cluster").map(|event| event.name.clone());
+    let last_name =
+        story.events.iter().find(|event| event.object == "cluster").map(|event| event.name.clone());
     Ok(EventPage {
         bay: id.to_string(),
         name: name.or(last_name).unwrap_or_default(),

@@ -1,4 +1,5 @@
-//! Judges a status report. It is computed by the command, so that it also works on the report of an older member.
+//! Judges a status report. It is computed by the command, so that it also works on the report of an older
+//! member.
 
 use serde::Serialize;
 
@@ -26,7 +27,8 @@ impl Report {
             Health::CannotWrite
         } else if !self.alarms.is_empty() {
             Health::Alarm
-        } else if self.stale_ms.is_some() || self.is_joint() || self.members.iter().any(MemberRow::is_missing) {
+        } else if self.stale_ms.is_some() || self.is_joint() || self.members.iter().any(MemberRow::is_missing)
+        {
             Health::Degraded
         } else {
             Health::Healthy
@@ -39,16 +41,18 @@ impl Report {
             (Some(reason), _) => Some(reason),
             (None, None) => Some("no leader is known"),
             // A linearizable read proves a quorum, even if this member cannot reach it itself.
-            (None, Some(_)) => {
-                (self.stale_ms.is_some() && self.spare(|member| member.reachable).is_none()).then_some("no quorum of the voters responds")
-            }
+            (None, Some(_)) => (self.stale_ms.is_some() && self.spare(|member| member.reachable).is_none())
+                .then_some("no quorum of the voters responds"),
         }
     }
 
     /// Describes each voter that responds, but is of no use to a quorum until it is repaired.
     pub fn abstentions(&self) -> impl Iterator<Item = String> {
         self.members.iter().filter(|member| member.voter).filter_map(|member| {
-            let reason = member.unready.as_deref().filter(|reason| reason.starts_with(raft::Unready::Repairing.as_str()))?;
+            let reason = member
+                .unready
+                .as_deref()
+                .filter(|reason| reason.starts_with(raft::Unready::Repairing.as_str()))?;
             Some(format!("member {} is up, but does not vote: {reason}", member.number))
         })
     }
@@ -60,7 +64,8 @@ impl Report {
 
     /// Returns the sets of voters of which each needs a majority.
     pub fn quorums(&self) -> Vec<Vec<u64>> {
-        let voters = || vec![self.members.iter().filter(|member| member.voter).map(|member| member.number).collect()];
+        let voters =
+            || vec![self.members.iter().filter(|member| member.voter).map(|member| member.number).collect()];
         if self.voter_sets.is_empty() { voters() } else { self.voter_sets.clone() }
     }
 
@@ -69,9 +74,12 @@ impl Report {
         self.spare(|member| !member.is_missing()).unwrap_or(0)
     }
 
-    /// Returns the number of voters that `count` beyond a majority, in the weakest set. `None` if one has no majority.
+    /// Returns the number of voters that `count` beyond a majority, in the weakest set. `None` if one has no
+    /// majority.
     fn spare(&self, count: impl Fn(&MemberRow) -> bool) -> Option<usize> {
-        let counted = |set: &[u64]| self.members.iter().filter(|member| set.contains(&member.number) && count(member)).count();
+        let counted = |set: &[u64]| {
+            self.members.iter().filter(|member| set.contains(&member.number) && count(member)).count()
+        };
         self.quorums().iter().map(|set| counted(set).checked_sub(set.len() / 2 + 1)).min().flatten()
     }
 }

@@ -1,7 +1,8 @@
 //! Master key status and rotation.
 //!
-//! Rotation rewraps the data keys in order of cluster ID, one batch per log entry. The first entry also switches new clusters to the new
-//! key, so the old key cannot reappear behind the cursor. A repeated rotation skips the data keys that are done.
+//! Rotation rewraps the data keys in order of cluster ID, one batch per log entry. The first entry also
+//! switches new clusters to the new key, so the old key cannot reappear behind the cursor. A repeated
+//! rotation skips the data keys that are done.
 
 use std::collections::BTreeMap;
 
@@ -41,7 +42,9 @@ pub(super) async fn encryption(handle: &Handle) -> Result<EncryptionStatus, Stri
         match own {
             None => silent.push(member.0),
             Some(own) if own.keys.is_empty() => keyless.push(member.0),
-            Some(own) => own.keys.into_iter().for_each(|key| rows.entry(key).or_default().members.push(member.0)),
+            Some(own) => {
+                own.keys.into_iter().for_each(|key| rows.entry(key).or_default().members.push(member.0))
+            }
         }
     }
     if !active_key.is_empty() {
@@ -52,7 +55,12 @@ pub(super) async fn encryption(handle: &Handle) -> Result<EncryptionStatus, Stri
 }
 
 /// Rewraps all data keys with this member's first key. `unasked` skips the check that all members have it.
-pub(super) async fn rotate(handle: &Handle, operator: &Operator, keyring: &Keyring, unasked: bool) -> Result<Rotated, String> {
+pub(super) async fn rotate(
+    handle: &Handle,
+    operator: &Operator,
+    keyring: &Keyring,
+    unasked: bool,
+) -> Result<Rotated, String> {
     let to = keyring.name();
     if !unasked {
         require_key_on_all_members(handle, &to).await?;
@@ -67,7 +75,9 @@ pub(super) async fn rotate(handle: &Handle, operator: &Operator, keyring: &Keyri
         let all_secrets = page(handle, last).await?;
         let Some(next) = all_secrets.last().map(|cluster_secrets| cluster_secrets.cluster) else { break };
         let others = all_secrets.iter().filter(|cluster_secrets| cluster_secrets.data_key.wrapped_by != to);
-        let rewrapped = others.map(|cluster_secrets| rewrap(keyring, &to, cluster_secrets)).collect::<Result<Vec<_>, _>>()?;
+        let rewrapped = others
+            .map(|cluster_secrets| rewrap(keyring, &to, cluster_secrets))
+            .collect::<Result<Vec<_>, _>>()?;
         if !rewrapped.is_empty() {
             data_keys += wrap(handle, operator, &to, &to, rewrapped).await?;
         }
@@ -78,22 +88,32 @@ pub(super) async fn rotate(handle: &Handle, operator: &Operator, keyring: &Keyri
 
 /// Reads the next batch of cluster secrets.
 async fn page(handle: &Handle, after: Option<ClusterId>) -> Result<Vec<ClusterSecrets>, String> {
-    let reading = handle.read(Consistency::Linearizable, Instant::now() + REQUEST_TIMEOUT).await.map_err(error_message)?;
+    let reading = handle
+        .read(Consistency::Linearizable, Instant::now() + REQUEST_TIMEOUT)
+        .await
+        .map_err(error_message)?;
     cluster_secrets::query::after(&*reading.view, after, BATCH).map_err(|fault| fault.to_string())
 }
 
 /// Returns the name of the master key that wraps new data keys.
 async fn active_key(handle: &Handle) -> Result<String, String> {
-    let reading = handle.read(Consistency::Linearizable, Instant::now() + REQUEST_TIMEOUT).await.map_err(error_message)?;
+    let reading = handle
+        .read(Consistency::Linearizable, Instant::now() + REQUEST_TIMEOUT)
+        .await
+        .map_err(error_message)?;
     cluster_secrets::query::wrapped_by(&*reading.view).map_err(|fault| fault.to_string())
 }
 
-/// Fails if a member may lack `key`. Members without any key are ignored, because they decrypt nothing anyway.
+/// Fails if a member may lack `key`. Members without any key are ignored, because they decrypt nothing
+/// anyway.
 async fn require_key_on_all_members(handle: &Handle, key: &str) -> Result<(), String> {
     for (member, own) in query_members(handle, &handle.status()).await {
         let reason = match own {
             Some(own) if own.keys.is_empty() || own.keys.iter().any(|other| other == key) => continue,
-            Some(_) => "does not have it: add it to that member's secrets.key_file, or wait until it has polled Barbican",
+            Some(_) => {
+                "does not have it: add it to that member's secrets.key_file, or wait until it has polled \
+                 Barbican"
+            }
             None => "does not respond: retry when it does, or pass --force if it has the key",
         };
         return Err(format!("all members must have the key {key}, and member {member} {reason}"));
@@ -102,7 +122,10 @@ async fn require_key_on_all_members(handle: &Handle, key: &str) -> Result<(), St
 }
 
 fn rewrap(keyring: &Keyring, to: &str, cluster_secrets: &ClusterSecrets) -> Result<Rewrapped, String> {
-    let wrapped = Wrapped { by: cluster_secrets.data_key.wrapped_by.clone(), bytes: cluster_secrets.data_key.key.bytes.clone() };
+    let wrapped = Wrapped {
+        by: cluster_secrets.data_key.wrapped_by.clone(),
+        bytes: cluster_secrets.data_key.key.bytes.clone(),
+    };
     let wrapped = keyring
         .rewrap(to, *cluster_secrets.cluster.bytes(), &wrapped)
         .map_err(|error| format!("cluster {}: {error}", cluster_secrets.cluster))?;
@@ -111,7 +134,13 @@ fn rewrap(keyring: &Keyring, to: &str, cluster_secrets: &ClusterSecrets) -> Resu
 }
 
 /// Writes one log entry and returns the number of data keys that it rewrapped.
-async fn wrap(handle: &Handle, operator: &Operator, from: &str, to: &str, data_keys: Vec<Rewrapped>) -> Result<u64, String> {
+async fn wrap(
+    handle: &Handle,
+    operator: &Operator,
+    from: &str,
+    to: &str,
+    data_keys: Vec<Rewrapped>,
+) -> Result<u64, String> {
     let command = SecretsRotate { from: from.to_owned(), to: to.to_owned(), data_keys };
     Ok(write(handle, operator, Command::SecretsRotate(command)).await?.number)
 }

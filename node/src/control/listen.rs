@@ -31,7 +31,8 @@ pub struct ControlSocket {
 }
 
 impl ControlSocket {
-    /// Listens in `directory`, replacing a stale socket; the directory's lock guarantees that no other member uses it.
+    /// Listens in `directory`, replacing a stale socket; the directory's lock guarantees that no other member
+    /// uses it.
     ///
     /// # Errors
     /// Fails if the socket cannot be created.
@@ -85,9 +86,12 @@ async fn serve_connection(mut stream: UnixStream, handler: Arc<ControlHandler>, 
     let reply = match serde_json::from_slice(&text) {
         Ok(Request::Backup) => return backup::stream::send(&backups, stream).await,
         Ok(request) => handler.handle_request(request).await,
-        Err(error) => Reply::Refused(format!("this member does not understand the command; it may run another version: {error}")),
+        Err(error) => Reply::Refused(format!(
+            "this member does not understand the command; it may run another version: {error}"
+        )),
     };
-    let response = serde_json::to_vec(&reply).unwrap_or_else(|_| b"{\"refused\":\"failed to encode the response\"}".to_vec());
+    let response = serde_json::to_vec(&reply)
+        .unwrap_or_else(|_| b"{\"refused\":\"failed to encode the response\"}".to_vec());
     if let Ok(Err(error)) = timeout(TIMEOUT, write.write_all(&response)).await {
         tracing::debug!(%error, "failed to send a control response");
     }

@@ -1,11 +1,12 @@
 //! The control protocol between the command line and a running member.
 //!
-//! Locally it uses a Unix socket in the data directory, with one JSON request and one JSON response per connection. Only the member's user
-//! can open the socket; that user can already modify the data, so there is no further authentication. Remote commands send the same
-//! requests to `POST /v1/jeroboam/control` and act as the administrator whose token they carry.
+//! Locally it uses a Unix socket in the data directory, with one JSON request and one JSON response per
+//! connection. Only the member's user can open the socket; that user can already modify the data, so there is
+//! no further authentication. Remote commands send the same requests to `POST /v1/jeroboam/control` and act
+//! as the administrator whose token they carry.
 //!
-//! `wire` defines the messages and `handler` dispatches them. `listen` and `client` are the two ends of the socket, and `remote` is the
-//! REST client.
+//! `wire` defines the messages and `handler` dispatches them. `listen` and `client` are the two ends of the
+//! socket, and `remote` is the REST client.
 
 mod client;
 mod events;
@@ -28,9 +29,9 @@ pub use listen::ControlSocket;
 pub use remote::call_cloud;
 pub use report::{METHOD, encode_local_status};
 pub use wire::{
-    ClusterRow, Digest, Empty, EncryptionStatus, EventPage, EventQuery, EventRow, FailedAttemptRow, Finalized, Invitation, KeyRow,
-    LeftoverRow, MemberRow, OperationRow, Orphans, Pinned, Reencryption, Reply, Report, Request, RolloutRow, Rotated, Scenario,
-    SnapshotTaken, StepRow, Successor, UpgradeStatus,
+    ClusterRow, Digest, Empty, EncryptionStatus, EventPage, EventQuery, EventRow, FailedAttemptRow,
+    Finalized, Invitation, KeyRow, LeftoverRow, MemberRow, OperationRow, Orphans, Pinned, Reencryption,
+    Reply, Report, Request, RolloutRow, Rotated, Scenario, SnapshotTaken, StepRow, Successor, UpgradeStatus,
 };
 
 /// The socket's file name in the data directory.

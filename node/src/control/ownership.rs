@@ -21,7 +21,8 @@ pub(super) async fn map(handle: &Handle) -> Result<map::Map, String> {
     let leases = map::leases(handle, deadline).await;
     let reading = handle.read(Consistency::Stale, deadline).await.map_err(error_message)?;
     let leader = handle.leadership().borrow().leader.map(|leader| leader.0);
-    raft::platform::blocking(|| map::map(&*reading.view, leader, leases.as_deref())).map_err(|fault| fault.to_string())
+    raft::platform::blocking(|| map::map(&*reading.view, leader, leases.as_deref()))
+        .map_err(|fault| fault.to_string())
 }
 
 pub(super) async fn plan(handle: &Handle, question: Scenario, limit: u32) -> Result<plan::Planned, String> {
@@ -31,22 +32,32 @@ pub(super) async fn plan(handle: &Handle, question: Scenario, limit: u32) -> Res
         Scenario::Without(member) => (Question::Without, member),
         Scenario::Drained(member) => (Question::Drained, member),
     };
-    plan::plan(handle, PlanRequest { question: question.into(), member, limit }, Instant::now() + REQUEST_TIMEOUT)
-        .await
-        .map_err(error_message)
+    plan::plan(
+        handle,
+        PlanRequest { question: question.into(), member, limit },
+        Instant::now() + REQUEST_TIMEOUT,
+    )
+    .await
+    .map_err(error_message)
 }
 
 pub(super) async fn rebalance(handle: &Handle) -> Result<plan::Planned, String> {
     plan::rebalance(handle, Instant::now() + REQUEST_TIMEOUT).await.map_err(error_message)
 }
 
-pub(super) async fn pin(handle: &Handle, operator: &Operator, bay: &str, member: Option<u64>) -> Result<Pinned, String> {
+pub(super) async fn pin(
+    handle: &Handle,
+    operator: &Operator,
+    bay: &str,
+    member: Option<u64>,
+) -> Result<Pinned, String> {
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let reading = handle.read(Consistency::Linearizable, deadline).await.map_err(error_message)?;
     let cluster = match Ident::parse(bay) {
         Ident::Id(uuid) => ClusterId::new(uuid),
         by_name @ Ident::Name(_) => {
-            let found = cluster::query::find(&*reading.view, by_name, Scope::All).map_err(|fault| fault.to_string())?;
+            let found = cluster::query::find(&*reading.view, by_name, Scope::All)
+                .map_err(|fault| fault.to_string())?;
             found.required("cluster", bay).map_err(|refusal| refusal.message)?.id
         }
     };

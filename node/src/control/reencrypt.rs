@@ -1,4 +1,5 @@
-//! Data key rotation: decrypts a cluster's secrets, encrypts them with a new data key, and proposes the result as one log entry.
+//! Data key rotation: decrypts a cluster's secrets, encrypts them with a new data key, and proposes the
+//! result as one log entry.
 //!
 //! A cluster that fails is reported and does not stop the others.
 
@@ -38,7 +39,12 @@ struct Run<'a> {
 }
 
 /// Gives one cluster, or all clusters, a new data key.
-pub(super) async fn reencrypt(handle: &Handle, operator: &Operator, keyring: &Keyring, bay: Option<&str>) -> Result<Reencryption, String> {
+pub(super) async fn reencrypt(
+    handle: &Handle,
+    operator: &Operator,
+    keyring: &Keyring,
+    bay: Option<&str>,
+) -> Result<Reencryption, String> {
     let mut run = Run { handle, operator, keyring, renewed: Reencryption::default() };
     let bays = match bay {
         Some(bay) => vec![found(handle, bay).await?.id],
@@ -50,13 +56,18 @@ pub(super) async fn reencrypt(handle: &Handle, operator: &Operator, keyring: &Ke
     Ok(run.renewed)
 }
 
-/// Lists the clusters with secrets from one read. Later clusters have new keys anyway, and following them might never end.
+/// Lists the clusters with secrets from one read. Later clusters have new keys anyway, and following them
+/// might never end.
 async fn all(handle: &Handle) -> Result<Vec<ClusterId>, String> {
-    let reading = handle.read(Consistency::Linearizable, Instant::now() + REQUEST_TIMEOUT).await.map_err(error_message)?;
+    let reading = handle
+        .read(Consistency::Linearizable, Instant::now() + REQUEST_TIMEOUT)
+        .await
+        .map_err(error_message)?;
     let mut bays = Vec::new();
     loop {
-        let all_secrets = cluster_secrets::query::after(&*reading.view, bays.last().copied(), cluster_secrets::BATCH)
-            .map_err(|fault| fault.to_string())?;
+        let all_secrets =
+            cluster_secrets::query::after(&*reading.view, bays.last().copied(), cluster_secrets::BATCH)
+                .map_err(|fault| fault.to_string())?;
         if all_secrets.is_empty() {
             return Ok(bays);
         }
@@ -77,7 +88,11 @@ impl Run<'_> {
     async fn renew(&mut self, cluster: ClusterId) -> Result<Option<SkipReason>, raft::Error> {
         for _ in 0..ATTEMPTS {
             let deadline = Instant::now() + REQUEST_TIMEOUT;
-            let command = match build_command(&*self.handle.read(Consistency::Linearizable, deadline).await?.view, self.keyring, cluster) {
+            let command = match build_command(
+                &*self.handle.read(Consistency::Linearizable, deadline).await?.view,
+                self.keyring,
+                cluster,
+            ) {
                 Ok(Some(command)) => Command::SecretsReseal(command),
                 other => return Ok(other.err()),
             };
@@ -95,6 +110,10 @@ impl Run<'_> {
 }
 
 /// Builds the command that re-encrypts a cluster's secrets; `None` if it has none.
-fn build_command(view: &dyn View, keyring: &Keyring, cluster: ClusterId) -> Result<Option<SecretsReseal>, SkipReason> {
+fn build_command(
+    view: &dyn View,
+    keyring: &Keyring,
+    cluster: ClusterId,
+) -> Result<Option<SecretsReseal>, SkipReason> {
     Ok(DecryptedSecrets::of(view, keyring, cluster)?.map(|opened| opened.encrypt(keyring)).transpose()?)
 }

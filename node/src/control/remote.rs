@@ -18,6 +18,11 @@ use crate::Error;
 pub fn call_cloud<A: DeserializeOwned>(profile: &Profile, request: &Request) -> Result<A, Error> {
     let session = profile.service_session(Limits { whole: TIMEOUT, ..Limits::default() }, &OPTION_TYPES)?;
     let body = serde_json::json!({ "command": request });
-    let response = cloud_runtime(profile)?.block_on(session.call(MEMBERS, Method::POST, "/jeroboam/control", Some(&body)))?;
+    let response = cloud_runtime(profile)?.block_on(session.call(
+        MEMBERS,
+        Method::POST,
+        "/jeroboam/control",
+        Some(&body),
+    ))?;
     decode_reply(&response.body)
 }

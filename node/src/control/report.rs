@@ -54,7 +54,11 @@ pub(super) struct LocalStatus {
 }
 
 /// Encodes the response to [`METHOD`]. `further` are the alarms that Raft does not know.
-pub fn encode_local_status(handle: &Handle, keyring: Option<&Keyring>, further: impl Iterator<Item = String>) -> Bytes {
+pub fn encode_local_status(
+    handle: &Handle,
+    keyring: Option<&Keyring>,
+    further: impl Iterator<Item = String>,
+) -> Bytes {
     let status = handle.status();
     let keys = keyring.map(Keyring::names).unwrap_or_default();
     let now_ms = handle.platform().wall.now_ms();
@@ -64,21 +68,33 @@ pub fn encode_local_status(handle: &Handle, keyring: Option<&Keyring>, further: 
     if handle.disk().low && status.learners.contains_key(&status.member) {
         alarms.push(format!("the disk of learner {} is nearly full", status.member));
     }
-    let own = LocalStatus { role: status.role.as_str().to_owned(), applied: status.applied, keys, now_ms, unready, alarms, ahead_ms: None };
+    let own = LocalStatus {
+        role: status.role.as_str().to_owned(),
+        applied: status.applied,
+        keys,
+        now_ms,
+        unready,
+        alarms,
+        ahead_ms: None,
+    };
     serde_json::to_vec(&own).map(Bytes::from).unwrap_or_default()
 }
 
 /// Reports the Raft group as this member sees it, with the first `bays` clusters.
 pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String> {
     // Without a leader, fall back to the local state and report its age.
-    let (reading, stale_ms) = match handle.read(Consistency::Linearizable, Instant::now() + STATUS_TIMEOUT).await {
-        Ok(reading) => (reading, None),
-        Err(_) => {
-            let reading = handle.read(Consistency::Stale, Instant::now() + STATUS_TIMEOUT).await.map_err(|error| error.to_string())?;
-            let age = reading.age.as_millis();
-            (reading, Some(u64::try_from(age).unwrap_or(u64::MAX)))
-        }
-    };
+    let (reading, stale_ms) =
+        match handle.read(Consistency::Linearizable, Instant::now() + STATUS_TIMEOUT).await {
+            Ok(reading) => (reading, None),
+            Err(_) => {
+                let reading = handle
+                    .read(Consistency::Stale, Instant::now() + STATUS_TIMEOUT)
+                    .await
+                    .map_err(|error| error.to_string())?;
+                let age = reading.age.as_millis();
+                (reading, Some(u64::try_from(age).unwrap_or(u64::MAX)))
+            }
+        };
     // The read may have waited for an election.
     let status = handle.status();
     let view: &dyn View = &*reading.view;
@@ -86,11 +102,14 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
     let rows = raft::platform::blocking(|| cluster_rows(view, bays as usize))?;
     let upgrade = Some(upgrade(handle, view)?);
     let statuses = query_members(handle, &status).await;
-    let alarms: BTreeSet<String> = statuses.values().flatten().flat_map(|own| own.alarms.clone()).chain(status.alarms()).collect();
+    let alarms: BTreeSet<String> =
+        statuses.values().flatten().flat_map(|own| own.alarms.clone()).chain(status.alarms()).collect();
     let furthest = statuses.values().flatten().map(|own| own.applied).max().unwrap_or(status.applied);
-    let records: BTreeMap<MemberId, Member> = records.into_iter().map(|member| (member.id(), member)).collect();
+    let records: BTreeMap<MemberId, Member> =
+        records.into_iter().map(|member| (member.id(), member)).collect();
     // A member just recovered or being removed may be in one of the two lists only.
-    let everyone: BTreeSet<MemberId> = status.voters.keys().chain(status.learners.keys()).chain(records.keys()).copied().collect();
+    let everyone: BTreeSet<MemberId> =
+        status.voters.keys().chain(status.learners.keys()).chain(records.keys()).copied().collect();
     let members = everyone.into_iter().map(|id| {
         let own = statuses.get(&id).cloned().flatten();
         let addresses = status.voters.get(&id).or_else(|| status.learners.get(&id));
@@ -153,29 +172,39 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
 async fn other_groups(handle: &Handle, members: &[MemberRow]) -> Vec<String> {
     let mut probes = Vec::new();
     let deadline = Instant::now() + STATUS_TIMEOUT;
-    for MemberRow { number, peer_address, .. } in members.iter().filter(|member| !member.reachable && !member.peer_address.is_empty()) {
+    for MemberRow { number, peer_address, .. } in
+        members.iter().filter(|member| !member.reachable && !member.peer_address.is_empty())
+    {
         probes.push(async move {
             let group = handle.other_group_at(peer_address, deadline).await?;
-            Some(format!("another Raft group, {group}, runs at the address of member {number}; stop and empty the outdated members"))
+            Some(format!(
+                "another Raft group, {group}, runs at the address of member {number}; stop and empty the \
+                 outdated members"
+            ))
         });
     }
     stream::iter(probes).buffered(MAX_CONCURRENT).collect::<Vec<_>>().await.into_iter().flatten().collect()
 }
 
 fn upgrade(handle: &Handle, view: &dyn View) -> Result<UpgradeStatus, String> {
-    let raft::Upgrade { cluster_version, outdated } = handle.upgrade(view).map_err(|error| error.to_string())?;
+    let raft::Upgrade { cluster_version, outdated } =
+        handle.upgrade(view).map_err(|error| error.to_string())?;
     let outdated_members = outdated.into_iter().map(|member| member.0).collect();
     Ok(UpgradeStatus { cluster_version, supported_version: model::VERSION, outdated_members })
 }
 
 /// Queries every member's status; `None` for a member that did not respond in time.
-pub(super) async fn query_members(handle: &Handle, status: &raft::Status) -> BTreeMap<MemberId, Option<LocalStatus>> {
+pub(super) async fn query_members(
+    handle: &Handle,
+    status: &raft::Status,
+) -> BTreeMap<MemberId, Option<LocalStatus>> {
     let all: Vec<MemberId> = status.voters.keys().chain(status.learners.keys()).copied().collect();
     stream::iter(all)
         .map(|member| async move {
             let wall = &handle.platform().wall;
             let asked_ms = wall.now_ms();
-            let response = handle.call(member, METHOD, Bytes::new(), Instant::now() + STATUS_TIMEOUT).await.ok();
+            let response =
+                handle.call(member, METHOD, Bytes::new(), Instant::now() + STATUS_TIMEOUT).await.ok();
             let own = response.and_then(|bytes| serde_json::from_slice::<LocalStatus>(&bytes).ok());
             let here_ms = asked_ms.midpoint(wall.now_ms());
             (member, own.map(|own| LocalStatus { ahead_ms: ahead(own.now_ms, here_ms), ..own }))
@@ -223,7 +252,11 @@ fn cluster_rows(view: &dyn View, limit: usize) -> Result<ClusterRows, String> {
     Ok(bays)
 }
 
-fn cluster_row(cluster: Cluster, reason: Option<String>, owners: &BTreeMap<ClusterId, Ownership>) -> ClusterRow {
+fn cluster_row(
+    cluster: Cluster,
+    reason: Option<String>,
+    owners: &BTreeMap<ClusterId, Ownership>,
+) -> ClusterRow {
     let phase = Phase::try_from(cluster.status);
     let owner = owners.get(&cluster.id).filter(|ownership| ownership.owner().is_some());
     ClusterRow {

@@ -1,4 +1,5 @@
-//! The JSON messages of the control protocol. Field and variant names are part of the released format, in which a cluster is a `bay`.
+//! The JSON messages of the control protocol. Field and variant names are part of the released format, in
+//! which a cluster is a `bay`.
 
 use std::fmt;
 
@@ -84,7 +85,8 @@ pub enum Request {
     },
     /// List operations: [`OperationRow`]s.
     Operations {
-        /// A cluster's name or ID, to list all its operations; `None` lists the open operations of all clusters.
+        /// A cluster's name or ID, to list all its operations; `None` lists the open operations of all
+        /// clusters.
         cluster: Option<String>,
         /// List only stuck operations.
         stuck: bool,
@@ -183,9 +185,17 @@ pub enum Request {
 }
 
 impl Request {
-    /// Returns whether the request targets one specific member, which a client behind a load balancer cannot choose.
+    /// Returns whether the request targets one specific member, which a client behind a load balancer cannot
+    /// choose.
     pub(super) fn targets_one_member(&self) -> bool {
-        matches!(self, Self::Snapshot | Self::Digest | Self::Reload | Self::SecretsRotate { .. } | Self::SecretsReseal { .. })
+        matches!(
+            self,
+            Self::Snapshot
+                | Self::Digest
+                | Self::Reload
+                | Self::SecretsRotate { .. }
+                | Self::SecretsReseal { .. }
+        )
     }
 }
 
@@ -327,7 +337,8 @@ pub struct Report {
     /// The active alarms, in words.
     #[serde(default)]
     pub alarms: Vec<String>,
-    /// The sets of voters of which each needs a majority: two in a joint configuration. Empty from older releases.
+    /// The sets of voters of which each needs a majority: two in a joint configuration. Empty from older
+    /// releases.
     #[serde(default)]
     pub voter_sets: Vec<Vec<u64>>,
 }

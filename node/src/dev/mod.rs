@@ -22,10 +22,12 @@ use crate::{
     config::{self, Config, Layers, Origin, Sources},
 };
 
-/// The subdirectory of the data directory that holds the generated files, and marks it as a development server's.
+/// The subdirectory of the data directory that holds the generated files, and marks it as a development
+/// server's.
 const FILES: &str = "dev";
 /// The templates that a new server starts with: name, COE and node image.
-const TEMPLATES: [[&str; 3]; 2] = [["local-docker", "swarm", "none"], ["local-kubernetes", "kubernetes", "kindest/node:v1.34.0"]];
+const TEMPLATES: [[&str; 3]; 2] =
+    [["local-docker", "swarm", "none"], ["local-kubernetes", "kubernetes", "kindest/node:v1.34.0"]];
 const DOCKER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Keys that `--dev` sets or cannot honour.
 const RESERVED: [&str; 8] = [
@@ -62,7 +64,9 @@ impl DevServer {
             .then(|| tempfile::Builder::new().prefix("jeroboam-dev-").tempdir())
             .transpose()
             .map_err(Error::system("failed to create a temporary directory"))?;
-        let data_dir = temporary.as_ref().map_or_else(|| given.data_dir(), |temporary| Ok(temporary.path().join("data")))?;
+        let data_dir = temporary
+            .as_ref()
+            .map_or_else(|| given.data_dir(), |temporary| Ok(temporary.path().join("data")))?;
         let files = data_dir.join(FILES);
         let text = |path: &Path| path.display().to_string();
         let settings = [
@@ -92,17 +96,34 @@ impl DevServer {
         format!("http://{}", self.config.api.listen)
     }
 
-    /// Prepares a listening server for its first commands, which find it until the result is dropped. It can serve without any of this.
+    /// Prepares a listening server for its first commands, which find it until the result is dropped. It can
+    /// serve without any of this.
     pub(crate) fn open_for_clients(&self) -> Option<NamedTempFile> {
         let warn = |problem: String| jeroboam_client::note!("jeroboam: warning: {problem}");
         // These start their own runtimes, which the caller's thread cannot.
         std::thread::scope(|scope| {
             scope.spawn(|| self.check_docker().unwrap_or_else(warn));
-            scope.spawn(|| self.add_templates().unwrap_or_else(|error| warn(format!("failed to create the templates: {error}"))));
+            scope.spawn(|| {
+                self.add_templates()
+                    .unwrap_or_else(|error| warn(format!("failed to create the templates: {error}")))
+            });
         });
-        let entry = |data_dir| dev_servers::Entry { url: self.url(), token: self.token.expose().to_owned(), data_dir };
-        let listed = self.config.member.data_dir.canonicalize().and_then(|data_dir| dev_servers::add(&entry(data_dir)));
-        listed.map_err(|error| warn(format!("commands will need --url and OS_TOKEN to find this server: {error}"))).ok()
+        let entry = |data_dir| dev_servers::Entry {
+            url: self.url(),
+            token: self.token.expose().to_owned(),
+            data_dir,
+        };
+        let listed = self
+            .config
+            .member
+            .data_dir
+            .canonicalize()
+            .and_then(|data_dir| dev_servers::add(&entry(data_dir)));
+        listed
+            .map_err(|error| {
+                warn(format!("commands will need --url and OS_TOKEN to find this server: {error}"))
+            })
+            .ok()
     }
 
     fn add_templates(&self) -> Result<(), Error> {
@@ -118,14 +139,22 @@ impl DevServer {
 
     fn check_docker(&self) -> Result<(), String> {
         let Some(endpoint) = &self.config.drivers.local else { return Ok(()) };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(|error| error.to_string())?;
         runtime.block_on(probe(endpoint)).unwrap_or_else(|| Err(no_docker(endpoint, "it does not respond")))
     }
 
     /// Returns the facts of the banner, for scripts.
     pub(crate) fn summary(&self) -> serde_json::Value {
         let data_dir = self.config.member.data_dir.to_string_lossy();
-        json!({"api": self.url(), "token": self.token.expose(), "data_dir": data_dir, "temporary": self.temporary.is_some()})
+        json!({
+            "api": self.url(),
+            "token": self.token.expose(),
+            "data_dir": data_dir,
+            "temporary": self.temporary.is_some(),
+        })
     }
 
     /// Returns the text to print once the server is listening.
@@ -134,7 +163,8 @@ impl DevServer {
         let token = self.token.expose();
         let directory = self.config.member.data_dir.display().to_string();
         let quoted = shlex::try_quote(&directory).unwrap_or_default();
-        let lifetime = if self.temporary.is_some() { "deleted on exit; --data-dir keeps it" } else { "kept on exit" };
+        let lifetime =
+            if self.temporary.is_some() { "deleted on exit; --data-dir keeps it" } else { "kept on exit" };
         format!(
             r#"
 Jeroboam is running in development mode: one member, no TLS, loopback only.
@@ -171,7 +201,10 @@ pub(crate) struct Docker(pub(crate) Option<String>);
 #[async_trait::async_trait]
 impl api::Development for Docker {
     async fn check_backend(&self, driver: &str) -> Result<(), String> {
-        let Some(endpoint) = self.0.as_ref().filter(|_| driver == drivers_engines::docker::LOCAL_DRIVER) else { return Ok(()) };
+        let Some(endpoint) = self.0.as_ref().filter(|_| driver == drivers_engines::docker::LOCAL_DRIVER)
+        else {
+            return Ok(());
+        };
         // A slow engine may still create the cluster.
         probe(endpoint).await.unwrap_or(Ok(()))
     }
@@ -180,19 +213,32 @@ impl api::Development for Docker {
 /// Returns `None` if Docker does not respond in time.
 async fn probe(endpoint: &str) -> Option<Result<(), String>> {
     let version = async { drivers_engines::docker::Client::new(endpoint)?.version().await };
-    Some(tokio::time::timeout(DOCKER_TIMEOUT, version).await.ok()?.map(drop).map_err(|error| no_docker(endpoint, &error.to_string())))
+    Some(
+        tokio::time::timeout(DOCKER_TIMEOUT, version)
+            .await
+            .ok()?
+            .map(drop)
+            .map_err(|error| no_docker(endpoint, &error.to_string())),
+    )
 }
 
 fn no_docker(endpoint: &str, cause: &str) -> String {
-    format!("no cluster can be created without Docker at {endpoint}: {cause}; start Docker, and join the group docker")
+    format!(
+        "no cluster can be created without Docker at {endpoint}: {cause}; start Docker, and join the group \
+         docker"
+    )
 }
 
 fn require_loopback(key: &str, address: &str) -> Result<(), config::Error> {
-    let mut resolved = address.to_socket_addrs().map_err(|error| config::Error(format!("{key}: failed to resolve {address}: {error}")))?;
+    let mut resolved = address
+        .to_socket_addrs()
+        .map_err(|error| config::Error(format!("{key}: failed to resolve {address}: {error}")))?;
     if resolved.all(|socket| socket.ip().is_loopback()) {
         return Ok(());
     }
-    Err(config::Error(format!("{key}: --dev listens on loopback only, and {address} is not a loopback address")))
+    Err(config::Error(format!(
+        "{key}: --dev listens on loopback only, and {address} is not a loopback address"
+    )))
 }
 
 /// Creates the files that are missing in `directory`, and returns the token.
@@ -206,11 +252,16 @@ fn credentials(directory: &Path) -> Result<String, Error> {
     let path = directory.join("tokens.toml");
     if !path.exists() {
         let token = OsRandom.uuid().simple();
-        let text = format!("[[token]]\ntoken = \"{token}\"\nproject_id = \"dev\"\nuser_id = \"dev\"\nroles = [\"admin\"]\n");
+        let text = format!(
+            "[[token]]\ntoken = \"{token}\"\nproject_id = \"dev\"\nuser_id = \"dev\"\nroles = [\"admin\"]\n"
+        );
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
         file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(failed(&path))?;
     }
-    let table = input::read(&path).map_err(|error| config::Error(error.to_string()))?.parse::<toml::Table>().ok();
+    let table =
+        input::read(&path).map_err(|error| config::Error(error.to_string()))?.parse::<toml::Table>().ok();
     let token = table.and_then(|table| Some(table.get("token")?.get(0)?.get("token")?.as_str()?.to_owned()));
-    token.ok_or_else(|| config::Error(format!("{} holds no token; delete the file to get a new one", path.display())).into())
+    token.ok_or_else(|| {
+        config::Error(format!("{} holds no token; delete the file to get a new one", path.display())).into()
+    })
 }

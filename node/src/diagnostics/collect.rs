@@ -27,7 +27,8 @@ pub(crate) struct Collected {
 pub(crate) async fn collect(handle: &Handle, member: MemberId) -> Result<Collected, String> {
     let response = handle.call(member, METHOD, Bytes::new(), Instant::now() + TIMEOUT).await;
     let response = response.map_err(|error| format!("no report from member {member}: {error}"))?;
-    serde_json::from_slice(&response).map_err(|error| format!("failed to decode the report of member {member}: {error}"))
+    serde_json::from_slice(&response)
+        .map_err(|error| format!("failed to decode the report of member {member}: {error}"))
 }
 
 /// Encodes the response to [`METHOD`].

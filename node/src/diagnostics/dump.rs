@@ -1,4 +1,5 @@
-//! Writes a report as oslo.reports does: to standard error, or to a file named after the service and the time.
+//! Writes a report as oslo.reports does: to standard error, or to a file named after the service and the
+//! time.
 
 use std::{
     fs::OpenOptions,
@@ -10,7 +11,8 @@ use std::{
 /// The number of reports that can be written to a directory within one second.
 const PER_SECOND: u32 = 100;
 
-/// Writes the report into `directory`. Without one, or if that fails, it goes to standard error: the disk may be the problem.
+/// Writes the report into `directory`. Without one, or if that fails, it goes to standard error: the disk may
+/// be the problem.
 pub(super) fn write(report: &str, directory: Option<&Path>) {
     if let Some(directory) = directory {
         match write_file(report, directory, jiff::Timestamp::now()) {
@@ -44,9 +46,15 @@ mod tests {
     fn reports_of_the_same_second_do_not_overwrite_each_other() {
         let directory = tempfile::tempdir().unwrap();
         let now = "2026-03-04T05:06:07Z".parse().unwrap();
-        for (report, name) in [("one", "jeroboam_gurumeditation_20260304050607"), ("two", "jeroboam_gurumeditation_20260304050607.1")] {
+        for (report, name) in [
+            ("one", "jeroboam_gurumeditation_20260304050607"),
+            ("two", "jeroboam_gurumeditation_20260304050607.1"),
+        ] {
             let path = write_file(report, directory.path(), now).unwrap();
-            assert_eq!((std::fs::read_to_string(&path).unwrap().as_str(), path), (report, directory.path().join(name)));
+            assert_eq!(
+                (std::fs::read_to_string(&path).unwrap().as_str(), path),
+                (report, directory.path().join(name))
+            );
         }
         assert!(write_file("three", &directory.path().join("missing"), now).is_err());
     }

@@ -1,4 +1,5 @@
-//! The report's sections about Raft and ownership. They come from this member's own state, without a call to any other.
+//! The report's sections about Raft and ownership. They come from this member's own state, without a call to
+//! any other.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,11 +16,19 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn raft(status: &Status) -> Value {
     let members = |members: &BTreeMap<MemberId, Addresses>| -> Value {
-        members.iter().map(|(member, addresses)| json!({"member": member.0, "peer": addresses.peer})).collect()
+        members
+            .iter()
+            .map(|(member, addresses)| json!({"member": member.0, "peer": addresses.peer}))
+            .collect()
     };
-    let followers = status.peers.iter().map(
-        |(member, peer)| json!({"member": member.0, "matched": peer.matched, "lag": peer.lag, "silence_ms": peer.silence.map(millis)}),
-    );
+    let followers = status.peers.iter().map(|(member, peer)| {
+        json!({
+            "member": member.0,
+            "matched": peer.matched,
+            "lag": peer.lag,
+            "silence_ms": peer.silence.map(millis),
+        })
+    });
     json!({
         "group": status.cluster,
         "member": status.member.0,
@@ -53,15 +62,26 @@ pub(super) async fn ownership(handle: &Handle) -> Value {
 }
 
 async fn read_ownership(handle: &Handle) -> Result<Value, String> {
-    let reading = handle.read(Consistency::Stale, Instant::now() + READ_TIMEOUT).await.map_err(|error| error.to_string())?;
-    let map = raft::platform::blocking(|| map::map(&*reading.view, None, None)).map_err(|fault| fault.to_string())?;
-    let members = map.members.iter().map(
-        |row| json!({"member": row.member, "name": row.name, "clusters": row.clusters, "pinned": row.pinned, "draining": row.draining}),
-    );
+    let reading = handle
+        .read(Consistency::Stale, Instant::now() + READ_TIMEOUT)
+        .await
+        .map_err(|error| error.to_string())?;
+    let map = raft::platform::blocking(|| map::map(&*reading.view, None, None))
+        .map_err(|fault| fault.to_string())?;
+    let members = map.members.iter().map(|row| {
+        json!({
+            "member": row.member,
+            "name": row.name,
+            "clusters": row.clusters,
+            "pinned": row.pinned,
+            "draining": row.draining,
+        })
+    });
     let owned = map.ownership.iter().filter(|row| row.member == Some(handle.member().0));
     let omitted = owned.clone().count().saturating_sub(MAX_CLUSTERS);
-    let rows =
-        owned.take(MAX_CLUSTERS).map(|row| json!({"cluster": row.cluster, "epoch": row.epoch, "reason": row.reason, "name": row.name}));
+    let rows = owned.take(MAX_CLUSTERS).map(
+        |row| json!({"cluster": row.cluster, "epoch": row.epoch, "reason": row.reason, "name": row.name}),
+    );
     Ok(json!({
         "index": reading.index,
         "unowned": map.unowned,

@@ -1,7 +1,9 @@
-//! What an operator asks of one running process: a Guru Meditation Report (SIGUSR2) and a configuration reload (SIGHUP).
+//! What an operator asks of one running process: a Guru Meditation Report (SIGUSR2) and a configuration
+//! reload (SIGHUP).
 //!
-//! `report` defines the report and its text form, `process` and `member` fill its sections, and `dump` writes it. `reload` applies a changed
-//! configuration. `collect` fetches another member's report for a debug bundle.
+//! `report` defines the report and its text form, `process` and `member` fill its sections, and `dump` writes
+//! it. `reload` applies a changed configuration. `collect` fetches another member's report for a debug
+//! bundle.
 //!
 //! Nothing here waits for a leader or a quorum.
 
@@ -36,8 +38,17 @@ pub(crate) struct Diagnostics {
 }
 
 impl Diagnostics {
-    pub(crate) fn new(config: &Config, log_filter: LogFilter, runtimes: Vec<(&'static str, runtime::Handle)>) -> Self {
-        Self { started: Instant::now(), runtimes, reloader: reload::Reloader::new(config, log_filter), member: SetOnce::new() }
+    pub(crate) fn new(
+        config: &Config,
+        log_filter: LogFilter,
+        runtimes: Vec<(&'static str, runtime::Handle)>,
+    ) -> Self {
+        Self {
+            started: Instant::now(),
+            runtimes,
+            reloader: reload::Reloader::new(config, log_filter),
+            member: SetOnce::new(),
+        }
     }
 
     /// Adds the member once it has started, with the jobs that reload its certificates and keys.

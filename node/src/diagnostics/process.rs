@@ -1,4 +1,5 @@
-//! The report's sections about the process. They omit the command line and the environment, which may hold secrets.
+//! The report's sections about the process. They omit the command line and the environment, which may hold
+//! secrets.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -25,7 +26,8 @@ pub(super) fn package() -> Value {
     })
 }
 
-/// Lists the threads. Safe Rust cannot read another thread's stack, so the kernel function in which a thread waits stands in for it.
+/// Lists the threads. Safe Rust cannot read another thread's stack, so the kernel function in which a thread
+/// waits stands in for it.
 pub(super) fn threads() -> Value {
     match fs::read_dir("/proc/self/task") {
         Ok(entries) => entries.flatten().filter_map(|entry| thread(&entry.path())).collect(),
@@ -37,14 +39,26 @@ pub(super) fn threads() -> Value {
 fn thread(directory: &Path) -> Option<Value> {
     let stat = Stat::parse(&fs::read_to_string(directory.join("stat")).ok()?)?;
     let waits_in = fs::read_to_string(directory.join("wchan")).ok().filter(|function| function != "0");
-    Some(json!({"id": stat.id, "name": stat.name, "state": stat.state, "cpu_ms": stat.cpu_ms, "nice": stat.nice, "waits_in": waits_in}))
+    Some(json!({
+        "id": stat.id,
+        "name": stat.name,
+        "state": stat.state,
+        "cpu_ms": stat.cpu_ms,
+        "nice": stat.nice,
+        "waits_in": waits_in,
+    }))
 }
 
 /// Describes the async runtimes, whose tasks correspond to Magnum's green threads.
 pub(super) fn tasks(runtimes: &[(&str, Handle)]) -> Value {
     let describe = |(name, runtime): &(&str, Handle)| {
         let metrics = runtime.metrics();
-        json!({"runtime": name, "workers": metrics.num_workers(), "tasks": metrics.num_alive_tasks(), "queued": metrics.global_queue_depth()})
+        json!({
+            "runtime": name,
+            "workers": metrics.num_workers(),
+            "tasks": metrics.num_alive_tasks(),
+            "queued": metrics.global_queue_depth(),
+        })
     };
     runtimes.iter().map(describe).collect()
 }
@@ -59,12 +73,22 @@ pub(super) fn process(uptime: Duration) -> Value {
     put("pid", std::process::id().into());
     put("uid", rustix::process::getuid().as_raw().into());
     put("uptime_s", uptime.as_secs().into());
-    put("cpu_ms", fs::read_to_string("/proc/self/stat").ok().and_then(|text| Stat::parse(&text)).map(|stat| stat.cpu_ms).into());
+    put(
+        "cpu_ms",
+        fs::read_to_string("/proc/self/stat")
+            .ok()
+            .and_then(|text| Stat::parse(&text))
+            .map(|stat| stat.cpu_ms)
+            .into(),
+    );
     put("open_files", fs::read_dir("/proc/self/fd").ok().map(Iterator::count).into());
     put("open_files_limit", getrlimit(Resource::Nofile).current.into());
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     for (field, name) in PROCESS_FIELDS {
-        put(name, status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':')).map(str::trim).into());
+        put(
+            name,
+            status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':')).map(str::trim).into(),
+        );
     }
     section.into()
 }
@@ -102,7 +126,10 @@ mod tests {
     #[test]
     fn stat_is_parsed_whatever_the_name() {
         let stat = Stat::parse("42 (a) (b) S 1 42 42 0 -1 4194560 90 0 0 0 7 5 0 0 10 -10 9 0 1000 1 2\n");
-        assert_eq!(stat, Some(Stat { id: 42, name: "a) (b".into(), state: "S".into(), cpu_ms: 120, nice: -10 }));
+        assert_eq!(
+            stat,
+            Some(Stat { id: 42, name: "a) (b".into(), state: "S".into(), cpu_ms: 120, nice: -10 })
+        );
         assert_eq!(Stat::parse("42 (a) S 1"), None);
     }
 }

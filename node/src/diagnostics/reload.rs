@@ -1,7 +1,8 @@
 //! Reloads the policy, the static tokens, the API's limits, the log filter, certificates and master keys.
 //!
-//! Everything is read and validated before anything is applied, so a reload takes effect completely or not at all. That includes what only
-//! the next start will use: a reload that succeeds must not leave a member that cannot be restarted.
+//! Everything is read and validated before anything is applied, so a reload takes effect completely or not at
+//! all. That includes what only the next start will use: a reload that succeeds must not leave a member that
+//! cannot be restarted.
 
 use std::{
     path::PathBuf,
@@ -50,7 +51,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The result of a successful reload.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Reloaded {
-    /// The keys that now have another value. The policy and token files are read again even if their keys are unchanged.
+    /// The keys that now have another value. The policy and token files are read again even if their keys are
+    /// unchanged.
     pub(crate) applied: Vec<String>,
     /// The keys whose new value takes effect only at the next start.
     pub(crate) restart_required: Vec<String>,
@@ -89,11 +91,22 @@ struct Prepared {
 
 impl Reloader {
     pub(super) fn new(config: &Config, log_filter: LogFilter) -> Self {
-        let state = State { layers: config.layers.clone(), report_dir: config.log.report_dir.clone(), last: "none since the start".into() };
+        let state = State {
+            layers: config.layers.clone(),
+            report_dir: config.log.report_dir.clone(),
+            last: "none since the start".into(),
+        };
         let sources = config.layers.sources().clone();
         let uses_keystone = config.keystone.is_some();
         let data_dir = config.member.data_dir.clone();
-        Self { sources, data_dir, uses_keystone, log_filter, turn: tokio::sync::Mutex::default(), state: Mutex::new(state) }
+        Self {
+            sources,
+            data_dir,
+            uses_keystone,
+            log_filter,
+            turn: tokio::sync::Mutex::default(),
+            state: Mutex::new(state),
+        }
     }
 
     /// Returns the configuration in effect without its secrets, and the outcome of the last reload.
@@ -106,18 +119,37 @@ impl Reloader {
         self.state().report_dir.clone()
     }
 
-    pub(super) async fn reload(&self, handle: &Handle, app: &App, jobs: &[ReloadJob]) -> Result<Reloaded, Error> {
+    pub(super) async fn reload(
+        &self,
+        handle: &Handle,
+        app: &App,
+        jobs: &[ReloadJob],
+    ) -> Result<Reloaded, Error> {
         let _turn = self.turn.lock().await;
-        let result = self.read(handle.clone(), jobs.to_vec()).await.and_then(|(prepared, files)| self.apply(prepared, files, app));
+        let result = self
+            .read(handle.clone(), jobs.to_vec())
+            .await
+            .and_then(|(prepared, files)| self.apply(prepared, files, app));
         let time = jiff::Timestamp::now().to_string();
         self.state().last = match &result {
             Ok(Reloaded { applied, restart_required, warnings }) => {
-                tracing::info!(applied = applied.join(", "), "reloaded the configuration, the policy and the tokens");
+                tracing::info!(
+                    applied = applied.join(", "),
+                    "reloaded the configuration, the policy and the tokens"
+                );
                 warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
                 if !restart_required.is_empty() {
-                    tracing::warn!(keys = restart_required.join(", "), "changed keys take effect only after a restart");
+                    tracing::warn!(
+                        keys = restart_required.join(", "),
+                        "changed keys take effect only after a restart"
+                    );
                 }
-                json!({"time": time, "outcome": "applied", "applied": applied, "restart_required": restart_required})
+                json!({
+                    "time": time,
+                    "outcome": "applied",
+                    "applied": applied,
+                    "restart_required": restart_required,
+                })
             }
             Err(error) => {
                 tracing::error!(%error, "failed to reload; keeping the previous configuration, policy and tokens");
@@ -139,7 +171,9 @@ impl Reloader {
             // Another data directory holds another member, about which this process knows nothing.
             if prepared.config.member.data_dir == data_dir {
                 components::check_peer_certificate(&prepared.config, handle.cluster(), handle.member())?;
-                encryption::file(&prepared.config).map(|file| encryption::read_replacement(&file, &handle)).transpose()?;
+                encryption::file(&prepared.config)
+                    .map(|file| encryption::read_replacement(&file, &handle))
+                    .transpose()?;
             }
             Ok((prepared, files))
         };
@@ -148,11 +182,22 @@ impl Reloader {
         reading.map_err(|elapsed| failed()(elapsed.into()))?.map_err(|panic| failed()(panic.into()))?
     }
 
-    fn apply(&self, Prepared { config, policy, tokens }: Prepared, files: Vec<Apply>, app: &App) -> Result<Reloaded, Error> {
+    fn apply(
+        &self,
+        Prepared { config, policy, tokens }: Prepared,
+        files: Vec<Apply>,
+        app: &App,
+    ) -> Result<Reloaded, Error> {
         // The only step that can fail comes first.
         self.log_filter.set(&config.log.filter)?;
-        let mut warnings: Vec<String> = policy.warnings().iter().map(|warning| format!("api.policy: {warning}")).collect();
-        warnings.extend(tokens.iter().filter(|tokens| tokens.is_empty()).map(|_| "api.tokens: no token is valid now".to_owned()));
+        let mut warnings: Vec<String> =
+            policy.warnings().iter().map(|warning| format!("api.policy: {warning}")).collect();
+        warnings.extend(
+            tokens
+                .iter()
+                .filter(|tokens| tokens.is_empty())
+                .map(|_| "api.tokens: no token is valid now".to_owned()),
+        );
         files.into_iter().for_each(|apply| apply());
         app.reload(policy, tokens, limits(&config));
         let mut state = self.state();
@@ -172,12 +217,19 @@ fn is_reloadable(key: &str) -> bool {
 
 fn prepare(sources: &Sources, uses_keystone: bool) -> Result<Prepared, Error> {
     // A pipe, as in `--config <(…)`, would now read as empty and reset every key.
-    if let Some(file) = sources.file.as_ref().filter(|file| file.metadata().is_ok_and(|found| !found.is_file())) {
-        return Err(config::Error(format!("configuration file {} is not a regular file and cannot be read again", file.display())).into());
+    if let Some(file) =
+        sources.file.as_ref().filter(|file| file.metadata().is_ok_and(|found| !found.is_file()))
+    {
+        return Err(config::Error(format!(
+            "configuration file {} is not a regular file and cannot be read again",
+            file.display()
+        ))
+        .into());
     }
     let config = Config::load(sources)?;
     if !uses_keystone && config.keystone.is_some() && config.api.tokens.is_none() {
-        let reason = "a switch to Keystone needs a restart, and without api.tokens no token would be valid until then";
+        let reason =
+            "a switch to Keystone needs a restart, and without api.tokens no token would be valid until then";
         return Err(config::Error(format!("keystone.auth_url: {reason}")).into());
     }
     let policy = identity::rules(config.api.policy.as_deref())?;
@@ -207,15 +259,22 @@ mod tests {
     use super::*;
 
     fn sources(flags: &[(&str, &str)]) -> Sources {
-        let flags = [("peer.insecure", "true")].iter().chain(flags).map(|(key, value)| ((*key).into(), (*value).into(), "--set".into()));
+        let flags = [("peer.insecure", "true")]
+            .iter()
+            .chain(flags)
+            .map(|(key, value)| ((*key).into(), (*value).into(), "--set".into()));
         Sources { flags: flags.collect(), ..Sources::default() }
     }
 
     #[test]
     fn every_reloadable_limit_reaches_the_api() {
         let rates = [("api.source_rate", "1"), ("api.project_rate", "1")];
-        let shown = |more: &[(&str, &str)]| format!("{:?}", limits(&Config::load(&sources(&[&rates, more].concat())).unwrap()));
-        let keys = RELOADABLE.into_iter().filter(|key| key.starts_with("api.") && !matches!(*key, "api.policy" | "api.tokens"));
+        let shown = |more: &[(&str, &str)]| {
+            format!("{:?}", limits(&Config::load(&sources(&[&rates, more].concat())).unwrap()))
+        };
+        let keys = RELOADABLE
+            .into_iter()
+            .filter(|key| key.starts_with("api.") && !matches!(*key, "api.policy" | "api.tokens"));
         for key in keys.chain(["quota.templates"]) {
             let value = match key {
                 "api.request_memory_bytes" => "77777777",
@@ -228,9 +287,18 @@ mod tests {
 
     #[test]
     fn reloads_that_would_drop_all_tokens_by_accident_are_refused() {
-        let keystone =
-            sources(&[("keystone.auth_url", "http://keystone.example/v3"), ("keystone.username", "u"), ("keystone.password", "p")]);
-        assert!(prepare(&keystone, false).err().unwrap().to_string().contains("a switch to Keystone needs a restart"));
+        let keystone = sources(&[
+            ("keystone.auth_url", "http://keystone.example/v3"),
+            ("keystone.username", "u"),
+            ("keystone.password", "p"),
+        ]);
+        assert!(
+            prepare(&keystone, false)
+                .err()
+                .unwrap()
+                .to_string()
+                .contains("a switch to Keystone needs a restart")
+        );
         assert!(prepare(&keystone, true).unwrap().tokens.is_none());
         let device = Sources { file: Some("/dev/null".into()), ..sources(&[]) };
         assert!(prepare(&device, false).err().unwrap().to_string().contains("is not a regular file"));

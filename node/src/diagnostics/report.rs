@@ -43,7 +43,9 @@ fn block(f: &mut fmt::Formatter<'_>, value: &Value, indent: usize) -> fmt::Resul
                 writeln!(f, "{:indent$}{} = {}", "", escape(key), inline(value))
             }
         }),
-        Value::Array(items) => items.iter().try_for_each(|item| writeln!(f, "{:indent$}{}", "", inline(item))),
+        Value::Array(items) => {
+            items.iter().try_for_each(|item| writeln!(f, "{:indent$}{}", "", inline(item)))
+        }
         scalar => writeln!(f, "{:indent$}{}", "", inline(scalar)),
     }
 }
@@ -52,17 +54,22 @@ fn inline(value: &Value) -> String {
     match value {
         Value::Null => "None".to_owned(),
         Value::String(text) => escape(text),
-        Value::Object(fields) => {
-            fields.iter().map(|(key, value)| format!("{}={}", escape(key), inline(value))).collect::<Vec<_>>().join(" ")
-        }
+        Value::Object(fields) => fields
+            .iter()
+            .map(|(key, value)| format!("{}={}", escape(key), inline(value)))
+            .collect::<Vec<_>>()
+            .join(" "),
         Value::Array(items) => format!("[{}]", items.iter().map(inline).collect::<Vec<_>>().join(", ")),
         Value::Bool(_) | Value::Number(_) => value.to_string(),
     }
 }
 
-/// Escapes control characters: a cluster's name must not forge a line of the report or drive the operator's terminal.
+/// Escapes control characters: a cluster's name must not forge a line of the report or drive the operator's
+/// terminal.
 fn escape(text: &str) -> String {
-    text.chars().map(|char| if char.is_control() { char.escape_default().to_string() } else { char.to_string() }).collect()
+    text.chars()
+        .map(|char| if char.is_control() { char.escape_default().to_string() } else { char.to_string() })
+        .collect()
 }
 
 #[cfg(test)]
@@ -74,11 +81,32 @@ mod tests {
     #[test]
     fn sections_have_oslo_headings_and_names_stay_on_their_line() {
         let mut report = Report::default();
-        report
-            .add("Raft", json!({"leader": null, "voters": [1, 2], "log": {"applied": 7}, "owned": [{"name": "a\n\u{1b}[2J", "epoch": 3}]}));
+        report.add(
+            "Raft",
+            json!({
+                "leader": null,
+                "voters": [1, 2],
+                "log": {"applied": 7},
+                "owned": [{"name": "a\n\u{1b}[2J", "epoch": 3}],
+            }),
+        );
         let text = report.to_string();
         let lines: Vec<&str> = text.lines().collect();
-        assert_eq!(lines[..2], ["=".repeat(72), format!("===={}Guru Meditation{}====", " ".repeat(24), " ".repeat(25))]);
-        assert_eq!(lines[8..], ["leader = None", "voters = [1, 2]", "log:", "  applied = 7", "owned:", r"  name=a\n\u{1b}[2J epoch=3", ""]);
+        assert_eq!(
+            lines[..2],
+            ["=".repeat(72), format!("===={}Guru Meditation{}====", " ".repeat(24), " ".repeat(25))]
+        );
+        assert_eq!(
+            lines[8..],
+            [
+                "leader = None",
+                "voters = [1, 2]",
+                "log:",
+                "  applied = 7",
+                "owned:",
+                r"  name=a\n\u{1b}[2J epoch=3",
+                ""
+            ]
+        );
     }
 }

@@ -1,8 +1,9 @@
 //! Certificates that a member signs for itself with the shared peer CA.
 //!
-//! A member's ID is not known before it joins, so its certificate cannot be issued in advance. The certificates exist only in memory. They
-//! last as long as the CA, because a shorter life would protect nothing while every member has the CA's key. They are valid from 1970 on,
-//! so a member whose clock is wrong signs the same certificate as any other.
+//! A member's ID is not known before it joins, so its certificate cannot be issued in advance. The
+//! certificates exist only in memory. They last as long as the CA, because a shorter life would protect
+//! nothing while every member has the CA's key. They are valid from 1970 on, so a member whose clock is wrong
+//! signs the same certificate as any other.
 
 use std::{
     path::{Path, PathBuf},
@@ -39,7 +40,11 @@ pub(super) struct Credentials {
 
 impl Credentials {
     pub(super) fn load(directory: &Path) -> Result<Self, Error> {
-        Ok(Self { directory: directory.to_owned(), discovery: sign(directory, DISCOVERY_NAME)?, member: OnceLock::new() })
+        Ok(Self {
+            directory: directory.to_owned(),
+            discovery: sign(directory, DISCOVERY_NAME)?,
+            member: OnceLock::new(),
+        })
     }
 
     pub(super) fn for_member(&self, group: Uuid, member: MemberId) -> Result<PeerTls, Error> {
@@ -56,7 +61,9 @@ impl Credentials {
     pub(super) fn renew(&self) -> Result<impl FnOnce() + use<>, Error> {
         let member = self.member.get().map(|(name, tls)| (name.as_str(), tls));
         let both = member.into_iter().chain([(DISCOVERY_NAME, &self.discovery)]);
-        let signed = both.map(|(name, tls)| Ok((tls.clone(), sign(&self.directory, name)?))).collect::<Result<Vec<_>, Error>>()?;
+        let signed = both
+            .map(|(name, tls)| Ok((tls.clone(), sign(&self.directory, name)?)))
+            .collect::<Result<Vec<_>, Error>>()?;
         Ok(move || signed.iter().for_each(|(tls, new)| tls.replace(new)))
     }
 }
@@ -70,10 +77,20 @@ pub(crate) fn check(directory: &Path) -> Result<(), Error> {
 }
 
 fn sign(directory: &Path, name: &str) -> Result<PeerTls, Error> {
-    let failed = |error: &dyn std::fmt::Display| Error::Certificates(format!("{}: {error}", directory.display()));
+    let failed =
+        |error: &dyn std::fmt::Display| Error::Certificates(format!("{}: {error}", directory.display()));
     let ca = load_ca(directory)?;
-    let request = Request { name: name.to_owned(), names: vec![name.to_owned()], now_ms: OsWallClock.now_ms(), valid: VALID };
+    let request = Request {
+        name: name.to_owned(),
+        names: vec![name.to_owned()],
+        now_ms: OsWallClock.now_ms(),
+        valid: VALID,
+    };
     let issued = ca.issue_backdated(&request).map_err(|error| failed(&error))?;
-    PeerTls::from_pem(ca.certificate_pem().as_bytes(), issued.certificate_pem.as_bytes(), issued.key.pem().as_bytes())
-        .map_err(|error| failed(&error))
+    PeerTls::from_pem(
+        ca.certificate_pem().as_bytes(),
+        issued.certificate_pem.as_bytes(),
+        issued.key.pem().as_bytes(),
+    )
+    .map_err(|error| failed(&error))
 }

@@ -1,7 +1,7 @@
 //! Decides from the peers' answers what a member with an empty data directory does.
 //!
-//! DNS may be stale, and a pod's address may have passed to another pod. So an answer counts only for what it says about its sender, never
-//! for the name under which it was obtained.
+//! DNS may be stale, and a pod's address may have passed to another pod. So an answer counts only for what it
+//! says about its sender, never for the name under which it was obtained.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,8 @@ pub(super) struct Answer<'a> {
 }
 
 impl Description {
-    /// Whether its sender belongs to this installation. The lists of peers differ while the group is resized, but they overlap.
+    /// Whether its sender belongs to this installation. The lists of peers differ while the group is resized,
+    /// but they overlap.
     pub(super) fn shares_a_peer(&self, answers: &[Answer<'_>]) -> bool {
         answers.iter().any(|answer| self.peers.iter().any(|name| name == answer.peer))
     }
@@ -50,8 +51,12 @@ pub(super) fn decide<'a>(process: Uuid, answers: &'a [Answer<'a>]) -> Result<Dec
     };
     let groups: BTreeSet<Uuid> = heard.iter().filter_map(|(_, other)| other.group).collect();
     if groups.len() > 1 {
-        let members: Vec<String> = heard.iter().filter_map(|(peer, other)| Some(format!("{peer}: {}", other.group?))).collect();
-        return Err(format!("the peers belong to different Raft groups ({}); empty the outdated data directories", members.join("; ")));
+        let members: Vec<String> =
+            heard.iter().filter_map(|(peer, other)| Some(format!("{peer}: {}", other.group?))).collect();
+        return Err(format!(
+            "the peers belong to different Raft groups ({}); empty the outdated data directories",
+            members.join("; ")
+        ));
     }
     if let Some(&group) = groups.first() {
         heard.retain(|(_, other)| other.group.is_some());
@@ -67,7 +72,8 @@ pub(super) fn decide<'a>(process: Uuid, answers: &'a [Answer<'a>]) -> Result<Dec
     }
 }
 
-/// Checks that the answers come from as many members as there are names, and that all would choose the same first peer.
+/// Checks that the answers come from as many members as there are names, and that all would choose the same
+/// first peer.
 fn require_agreement(expected: &[&str], heard: &[(&str, &Description)]) -> Result<(), String> {
     let mut names = BTreeMap::new();
     for (peer, other) in heard {
@@ -75,7 +81,10 @@ fn require_agreement(expected: &[&str], heard: &[(&str, &Description)]) -> Resul
             return Err(format!("{peer} has a different discovery.peers"));
         }
         if let Some(earlier) = names.insert(&other.address, peer) {
-            return Err(format!("{earlier} and {peer} both answer with the peer.advertise {}", other.address));
+            return Err(format!(
+                "{earlier} and {peer} both answer with the peer.advertise {}",
+                other.address
+            ));
         }
     }
     Ok(())
@@ -90,7 +99,13 @@ mod tests {
     fn peer(number: u128, group: Option<u128>) -> Result<Description, String> {
         let process = Uuid::from_u128(number);
         let peers = PEERS.map(String::from).to_vec();
-        Ok(Description { process, address: format!("{number}:2"), peers, group: group.map(Uuid::from_u128), former: Vec::new() })
+        Ok(Description {
+            process,
+            address: format!("{number}:2"),
+            peers,
+            group: group.map(Uuid::from_u128),
+            former: Vec::new(),
+        })
     }
 
     fn listing(peers: &[&str], response: Result<Description, String>) -> Result<Description, String> {
@@ -98,10 +113,13 @@ mod tests {
     }
 
     fn outcome(own: u128, responses: [Result<Description, String>; 3]) -> String {
-        let answers: Vec<_> = PEERS.into_iter().zip(responses).map(|(peer, response)| Answer { peer, response }).collect();
+        let answers: Vec<_> =
+            PEERS.into_iter().zip(responses).map(|(peer, response)| Answer { peer, response }).collect();
         match decide(Uuid::from_u128(own), &answers) {
             Ok(Decision::Create) => "create".to_owned(),
-            Ok(Decision::Join { group, members }) => format!("join {} through {}", group.as_u128(), members[0].0),
+            Ok(Decision::Join { group, members }) => {
+                format!("join {} through {}", group.as_u128(), members[0].0)
+            }
             Err(reason) => reason,
         }
     }
@@ -112,7 +130,11 @@ mod tests {
         let mut creators = Vec::new();
         for own in 0..3 {
             for case in 0..27 {
-                let responses = [states(0)[case % 3].clone(), states(1)[case / 3 % 3].clone(), states(2)[case / 9].clone()];
+                let responses = [
+                    states(0)[case % 3].clone(),
+                    states(1)[case / 3 % 3].clone(),
+                    states(2)[case / 9].clone(),
+                ];
                 if outcome(own, responses) == "create" {
                     creators.push((own, case));
                 }
@@ -124,13 +146,22 @@ mod tests {
     #[test]
     fn one_member_is_enough_to_ask_for_a_token() {
         assert_eq!(outcome(0, [peer(0, None), Err("down".into()), peer(2, Some(7))]), "join 7 through c:1");
-        assert_eq!(outcome(2, [listing(&["a:1"], peer(0, Some(7))), peer(1, None), peer(2, None)]), "join 7 through a:1");
+        assert_eq!(
+            outcome(2, [listing(&["a:1"], peer(0, Some(7))), peer(1, None), peer(2, None)]),
+            "join 7 through a:1"
+        );
     }
 
     #[test]
     fn stale_dns_is_not_taken_for_an_empty_peer() {
-        assert_eq!(outcome(0, [peer(0, None), peer(2, None), peer(2, None)]), "b:1 and c:1 both answer with the peer.advertise 2:2");
-        assert!(outcome(0, [peer(9, None), peer(1, None), peer(2, None)]).starts_with("no entry of discovery.peers leads to"));
+        assert_eq!(
+            outcome(0, [peer(0, None), peer(2, None), peer(2, None)]),
+            "b:1 and c:1 both answer with the peer.advertise 2:2"
+        );
+        assert!(
+            outcome(0, [peer(9, None), peer(1, None), peer(2, None)])
+                .starts_with("no entry of discovery.peers leads to")
+        );
         for group in [None, Some(7)] {
             let foreign = outcome(0, [peer(0, None), peer(1, None), listing(&["x:1"], peer(2, group))]);
             assert!(foreign.ends_with("(c:1: it belongs to another installation)"), "{foreign}");
@@ -140,7 +171,13 @@ mod tests {
     #[test]
     fn disagreement_means_waiting() {
         let reordered = listing(&["b:1", "a:1", "c:1"], peer(1, None));
-        assert_eq!(outcome(0, [peer(0, None), reordered, peer(2, None)]), "b:1 has a different discovery.peers");
-        assert!(outcome(0, [peer(0, None), peer(1, Some(7)), peer(2, Some(8))]).starts_with("the peers belong to different Raft groups"));
+        assert_eq!(
+            outcome(0, [peer(0, None), reordered, peer(2, None)]),
+            "b:1 has a different discovery.peers"
+        );
+        assert!(
+            outcome(0, [peer(0, None), peer(1, Some(7)), peer(2, Some(8))])
+                .starts_with("the peers belong to different Raft groups")
+        );
     }
 }

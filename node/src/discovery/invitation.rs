@@ -17,7 +17,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The token is used at once.
 const TOKEN_LIFE: Duration = Duration::from_secs(600);
 
-/// Returns the members at a peer address according to the local state, which may lag. [`invite`] checks them again.
+/// Returns the members at a peer address according to the local state, which may lag. [`invite`] checks them
+/// again.
 pub(super) async fn known_at(handle: &Handle, address: &str) -> Vec<u64> {
     let records = records(handle, Consistency::Stale, Instant::now()).await.unwrap_or_default();
     members_at(handle, &records, address).into_iter().collect()
@@ -43,13 +44,17 @@ pub(super) async fn invite(handle: &Handle, applicant: &Applicant) -> Result<Joi
         // Two hosts with the same `peer.advertise` must not evict each other.
         let probe = handle.call(member, control::METHOD, Bytes::new(), Instant::now() + PROBE_TIMEOUT);
         if member == handle.member() || probe.await.is_ok() {
-            return Err(Error::Refused(format!("member {member} is running at {address}; each member needs its own peer.advertise")));
+            return Err(Error::Refused(format!(
+                "member {member} is running at {address}; each member needs its own peer.advertise"
+            )));
         }
         tracing::warn!(%member, address, "removing a member whose data directory is empty; it joins again under a new ID");
         handle.remove(member, deadline).await?;
     }
     // An interrupted join leaves a reserved ID that has no address yet.
-    for unused in records.iter().filter(|record| record.is_invitation() && applicant.former.contains(&record.number)) {
+    for unused in
+        records.iter().filter(|record| record.is_invitation() && applicant.former.contains(&record.number))
+    {
         handle.remove(unused.id(), deadline).await?;
     }
     handle.create_token(TOKEN_LIFE, deadline).await
@@ -60,12 +65,15 @@ async fn records(handle: &Handle, consistency: Consistency, deadline: Instant) -
     model::member::query::all(&*reading.view).map_err(|fault| Error::Storage(fault.to_string()))
 }
 
-/// Raft's membership has the address in use. A record outside it was left by a recovery or an interrupted removal.
+/// Raft's membership has the address in use. A record outside it was left by a recovery or an interrupted
+/// removal.
 fn members_at(handle: &Handle, records: &[Member], address: &str) -> BTreeSet<u64> {
     let status = handle.status();
     let mut members = status.voters;
     members.extend(status.learners);
-    let current = members.iter().filter(|(_, addresses)| addresses.peer == address).map(|(member, _)| member.0);
-    let left = records.iter().filter(|record| record.peer_address == address && !members.contains_key(&record.id()));
+    let current =
+        members.iter().filter(|(_, addresses)| addresses.peer == address).map(|(member, _)| member.0);
+    let left =
+        records.iter().filter(|record| record.peer_address == address && !members.contains_key(&record.id()));
     current.chain(left.map(|record| record.number)).collect()
 }

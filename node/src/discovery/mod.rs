@@ -1,13 +1,15 @@
-//! Forms and joins the Raft group from a fixed list of DNS names (`discovery.peers`), without `cluster.bootstrap` or join tokens.
+//! Forms and joins the Raft group from a fixed list of DNS names (`discovery.peers`), without
+//! `cluster.bootstrap` or join tokens.
 //!
-//! Every member answers on a port of its own whether its data directory belongs to a group. One with an empty directory asks all peers,
-//! and then creates the group, joins it or waits (`decision`). To join, it gets an ordinary join token from a member, which first removes
-//! the former member at the same address (`invitation`). Whoever has a certificate from the peer CA is a peer (`credentials`).
+//! Every member answers on a port of its own whether its data directory belongs to a group. One with an empty
+//! directory asks all peers, and then creates the group, joins it or waits (`decision`). To join, it gets an
+//! ordinary join token from a member, which first removes the former member at the same address
+//! (`invitation`). Whoever has a certificate from the peer CA is a peer (`credentials`).
 //!
 //! # Invariants
 //! * Silence never counts as "no data": a group is created only if every peer answers that it has none.
-//! * Only the first peer creates a group, under a random ID. It serves no request until a second voter has joined, so that the loss of its
-//!   own disk cannot erase every trace of an acknowledged write.
+//! * Only the first peer creates a group, under a random ID. It serves no request until a second voter has
+//!   joined, so that the loss of its own disk cannot erase every trace of an acknowledged write.
 //! * An empty directory always gets a new member ID.
 //! * A member with data serves no request while most peers are in another group (`other_group`).
 
@@ -71,7 +73,8 @@ pub(crate) struct Discovery {
 }
 
 impl Discovery {
-    /// Takes over the port. `address` is `peer.advertise`, and `group` the Raft group whose data the directory holds, if any.
+    /// Takes over the port. `address` is `peer.advertise`, and `group` the Raft group whose data the
+    /// directory holds, if any.
     ///
     /// # Errors
     /// Fails if the CA cannot be used.
@@ -101,7 +104,10 @@ impl Discovery {
     }
 
     /// Answers peers while `work` runs.
-    pub(crate) async fn serve_during<F: Future>(&mut self, work: impl FnOnce(Arc<LocalPeer>) -> F) -> F::Output {
+    pub(crate) async fn serve_during<F: Future>(
+        &mut self,
+        work: impl FnOnce(Arc<LocalPeer>) -> F,
+    ) -> F::Output {
         tokio::select! {
             done = work(Arc::clone(&self.local)) => done,
             never = &mut self.serving => match never {},
@@ -115,10 +121,18 @@ impl Discovery {
     }
 }
 
-/// Answers peers until `stop`, if discovery is configured. Tells `fatal` if this member must stop serving; its next start then waits.
-pub(crate) async fn run(discovery: Option<Discovery>, stop: CancellationToken, fatal: watch::Sender<Option<String>>) {
+/// Answers peers until `stop`, if discovery is configured. Tells `fatal` if this member must stop serving;
+/// its next start then waits.
+pub(crate) async fn run(
+    discovery: Option<Discovery>,
+    stop: CancellationToken,
+    fatal: watch::Sender<Option<String>>,
+) {
     let Some(mut discovery) = discovery else { return };
-    if let Some(reason) = stop.run_until_cancelled(discovery.serve_during(|local| async move { local.outnumbered().await })).await {
+    if let Some(reason) = stop
+        .run_until_cancelled(discovery.serve_during(|local| async move { local.outnumbered().await }))
+        .await
+    {
         fatal.send_replace(Some(reason));
     }
 }
@@ -132,7 +146,8 @@ impl LocalPeer {
         self.credentials.for_member(group, member)
     }
 
-    /// Starts to invite empty peers. Returns once this member may serve requests: the one that created the group needs a second voter.
+    /// Starts to invite empty peers. Returns once this member may serve requests: the one that created the
+    /// group needs a second voter.
     ///
     /// # Errors
     /// Fails if Raft stops meanwhile.
@@ -155,7 +170,8 @@ impl LocalPeer {
     }
 }
 
-/// A member that has registered a start has served before, and may be the only voter after `jeroboam recover`.
+/// A member that has registered a start has served before, and may be the only voter after
+/// `jeroboam recover`.
 async fn may_serve(handle: &Handle) -> bool {
     let status = handle.status();
     if status.voters.len() > 1 && !status.changing {

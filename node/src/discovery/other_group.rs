@@ -1,7 +1,9 @@
-//! Notices peers that belong to another Raft group, as after a `recover` on one volume while the others were kept.
+//! Notices peers that belong to another Raft group, as after a `recover` on one volume while the others were
+//! kept.
 //!
-//! Such a peer always raises an alarm. A member serves no request while a majority of the peers is in one other group. A minority only
-//! alarms, because an old volume that returns must not stop the group that has replaced it.
+//! Such a peer always raises an alarm. A member serves no request while a majority of the peers is in one
+//! other group. A minority only alarms, because an old volume that returns must not stop the group that has
+//! replaced it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,7 +27,9 @@ fn find(own: Uuid, answers: &[Answer<'_>]) -> Option<OtherGroups> {
     let mut names = Vec::new();
     let mut processes = BTreeMap::<Uuid, BTreeSet<Uuid>>::new();
     for Answer { peer, response } in answers {
-        let Some(other) = response.as_ref().ok().filter(|other| other.shares_a_peer(answers)) else { continue };
+        let Some(other) = response.as_ref().ok().filter(|other| other.shares_a_peer(answers)) else {
+            continue;
+        };
         let Some(group) = other.group.filter(|group| *group != own) else { continue };
         names.push(format!("{peer} belongs to {group}"));
         // Stale DNS may lead several names to one process.
@@ -68,7 +72,10 @@ impl LocalPeer {
         let earlier = self.alarm.send_replace(found.as_ref().map(|found| found.alarm.clone()));
         let OtherGroups { alarm, has_majority } = found?;
         if earlier.as_ref() != Some(&alarm) {
-            tracing::error!("{alarm}{}", if has_majority { "; until then, this member serves no request" } else { "" });
+            tracing::error!(
+                "{alarm}{}",
+                if has_majority { "; until then, this member serves no request" } else { "" }
+            );
         }
         has_majority.then_some(alarm)
     }
@@ -78,21 +85,34 @@ impl LocalPeer {
 mod tests {
     use super::{super::wire::Description, *};
 
-    /// Each of the two other peers is its process, its group and the name that it lists. This member is in group 1.
+    /// Each of the two other peers is its process, its group and the name that it lists. This member is in
+    /// group 1.
     fn has_majority(others: [(u128, Option<u128>, &str); 2]) -> Option<bool> {
         let answer = |(process, group, listed): (u128, Option<u128>, &str)| {
             let process = Uuid::from_u128(process);
             let group = group.map(Uuid::from_u128);
             let peers = vec![listed.to_owned()];
-            Answer { peer: "a", response: Ok(Description { process, address: String::new(), peers, group, former: Vec::new() }) }
+            Answer {
+                peer: "a",
+                response: Ok(Description {
+                    process,
+                    address: String::new(),
+                    peers,
+                    group,
+                    former: Vec::new(),
+                }),
+            }
         };
-        find(Uuid::from_u128(1), &[(0, Some(1), "a"), others[0], others[1]].map(answer)).map(|found| found.has_majority)
+        find(Uuid::from_u128(1), &[(0, Some(1), "a"), others[0], others[1]].map(answer))
+            .map(|found| found.has_majority)
     }
 
     #[test]
     fn only_distinct_peers_in_one_group_outnumber_a_member() {
         assert_eq!(has_majority([(1, Some(2), "a"), (2, Some(2), "a")]), Some(true));
-        for third in [(2, None, "a"), (2, Some(1), "a"), (2, Some(3), "a"), (1, Some(2), "a"), (2, Some(2), "foreign")] {
+        for third in
+            [(2, None, "a"), (2, Some(1), "a"), (2, Some(3), "a"), (1, Some(2), "a"), (2, Some(2), "foreign")]
+        {
             assert_eq!(has_majority([(1, Some(2), "a"), third]), Some(false), "{third:?}");
         }
         assert_eq!(has_majority([(1, None, "a"), (2, Some(2), "foreign")]), None);

@@ -33,9 +33,11 @@ pub(crate) enum Found {
 }
 
 impl LocalPeer {
-    /// Waits until it is safe to create or join a group. `unused` is the identity that an interrupted attempt left in the directory.
+    /// Waits until it is safe to create or join a group. `unused` is the identity that an interrupted attempt
+    /// left in the directory.
     ///
-    /// Only each round has a time limit. Peers and quorums may be away for any time, and giving up would only restart this wait.
+    /// Only each round has a time limit. Peers and quorums may be away for any time, and giving up would only
+    /// restart this wait.
     pub(crate) async fn find_group(&self, unused: Option<&Identity>) -> Found {
         let mut delay = RETRY_DELAY.0;
         let mut logged = String::new();
@@ -50,7 +52,10 @@ impl LocalPeer {
                     return found;
                 }
                 Err(reason) if reason != logged || Instant::now() >= reminder => {
-                    tracing::warn!(reason, "the data directory is empty; waiting to create or join a Raft group");
+                    tracing::warn!(
+                        reason,
+                        "the data directory is empty; waiting to create or join a Raft group"
+                    );
                     logged = reason;
                     reminder = Instant::now() + REMINDER;
                 }
@@ -64,7 +69,8 @@ impl LocalPeer {
     /// Asks each entry of `discovery.peers` for its description.
     pub(super) async fn ask_all(&self) -> Vec<Answer<'_>> {
         let request = &Request::Describe { address: self.address.clone() };
-        let describe = |peer| async move { Answer { peer, response: self.ask(peer, request, DESCRIBE_TIMEOUT).await } };
+        let describe =
+            |peer| async move { Answer { peer, response: self.ask(peer, request, DESCRIBE_TIMEOUT).await } };
         join_all(self.peers.iter().map(String::as_str).map(describe)).await
     }
 
@@ -94,7 +100,12 @@ impl LocalPeer {
         Err(format!("Raft group {group} cannot admit a member now ({})", refusals.join("; ")))
     }
 
-    async fn ask<T: DeserializeOwned>(&self, peer: &str, request: &Request, limit: Duration) -> Result<T, String> {
+    async fn ask<T: DeserializeOwned>(
+        &self,
+        peer: &str,
+        request: &Request,
+        limit: Duration,
+    ) -> Result<T, String> {
         Box::pin(wire::ask(&*self.platform.network, &self.credentials.discovery, peer, request, limit)).await
     }
 }

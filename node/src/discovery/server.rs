@@ -37,7 +37,8 @@ pub(super) async fn serve(local: Arc<LocalPeer>, mut listener: Box<dyn Listener>
 
 async fn connection(local: &LocalPeer, socket: BoxedIo, from: String) {
     let exchange = async {
-        let (mut stream, request) = timeout(REQUEST_TIMEOUT, wire::accept(&local.credentials.discovery, socket)).await??;
+        let (mut stream, request) =
+            timeout(REQUEST_TIMEOUT, wire::accept(&local.credentials.discovery, socket)).await??;
         timeout(RESPONSE_TIMEOUT, Box::pin(respond(local, &mut stream, request))).await?
     };
     if let Err(error) = exchange.await {
@@ -47,7 +48,9 @@ async fn connection(local: &LocalPeer, socket: BoxedIo, from: String) {
 
 async fn respond(local: &LocalPeer, stream: &mut BoxedIo, request: Request) -> io::Result<()> {
     match (request, local.handle.get()) {
-        (Request::Describe { address }, _) => wire::send(stream, &Ok::<_, String>(describe(local, &address).await)).await,
+        (Request::Describe { address }, _) => {
+            wire::send(stream, &Ok::<_, String>(describe(local, &address).await)).await
+        }
         (Request::Invite(_), None) => wire::send(stream, &Err::<String, _>("it is still starting")).await,
         (Request::Invite(applicant), Some(handle)) => {
             let token = invitation::invite(handle, &applicant).await;

@@ -36,7 +36,8 @@ pub(super) struct Applicant {
     pub(super) group: Uuid,
     /// Its `peer.advertise`.
     pub(super) address: String,
-    /// The IDs that it has had before. They are named so that a delayed request cannot remove the member that it has become since.
+    /// The IDs that it has had before. They are named so that a delayed request cannot remove the member that
+    /// it has become since.
     pub(super) former: Vec<u64>,
 }
 
@@ -104,7 +105,9 @@ mod tests {
 
     #[test]
     fn a_description_must_state_its_group() {
-        let with = |group: &str| format!(r#"{{"process":"{}","address":"a:1","peers":[],{group}"former":[]}}"#, Uuid::nil());
+        let with = |group: &str| {
+            format!(r#"{{"process":"{}","address":"a:1","peers":[],{group}"former":[]}}"#, Uuid::nil())
+        };
         assert_eq!(serde_json::from_str::<Description>(&with(r#""group":null,"#)).unwrap().group, None);
         assert!(serde_json::from_str::<Description>(&with("")).is_err());
     }

@@ -24,28 +24,39 @@ pub(super) fn check(config: &Config, now_ms: u64) -> Vec<Finding> {
     match config.peer.tls_dir.as_deref().map(|directory| (directory, PeerCertificate::load(directory))) {
         Some((directory, _)) if config.discovery.is_some() => findings.extend(shared_ca(directory, now_s)),
         None => {
-            let found = "peer connections use no TLS, so anyone who can reach the peer port is treated as a member";
+            let found =
+                "peer connections use no TLS, so anyone who can reach the peer port is treated as a member";
             findings.push(Finding::note(
                 CHECK,
                 found,
                 "create certificates with jeroboam pki init and jeroboam pki member, and set peer.tls_dir",
             ));
         }
-        Some((_, Err(error))) => findings.push(Finding::fail(CHECK, error, "recreate the directory: jeroboam pki member NUMBER --dir PKI")),
+        Some((_, Err(error))) => findings.push(Finding::fail(
+            CHECK,
+            error,
+            "recreate the directory: jeroboam pki member NUMBER --dir PKI",
+        )),
         Some((directory, Ok(_))) => {
-            let cure = "issue a new certificate (jeroboam pki member NUMBER --dir PKI) and replace the files; no restart is needed";
+            let cure = "issue a new certificate (jeroboam pki member NUMBER --dir PKI) and replace the \
+                        files; no restart is needed";
             findings.extend(list(directory).iter().map(|(path, pem)| evaluate(path, pem, now_s, cure)));
         }
     }
     let own = config.autoscaler.as_ref().map(|autoscaler| &autoscaler.tls);
-    let own = own.filter(|own| config.api.tls.as_ref().is_none_or(|rest| rest.certificate != own.certificate));
+    let own =
+        own.filter(|own| config.api.tls.as_ref().is_none_or(|rest| rest.certificate != own.certificate));
     for (section, files) in [("api", config.api.tls.as_ref()), ("autoscaler", own)] {
         let Some(rest) = files else { continue };
         let cure = "replace the certificate and its key; no restart is needed";
         let pem = read_certificates(&rest.certificate).unwrap_or_default();
         findings.push(match Tls::load(&rest.certificate, &rest.key) {
             Ok(_) => evaluate(&rest.certificate, &pem, now_s, cure),
-            Err(error) => Finding::fail(CHECK, error, format!("correct {section}.tls_certificate and {section}.tls_key")),
+            Err(error) => Finding::fail(
+                CHECK,
+                error,
+                format!("correct {section}.tls_certificate and {section}.tls_key"),
+            ),
         });
     }
     findings
@@ -53,7 +64,8 @@ pub(super) fn check(config: &Config, now_ms: u64) -> Vec<Finding> {
 
 /// With discovery, members sign their own certificates, which last as long as the CA.
 fn shared_ca(directory: &Path, now_s: i64) -> Vec<Finding> {
-    let cure = "put a valid ca.pem and its ca.key into peer.tls_dir; see docs/operating/helm.md#replace-the-peer-ca";
+    let cure =
+        "put a valid ca.pem and its ca.key into peer.tls_dir; see docs/operating/helm.md#replace-the-peer-ca";
     match credentials::check(directory) {
         Ok(()) => list(directory).iter().map(|(path, pem)| evaluate(path, pem, now_s, cure)).collect(),
         Err(error) => vec![Finding::fail(CHECK, error, cure)],
@@ -93,12 +105,20 @@ mod tests {
     #[test]
     fn expiring_certificate_is_flagged() {
         let day = 24 * 3600;
-        let authority = CertificateAuthority::with_validity("a", 1_000_000_000_000, Duration::from_secs(100 * day)).unwrap();
+        let authority =
+            CertificateAuthority::with_validity("a", 1_000_000_000_000, Duration::from_secs(100 * day))
+                .unwrap();
         let began_s = Validity::of(authority.certificate_pem()).unwrap().from_s;
-        let after = |days: i64| evaluate(Path::new("ca.pem"), authority.certificate_pem(), began_s + days * DAY_S, "make it anew");
+        let after = |days: i64| {
+            evaluate(Path::new("ca.pem"), authority.certificate_pem(), began_s + days * DAY_S, "make it anew")
+        };
         let verdicts = [-1, 1, 60, 80, 120].map(|days| after(days).verdict);
         assert_eq!(verdicts, [Verdict::Fail, Verdict::Good, Verdict::Good, Verdict::Fail, Verdict::Fail]);
-        assert!(after(80).found.starts_with("ca.pem expires in ") && after(80).cure == "make it anew", "{:?}", after(80));
+        assert!(
+            after(80).found.starts_with("ca.pem expires in ") && after(80).cure == "make it anew",
+            "{:?}",
+            after(80)
+        );
         assert!(after(120).found.contains("has expired") && after(-1).cure.contains("clock"));
         assert!(evaluate(Path::new("x"), "nonsense", 0, "").found.contains("no certificate"));
     }

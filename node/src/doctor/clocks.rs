@@ -1,5 +1,5 @@
-//! Checks for clock skew against the cloud's services and the other members. Ordering never depends on wall clocks, but timestamps and the
-//! validity of certificates and tokens do.
+//! Checks for clock skew against the cloud's services and the other members. Ordering never depends on wall
+//! clocks, but timestamps and the validity of certificates and tokens do.
 
 use http::header::DATE;
 use openstack_client::HttpResponse;
@@ -26,7 +26,10 @@ impl Clock {
         let began_ms = jiff::fmt::rfc2822::parse(date).ok()?.timestamp().as_millisecond();
         // The header is truncated to seconds, so assume the middle of the second.
         let there_ms = began_ms.saturating_add(500);
-        Some(Self { whose: service.to_owned(), ahead_ms: there_ms.saturating_sub(i64::try_from(here_ms).ok()?) })
+        Some(Self {
+            whose: service.to_owned(),
+            ahead_ms: there_ms.saturating_sub(i64::try_from(here_ms).ok()?),
+        })
     }
 }
 
@@ -39,7 +42,9 @@ pub(super) fn not_compared() -> Finding {
 /// Collects the other members' clocks from the local member's report.
 pub(super) fn members(report: &Report) -> Vec<Clock> {
     let clocks = report.members.iter().filter(|member| member.number != report.asked);
-    let clocks = clocks.filter_map(|member| Some(Clock { whose: format!("member {}", member.number), ahead_ms: member.ahead_ms? }));
+    let clocks = clocks.filter_map(|member| {
+        Some(Clock { whose: format!("member {}", member.number), ahead_ms: member.ahead_ms? })
+    });
     clocks.collect()
 }
 
@@ -48,7 +53,8 @@ pub(super) fn evaluate(clocks: &[Clock]) -> Vec<Finding> {
     let differ = |clock: &&Clock| clock.ahead_ms.saturating_abs() > MAX_SKEW_MS;
     let mut findings: Vec<Finding> = clocks.iter().filter(differ).map(apart).collect();
     if findings.is_empty() && !clocks.is_empty() {
-        let found = format!("{} remote clocks are within {} s of this machine's", clocks.len(), MAX_SKEW_MS / 1000);
+        let found =
+            format!("{} remote clocks are within {} s of this machine's", clocks.len(), MAX_SKEW_MS / 1000);
         findings.push(Finding::good(CHECK, found));
     }
     findings
@@ -56,8 +62,16 @@ pub(super) fn evaluate(clocks: &[Clock]) -> Vec<Finding> {
 
 fn apart(clock: &Clock) -> Finding {
     let side = if clock.ahead_ms > 0 { "ahead of" } else { "behind" };
-    let found = format!("the clock of {} is {} s {side} this machine's", clock.whose, clock.ahead_ms.saturating_abs() / 1000);
-    Finding::fail(CHECK, found, "synchronize both hosts with NTP (chrony, systemd-timesyncd); timedatectl shows the status")
+    let found = format!(
+        "the clock of {} is {} s {side} this machine's",
+        clock.whose,
+        clock.ahead_ms.saturating_abs() / 1000
+    );
+    Finding::fail(
+        CHECK,
+        found,
+        "synchronize both hosts with NTP (chrony, systemd-timesyncd); timedatectl shows the status",
+    )
 }
 
 #[cfg(test)]
@@ -77,8 +91,12 @@ mod tests {
         assert_eq!(clock(100_300).ahead_ms, 200);
         let fine = evaluate(&[clock(100_300), clock(98_000)]);
         assert_eq!(fine, [Finding::good(CHECK, "2 remote clocks are within 5 s of this machine's")]);
-        let [slow, fast]: [Finding; 2] = evaluate(&[clock(100_300), clock(0), clock(160_500)]).try_into().unwrap();
-        assert_eq!((slow.verdict, slow.found.as_str()), (Verdict::Fail, "the clock of Nova is 100 s ahead of this machine's"));
+        let [slow, fast]: [Finding; 2] =
+            evaluate(&[clock(100_300), clock(0), clock(160_500)]).try_into().unwrap();
+        assert_eq!(
+            (slow.verdict, slow.found.as_str()),
+            (Verdict::Fail, "the clock of Nova is 100 s ahead of this machine's")
+        );
         assert_eq!(fast.found, "the clock of Nova is 60 s behind this machine's");
         assert!(evaluate(&[]).is_empty());
         let silent = HttpResponse { headers: HeaderMap::new(), ..response };

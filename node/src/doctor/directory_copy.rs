@@ -1,7 +1,8 @@
 //! A private, temporary copy of a data directory.
 //!
-//! Opening a store takes its lock, raises its incarnation and replays its log. On a copy, the server's own code can do all that without
-//! touching the original. Table files are large and never modified, so they are linked instead of copied.
+//! Opening a store takes its lock, raises its incarnation and replays its log. On a copy, the server's own
+//! code can do all that without touching the original. Table files are large and never modified, so they are
+//! linked instead of copied.
 
 use std::{
     fs::{self, Permissions},
@@ -22,10 +23,16 @@ pub(super) struct DirectoryCopy(TempDir);
 impl DirectoryCopy {
     /// Creates an empty copy.
     pub(super) fn new() -> io::Result<Self> {
-        let create =
-            |parent| tempfile::Builder::new().prefix("jeroboam-doctor-").permissions(Permissions::from_mode(0o700)).tempdir_in(parent);
+        let create = |parent| {
+            tempfile::Builder::new()
+                .prefix("jeroboam-doctor-")
+                .permissions(Permissions::from_mode(0o700))
+                .tempdir_in(parent)
+        };
         // A container with a read-only root can write only to the second.
-        create(std::env::temp_dir()).or_else(|error| create(PathBuf::from("/dev/shm")).map_err(|_| error)).map(Self)
+        create(std::env::temp_dir())
+            .or_else(|error| create(PathBuf::from("/dev/shm")).map_err(|_| error))
+            .map(Self)
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -46,7 +53,10 @@ impl DirectoryCopy {
             let Ok(metadata) = from.metadata() else { continue };
             if metadata.is_dir() && (name == "log" || name.starts_with("state-")) {
                 copy_database(&from, &to)?;
-            } else if metadata.is_file() && metadata.len() <= MAX_FILE_BYTES && name.chars().all(|c| c.is_ascii_uppercase() || c == '_') {
+            } else if metadata.is_file()
+                && metadata.len() <= MAX_FILE_BYTES
+                && name.chars().all(|c| c.is_ascii_uppercase() || c == '_')
+            {
                 // These two are written in place, and the others are replaced.
                 if name == "LOCK" || name == "WATERMARK" {
                     require_writable(&from)?;
@@ -82,10 +92,13 @@ fn at(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
     move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
-/// Returns whether a process holds the directory's lock. Trying the lock instead could make a starting member fail.
+/// Returns whether a process holds the directory's lock. Trying the lock instead could make a starting member
+/// fail.
 pub(super) fn is_locked(directory: &Path) -> bool {
     let lock = directory.join("LOCK");
-    let (Ok(metadata), Ok(holder), Ok(locks)) = (lock.metadata(), fs::read_to_string(&lock), fs::read_to_string("/proc/locks")) else {
+    let (Ok(metadata), Ok(holder), Ok(locks)) =
+        (lock.metadata(), fs::read_to_string(&lock), fs::read_to_string("/proc/locks"))
+    else {
         return false;
     };
     let process = holder.trim().trim_start_matches("process ");

@@ -21,7 +21,8 @@ const SLOW: Duration = Duration::from_millis(10);
 /// Times small synced writes, like those of the Raft log.
 pub(super) async fn check(directory: PathBuf) -> Finding {
     let result = tokio::task::spawn_blocking(move || {
-        // Before the first start the directory does not exist; its nearest ancestor is usually on the same disk.
+        // Before the first start the directory does not exist; its nearest ancestor is usually on the same
+        // disk.
         let existing = directory.ancestors().find(|existing| existing.is_dir()).unwrap_or(&directory);
         match flushes(existing) {
             Ok(times) => evaluate(existing, times),
@@ -55,7 +56,12 @@ fn evaluate(directory: &Path, mut times: Vec<Duration>) -> Finding {
     let half = times.get(times.len() / 2).copied().unwrap_or_default();
     let worst = times.last().copied().unwrap_or_default();
     let ms = |time: Duration| time.as_secs_f64() * 1000.0;
-    let found = format!("fsync in {} takes {:.1} ms (median), at worst {:.1} ms", directory.display(), ms(half), ms(worst));
+    let found = format!(
+        "fsync in {} takes {:.1} ms (median), at worst {:.1} ms",
+        directory.display(),
+        ms(half),
+        ms(worst)
+    );
     if half <= SLOW {
         return Finding::good(CHECK, found);
     }
@@ -63,7 +69,8 @@ fn evaluate(directory: &Path, mut times: Vec<Duration>) -> Finding {
         CHECK,
         found,
         format!(
-            "use a disk that syncs within {} ms, such as an SSD with power-loss protection; every write waits for fsync",
+            "use a disk that syncs within {} ms, such as an SSD with power-loss protection; every write \
+             waits for fsync",
             SLOW.as_millis()
         ),
     )
@@ -78,14 +85,20 @@ mod tests {
     async fn directory_is_timed_and_left_unchanged() {
         let directory = tempfile::tempdir().unwrap();
         let finding = check(directory.path().join("not/yet/there")).await;
-        assert!(finding.found.starts_with(&format!("fsync in {} takes ", directory.path().display())), "{finding:?}");
+        assert!(
+            finding.found.starts_with(&format!("fsync in {} takes ", directory.path().display())),
+            "{finding:?}"
+        );
         assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
     }
 
     #[test]
     fn median_fsync_time_decides() {
         let ms = Duration::from_millis;
-        assert_eq!(evaluate(Path::new("/d"), vec![ms(1), ms(900), ms(2)]).found, "fsync in /d takes 2.0 ms (median), at worst 900.0 ms");
+        assert_eq!(
+            evaluate(Path::new("/d"), vec![ms(1), ms(900), ms(2)]).found,
+            "fsync in /d takes 2.0 ms (median), at worst 900.0 ms"
+        );
         assert_eq!(evaluate(Path::new("/d"), vec![ms(1), ms(20), ms(20)]).verdict, Verdict::Fail);
     }
 }

@@ -14,7 +14,8 @@ pub(super) async fn check(config: &Config) -> Option<Finding> {
     Some(match version.await {
         Ok(version) => Finding::good(CHECK, format!("Docker {version} responds at {endpoint}")),
         Err(error) => {
-            let cure = "start Docker and add the member's user to the docker group, or leave drivers.docker.endpoint empty";
+            let cure = "start Docker and add the member's user to the docker group, or leave \
+                        drivers.docker.endpoint empty";
             Finding::fail(CHECK, format!("{endpoint}: {error}"), cure)
         }
     })

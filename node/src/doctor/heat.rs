@@ -22,12 +22,14 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// # Errors
 /// Fails if the CA certificates cannot be parsed.
 pub(super) fn session(settings: &Settings) -> Result<Session, Error> {
-    let wire = HttpTransport::new(Limits { whole: TIMEOUT, ..Limits::default() }, settings.authorities.as_deref())?;
+    let wire =
+        HttpTransport::new(Limits { whole: TIMEOUT, ..Limits::default() }, settings.authorities.as_deref())?;
     let session = Session::new(&settings.auth_url, settings.credentials.clone(), Arc::new(wire));
     Ok(session.at(settings.interface, settings.region.clone()))
 }
 
-/// Requests a stack without a name. Heat authorizes the request before it rejects the body, so nothing is created.
+/// Requests a stack without a name. Heat authorizes the request before it rejects the body, so nothing is
+/// created.
 pub(super) async fn check(session: &Session, token: &Token) -> Vec<Finding> {
     let user = &token.user.name;
     let project = token.project.as_ref().map_or("-", |project| project.name.as_str());
@@ -39,11 +41,17 @@ pub(super) async fn check(session: &Session, token: &Token) -> Vec<Finding> {
         }
         Ok(response) if response.status == StatusCode::FORBIDDEN => {
             let cure = format!("openstack role add --user {user} --project {project} member");
-            Finding::fail(CHECK, format!("{user} may not create stacks in the project {project}: {}", response.message()), cure)
+            Finding::fail(
+                CHECK,
+                format!("{user} may not create stacks in the project {project}: {}", response.message()),
+                cure,
+            )
         }
-        Ok(response) => {
-            Finding::fail(CHECK, format!("Heat returned {}: {}", response.status.as_u16(), response.message()), "check Heat's log")
-        }
+        Ok(response) => Finding::fail(
+            CHECK,
+            format!("Heat returned {}: {}", response.status.as_u16(), response.message()),
+            "check Heat's log",
+        ),
     };
     std::iter::once(first).chain(application_credential(session, token).await).collect()
 }
@@ -51,25 +59,35 @@ pub(super) async fn check(session: &Session, token: &Token) -> Vec<Finding> {
 /// Heat creates a trust for each stack, with the token of the request.
 async fn application_credential(session: &Session, token: &Token) -> Option<Finding> {
     let credential = token.application_credential.as_ref()?;
-    let cure = "set drivers.heat.user, password_file and project instead of drivers.heat.application_credential";
+    let cure =
+        "set drivers.heat.user, password_file and project instead of drivers.heat.application_credential";
     Some(if credential.restricted || trust::may_list(session).await == Ok(false) {
-        Finding::fail(CHECK, "Keystone forbids trusts to this application credential, and Heat creates one for each stack", cure)
+        Finding::fail(
+            CHECK,
+            "Keystone forbids trusts to this application credential, and Heat creates one for each stack",
+            cure,
+        )
     } else {
-        let found = "the driver uses an application credential; once Keystone has the fix for CVE-2026-43000, Heat cannot create the \
-                     trust that each stack needs";
+        let found = "the driver uses an application credential; once Keystone has the fix for \
+                     CVE-2026-43000, Heat cannot create the trust that each stack needs";
         Finding::note(CHECK, found, cure)
     })
 }
 
-/// Compares the number of stacks in the driver's project with Heat's default limit; the API does not show the configured one.
+/// Compares the number of stacks in the driver's project with Heat's default limit; the API does not show the
+/// configured one.
 pub(super) async fn stack_limit(session: &Session, token: &Token, settings: &Settings) -> Option<Finding> {
     // The limit applies to each project, and not to administrators.
     if settings.tenant_projects || token.roles.iter().any(|role| role.name == "admin") {
         return None;
     }
-    let response = session.ask(Target::HEAT, Method::GET, "/stacks?limit=1&with_count=true", None, &[]).await.ok()?;
+    let response =
+        session.ask(Target::HEAT, Method::GET, "/stacks?limit=1&with_count=true", None, &[]).await.ok()?;
     let count = serde_json::from_slice::<Value>(&response.body).ok()?.get("count")?.as_u64()?;
-    let found = format!("the project has {count} stacks; each cluster is one, and Heat allows {DEFAULT_MAX_STACKS} by default");
+    let found = format!(
+        "the project has {count} stacks; each cluster is one, and Heat allows {DEFAULT_MAX_STACKS} by \
+         default"
+    );
     Some(if count < DEFAULT_MAX_STACKS * 4 / 5 {
         Finding::good(CHECK, found)
     } else {

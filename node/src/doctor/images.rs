@@ -25,12 +25,29 @@ pub(super) async fn check(session: &Session) -> Option<Finding> {
 }
 
 fn evaluate(images: &[Image]) -> Finding {
-    let fit: Vec<&Image> = images.iter().filter(|image| image.os_distro.as_ref().is_some_and(|distro| !distro.is_empty())).collect();
+    let fit: Vec<&Image> = images
+        .iter()
+        .filter(|image| image.os_distro.as_ref().is_some_and(|distro| !distro.is_empty()))
+        .collect();
     if fit.is_empty() {
-        let cure = "openstack image set --property os_distro=fedora-coreos IMAGE (use the image's distribution)";
-        return Finding::fail(CHECK, format!("none of {} images has the os_distro property", images.len()), cure);
+        let cure =
+            "openstack image set --property os_distro=fedora-coreos IMAGE (use the image's distribution)";
+        return Finding::fail(
+            CHECK,
+            format!("none of {} images has the os_distro property", images.len()),
+            cure,
+        );
     }
-    let names: Vec<&str> = fit.iter().take(NAMED).map(|image| image.name.as_deref().unwrap_or(&image.id)).collect();
+    let names: Vec<&str> =
+        fit.iter().take(NAMED).map(|image| image.name.as_deref().unwrap_or(&image.id)).collect();
     let more = if fit.len() > NAMED { ", …" } else { "" };
-    Finding::good(CHECK, format!("{} of {} images have the os_distro property: {}{more}", fit.len(), images.len(), names.join(", ")))
+    Finding::good(
+        CHECK,
+        format!(
+            "{} of {} images have the os_distro property: {}{more}",
+            fit.len(),
+            images.len(),
+            names.join(", ")
+        ),
+    )
 }

@@ -9,8 +9,8 @@ use crate::{
 
 const CHECK: &str = "secrets";
 
-/// Checks the keys that the member would load. `active_key` names the one that its data needs; it is empty if there is
-/// none, and `None` if that is unknown.
+/// Checks the keys that the member would load. `active_key` names the one that its data needs; it is empty if
+/// there is none, and `None` if that is unknown.
 pub(super) async fn check(config: &Config, active_key: Option<&str>) -> Finding {
     match BarbicanKeys::from_config(config) {
         Ok(Some(store)) => in_barbican(config, &store, active_key).await,
@@ -43,7 +43,11 @@ async fn in_barbican(config: &Config, store: &BarbicanKeys, active_key: Option<&
         None => compared(found, active_key),
         Some(file) => {
             let file = file.display();
-            Finding::note(CHECK, format!("{found}, and {file} is unused"), format!("delete {file}, so that no key is stored on this host"))
+            Finding::note(
+                CHECK,
+                format!("{found}, and {file} is unused"),
+                format!("delete {file}, so that no key is stored on this host"),
+            )
         }
     }
 }
@@ -54,12 +58,13 @@ fn in_file(config: &Config, active_key: Option<&str>) -> Finding {
         return Finding::fail(
             CHECK,
             found,
-            "set secrets.key_file to the other members' key, and restart; if none has one, jeroboam pki key FILE creates one",
+            "set secrets.key_file to the other members' key, and restart; if none has one, jeroboam pki key \
+             FILE creates one",
         );
     };
-    let keyring = match encryption::read(&file)
-        .and_then(|keyring| encryption::require_key(Some(&keyring), active_key.unwrap_or_default()).map(|()| keyring))
-    {
+    let keyring = match encryption::read(&file).and_then(|keyring| {
+        encryption::require_key(Some(&keyring), active_key.unwrap_or_default()).map(|()| keyring)
+    }) {
         Ok(keyring) => keyring,
         Err(error) => return Finding::fail(CHECK, error, "copy the key file from another member"),
     };
@@ -76,6 +81,10 @@ fn in_file(config: &Config, active_key: Option<&str>) -> Finding {
 fn compared(found: String, active_key: Option<&str>) -> Finding {
     match active_key {
         Some(_) => Finding::good(CHECK, found),
-        None => Finding::note(CHECK, format!("{found}, which was not compared with the active key"), "repeat this once there is a quorum"),
+        None => Finding::note(
+            CHECK,
+            format!("{found}, which was not compared with the active key"),
+            "repeat this once there is a quorum",
+        ),
     }
 }

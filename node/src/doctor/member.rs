@@ -17,14 +17,20 @@ pub(super) async fn check(config: &Config) -> CheckResult {
     let mut active_key = None;
     let (mut findings, clocks) = bounded(CHECK, running_or_stopped(config, &mut active_key)).await;
     findings.extend(start::settings(config));
-    findings.extend(bounded("secrets", async { (vec![keys::check(config, active_key.as_deref()).await], Vec::new()) }).await.0);
+    findings.extend(
+        bounded("secrets", async { (vec![keys::check(config, active_key.as_deref()).await], Vec::new()) })
+            .await
+            .0,
+    );
     (findings, clocks)
 }
 
 async fn running_or_stopped(config: &Config, active_key: &mut Option<String>) -> CheckResult {
     let report: Report = match ask(config, Request::Status { bays: 0 }).await {
         Ok(report) => report,
-        Err(Error::Refused(reason)) => return (vec![Finding::fail(CHECK, reason, "read the member's log")], Vec::new()),
+        Err(Error::Refused(reason)) => {
+            return (vec![Finding::fail(CHECK, reason, "read the member's log")], Vec::new());
+        }
         Err(_) => {
             let (mut findings, key) = start::stopped(config).await;
             *active_key = Some(key);
@@ -36,12 +42,18 @@ async fn running_or_stopped(config: &Config, active_key: &mut Option<String>) ->
     if report.outage().is_none()
         && let Ok(status) = ask::<EncryptionStatus>(config, Request::Secrets).await
     {
-        *active_key = Some(status.keys.into_iter().find(|row| row.wraps).map(|row| row.key).unwrap_or_default());
+        *active_key =
+            Some(status.keys.into_iter().find(|row| row.wraps).map(|row| row.key).unwrap_or_default());
     }
-    (health::evaluate(&report).into_iter().chain(start::restart(config, &report)).collect(), clocks::members(&report))
+    (
+        health::evaluate(&report).into_iter().chain(start::restart(config, &report)).collect(),
+        clocks::members(&report),
+    )
 }
 
 async fn ask<A: DeserializeOwned + Send + 'static>(config: &Config, request: Request) -> Result<A, Error> {
     let directory = config.member.data_dir.clone();
-    spawn_blocking(move || call(&directory, &request)).await.map_err(|panic| Error::system("control socket")(panic.into()))?
+    spawn_blocking(move || call(&directory, &request))
+        .await
+        .map_err(|panic| Error::system("control socket")(panic.into()))?
 }

@@ -1,5 +1,5 @@
-//! Checks that the `[drivers.openstack]` user can act in tenants' projects, that the join route responds with a trusted certificate, and
-//! that snapshots can be stored.
+//! Checks that the `[drivers.openstack]` user can act in tenants' projects, that the join route responds with
+//! a trusted certificate, and that snapshots can be stored.
 
 use bytes::Bytes;
 use drivers_openstack::{NAME, Settings};
@@ -19,21 +19,38 @@ const LESSER_ROLES: [&str; 5] = ["reader", "service", "creator", "heat_stack_own
 /// Logs in to a sample of the other projects, because any role makes Keystone list one.
 pub(super) async fn projects(session: &Session, token: &Token, own: &Credentials) -> Finding {
     let user = &token.user.name;
-    let cure = format!("give it the role in every tenant's project: openstack role add --user {user} --domain DOMAIN --inherited member");
+    let cure = format!(
+        "give it the role in every tenant's project: openstack role add --user {user} --domain DOMAIN \
+         --inherited member"
+    );
     let mut projects = match keystone::own_projects(session).await {
         Ok(projects) => projects,
-        Err(error) => return Finding::fail(NAME, error, "check that Keystone responds, and that its policy lets a user list its projects"),
+        Err(error) => {
+            return Finding::fail(
+                NAME,
+                error,
+                "check that Keystone responds, and that its policy lets a user list its projects",
+            );
+        }
     };
     let count = projects.len();
     projects.retain(|id| token.project.as_ref().is_none_or(|own| own.id != *id));
     if projects.is_empty() {
-        return Finding::fail(NAME, format!("{user} has a role only in its own project, and clusters are created in their tenants'"), cure);
+        return Finding::fail(
+            NAME,
+            format!("{user} has a role only in its own project, and clusters are created in their tenants'"),
+            cure,
+        );
     }
     let inspect = async |id: &String| {
         let scoped = session.with_credentials(own.in_project(id)?);
         match scoped.granted().await {
-            Ok(granted) => shortage(&Vec::from_iter(granted.token.roles.iter().map(|role| role.name.as_str())))
-                .map(|is_certain| (format!("{user} lacks the role member in the project {id}"), cure.as_str(), is_certain)),
+            Ok(granted) => shortage(&Vec::from_iter(
+                granted.token.roles.iter().map(|role| role.name.as_str()),
+            ))
+            .map(|is_certain| {
+                (format!("{user} lacks the role member in the project {id}"), cure.as_str(), is_certain)
+            }),
             Err(error) => {
                 let cure = "check that Keystone responds, and that the project and its domain are enabled";
                 Some((format!("{user} failed to log in to the project {id}: {error}"), cure, false))
@@ -43,18 +60,22 @@ pub(super) async fn projects(session: &Session, token: &Token, own: &Credentials
     let sample = join_all(projects.iter().step_by(projects.len().div_ceil(SAMPLE)).map(inspect)).await;
     match sample.iter().flatten().next() {
         None => Finding::good(NAME, format!("{user} has a role in {count} projects")),
-        Some((found, cure, _)) if sample.iter().all(|project| matches!(project, Some((.., true)))) => Finding::fail(NAME, found, *cure),
+        Some((found, cure, _)) if sample.iter().all(|project| matches!(project, Some((.., true)))) => {
+            Finding::fail(NAME, found, *cure)
+        }
         Some((found, cure, _)) => Finding::note(NAME, found, *cure),
     }
 }
 
-/// Returns `None` for a member's roles, or else whether they certainly do not suffice. A cloud's policy may use names of its own.
+/// Returns `None` for a member's roles, or else whether they certainly do not suffice. A cloud's policy may
+/// use names of its own.
 fn shortage(roles: &[&str]) -> Option<bool> {
     let is_lesser = |role: &&str| LESSER_ROLES.contains(role) || role.starts_with("load-balancer_");
     (!roles.iter().any(|role| MEMBER_ROLES.contains(role))).then(|| roles.iter().all(is_lesser))
 }
 
-/// Sends an invalid token, as a node would, with the CAs that nodes trust. This host may have other routes than a node.
+/// Sends an invalid token, as a node would, with the CAs that nodes trust. This host may have other routes
+/// than a node.
 pub(super) async fn join_route(settings: &Settings) -> Finding {
     let url = &settings.join_url;
     let cloud = &settings.cloud;
@@ -67,24 +88,39 @@ pub(super) async fn join_route(settings: &Settings) -> Finding {
     }
     let send = async {
         let body = Bytes::from_static(br#"{"token": "doctor", "claim": "doctor"}"#);
-        let request = Request::post(url).header(header::CONTENT_TYPE, "application/json").body(body).map_err(|error| error.to_string())?;
-        let wire = HttpTransport::new(Limits::default(), cloud.node_authorities.as_deref()).map_err(|error| error.to_string())?;
+        let request = Request::post(url)
+            .header(header::CONTENT_TYPE, "application/json")
+            .body(body)
+            .map_err(|error| error.to_string())?;
+        let wire = HttpTransport::new(Limits::default(), cloud.node_authorities.as_deref())
+            .map_err(|error| error.to_string())?;
         wire.send("the join route", request).await.map_err(|error| error.to_string())
     };
-    let cure = "nodes cannot boot without it; check drivers.openstack.api_url and node_ca_file once a member runs";
+    let cure =
+        "nodes cannot boot without it; check drivers.openstack.api_url and node_ca_file once a member runs";
     match send.await {
-        Ok(response) if response.status == StatusCode::UNAUTHORIZED && String::from_utf8_lossy(&response.body).contains("join token") => {
+        Ok(response)
+            if response.status == StatusCode::UNAUTHORIZED
+                && String::from_utf8_lossy(&response.body).contains("join token") =>
+        {
             Finding::good(NAME, format!("{url} responds to nodes"))
         }
-        Ok(response) if response.status.is_server_error() => Finding::note(NAME, format!("{url} returned {}", response.status), cure),
-        Ok(response) => Finding::fail(NAME, format!("{url} returned {}, which is not the response of a member", response.status), cure),
+        Ok(response) if response.status.is_server_error() => {
+            Finding::note(NAME, format!("{url} returned {}", response.status), cure)
+        }
+        Ok(response) => Finding::fail(
+            NAME,
+            format!("{url} returned {}, which is not the response of a member", response.status),
+            cure,
+        ),
         Err(reason) => Finding::note(NAME, reason, cure),
     }
 }
 
 /// Stores, reads and deletes a small object, if there is a store for snapshots.
 pub(super) async fn snapshot_store(settings: &Settings) -> Option<Finding> {
-    let cure = "check drivers.openstack.snapshot_store; a bucket needs the rights to list, read, write and delete objects";
+    let cure = "check drivers.openstack.snapshot_store; a bucket needs the rights to list, read, write and \
+                delete objects";
     Some(match settings.snapshots.as_ref()?.check(settings.cloud.authorities.as_deref()).await {
         Ok(()) => Finding::good(NAME, "the store for snapshots accepts objects"),
         Err(error) => Finding::fail(NAME, error, cure),

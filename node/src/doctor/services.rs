@@ -1,4 +1,5 @@
-//! Checks that the cloud's services are in the catalog and respond. Each response also yields the service's clock.
+//! Checks that the cloud's services are in the catalog and respond. Each response also yields the service's
+//! clock.
 
 use api::LookupService;
 use futures::future::join_all;
@@ -53,12 +54,22 @@ async fn ask(session: &Session, service: Target, need: Requirement) -> (Finding,
 
 fn missing(error: &Error, need: Requirement) -> Finding {
     match (error, need) {
-        (Error::NoEndpoint { .. }, Requirement::Optional { without }) => {
-            Finding::note(CHECK, error, format!("{without}; if the service is installed, correct the catalog, the region or the interface"))
-        }
-        (Error::NoEndpoint { .. }, Requirement::Required) => {
-            Finding::fail(CHECK, error, "install it, add it to the catalog (openstack endpoint create), or correct the region")
-        }
-        _ => Finding::fail(CHECK, error, "check that the URL in the catalog (openstack catalog list) is reachable from this host"),
+        (Error::NoEndpoint { .. }, Requirement::Optional { without }) => Finding::note(
+            CHECK,
+            error,
+            format!(
+                "{without}; if the service is installed, correct the catalog, the region or the interface"
+            ),
+        ),
+        (Error::NoEndpoint { .. }, Requirement::Required) => Finding::fail(
+            CHECK,
+            error,
+            "install it, add it to the catalog (openstack endpoint create), or correct the region",
+        ),
+        _ => Finding::fail(
+            CHECK,
+            error,
+            "check that the URL in the catalog (openstack catalog list) is reachable from this host",
+        ),
     }
 }

@@ -25,20 +25,33 @@ use crate::{
 
 const CHECK: &str = "start";
 
-const REFUSED: &str = "the server refuses to start with this; correct it, and give doctor the same flags as the server";
+const REFUSED: &str =
+    "the server refuses to start with this; correct it, and give doctor the same flags as the server";
 
 /// Checks the settings that a start reads before it opens the data directory.
 pub(super) fn settings(config: &Config) -> Vec<Finding> {
-    let errors = [identity::rules(config.api.policy.as_deref()).err(), Components::load(config, &platform()).err()];
+    let errors =
+        [identity::rules(config.api.policy.as_deref()).err(), Components::load(config, &platform()).err()];
     let failures = errors.into_iter().flatten().map(|error| Finding::fail(CHECK, error, REFUSED));
-    let cure = "set cluster.record_dir to a writable directory on another disk, or remove cluster.bootstrap after the first start";
-    failures.chain(membership::is_unprotected(config).then(|| Finding::note(CHECK, membership::UNPROTECTED, cure))).collect()
+    let cure = "set cluster.record_dir to a writable directory on another disk, or remove cluster.bootstrap \
+                after the first start";
+    failures
+        .chain(
+            membership::is_unprotected(config).then(|| Finding::note(CHECK, membership::UNPROTECTED, cure)),
+        )
+        .collect()
 }
 
 /// Checks that the running member of `report` could restart.
 pub(super) fn restart(config: &Config, report: &Report) -> Option<Finding> {
-    let error = components::check_peer_certificate(config, report.cluster.parse().ok()?, MemberId(report.asked)).err()?;
-    Some(Finding::fail(CHECK, error, "the member runs with what it loaded earlier; correct the files before its next start"))
+    let error =
+        components::check_peer_certificate(config, report.cluster.parse().ok()?, MemberId(report.asked))
+            .err()?;
+    Some(Finding::fail(
+        CHECK,
+        error,
+        "the member runs with what it loaded earlier; correct the files before its next start",
+    ))
 }
 
 /// Checks a member that does not answer. Also returns the name of the master key that its data needs, if any.
@@ -54,18 +67,25 @@ pub(super) async fn stopped(config: &Config) -> (Vec<Finding>, String) {
     let autoscaler = config.autoscaler.as_ref().map(|settings| (&settings.listen, "autoscaler.listen"));
     // All stay open, so that two keys with the same address are found too.
     let mut listeners = Vec::new();
-    for (address, key) in
-        [(&config.api.listen, "api.listen"), (&config.peer.listen, "peer.listen")].into_iter().chain(discovery).chain(autoscaler)
+    for (address, key) in [(&config.api.listen, "api.listen"), (&config.peer.listen, "peer.listen")]
+        .into_iter()
+        .chain(discovery)
+        .chain(autoscaler)
     {
         match platform.network.listen(address).await.map_err(membership::address_error(address, key)) {
             Ok(listener) => listeners.push(listener),
-            Err(error) => findings.push(Finding::fail(CHECK, error, format!("correct {key}, or stop the process that has the address"))),
+            Err(error) => findings.push(Finding::fail(
+                CHECK,
+                error,
+                format!("correct {key}, or stop the process that has the address"),
+            )),
         }
     }
     drop(listeners);
     let config = config.clone();
     let inspected = spawn_blocking(move || inspect(&config, &platform)).await;
-    let (finding, key) = inspected.unwrap_or_else(|error| (Finding::fail(CHECK, error, "run this again"), String::new()));
+    let (finding, key) =
+        inspected.unwrap_or_else(|error| (Finding::fail(CHECK, error, "run this again"), String::new()));
     findings.push(finding);
     (findings, key)
 }
@@ -74,14 +94,24 @@ fn inspect(config: &Config, platform: &Platform) -> (Finding, String) {
     let original = &config.member.data_dir;
     let copy = match DirectoryCopy::new() {
         Ok(copy) => copy,
-        Err(error) => return (Finding::fail(CHECK, error, "set TMPDIR to a writable directory for a copy of the log"), String::new()),
+        Err(error) => {
+            return (
+                Finding::fail(CHECK, error, "set TMPDIR to a writable directory for a copy of the log"),
+                String::new(),
+            );
+        }
     };
     if let Err(error) = copy.fill(original) {
-        let cure = "run this as the member's user, who must own the data directory; TMPDIR needs room for a copy of the log";
-        return (Finding::fail(CHECK, format!("failed to inspect the data directory: {error}"), cure), String::new());
+        let cure = "run this as the member's user, who must own the data directory; TMPDIR needs room for a \
+                    copy of the log";
+        return (
+            Finding::fail(CHECK, format!("failed to inspect the data directory: {error}"), cure),
+            String::new(),
+        );
     }
     rehearse(config, &copy, platform).unwrap_or_else(|error| {
-        let found = error.to_string().replace(&copy.path().display().to_string(), &original.display().to_string());
+        let found =
+            error.to_string().replace(&copy.path().display().to_string(), &original.display().to_string());
         (Finding::fail(CHECK, found, REFUSED), String::new())
     })
 }
@@ -95,7 +125,9 @@ fn rehearse(config: &Config, copy: &DirectoryCopy, platform: &Platform) -> Resul
         },
         None => match plan::plan(config, disk, platform)? {
             Plan { mode: StartMode::Restart, store: Some(store), .. } => return restarts(config, &store),
-            Plan { mode: StartMode::Join(_), group, member, .. } => format!("the member will join Raft group {group} as member {member}"),
+            Plan { mode: StartMode::Join(_), group, member, .. } => {
+                format!("the member will join Raft group {group} as member {member}")
+            }
             Plan { .. } => "the member will create a new Raft group".to_owned(),
         },
     };
@@ -113,21 +145,38 @@ fn restarts(config: &Config, store: &Store) -> Result<(Finding, String), Error> 
         plan::require_recorded_peers(config, group, member, &*view)?;
     }
     let conflict = store.directory.conflict().map_err(membership::directory_error)?;
-    let finding = match (conflict, store.directory.repair().map_err(membership::directory_error)?.filter(|repair| repair.certain)) {
-        (Some(reason), _) => {
-            Finding::fail(CHECK, raft::Loss::Conflict(member), format!("see docs/operating/troubleshooting.md; the evidence: {reason}"))
-        }
+    let finding = match (
+        conflict,
+        store.directory.repair().map_err(membership::directory_error)?.filter(|repair| repair.certain),
+    ) {
+        (Some(reason), _) => Finding::fail(
+            CHECK,
+            raft::Loss::Conflict(member),
+            format!("see docs/operating/troubleshooting.md; the evidence: {reason}"),
+        ),
         (None, Some(repair)) => {
-            let cure = "start it while the other voters run, so that they repair it; without them, run `jeroboam recover`";
+            let cure = "start it while the other voters run, so that they repair it; without them, run \
+                        `jeroboam recover`";
             Finding::fail(CHECK, format!("member {member} has lost data: {}", repair.reason), cure)
         }
-        (None, None) => Finding::good(CHECK, format!("the member will restart as member {member} of Raft group {group}")),
+        (None, None) => {
+            Finding::good(CHECK, format!("the member will restart as member {member} of Raft group {group}"))
+        }
     };
     // The state of an unfinished join may name a retired key.
-    Ok((finding, if membership::Join::is_marked(store)? { String::new() } else { encryption::active_key(&*view)? }))
+    Ok((
+        finding,
+        if membership::Join::is_marked(store)? { String::new() } else { encryption::active_key(&*view)? },
+    ))
 }
 
 fn platform() -> Platform {
     let own = Executor::new(tokio::runtime::Handle::current());
-    Platform { rng: Arc::new(OsRandom), wall: Arc::new(OsWallClock), network: Arc::new(Tcp), raft: own.clone(), rest: own }
+    Platform {
+        rng: Arc::new(OsRandom),
+        wall: Arc::new(OsWallClock),
+        network: Arc::new(Tcp),
+        raft: own.clone(),
+        rest: own,
+    }
 }

@@ -40,9 +40,12 @@ impl Cloud {
     fn apply(self, fake: &mut FakeCloud) {
         fake.add_user("jeroboam", PROJECT, &[self.role]);
         fake.catalog = [Service::Nova, Service::Glance, Service::Neutron].map(Endpoint::public).to_vec();
-        fake.catalog.extend(self.heat_interface.map(|interface| Endpoint { interface, ..Endpoint::public(Service::Heat) }));
+        fake.catalog.extend(
+            self.heat_interface.map(|interface| Endpoint { interface, ..Endpoint::public(Service::Heat) }),
+        );
         fake.resources.add("images", json!({"name": "core", "os_distro": self.distro}));
-        fake.resources.all("application_credentials")[0]["unrestricted"] = json!(self.restricted == Some(false));
+        fake.resources.all("application_credentials")[0]["unrestricted"] =
+            json!(self.restricted == Some(false));
         fake.identity.forbids_trusts = self.forbids_trusts;
         self.heat_fault.inspect(|fault| fake.faults.inject(Service::Heat, *fault));
     }
@@ -56,19 +59,26 @@ async fn examined(cloud: Cloud, directory: &Path) -> Vec<(String, String)> {
 async fn examined_with(cloud: Cloud, directory: &Path, more: &[(&str, &str)]) -> Vec<(String, String)> {
     let backend = Backend::start_cloud().await.unwrap();
     // `happen` sends no token.
-    backend.cloud(|fake| fake.identity.add_token("", describe_token("earlier", Scope::Project(PROJECT), &[])));
+    backend
+        .cloud(|fake| fake.identity.add_token("", describe_token("earlier", Scope::Project(PROJECT), &[])));
     for number in 0..cloud.stack_count {
-        let stack = json!({"stack_name": format!("s{number}"), "template": "heat_template_version: 2018-08-31"});
+        let stack =
+            json!({"stack_name": format!("s{number}"), "template": "heat_template_version: 2018-08-31"});
         assert_eq!(backend.happen(&format!("POST /orchestration/v1/{PROJECT}/stacks"), &stack), 201);
     }
     backend.cloud(|fake| cloud.apply(fake));
     let secret = directory.join("secret").display().to_string();
     std::fs::write(&secret, if cloud.restricted.is_some() { SECRET } else { PASSWORD }).unwrap();
     let account: &[(&str, &str)] = match cloud.restricted {
-        None => &[("drivers.heat.user", "jeroboam"), ("drivers.heat.password_file", &secret), ("drivers.heat.project", "service")],
-        Some(_) => {
-            &[("drivers.heat.application_credential", "conductor-credential"), ("drivers.heat.application_credential_secret_file", &secret)]
-        }
+        None => &[
+            ("drivers.heat.user", "jeroboam"),
+            ("drivers.heat.password_file", &secret),
+            ("drivers.heat.project", "service"),
+        ],
+        Some(_) => &[
+            ("drivers.heat.application_credential", "conductor-credential"),
+            ("drivers.heat.application_credential_secret_file", &secret),
+        ],
     };
     let key = directory.join("secrets.key");
     if !key.exists() {
@@ -91,14 +101,25 @@ async fn examined_with(cloud: Cloud, directory: &Path, more: &[(&str, &str)]) ->
         ("drivers.heat.auth_url", &auth_url),
         ("drivers.heat.api_cidr", "10.0.0.0/24"),
     ];
-    let flags =
-        told.iter().chain(account).chain(more).map(|&(key, value)| (key.to_owned(), value.to_owned(), "--set".to_owned())).collect();
+    let flags = told
+        .iter()
+        .chain(account)
+        .chain(more)
+        .map(|&(key, value)| (key.to_owned(), value.to_owned(), "--set".to_owned()))
+        .collect();
     let config = Config::load(&Sources { flags, ..Sources::default() }).unwrap();
     let findings = examine(&config).await;
-    assert!(findings.iter().all(|finding| finding.cure.is_empty() == (finding.verdict == Verdict::Good)), "{findings:?}");
+    assert!(
+        findings.iter().all(|finding| finding.cure.is_empty() == (finding.verdict == Verdict::Good)),
+        "{findings:?}"
+    );
     // The test host's disk speed is irrelevant.
     let findings = findings.into_iter().filter(|finding| finding.about != "disk");
-    findings.map(|finding| (format!("{} {}: {}", finding.about, finding.verdict.word(), finding.found), finding.cure)).collect()
+    findings
+        .map(|finding| {
+            (format!("{} {}: {}", finding.about, finding.verdict.word(), finding.found), finding.cure)
+        })
+        .collect()
 }
 
 /// Returns the failed findings with their fixes.
@@ -110,7 +131,9 @@ async fn wrong(cloud: Cloud, directory: &Path) -> Vec<(String, String)> {
 async fn passing_checks_are_reported() {
     let directory = tempfile::tempdir().unwrap();
     let findings = examined(FIT, directory.path()).await;
-    let said = |words: &str| assert!(findings.iter().any(|(found, _)| found.starts_with(words)), "{words}: {findings:?}");
+    let said = |words: &str| {
+        assert!(findings.iter().any(|(found, _)| found.starts_with(words)), "{words}: {findings:?}")
+    };
     said("keystone ok: jeroboam may validate tokens");
     said("services ok: Nova responds");
     said("services ok: Heat responds");
@@ -140,7 +163,11 @@ async fn each_problem_is_reported_with_its_fix() {
             "may not create stacks in the project service: no",
             "openstack role add --user jeroboam --project service member",
         ),
-        (Cloud { restricted: Some(true), ..FIT }, "forbids trusts to this application credential", "drivers.heat.user"),
+        (
+            Cloud { restricted: Some(true), ..FIT },
+            "forbids trusts to this application credential",
+            "drivers.heat.user",
+        ),
         (
             Cloud { restricted: Some(false), forbids_trusts: true, ..FIT },
             "forbids trusts to this application credential",
@@ -158,13 +185,21 @@ async fn each_problem_is_reported_with_its_fix() {
 /// Returns the findings of the check `heat`, each followed by its fix.
 async fn about_heat(cloud: Cloud, flags: &[(&str, &str)]) -> String {
     let findings = examined_with(cloud, tempfile::tempdir().unwrap().path(), flags).await;
-    findings.iter().filter(|(found, _)| found.starts_with("heat ")).map(|(found, cure)| format!("{found}; {cure}\n")).collect()
+    findings
+        .iter()
+        .filter(|(found, _)| found.starts_with("heat "))
+        .map(|(found, cure)| format!("{found}; {cure}\n"))
+        .collect()
 }
 
 #[tokio::test]
 async fn an_application_credential_that_still_works_gets_a_note() {
     let found = about_heat(Cloud { restricted: Some(false), ..FIT }, &[]).await;
-    assert!(found.contains("heat note: the driver uses an application credential") && !found.contains("--unrestricted"), "{found}");
+    assert!(
+        found.contains("heat note: the driver uses an application credential")
+            && !found.contains("--unrestricted"),
+        "{found}"
+    );
     assert!(!about_heat(FIT, &[]).await.contains("application credential"));
 }
 
@@ -174,7 +209,10 @@ async fn a_project_near_heats_stack_limit_gets_a_note() {
     let many = Cloud { role: "service", stack_count: 500, ..FIT };
     assert!(about_heat(few, &[]).await.contains("heat ok: the project has 3 stacks"));
     let found = about_heat(many, &[]).await;
-    assert!(found.contains("heat note: the project has 500 stacks") && found.contains("max_stacks_per_tenant"), "{found}");
+    assert!(
+        found.contains("heat note: the project has 500 stacks") && found.contains("max_stacks_per_tenant"),
+        "{found}"
+    );
     assert!(!about_heat(Cloud { role: "admin", ..many }, &[]).await.contains("500"));
     assert!(!about_heat(many, &[("drivers.heat.tenant_projects", "true")]).await.contains("500"));
 }
@@ -183,7 +221,11 @@ async fn a_project_near_heats_stack_limit_gets_a_note() {
 async fn heat_is_called_at_the_configured_interface() {
     let internal = Cloud { heat_interface: Some("internal"), ..FIT };
     assert_eq!(about_heat(internal, &[]).await, "");
-    assert!(about_heat(internal, &[("drivers.heat.interface", "internal")]).await.starts_with("heat ok: jeroboam may create stacks"));
+    assert!(
+        about_heat(internal, &[("drivers.heat.interface", "internal")])
+            .await
+            .starts_with("heat ok: jeroboam may create stacks")
+    );
 }
 
 #[tokio::test]
@@ -197,6 +239,7 @@ async fn a_ca_bundle_that_does_not_fit_into_user_data_fails_until_nodes_get_thei
     });
     let found = about_heat(FIT, &[("drivers.heat.ca_file", &bundle)]).await;
     assert!(found.contains("heat FAIL: the CA certificates for nodes (drivers.heat.node_ca_file"), "{found}");
-    let found = about_heat(FIT, &[("drivers.heat.ca_file", &bundle), ("drivers.heat.node_ca_file", &one)]).await;
+    let found =
+        about_heat(FIT, &[("drivers.heat.ca_file", &bundle), ("drivers.heat.node_ca_file", &one)]).await;
     assert!(found.starts_with("heat ok: ") && !found.contains("FAIL"), "{found}");
 }

@@ -17,10 +17,13 @@ pub(super) async fn check(settings: &Settings) -> Finding {
     authenticate(settings).await.unwrap_or_else(|error| {
         let cure = match error {
             Error::Credentials(_) => {
-"correct keystone.trustee_domain_*, or create the domain and its administrator: openstack domain create DOMAIN; \
-                 openstack user create --domain DOMAIN --password-prompt USER; openstack role add --domain DOMAIN --user-domain DOMAIN --user USER admin"
+                "correct keystone.trustee_domain_*, or create the domain and its administrator: openstack \
+                 domain create DOMAIN; openstack user create --domain DOMAIN --password-prompt USER; \
+                 openstack role add --domain DOMAIN --user-domain DOMAIN --user USER admin"
             }
-            Error::Refused { status: 403, .. } => "allow domain administrators to list, create and delete users in Keystone's policy",
+            Error::Refused { status: 403, .. } => {
+                "allow domain administrators to list, create and delete users in Keystone's policy"
+            }
             _ => "check that keystone.auth_url is Keystone's URL and is reachable from this host",
         };
         Finding::fail(CHECK, error, cure)
@@ -31,7 +34,10 @@ async fn authenticate(settings: &Settings) -> Result<Finding, Error> {
     let wire = HttpTransport::new(Limits::default(), settings.authorities.as_deref())?;
     let session = Session::new(&settings.auth_url, settings.administrator.clone(), Arc::new(wire));
     let token = &session.granted().await?.token;
-    let domain = token.domain.as_ref().ok_or_else(|| Error::Credentials("the token is not scoped to a domain".to_owned()))?;
+    let domain = token
+        .domain
+        .as_ref()
+        .ok_or_else(|| Error::Credentials("the token is not scoped to a domain".to_owned()))?;
     let user = &token.user.name;
     let name = &domain.name;
     if !token.roles.iter().any(|role| MANAGING.contains(&role.name.as_str())) {

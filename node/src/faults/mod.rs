@@ -6,9 +6,10 @@
 //! step::call::after=kill@2;raft::apply::before=stop
 //! ```
 //!
-//! `panic` panics, `kill` and `stop` raise SIGKILL or SIGSTOP, and `lost` discards a response (at points that have one). `@2` triggers on
-//! the second hit after arming; the default is the first. `@2+` also triggers on every later hit. Any other action is passed to the `fail`
-//! crate (`return`, `sleep(50)`, `off`), for points that are not in the list.
+//! `panic` panics, `kill` and `stop` raise SIGKILL or SIGSTOP, and `lost` discards a response (at points that
+//! have one). `@2` triggers on the second hit after arming; the default is the first. `@2+` also triggers on
+//! every later hit. Any other action is passed to the `fail` crate (`return`, `sleep(50)`, `off`), for points
+//! that are not in the list.
 //!
 //! Each trigger first prints a line on standard error: `fault point NAME: kill at time 2`.
 

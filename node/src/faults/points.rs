@@ -15,7 +15,8 @@ pub struct Point {
 
 /// Returns all points in the order of the list.
 pub fn points() -> Vec<Point> {
-    let rows = include_str!("../../../deploy/fault-points.md").lines().filter_map(|line| line.strip_prefix("| `"));
+    let rows =
+        include_str!("../../../deploy/fault-points.md").lines().filter_map(|line| line.strip_prefix("| `"));
     rows.filter_map(|row| {
         let (name, rest) = row.split_once("` |")?;
         let (answer, moment) = rest.split_once('|')?;

@@ -32,30 +32,51 @@ const FRAGMENTS: &[&[u8]] = &[
 ];
 
 fn header() -> impl Strategy<Value = String> {
-    let name = select(vec!["Host", "X-Other", "X-Content-Length", "Content-Length", "Transfer-Encoding", "transfer-encoding"]);
-    let value = select(vec!["", "0", "3", "003", "3, 3", "chunked", "Chunked", "gzip, chunked", "18446744073709551616"]);
+    let name = select(vec![
+        "Host",
+        "X-Other",
+        "X-Content-Length",
+        "Content-Length",
+        "Transfer-Encoding",
+        "transfer-encoding",
+    ]);
+    let value = select(vec![
+        "",
+        "0",
+        "3",
+        "003",
+        "3, 3",
+        "chunked",
+        "Chunked",
+        "gzip, chunked",
+        "18446744073709551616",
+    ]);
     // Lines around the length at which the scanner cuts them.
     let padding = || prop_oneof![6 => 0..2_usize, 1 => LINE_MAX - 32..LINE_MAX + 4];
-    (name, padding(), value, padding()).prop_map(|(name, before, value, after)| format!("{name}:{:before$}{value}{:after$}\r\n", "", ""))
+    (name, padding(), value, padding())
+        .prop_map(|(name, before, value, after)| format!("{name}:{:before$}{value}{:after$}\r\n", "", ""))
 }
 
 fn request() -> impl Strategy<Value = Vec<u8>> {
     (vec(header(), 0..3), vec(select(FRAGMENTS), 0..4)).prop_map(|(headers, body)| {
         let body = body.concat();
-        let length = if body.is_empty() { String::new() } else { format!("content-length: {}\r\n", body.len()) };
+        let length =
+            if body.is_empty() { String::new() } else { format!("content-length: {}\r\n", body.len()) };
         [format!("POST / HTTP/1.1\r\n{}{length}\r\n", headers.concat()).into_bytes(), body].concat()
     })
 }
 
 fn stream() -> impl Strategy<Value = Vec<u8>> {
-    (vec(request(), 1..4), vec((any::<Index>(), 0..3_usize, select(FRAGMENTS)), 0..3)).prop_map(|(requests, edits)| {
-        let mut bytes = requests.concat();
-        for (at, removed, inserted) in edits {
-            let at = at.index(bytes.len());
-            bytes.splice(at..(at + removed).min(bytes.len()), inserted.iter().copied());
-        }
-        bytes
-    })
+    (vec(request(), 1..4), vec((any::<Index>(), 0..3_usize, select(FRAGMENTS)), 0..3)).prop_map(
+        |(requests, edits)| {
+            let mut bytes = requests.concat();
+            for (at, removed, inserted) in edits {
+                let at = at.index(bytes.len());
+                bytes.splice(at..(at + removed).min(bytes.len()), inserted.iter().copied());
+            }
+            bytes
+        },
+    )
 }
 
 /// Returns the state after a head that httparse has accepted; `None` if the head is ambiguous.
@@ -64,22 +85,31 @@ fn expected(head: &[u8], headers: &[httparse::Header<'_>]) -> Option<State> {
         return None;
     }
     let values = |name: &str| -> Vec<&[u8]> {
-        headers.iter().filter(|header| header.name.eq_ignore_ascii_case(name)).map(|header| header.value).collect()
+        headers
+            .iter()
+            .filter(|header| header.name.eq_ignore_ascii_case(name))
+            .map(|header| header.value)
+            .collect()
     };
     match (values("content-length").as_slice(), values("transfer-encoding").as_slice()) {
         ([], []) => Some(State::Start),
         ([], [coding]) if coding.eq_ignore_ascii_case(b"chunked") => Some(State::Stopped),
-        ([digits], []) if digits.iter().all(u8::is_ascii_digit) => match std::str::from_utf8(digits).ok()?.parse().ok()? {
-            0 => Some(State::Start),
-            length => Some(State::Body(length)),
-        },
+        ([digits], []) if digits.iter().all(u8::is_ascii_digit) => {
+            match std::str::from_utf8(digits).ok()?.parse().ok()? {
+                0 => Some(State::Start),
+                length => Some(State::Body(length)),
+            }
+        }
         _ => None,
     }
 }
 
 /// The scanner rejects framing headers that it cannot hold in full.
 fn has_long_framing_header(head: &[u8]) -> bool {
-    let mut long = head.split(|byte| *byte == b'\n').filter(|line| line.len() > LINE_MAX).map(<[u8]>::to_ascii_lowercase);
+    let mut long = head
+        .split(|byte| *byte == b'\n')
+        .filter(|line| line.len() > LINE_MAX)
+        .map(<[u8]>::to_ascii_lowercase);
     long.any(|line| line.starts_with(b"content-length:") || line.starts_with(b"transfer-encoding:"))
 }
 

@@ -25,7 +25,8 @@ impl Import {
     /// Runs the import. A failure after it has begun is part of the report, which says how far it got.
     ///
     /// # Errors
-    /// Fails, without a change, if either side is unreachable, is the wrong service, or does not accept the user as an administrator.
+    /// Fails, without a change, if either side is unreachable, is the wrong service, or does not accept the
+    /// user as an administrator.
     pub(crate) async fn run(&self) -> Result<Report, Error> {
         self.check_services().await.map_err(Error::Refused)?;
         let mut report = Report { dry_run: self.dry_run, ..Report::default() };
@@ -46,7 +47,8 @@ impl Import {
         let quotas = self.magnum.list("/quotas?all_tenants=True&", "quotas", "id").await?;
         let mut drivers = BTreeMap::new();
         for mut template in templates {
-            let [uuid, name, project_id, driver] = ["uuid", "name", "project_id", "driver"].map(|field| text(&template, field));
+            let [uuid, name, project_id, driver] =
+                ["uuid", "name", "project_id", "driver"].map(|field| text(&template, field));
             if let Some(replacement) = self.drivers.get(&driver) {
                 template.insert("driver".to_owned(), replacement.as_str().into());
             }
@@ -55,11 +57,17 @@ impl Import {
             drivers.insert(uuid.clone(), driver);
             report.templates.push(Template { uuid, name, project_id, outcome });
         }
-        report.unused_driver_mappings = self.drivers.keys().filter(|old| !drivers.values().any(|used| used == *old)).cloned().collect();
+        report.unused_driver_mappings =
+            self.drivers.keys().filter(|old| !drivers.values().any(|used| used == *old)).cloned().collect();
         for quota in quotas {
             let [project_id, resource] = ["project_id", "resource"].map(|field| text(&quota, field));
             let hard_limit = quota.get("hard_limit").and_then(Value::as_i64);
-            report.quotas.push(Quota { project_id, resource, hard_limit, outcome: self.send("quota", quota).await? });
+            report.quotas.push(Quota {
+                project_id,
+                resource,
+                hard_limit,
+                outcome: self.send("quota", quota).await?,
+            });
         }
         // Last, because one damaged cluster can make Magnum fail this list.
         let clusters = self.magnum.list("/clusters/detail?", "clusters", "uuid").await?;
@@ -69,15 +77,20 @@ impl Import {
 
     /// Imports one object. An error is a failure that would hit the following objects too.
     async fn send(&self, kind: &str, object: Object) -> Result<Outcome, openstack_client::Error> {
-        match self.jeroboam.post(&format!("/jeroboam/import/{kind}"), &Value::Object(object), self.dry_run).await {
-            Ok(answer) => serde_json::from_value(Value::Object(answer)).map_err(|error| self.jeroboam.invalid(error.to_string())),
+        match self
+            .jeroboam
+            .post(&format!("/jeroboam/import/{kind}"), &Value::Object(object), self.dry_run)
+            .await
+        {
+            Ok(answer) => serde_json::from_value(Value::Object(answer))
+                .map_err(|error| self.jeroboam.invalid(error.to_string())),
             // Nothing that a template refers to gives 404, so the route is missing.
             Err(openstack_client::Error::Refused { status: 404, .. }) if kind == "clustertemplate" => {
                 Err(self.jeroboam.invalid("this member cannot import; upgrade it".to_owned()))
             }
-            Err(openstack_client::Error::Refused { status: 400 | 403 | 404 | 409 | 413, message, .. }) => {
-                Ok(Outcome::Refused { reason: message })
-            }
+            Err(openstack_client::Error::Refused {
+                status: 400 | 403 | 404 | 409 | 413, message, ..
+            }) => Ok(Outcome::Refused { reason: message }),
             Err(error) => Err(error),
         }
     }

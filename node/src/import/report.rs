@@ -58,7 +58,10 @@ pub(super) enum Outcome {
 
 impl Report {
     fn outcomes(&self) -> impl Iterator<Item = &Outcome> {
-        self.templates.iter().map(|template| &template.outcome).chain(self.quotas.iter().map(|quota| &quota.outcome))
+        self.templates
+            .iter()
+            .map(|template| &template.outcome)
+            .chain(self.quotas.iter().map(|quota| &quota.outcome))
     }
 
     /// Whether every template and quota is the same on both sides, or would be without the dry run.
@@ -72,7 +75,9 @@ impl Report {
         let line = |what: String, outcome: &Outcome| match outcome {
             Outcome::Unchanged => None,
             Outcome::Created => Some(format!("{what}: {created}")),
-            Outcome::Different { fields } => Some(format!("{what}: not overwritten; it differs in {}", fields.join(", "))),
+            Outcome::Different { fields } => {
+                Some(format!("{what}: not overwritten; it differs in {}", fields.join(", ")))
+            }
             Outcome::Refused { reason } => Some(format!("{what}: refused: {reason}")),
         };
         let mut lines = Vec::new();
@@ -83,16 +88,29 @@ impl Report {
             lines.extend(line(format!("quota {resource} of project {project_id}"), outcome));
         }
         for Cluster { uuid, name, project_id, status, reason, .. } in &self.clusters {
-            lines.push(format!("cluster {uuid} ({name}, {status}) of project {project_id} stays with Magnum: {reason}"));
+            lines.push(format!(
+                "cluster {uuid} ({name}, {status}) of project {project_id} stays with Magnum: {reason}"
+            ));
         }
-        lines.extend(self.unused_driver_mappings.iter().map(|name| format!("--map-driver: no template names the driver {name}")));
-        lines.push(format!("Templates: {}.", totals(self.templates.iter().map(|template| &template.outcome), created)));
+        lines.extend(
+            self.unused_driver_mappings
+                .iter()
+                .map(|name| format!("--map-driver: no template names the driver {name}")),
+        );
+        lines.push(format!(
+            "Templates: {}.",
+            totals(self.templates.iter().map(|template| &template.outcome), created)
+        ));
         lines.push(format!("Quotas: {}.", totals(self.quotas.iter().map(|quota| &quota.outcome), created)));
         if self.error.is_none() {
             lines.push(format!("Clusters that stay with Magnum: {}.", self.clusters.len()));
         }
         if self.templates.iter().any(|template| matches!(template.outcome, Outcome::Refused { .. })) {
-            lines.push("Use --map-driver for an unknown driver, and --skip-lookups for a missing or ambiguous cloud resource.".to_owned());
+            lines.push(
+                "Use --map-driver for an unknown driver, and --skip-lookups for a missing or ambiguous \
+                 cloud resource."
+                    .to_owned(),
+            );
         }
         if self.dry_run {
             lines.push("Dry run: nothing was changed.".to_owned());
@@ -124,10 +142,20 @@ mod tests {
     #[test]
     fn names_cannot_control_the_terminal() {
         let outcome = Outcome::Different { fields: vec!["labels".to_owned()] };
-        let template = Template { uuid: "u".to_owned(), name: "a\u{1b}[2J\nb".to_owned(), project_id: "p".to_owned(), outcome };
+        let template = Template {
+            uuid: "u".to_owned(),
+            name: "a\u{1b}[2J\nb".to_owned(),
+            project_id: "p".to_owned(),
+            outcome,
+        };
         let report = Report { templates: vec![template], ..Report::default() };
         let text = report.text();
-        assert!(text.starts_with("template u (a\\u{1b}[2J\\nb) of project p: not overwritten; it differs in labels\n"), "{text}");
+        assert!(
+            text.starts_with(
+                "template u (a\\u{1b}[2J\\nb) of project p: not overwritten; it differs in labels\n"
+            ),
+            "{text}"
+        );
         assert!(!report.is_complete());
     }
 }

@@ -12,13 +12,15 @@ pub(crate) type Object = Map<String, Value>;
 
 const VERSION: (HeaderName, HeaderValue) =
     (HeaderName::from_static("openstack-api-version"), HeaderValue::from_static("container-infra latest"));
-const DRY_RUN: (HeaderName, HeaderValue) = (HeaderName::from_static("jeroboam-dry-run"), HeaderValue::from_static("true"));
+const DRY_RUN: (HeaderName, HeaderValue) =
+    (HeaderName::from_static("jeroboam-dry-run"), HeaderValue::from_static("true"));
 
 /// A route that Magnum lacks.
 pub(crate) const STATUS: &str = "/jeroboam/status";
 
 /// The waits before a request is repeated after a transient failure. Together they outlast a leader election.
-const RETRY_WAITS: [Duration; 3] = [Duration::from_millis(250), Duration::from_secs(1), Duration::from_secs(4)];
+const RETRY_WAITS: [Duration; 3] =
+    [Duration::from_millis(250), Duration::from_secs(1), Duration::from_secs(4)];
 
 /// Rows requested per page. With 64 KiB of labels in each, a page still fits the response limit.
 const PAGE_SIZE: usize = 100;
@@ -39,9 +41,11 @@ impl Service {
         Self { session, target: Target { name, ..jeroboam_client::api::MEMBERS } }
     }
 
-    /// Checks that this is Magnum, and that the user is its administrator. `action` names the command in errors.
+    /// Checks that this is Magnum, and that the user is its administrator. `action` names the command in
+    /// errors.
     pub(crate) async fn check_magnum(&self, action: &str) -> Result<(), String> {
-        // Only administrators may list the services. Anyone else would get a part of the objects without an error.
+        // Only administrators may list the services. Anyone else would get a part of the objects without an
+        // error.
         self.get("/mservices").await.map_err(|error| match error.status() {
             Some(403) => format!("{action} needs an administrator of Magnum: {error}"),
             _ => error.to_string(),
@@ -64,13 +68,22 @@ impl Service {
 
     /// Creates an object in Jeroboam, once even if the request is repeated.
     pub(crate) async fn create(&self, path: &str, body: &Value) -> Result<Object, Error> {
-        let key = HeaderValue::try_from(OsRandom.uuid().to_string()).map_err(|error| Error::Settings(error.to_string()))?;
-        self.send(Method::POST, path, Some(body), &[VERSION, (HeaderName::from_static("idempotency-key"), key)]).await
+        let key = HeaderValue::try_from(OsRandom.uuid().to_string())
+            .map_err(|error| Error::Settings(error.to_string()))?;
+        self.send(
+            Method::POST,
+            path,
+            Some(body),
+            &[VERSION, (HeaderName::from_static("idempotency-key"), key)],
+        )
+        .await
     }
 
-    /// Returns the rows under `key` from all pages, oldest first. `path` ends in `?` or `&`, and `marker` names the field that pages.
+    /// Returns the rows under `key` from all pages, oldest first. `path` ends in `?` or `&`, and `marker`
+    /// names the field that pages.
     ///
-    /// The `next` link only signals that more rows follow. Magnum drops `all_tenants` from it, and behind a proxy its host may be wrong.
+    /// The `next` link only signals that more rows follow. Magnum drops `all_tenants` from it, and behind a
+    /// proxy its host may be wrong.
     pub(crate) async fn list(&self, path: &str, key: &str, marker: &str) -> Result<Vec<Object>, Error> {
         let mut rows: Vec<Object> = Vec::new();
         let mut after = String::new();
@@ -78,28 +91,45 @@ impl Service {
             let mut body = self.get(&format!("{path}limit={PAGE_SIZE}{after}")).await?;
             let page = serde_json::from_value::<Vec<Object>>(body.remove(key).unwrap_or_default());
             let page = page.map_err(|_| self.invalid(format!("the list {key} is missing")))?;
-            let last = page.last().filter(|_| body.get("next").is_some_and(Value::is_string)).map(|row| text(row, marker));
+            let last = page
+                .last()
+                .filter(|_| body.get("next").is_some_and(Value::is_string))
+                .map(|row| text(row, marker));
             rows.extend(page);
             let Some(last) = last else { return Ok(rows) };
             let next = format!("&marker={last}");
-            if next == after || last.is_empty() || !last.chars().all(|char| char.is_ascii_hexdigit() || char == '-') {
-                return Err(self.invalid(format!("the list {key} cannot be continued after its last {marker}")));
+            if next == after
+                || last.is_empty()
+                || !last.chars().all(|char| char.is_ascii_hexdigit() || char == '-')
+            {
+                return Err(
+                    self.invalid(format!("the list {key} cannot be continued after its last {marker}"))
+                );
             }
             after = next;
         }
         Err(self.invalid(format!("the list {key} has more than {ROWS_MAX} rows")))
     }
 
-    async fn send(&self, method: Method, path: &str, body: Option<&Value>, headers: &[(HeaderName, HeaderValue)]) -> Result<Object, Error> {
+    async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+        headers: &[(HeaderName, HeaderValue)],
+    ) -> Result<Object, Error> {
         let mut waits = RETRY_WAITS.into_iter();
         loop {
             let error = match self.session.ask(self.target, method.clone(), path, body, headers).await {
                 Ok(response) if response.status.is_success() => {
-                    return serde_json::from_slice(&response.body).map_err(|error| self.invalid(error.to_string()));
+                    return serde_json::from_slice(&response.body)
+                        .map_err(|error| self.invalid(error.to_string()));
                 }
-                Ok(response) => {
-                    Error::Refused { service: self.target.name.to_owned(), status: response.status.as_u16(), message: response.message() }
-                }
+                Ok(response) => Error::Refused {
+                    service: self.target.name.to_owned(),
+                    status: response.status.as_u16(),
+                    message: response.message(),
+                },
                 Err(error) => error,
             };
             // Repeating a wrong password could lock the account.

@@ -30,7 +30,11 @@ impl Join {
         if is_new {
             disk.replace(MARKER, b"this member has not finished joining\n").map_err(directory_error)?;
         }
-        Ok((config.discovery.is_some() || Self::is_marked(store)?).then_some(Self { disk, is_new, promote: config.cluster.promote }))
+        Ok((config.discovery.is_some() || Self::is_marked(store)?).then_some(Self {
+            disk,
+            is_new,
+            promote: config.cluster.promote,
+        }))
     }
 
     /// Returns whether the store's member has an unfinished join.

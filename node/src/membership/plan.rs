@@ -1,4 +1,5 @@
-//! Decides whether a member restarts, bootstraps or joins. The data directory takes precedence over the configuration.
+//! Decides whether a member restarts, bootstraps or joins. The data directory takes precedence over the
+//! configuration.
 //!
 //! | data directory | configuration | action |
 //! |---|---|---|
@@ -9,7 +10,8 @@
 //! | empty, or never joined | `discovery.peers` | ask the peers, then create or join ([`crate::discovery`]) |
 //! | empty | none of these | fail |
 //!
-//! Nothing here uses the network or creates a member, so `jeroboam doctor` runs the same code on a copy of the directory.
+//! Nothing here uses the network or creates a member, so `jeroboam doctor` runs the same code on a copy of
+//! the directory.
 
 use std::sync::Arc;
 
@@ -55,7 +57,13 @@ pub(crate) fn plan(config: &Config, disk: Arc<RocksDisk>, platform: &Platform) -
     let identity = store.as_ref().map(|store| (store.identity().cluster, MemberId(store.identity().member)));
     let certificate_group = certificate.as_ref().and_then(PeerCertificate::group);
     let joined = store.as_ref().map_or(Ok(false), |store| has_joined(config, store))?;
-    let token = config.cluster.token.as_ref().filter(|_| !joined).map(|secret| token(secret.expose(), &config.cluster.join)).transpose()?;
+    let token = config
+        .cluster
+        .token
+        .as_ref()
+        .filter(|_| !joined)
+        .map(|secret| token(secret.expose(), &config.cluster.join))
+        .transpose()?;
     let (group, member, mode) = match (identity, token) {
         (Some((group, member)), _) if joined => (group, member, StartMode::Restart),
         (_, Some(token)) if identity.is_none_or(|identity| identity == (token.cluster, token.member)) => {
@@ -68,7 +76,8 @@ pub(crate) fn plan(config: &Config, disk: Arc<RocksDisk>, platform: &Platform) -
         }
         (Some((_, member)), _) => {
             return Err(Error::Directory(format!(
-                "{} belongs to member {member}, which never joined; start with that member's join token, or delete the directory",
+                "{} belongs to member {member}, which never joined; start with that member's join token, or \
+                 delete the directory",
                 config.member.data_dir.display()
             )));
         }
@@ -77,17 +86,21 @@ pub(crate) fn plan(config: &Config, disk: Arc<RocksDisk>, platform: &Platform) -
     if let Some(certificate) = &certificate {
         match &mode {
             StartMode::Restart => certificate.require_own(group, member)?,
-            StartMode::Bootstrap => certificate.require_holder(group, member, "--bootstrap (cluster.bootstrap) is only for")?,
+            StartMode::Bootstrap => {
+                certificate.require_holder(group, member, "--bootstrap (cluster.bootstrap) is only for")?
+            }
             StartMode::Join(_) => certificate.require_holder(group, member, "the join token is for")?,
         }
     }
     Ok(Plan { store, group, member, mode, certificate })
 }
 
-/// Opens the data directory of a member with discovery. Returns its store, if it has one, and whether that has taken part in Raft.
+/// Opens the data directory of a member with discovery. Returns its store, if it has one, and whether that
+/// has taken part in Raft.
 ///
 /// # Errors
-/// Fails if the directory cannot be used. That must be known before this member can tell a peer that it has no data.
+/// Fails if the directory cannot be used. That must be known before this member can tell a peer that it has
+/// no data.
 pub(crate) fn open_for_discovery(
     config: &Config,
     settings: &config::Discovery,
@@ -102,19 +115,25 @@ pub(crate) fn open_for_discovery(
     Ok((store, joined))
 }
 
-/// Refuses a copy of the data directory from before the first invitation. Its member is the only voter that it knows of, so it would lead a
-/// second group. `view` must include the whole log.
+/// Refuses a copy of the data directory from before the first invitation. Its member is the only voter that
+/// it knows of, so it would lead a second group. `view` must include the whole log.
 ///
 /// # Errors
 /// Fails if this member has a membership record, and its state has never had a second member.
-pub(crate) fn require_recorded_peers(config: &Config, group: Uuid, member: MemberId, view: &dyn model::View) -> Result<(), Error> {
+pub(crate) fn require_recorded_peers(
+    config: &Config,
+    group: Uuid,
+    member: MemberId,
+    view: &dyn model::View,
+) -> Result<(), Error> {
     if member != FIRST || has_had_peers(view) || Records::of(config).files(group, member).is_empty() {
         return Ok(());
     }
     Err(outdated(config, group, member))
 }
 
-/// Refuses any later copy whose member is the only voter, if the membership has changed since. With other voters, those repair the copy.
+/// Refuses any later copy whose member is the only voter, if the membership has changed since. With other
+/// voters, those repair the copy.
 ///
 /// An only voter flushes a change before it is committed, so a power loss cannot cause this.
 ///
@@ -123,25 +142,31 @@ pub(crate) fn require_recorded_peers(config: &Config, group: Uuid, member: Membe
 pub(crate) fn require_recorded_membership(config: &Config, store: &Store) -> Result<(), Error> {
     let group = store.identity().cluster;
     let member = MemberId(store.identity().member);
-    let leads_alone_before = |index| raft::leads_alone_before(store, index).map_err(|error| Error::Directory(error.to_string()));
+    let leads_alone_before =
+        |index| raft::leads_alone_before(store, index).map_err(|error| Error::Directory(error.to_string()));
     let records = Records::of(config);
     let successors = records.successors(group);
     if !successors.is_empty() && leads_alone_before(u64::MAX)? {
         return Err(Error::Directory(format!(
-            "{} belongs to Raft group {group}, which was replaced by a restore or a recovery. Empty it, and join the new group. To return to \
-             this one, stop all members of the new group for good, and delete {}",
+            "{} belongs to Raft group {group}, which was replaced by a restore or a recovery. Empty it, and \
+             join the new group. To return to this one, stop all members of the new group for good, and \
+             delete {}",
             config.member.data_dir.display(),
             successors.join(" and ")
         )));
     }
-    if leads_alone_before(records.membership_index(group, member))? { Err(outdated(config, group, member)) } else { Ok(()) }
+    if leads_alone_before(records.membership_index(group, member))? {
+        Err(outdated(config, group, member))
+    } else {
+        Ok(())
+    }
 }
 
 fn outdated(config: &Config, group: Uuid, member: MemberId) -> Error {
     Error::Directory(format!(
-        "{} has gone back to a state from before the other members of Raft group {group} last changed (see {}). Empty it, run \
-         `jeroboam member remove {member}` and `jeroboam member add` on a running member, and start with that token. If no other member is \
-         left, run `jeroboam recover`",
+        "{} has gone back to a state from before the other members of Raft group {group} last changed (see \
+         {}). Empty it, run `jeroboam member remove {member}` and `jeroboam member add` on a running \
+         member, and start with that token. If no other member is left, run `jeroboam recover`",
         config.member.data_dir.display(),
         Records::of(config).files(group, member).join(" and ")
     ))
@@ -161,46 +186,61 @@ fn has_joined(config: &Config, store: &Store) -> Result<bool, Error> {
         return Ok(true);
     }
     match store.directory.repair().map_err(directory_error)?.filter(|repair| repair.certain) {
-        Some(repair) => Err(Error::Directory(format!("{} holds no usable log: {}", config.member.data_dir.display(), repair.reason))),
+        Some(repair) => Err(Error::Directory(format!(
+            "{} holds no usable log: {}",
+            config.member.data_dir.display(),
+            repair.reason
+        ))),
         None => Ok(false),
     }
 }
 
-/// Refuses a rollback past a finalized upgrade at once; apply would only notice it at the next entry, after serving reads.
+/// Refuses a rollback past a finalized upgrade at once; apply would only notice it at the next entry, after
+/// serving reads.
 fn require_supported_version(config: &Config, store: &Store) -> Result<(), Error> {
     let view = store.state.view().map_err(directory_error)?;
-    let version = model::meta::cluster_version(&*view).map_err(|fault| Error::Directory(fault.to_string()))?;
+    let version =
+        model::meta::cluster_version(&*view).map_err(|fault| Error::Directory(fault.to_string()))?;
     if version <= model::VERSION {
         return Ok(());
     }
     let directory = config.member.data_dir.display();
     let supported = model::VERSION;
     Err(Error::Directory(format!(
-        "{directory} is at cluster version {version}, and this program supports {supported}; install a newer one"
+        "{directory} is at cluster version {version}, and this program supports {supported}; install a \
+         newer one"
     )))
 }
 
 fn no_start_mode(config: &Config, certificate_group: Option<Uuid>) -> Error {
     // A member that has lost its data must not be advised to bootstrap.
-    if let (Err(recorded), true) = (Records::of(config).require_none(certificate_group), config.cluster.join.is_empty()) {
+    if let (Err(recorded), true) =
+        (Records::of(config).require_none(certificate_group), config.cluster.join.is_empty())
+    {
         return recorded;
     }
     let dir = config.member.data_dir.display();
     Error::Directory(if config.cluster.join.is_empty() {
         format!(
-            "{dir} holds no member yet: create a new Raft group with --bootstrap, or join one with the token from `jeroboam member add`"
+            "{dir} holds no member yet: create a new Raft group with --bootstrap, or join one with the \
+             token from `jeroboam member add`"
         )
     } else {
-        "joining needs a token (--token, cluster.token or cluster.token_file); `jeroboam member add` prints one".to_owned()
+        "joining needs a token (--token, cluster.token or cluster.token_file); `jeroboam member add` prints \
+         one"
+        .to_owned()
     })
 }
 
 /// Parses a join token and adds the `join` addresses, each of which may belong to any member in the token.
 fn token(text: &str, join: &[String]) -> Result<JoinToken, Error> {
     if text.is_empty() {
-        return Err(Error::Membership("cluster.token_file is empty; `jeroboam member add` prints a join token".to_owned()));
+        return Err(Error::Membership(
+            "cluster.token_file is empty; `jeroboam member add` prints a join token".to_owned(),
+        ));
     }
-    let mut token: JoinToken = text.parse().map_err(|error: raft::Error| Error::Membership(error.to_string()))?;
+    let mut token: JoinToken =
+        text.parse().map_err(|error: raft::Error| Error::Membership(error.to_string()))?;
     let known: Vec<MemberId> = token.contacts.iter().map(|(member, _)| *member).collect();
     for address in join {
         for member in &known {

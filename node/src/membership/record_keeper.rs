@@ -1,8 +1,9 @@
 //! Keeps the membership record of a running member.
 //!
 //! # Invariant
-//! The record is written before another member can hold data. Entries and snapshots travel only over connections that their sender has
-//! opened, so Raft's first connection waits for the record. A member that has never had a peer opens none.
+//! The record is written before another member can hold data. Entries and snapshots travel only over
+//! connections that their sender has opened, so Raft's first connection waits for the record. A member that
+//! has never had a peer opens none.
 
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
@@ -21,7 +22,8 @@ use uuid::Uuid;
 
 use super::record::Records;
 
-/// The record is written after each change of the membership, and this often, so that it returns to a `peer.tls_dir` that was replaced.
+/// The record is written after each change of the membership, and this often, so that it returns to a
+/// `peer.tls_dir` that was replaced.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// A place may be on a file system that hangs, which must not stop Raft.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -38,7 +40,8 @@ struct Writer {
     records: Records,
     group: Uuid,
     member: MemberId,
-    /// Whether the last write succeeded; `None` before the first. Locked for the whole write, even one that its caller has given up.
+    /// Whether the last write succeeded; `None` before the first. Locked for the whole write, even one that
+    /// its caller has given up.
     written: Arc<Mutex<Option<bool>>>,
     /// Set once the first write has ended or timed out.
     attempted: CancellationToken,
@@ -46,7 +49,13 @@ struct Writer {
 
 impl RecordKeeper {
     pub(super) fn new(records: Option<Records>, group: Uuid, member: MemberId) -> Self {
-        let writer = |records| Writer { records, group, member, written: Arc::default(), attempted: CancellationToken::new() };
+        let writer = |records| Writer {
+            records,
+            group,
+            member,
+            written: Arc::default(),
+            attempted: CancellationToken::new(),
+        };
         Self { writer: records.map(writer).map(Arc::new) }
     }
 
@@ -86,7 +95,12 @@ impl Writer {
             let mut written = self.written.clone().lock_owned().await;
             spawn_blocking(move || {
                 let Self { records, group, member, .. } = &*writer;
-                let result = records.write(*group, *member, &peers.unwrap_or_else(|| records.peers(*group, *member)), membership_index);
+                let result = records.write(
+                    *group,
+                    *member,
+                    &peers.unwrap_or_else(|| records.peers(*group, *member)),
+                    membership_index,
+                );
                 if let (Err(reason), None | Some(true)) = (&result, *written) {
                     tracing::warn!("{reason}");
                 }
@@ -122,7 +136,8 @@ impl Network for GuardedNetwork {
     }
 }
 
-/// Returns whether the group has ever assigned a second member number. That includes every group that was restored from a backup.
+/// Returns whether the group has ever assigned a second member number. That includes every group that was
+/// restored from a backup.
 pub(crate) fn has_had_peers(view: &dyn View) -> bool {
     Meta::read(view).is_ok_and(|meta| meta.members > 1)
 }
@@ -130,17 +145,23 @@ pub(crate) fn has_had_peers(view: &dyn View) -> bool {
 /// Returns the other members' peer addresses.
 pub(super) fn peers(handle: &Handle) -> BTreeMap<u64, String> {
     let status = handle.status();
-    let others = status.voters.into_iter().chain(status.learners).filter(|(member, _)| *member != handle.member());
+    let others =
+        status.voters.into_iter().chain(status.learners).filter(|(member, _)| *member != handle.member());
     others.map(|(member, addresses)| (member.0, addresses.peer)).collect()
 }
 
 /// Returns once the group has or had a second member, if only an invited one.
 async fn first_invitation(handle: &Handle) {
     let mut changes = handle.changes();
-    while !handle.read(Consistency::Stale, Instant::now()).await.is_ok_and(|reading| has_had_peers(&*reading.view)) {
+    while !handle
+        .read(Consistency::Stale, Instant::now())
+        .await
+        .is_ok_and(|reading| has_had_peers(&*reading.view))
+    {
         loop {
             match changes.recv().await {
-                Changed::Some(committed) if !committed.changes.iter().any(|change| matches!(change, Change::Member(_))) => {}
+                Changed::Some(committed)
+                    if !committed.changes.iter().any(|change| matches!(change, Change::Member(_))) => {}
                 Changed::Some(_) | Changed::Lagged => break,
                 Changed::Closed => std::future::pending().await,
             }

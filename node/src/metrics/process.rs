@@ -1,4 +1,5 @@
-//! The standard `process_*` metrics of Prometheus clients, which have no prefix so that generic dashboards find them.
+//! The standard `process_*` metrics of Prometheus clients, which have no prefix so that generic dashboards
+//! find them.
 
 use std::{fmt, fs, time::Duration};
 
@@ -10,10 +11,18 @@ use nix::sys::{
 
 /// Writes the metrics that the system reveals; without `/proc`, some are missing.
 pub(super) fn write(out: &mut Families<'_>, started_ms: u64) -> fmt::Result {
-    out.gauge(Bare("process_start_time_seconds"), "Unix time of the member's start.", Duration::from_millis(started_ms).as_secs_f64())?;
+    out.gauge(
+        Bare("process_start_time_seconds"),
+        "Unix time of the member's start.",
+        Duration::from_millis(started_ms).as_secs_f64(),
+    )?;
     if let Ok(usage) = getrusage(UsageWho::RUSAGE_SELF) {
         let micros = u64::try_from((usage.user_time() + usage.system_time()).num_microseconds()).unwrap_or(0);
-        out.counter(Bare("process_cpu_seconds"), "User and system CPU time.", Duration::from_micros(micros).as_secs_f64())?;
+        out.counter(
+            Bare("process_cpu_seconds"),
+            "User and system CPU time.",
+            Duration::from_micros(micros).as_secs_f64(),
+        )?;
     }
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let bytes = |name| field(&status, name).map(|kibibytes| kibibytes.saturating_mul(1024));
@@ -26,7 +35,9 @@ pub(super) fn write(out: &mut Families<'_>, started_ms: u64) -> fmt::Result {
         ("process_open_fds", "Open file descriptors.", open_fds()),
         ("process_max_fds", "Limit of open file descriptors.", max_fds),
     ];
-    gauges.into_iter().try_for_each(|(name, help, value)| value.map_or(Ok(()), |value| out.gauge(Bare(name), help, value)))
+    gauges
+        .into_iter()
+        .try_for_each(|(name, help, value)| value.map_or(Ok(()), |value| out.gauge(Bare(name), help, value)))
 }
 
 fn field(status: &str, name: &str) -> Option<u64> {

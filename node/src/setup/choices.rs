@@ -49,14 +49,22 @@ impl FromStr for ApiUrl {
         let example = "must be a URL such as https://containers.example.org:9511/v1";
         let url = reqwest::Url::parse(text).map_err(|_| example)?;
         if url.scheme() == "http" {
-            return Err("must be https, because nodes get their keys there; the setup creates a certificate if you have none");
+            return Err("must be https, because nodes get their keys there; the setup creates a \
+                        certificate if you have none");
         }
-        let is_plain = url.username().is_empty() && url.password().is_none() && url.query().is_none() && url.fragment().is_none();
-        let fits = url.scheme() == "https" && is_plain && ["", "/v1"].contains(&url.path().trim_end_matches('/'));
-        let is_name = |host: &&str| host.chars().all(|char| char.is_ascii_alphanumeric() || ".-:[]".contains(char));
+        let is_plain = url.username().is_empty()
+            && url.password().is_none()
+            && url.query().is_none()
+            && url.fragment().is_none();
+        let fits =
+            url.scheme() == "https" && is_plain && ["", "/v1"].contains(&url.path().trim_end_matches('/'));
+        let is_name =
+            |host: &&str| host.chars().all(|char| char.is_ascii_alphanumeric() || ".-:[]".contains(char));
         let host = url.host_str().filter(is_name).filter(|_| fits).ok_or(example)?;
         match url.port() {
-            Some(0 | PEER_PORT | AUTOSCALER_PORT) => Err("needs another port; the members use 9512 and 9514 for other protocols"),
+            Some(0 | PEER_PORT | AUTOSCALER_PORT) => {
+                Err("needs another port; the members use 9512 and 9514 for other protocols")
+            }
             port => Ok(Self { host: host.to_owned(), port }),
         }
     }
@@ -134,7 +142,10 @@ impl Choices {
         let conflicts = [
             (
                 differs(self.cloud.as_ref(), given.cloud.as_ref()),
-                format!("another cloud, {}; name a new one with --dir", self.cloud.clone().unwrap_or_default()),
+                format!(
+                    "another cloud, {}; name a new one with --dir",
+                    self.cloud.clone().unwrap_or_default()
+                ),
             ),
             (
                 differs(self.api_url.as_ref(), given.api_url.as_ref()),
@@ -144,7 +155,10 @@ impl Choices {
                 !is_first && given.api_cidr.is_some() && given.api_cidr != self.api_cidr,
                 format!("another --api-cidr; change it in {CONFIGURATION} there"),
             ),
-            (!is_first && differs(Some(self.user()), given.user.as_deref()), format!("the user {}", self.user())),
+            (
+                !is_first && differs(Some(self.user()), given.user.as_deref()),
+                format!("the user {}", self.user()),
+            ),
             (
                 !is_first && !given.members.is_empty() && given.members != self.members,
                 "other --members; change them in inventory.yml there".to_owned(),
@@ -161,7 +175,9 @@ impl Choices {
             api_url: given.api_url.or(stored.api_url),
             api_cidr: given.api_cidr.or(stored.api_cidr),
             user: stored.user.or(given.user.filter(|_| is_first)),
-            domains: BTreeSet::from_iter(stored.domains.into_iter().chain(given.domains)).into_iter().collect(),
+            domains: BTreeSet::from_iter(stored.domains.into_iter().chain(given.domains))
+                .into_iter()
+                .collect(),
             image: given.image.or(stored.image),
             flavor: given.flavor.or(stored.flavor),
             external_network: given.external_network.or(stored.external_network),
@@ -175,29 +191,46 @@ impl Choices {
 
     pub(super) fn decide(&self) -> Result<Decisions, Error> {
         let api_url = self.api_url.clone().filter(|_| !self.members.is_empty());
-        let api_url = api_url.ok_or_else(|| usage("the first run needs --members and --api-url; a later one needs its --dir"))?;
+        let api_url = api_url.ok_or_else(|| {
+            usage("the first run needs --members and --api-url; a later one needs its --dir")
+        })?;
         let is_odd = |address: &IpAddr| address.is_unspecified() || address.is_multicast();
         if BTreeSet::from_iter(&self.members).len() < self.members.len()
             || self.members.len() > MAX_MEMBERS
             || self.members.iter().any(is_odd)
         {
-            return Err(usage(format!("--members must be the addresses of at most {MAX_MEMBERS} different hosts")));
+            return Err(usage(format!(
+                "--members must be the addresses of at most {MAX_MEMBERS} different hosts"
+            )));
         }
         let user = self.user().to_owned();
-        if !(1..=48).contains(&user.len()) || !user.chars().all(|char| char.is_ascii_alphanumeric() || "-_.".contains(char)) {
+        if !(1..=48).contains(&user.len())
+            || !user.chars().all(|char| char.is_ascii_alphanumeric() || "-_.".contains(char))
+        {
             return Err(usage("--user must have 1 to 48 letters, digits, dots, dashes or underscores"));
         }
         let api_cidr = self.api_cidr.clone().or_else(|| range_of(&self.members));
         let api_cidr = api_cidr.ok_or_else(|| {
-            usage("the members are not in one IPv4 /16; give the range from which they reach floating IPs with --api-cidr")
+            usage(
+                "the members are not in one IPv4 /16; give the range from which they reach floating IPs \
+                 with --api-cidr",
+            )
         })?;
-        Ok(Decisions { members: self.members.clone(), api_url, api_cidr, user, domains: self.domains.clone() })
+        Ok(Decisions {
+            members: self.members.clone(),
+            api_url,
+            api_cidr,
+            user,
+            domains: self.domains.clone(),
+        })
     }
 }
 
-/// Returns the members' /24, which leaves room for their successors, or the smallest wider range that has them all.
+/// Returns the members' /24, which leaves room for their successors, or the smallest wider range that has
+/// them all.
 fn range_of(members: &[IpAddr]) -> Option<String> {
-    let bits = |address: &IpAddr| if let IpAddr::V4(address) = address { Some(address.to_bits()) } else { None };
+    let bits =
+        |address: &IpAddr| if let IpAddr::V4(address) = address { Some(address.to_bits()) } else { None };
     let all = members.iter().map(bits).collect::<Option<Vec<_>>>()?;
     let first = *all.first()?;
     let prefix = all.iter().map(|other| (first ^ other).leading_zeros()).fold(24, u32::min);
@@ -210,7 +243,8 @@ mod tests {
 
     #[test]
     fn the_members_range_is_never_wide() {
-        let range = |list: &str| range_of(&Vec::from_iter(list.split(',').map(|address| address.parse().unwrap())));
+        let range =
+            |list: &str| range_of(&Vec::from_iter(list.split(',').map(|address| address.parse().unwrap())));
         assert_eq!(range("192.0.2.11,192.0.2.12").as_deref(), Some("192.0.2.0/24"));
         assert_eq!(range("10.1.5.9,10.1.6.9").as_deref(), Some("10.1.4.0/22"));
         assert_eq!([range("10.1.0.1,10.2.0.1"), range("10.1.0.1,2001:db8::1")], [None, None]);
@@ -226,7 +260,16 @@ mod tests {
             let url: ApiUrl = text.parse().unwrap();
             assert_eq!((url.to_string().as_str(), url.member_port()), (shown, port));
         }
-        for text in ["http://a:9511", "a:9511", "https://a/v2", "https://u:p@a", "https://a?b", "https://a:9512", "https://a{b}", ""] {
+        for text in [
+            "http://a:9511",
+            "a:9511",
+            "https://a/v2",
+            "https://u:p@a",
+            "https://a?b",
+            "https://a:9512",
+            "https://a{b}",
+            "",
+        ] {
             assert!(text.parse::<ApiUrl>().is_err(), "{text}");
         }
     }

@@ -1,4 +1,5 @@
-//! Tells the format of a disk image, and refuses one that is incomplete. Glance would store it, and its servers would not boot.
+//! Tells the format of a disk image, and refuses one that is incomplete. Glance would store it, and its
+//! servers would not boot.
 
 use std::{
     fs::File,
@@ -20,7 +21,11 @@ pub(super) fn format_of(file: &File) -> io::Result<&'static str> {
     let (format, end) = match (head.starts_with(b"QFI\xfb"), head.get(510..)) {
         (true, _) => ("qcow2", end_of_qcow2(file)),
         (false, Some([0x55, 0xaa])) => ("raw", Ok(end_of_partitions(&head))),
-        _ => return Err(io::Error::other("it is neither qcow2 nor a disk with a partition table; unpack or convert it")),
+        _ => {
+            return Err(io::Error::other(
+                "it is neither qcow2 nor a disk with a partition table; unpack or convert it",
+            ));
+        }
     };
     match end {
         Ok(end) if end <= size => Ok(format),
@@ -61,11 +66,20 @@ fn end_of_qcow2(file: &File) -> io::Result<u64> {
     }
     // Version 3 may have a bitmap of subclusters after each entry.
     let entry_size = if field(4, 4) >= 3 && field(72, 8) & 16 != 0 { 16 } else { 8 };
-    let start = |entry: u64| if entry & COMPRESSED == 0 { entry & OFFSET } else { entry & ((1 << (70 - cluster_bits)) - 1) };
+    let start = |entry: u64| {
+        if entry & COMPRESSED == 0 { entry & OFFSET } else { entry & ((1 << (70 - cluster_bits)) - 1) }
+    };
     let mut last = 0;
-    for table in read(file, field(40, 8), l1_entries * 8)?.chunks(8).map(|entry| big_endian(entry) & OFFSET).filter(|table| *table != 0) {
+    for table in read(file, field(40, 8), l1_entries * 8)?
+        .chunks(8)
+        .map(|entry| big_endian(entry) & OFFSET)
+        .filter(|table| *table != 0)
+    {
         let entries = read(file, table, 1 << cluster_bits)?;
-        last = entries.chunks(entry_size).map(|entry| start(big_endian(entry.iter().take(8)))).fold(last, u64::max);
+        last = entries
+            .chunks(entry_size)
+            .map(|entry| start(big_endian(entry.iter().take(8))))
+            .fold(last, u64::max);
     }
     Ok(last + 1)
 }
@@ -90,7 +104,14 @@ mod tests {
     fn an_image_is_truncated_until_its_last_cluster_begins() {
         // Clusters of 512 bytes: the header, both tables, and the data.
         for data in [1 << 63 | 1536_u64, COMPRESSED | 1 << 61 | 1536] {
-            let parts: [(_, &[u8]); 6] = [(0, b"QFI\xfb"), (23, &[9]), (39, &[1]), (46, &[2]), (518, &[4]), (1032, &data.to_be_bytes())];
+            let parts: [(_, &[u8]); 6] = [
+                (0, b"QFI\xfb"),
+                (23, &[9]),
+                (39, &[1]),
+                (46, &[2]),
+                (518, &[4]),
+                (1032, &data.to_be_bytes()),
+            ];
             for size in (4..=1536).step_by(4) {
                 assert!(verdict(size, &parts).contains("truncated"), "{size}");
             }
@@ -102,7 +123,9 @@ mod tests {
 
     #[test]
     fn a_raw_disk_holds_its_partitions() {
-        let disk = |size, sectors: u32| verdict(size, &[(510, &[0x55, 0xaa]), (470, &[1]), (474, &sectors.to_le_bytes())]);
+        let disk = |size, sectors: u32| {
+            verdict(size, &[(510, &[0x55, 0xaa]), (470, &[1]), (474, &sectors.to_le_bytes())])
+        };
         assert_eq!([disk(4096, 7), disk(4096, u32::MAX)], ["raw"; 2]);
         assert!(disk(4095, 7).contains("truncated") && disk(511, 7).contains("neither"));
     }

@@ -36,16 +36,26 @@ pub(super) fn id_of(object: &Value) -> &str {
 impl Run<'_> {
     /// Lists Keystone's objects of one kind whose fields have these values.
     pub(super) async fn list(&self, kind: &str, fields: &[(&str, &str)]) -> Result<Vec<Value>, Error> {
-        let query = Vec::from_iter(fields.iter().map(|(name, value)| format!("{name}={}", encoded(value)))).join("&");
-        let mut body: Value = self.setup.session.get(Target::KEYSTONE, &format!("/{kind}s?{query}")).await.map_err(failed)?;
-        serde_json::from_value(body[format!("{kind}s")].take()).map_err(|_| Error::Refused(format!("Keystone sent no list of {kind}s")))
+        let query =
+            Vec::from_iter(fields.iter().map(|(name, value)| format!("{name}={}", encoded(value)))).join("&");
+        let mut body: Value =
+            self.setup.session.get(Target::KEYSTONE, &format!("/{kind}s?{query}")).await.map_err(failed)?;
+        serde_json::from_value(body[format!("{kind}s")].take())
+            .map_err(|_| Error::Refused(format!("Keystone sent no list of {kind}s")))
     }
 
     /// Creates an object in Keystone, and returns its ID.
     pub(super) async fn create(&self, kind: &str, fields: Value) -> Result<String, Error> {
-        let response = self.setup.session.call(Target::KEYSTONE, Method::POST, &format!("/{kind}s"), Some(&json!({kind: fields}))).await;
+        let response = self
+            .setup
+            .session
+            .call(Target::KEYSTONE, Method::POST, &format!("/{kind}s"), Some(&json!({kind: fields})))
+            .await;
         let body: Value = serde_json::from_slice(&response.map_err(failed)?.body).unwrap_or_default();
-        body[kind]["id"].as_str().map(str::to_owned).ok_or_else(|| Error::Refused(format!("Keystone sent no ID of the {kind}")))
+        body[kind]["id"]
+            .as_str()
+            .map(str::to_owned)
+            .ok_or_else(|| Error::Refused(format!("Keystone sent no ID of the {kind}")))
     }
 
     async fn find(&self, kind: &str, name: &str, domain: Option<&Entity>) -> Result<Entity, Error> {
@@ -76,7 +86,8 @@ impl Run<'_> {
 
     pub(super) async fn create_accounts(&self) -> Result<(), Error> {
         let name = &self.decisions.user;
-        let default = Entity { name: self.survey.default_domain.clone(), id: Some(DEFAULT_DOMAIN.to_owned()) };
+        let default =
+            Entity { name: self.survey.default_domain.clone(), id: Some(DEFAULT_DOMAIN.to_owned()) };
         let project = self.provide("project", PROJECT, Some(&default)).await?;
         let user = self.provide_user(name, &default, site::SERVICE_PASSWORD).await?;
         let member = self.existing("role", "member").await?;
@@ -85,7 +96,8 @@ impl Run<'_> {
             self.grant(&user, role, Place::Project(&project)).await?;
         }
         // Octavia has needed it only up to 2024.2.
-        let for_octavia = Some(self.find("role", "load-balancer_member", None).await?).filter(|role| role.id.is_some());
+        let for_octavia =
+            Some(self.find("role", "load-balancer_member", None).await?).filter(|role| role.id.is_some());
         let mut tenants = Vec::new();
         for domain in &self.decisions.domains {
             match self.existing("domain", domain).await {
@@ -96,13 +108,17 @@ impl Run<'_> {
             }
         }
         for domain in &tenants {
-            for role in [&member].into_iter().chain(for_octavia.as_ref().filter(|_| self.survey.has_octavia)) {
+            for role in [&member].into_iter().chain(for_octavia.as_ref().filter(|_| self.survey.has_octavia))
+            {
                 self.grant(&user, role, Place::ProjectsOf(domain)).await?;
             }
         }
         let trustees = self.provide("domain", name, None).await?;
         if tenants.iter().chain([&default]).any(|domain| domain.id == trustees.id) {
-            return Err(usage(format!("the domain {name} has tenants, so it cannot hold the trustees; choose another name with --user")));
+            return Err(usage(format!(
+                "the domain {name} has tenants, so it cannot hold the trustees; choose another name with \
+                 --user"
+            )));
         }
         let admin = self.provide_user(TRUSTEE_ADMIN, &trustees, site::TRUSTEE_PASSWORD).await?;
         self.grant(&admin, &self.existing("role", "admin").await?, Place::Domain(&trustees)).await
@@ -111,12 +127,21 @@ impl Run<'_> {
     async fn provide_user(&self, name: &str, domain: &Entity, file: &str) -> Result<Entity, Error> {
         let mut user = self.find("user", name, Some(domain)).await?;
         let path = self.setup.directory.join(file);
-        let password = || Ok::<_, Error>(input::read(&path).map_err(usage)?.trim_end_matches(['\r', '\n']).to_owned());
+        let password =
+            || Ok::<_, Error>(input::read(&path).map_err(usage)?.trim_end_matches(['\r', '\n']).to_owned());
         let Some(id) = &user.id else {
-            self.write_new(file, || secrets::Secret::password().map(|secret| secret.text().unwrap_or_default().to_owned()).map_err(usage))
-                .await?;
-            let create = async { self.create("user", json!({"name": name, "domain_id": domain.id, "password": password()?})).await };
-            user.id = self.act(format!("create the user {name} in the domain {}", domain.name), create).await?;
+            self.write_new(file, || {
+                secrets::Secret::password()
+                    .map(|secret| secret.text().unwrap_or_default().to_owned())
+                    .map_err(usage)
+            })
+            .await?;
+            let create = async {
+                self.create("user", json!({"name": name, "domain_id": domain.id, "password": password()?}))
+                    .await
+            };
+            user.id =
+                self.act(format!("create the user {name} in the domain {}", domain.name), create).await?;
             return Ok(user);
         };
         // A new password would lock out the members of another site.
@@ -124,20 +149,28 @@ impl Run<'_> {
         let file = path.display();
         if !path.exists() {
             return Err(usage(format!(
-                "{exists}. If its members still run, restore {file} and the rest of their directory; for a second installation, \
-                 choose another name with --user"
+                "{exists}. If its members still run, restore {file} and the rest of their directory; for a \
+                 second installation, choose another name with --user"
             )));
         }
         let credentials = Credentials::Password {
-            user: User::Name { name: name.to_owned(), domain: DomainRef::Id(domain.id.clone().unwrap_or_default()) },
+            user: User::Name {
+                name: name.to_owned(),
+                domain: DomainRef::Id(domain.id.clone().unwrap_or_default()),
+            },
             password: Secret::new(password()?),
             scope: Scope::None,
         };
         let transport =
-            HttpTransport::new(Limits::default(), self.setup.cloud_authorities.as_deref().map(str::as_bytes)).map_err(failed)?;
+            HttpTransport::new(Limits::default(), self.setup.cloud_authorities.as_deref().map(str::as_bytes))
+                .map_err(failed)?;
         let login = Session::new(&self.survey.auth_url, credentials, Arc::new(transport)).granted().await;
         let fix = format!("to restore it, run: openstack user set --enable --password-prompt {id}");
-        login.map_err(|error| Error::Refused(format!("{exists}, and its login with the password in {file} failed: {error}; {fix}")))?;
+        login.map_err(|error| {
+            Error::Refused(format!(
+                "{exists}, and its login with the password in {file} failed: {error}; {fix}"
+            ))
+        })?;
         Ok(user)
     }
 
@@ -145,7 +178,9 @@ impl Run<'_> {
         let (target, start, end, words) = match place {
             Place::Project(project) => (project, "/projects", "", "in the project"),
             Place::Domain(domain) => (domain, "/domains", "", "on the domain"),
-            Place::ProjectsOf(domain) => (domain, "/OS-INHERIT/domains", "/inherited_to_projects", "in all projects of the domain"),
+            Place::ProjectsOf(domain) => {
+                (domain, "/OS-INHERIT/domains", "/inherited_to_projects", "in all projects of the domain")
+            }
         };
         let ids = [target, user, role].map(|entity| entity.id.as_deref().map(encoded));
         let path = if let [Some(target), Some(user), Some(role)] = ids {

@@ -55,22 +55,34 @@ impl ImageSource {
             return Ok(Self { ident: text.to_owned(), file: None });
         }
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let name = [".qcow2", ".raw", ".img"].iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(&name).to_owned();
+        let name = [".qcow2", ".raw", ".img"]
+            .iter()
+            .find_map(|suffix| name.strip_suffix(suffix))
+            .unwrap_or(&name)
+            .to_owned();
         let defaults = [("os_distro", Some("debian")), ("kube_version", version_in(&name))];
-        let mut all = BTreeMap::from_iter(defaults.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned()))));
+        let mut all = BTreeMap::from_iter(
+            defaults.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned()))),
+        );
         all.extend(properties.iter().cloned());
         if let Some(key) = RESERVED.iter().find(|key| all.contains_key(**key)) {
             return Err(usage(format!("--image-property cannot set {key}")));
         }
-        let (format, size, sha512) = examine(path).map_err(|error| usage(format!("--image {text}: {error}")))?;
-        Ok(Self { ident: name, file: Some(ImageFile { path: path.to_owned(), format, size, sha512, properties: all }) })
+        let (format, size, sha512) =
+            examine(path).map_err(|error| usage(format!("--image {text}: {error}")))?;
+        Ok(Self {
+            ident: name,
+            file: Some(ImageFile { path: path.to_owned(), format, size, sha512, properties: all }),
+        })
     }
 }
 
 /// Finds a version such as `v1.34.3`.
 fn version_in(name: &str) -> Option<&str> {
     let words = name.split(|char: char| !char.is_ascii_alphanumeric() && char != '.');
-    let is_version = |rest: &str| rest.split('.').count() == 2 && rest.split('.').all(|number| number.parse::<u16>().is_ok());
+    let is_version = |rest: &str| {
+        rest.split('.').count() == 2 && rest.split('.').all(|number| number.parse::<u16>().is_ok())
+    };
     words.into_iter().find(|word| word.strip_prefix("v1.").is_some_and(is_version))
 }
 
@@ -110,14 +122,22 @@ impl Run<'_> {
         };
         let found = self.find_image(ident).await?;
         let status = found.as_ref().map(|image| image.status.as_deref().unwrap_or_default());
-        let image = match (self.setup.image.as_ref().and_then(|source| source.file.as_ref()), status, &found) {
+        let image = match (self.setup.image.as_ref().and_then(|source| source.file.as_ref()), status, &found)
+        {
             (Some(file), None | Some("queued"), _) => self.upload(ident, file, found.clone()).await?,
             (Some(file), Some("active"), Some(image)) if !file.is_in(image) => {
-                return Err(usage(format!("Glance has another image named {ident}; rename the file {}", file.path.display())));
+                return Err(usage(format!(
+                    "Glance has another image named {ident}; rename the file {}",
+                    file.path.display()
+                )));
             }
-            (Some(file), Some("active"), Some(image)) => self.compare_properties(file, image).await.map(|()| image.clone())?,
+            (Some(file), Some("active"), Some(image)) => {
+                self.compare_properties(file, image).await.map(|()| image.clone())?
+            }
             (None, Some("active"), Some(image)) => image.clone(),
-            (_, None, _) => return Err(usage(format!("--image: there is neither a file nor a public image {ident}"))),
+            (_, None, _) => {
+                return Err(usage(format!("--image: there is neither a file nor a public image {ident}")));
+            }
             (_, Some(status), _) => {
                 return Err(Error::Refused(format!(
                     "the image {ident} is {status}; once no upload is running, give its file with --image"
@@ -125,19 +145,32 @@ impl Run<'_> {
             }
         };
         if image.os_distro.as_ref().is_none_or(String::is_empty) {
-            return Err(usage(format!("the image needs a property: openstack image set --property os_distro=debian {}", image.id)));
+            return Err(usage(format!(
+                "the image needs a property: openstack image set --property os_distro=debian {}",
+                image.id
+            )));
         }
         if image.kube_version.is_none() {
-            self.note(format!("the image {ident} has no property kube_version, so the versions of upgrades are not checked"));
+            self.note(format!(
+                "the image {ident} has no property kube_version, so the versions of upgrades are not checked"
+            ));
         }
         Ok(Some(image))
     }
 
     async fn compare_properties(&self, file: &ImageFile, image: &Image) -> Result<(), Error> {
-        let stored: Value = self.setup.session.get(Target::GLANCE, &format!("/images/{}", encoded(&image.id))).await.map_err(failed)?;
+        let stored: Value = self
+            .setup
+            .session
+            .get(Target::GLANCE, &format!("/images/{}", encoded(&image.id)))
+            .await
+            .map_err(failed)?;
         for (key, value) in file.properties.iter().filter(|(key, value)| stored[key] != **value) {
-            let command = format!("openstack image set --property {} {}", quoted(&format!("{key}={value}")), image.id);
-            self.note(format!("the image exists, and is left as it is; to give it the property {key}, run: {command}"));
+            let command =
+                format!("openstack image set --property {} {}", quoted(&format!("{key}={value}")), image.id);
+            self.note(format!(
+                "the image exists, and is left as it is; to give it the property {key}, run: {command}"
+            ));
         }
         Ok(())
     }
@@ -156,28 +189,53 @@ impl Run<'_> {
     async fn upload(&self, name: &str, file: &ImageFile, queued: Option<Image>) -> Result<Image, Error> {
         let session = &self.setup.session;
         let mut fields = json!(file.properties);
-        for (key, value) in [("name", name), ("visibility", "public"), ("disk_format", file.format), ("container_format", "bare")] {
+        for (key, value) in [
+            ("name", name),
+            ("visibility", "public"),
+            ("disk_format", file.format),
+            ("container_format", "bare"),
+        ] {
             fields[key] = value.into();
         }
-        let parse = |image: Value| serde_json::from_value::<Image>(image).map_err(|error| Error::Refused(format!("the image: {error}")));
+        let parse = |image: Value| {
+            serde_json::from_value::<Image>(image)
+                .map_err(|error| Error::Refused(format!("the image: {error}")))
+        };
         let upload = async {
             let image = match queued {
                 Some(image) => image,
                 None => {
-                    let response = session.call(Target::GLANCE, Method::POST, "/images", Some(&fields)).await.map_err(failed)?;
+                    let response = session
+                        .call(Target::GLANCE, Method::POST, "/images", Some(&fields))
+                        .await
+                        .map_err(failed)?;
                     parse(serde_json::from_slice(&response.body).unwrap_or_default())?
                 }
             };
-            let content = tokio::fs::File::open(&file.path).await.map_err(Error::system(file.path.display().to_string()))?;
-            let body = ReaderStream::with_capacity(content, CHUNK).map_err(|error| openstack_client::Error::Settings(error.to_string()));
+            let content = tokio::fs::File::open(&file.path)
+                .await
+                .map_err(Error::system(file.path.display().to_string()))?;
+            let body = ReaderStream::with_capacity(content, CHUNK)
+                .map_err(|error| openstack_client::Error::Settings(error.to_string()));
             let path = format!("/images/{}/file", encoded(&image.id));
-            let sent = timeout(MAX_UPLOAD_TIME, session.upload(Target::GLANCE, &path, file.size, body.boxed())).await;
+            let sent =
+                timeout(MAX_UPLOAD_TIME, session.upload(Target::GLANCE, &path, file.size, body.boxed()))
+                    .await;
             sent.map_err(|_| Error::Refused("the upload timed out".to_owned()))?.map_err(failed)?;
             let stored = self.find_image(&image.id).await?.filter(|stored| file.is_in(stored));
-            stored.ok_or_else(|| Error::Refused(format!("Glance has stored other data; delete the image {}", image.id)))
+            stored.ok_or_else(|| {
+                Error::Refused(format!("Glance has stored other data; delete the image {}", image.id))
+            })
         };
-        let properties = Vec::from_iter(file.properties.iter().map(|(key, value)| format!("{key}={value}"))).join(", ");
-        match self.act(format!("upload {} as the public image {name}, with {properties}", file.path.display()), upload).await? {
+        let properties =
+            Vec::from_iter(file.properties.iter().map(|(key, value)| format!("{key}={value}"))).join(", ");
+        match self
+            .act(
+                format!("upload {} as the public image {name}, with {properties}", file.path.display()),
+                upload,
+            )
+            .await?
+        {
             Some(image) => Ok(image),
             None => {
                 let mut planned = json!(file.properties);

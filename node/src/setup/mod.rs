@@ -1,9 +1,12 @@
-//! `jeroboam setup`: from an administrator's login to a cloud that is ready for the members, and then to a published template.
+//! `jeroboam setup`: from an administrator's login to a cloud that is ready for the members, and then to a
+//! published template.
 //!
-//! A plan and a real run execute the same code. Each change goes through [`Run::act`], which a plan only records.
+//! A plan and a real run execute the same code. Each change goes through [`Run::act`], which a plan only
+//! records.
 //!
 //! # Invariants
-//! * Only missing things are created. Nothing is deleted, no password is reset, and no file that an operator may edit is rewritten.
+//! * Only missing things are created. Nothing is deleted, no password is reset, and no file that an operator
+//!   may edit is rewritten.
 //! * A password is stored before its user is created, so a run that was killed can be repeated.
 //! * The catalog names the members only after they have responded.
 //!
@@ -59,7 +62,8 @@ impl Setup {
         let survey = Survey::of(&self.session).await?;
         let stored = Choices::read(&self.directory)?;
         let image = self.image.as_ref().map(|image| image.ident.clone());
-        let mut choices = stored.merge(&Choices { cloud: Some(survey.cloud()), image, ..self.given.clone() }, &self.directory)?;
+        let mut choices = stored
+            .merge(&Choices { cloud: Some(survey.cloud()), image, ..self.given.clone() }, &self.directory)?;
         if choices.domains.is_empty() {
             choices.domains.push(survey.default_domain.clone());
         }
@@ -92,8 +96,13 @@ struct Run<'a> {
 
 impl Run<'_> {
     /// Makes a change, unless this is a plan.
-    async fn act<T>(&self, action: String, work: impl Future<Output = Result<T, Error>>) -> Result<Option<T>, Error> {
-        let failed = |error| Error::Refused(format!("failed to {action}: {error}; the setup can be repeated"));
+    async fn act<T>(
+        &self,
+        action: String,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<Option<T>, Error> {
+        let failed =
+            |error| Error::Refused(format!("failed to {action}: {error}; the setup can be repeated"));
         let result = if self.is_plan { None } else { Some(work.await.map_err(failed)?) };
         self.report.borrow_mut().actions.push(action);
         Ok(result)
@@ -102,9 +111,15 @@ impl Run<'_> {
     fn note_weak_choices(&self) {
         let Decisions { members, api_url, .. } = &self.decisions;
         if members.len() < 3 {
-            self.note("a group of fewer than three members stops serving when one of them stops, also during an upgrade".to_owned());
+            self.note(
+                "a group of fewer than three members stops serving when one of them stops, also during an \
+                 upgrade"
+                    .to_owned(),
+            );
         }
-        if api_url.name() == "localhost" || api_url.name().parse::<IpAddr>().is_ok_and(|address| address.is_loopback()) {
+        if api_url.name() == "localhost"
+            || api_url.name().parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+        {
             self.note(format!("no node can reach {api_url}, because that is a loopback address"));
         }
     }

@@ -48,27 +48,45 @@ impl Report {
     }
 
     pub(crate) fn plan_text(&self) -> String {
-        let later = self.waiting.as_ref().map(|waiting| list("Once the members run", &waiting.actions)).unwrap_or_default();
-        format!("{}\n{}{later}{}", printable(&self.cloud), list("Plan", &self.actions), list("Notes", &self.notes))
+        let later = self
+            .waiting
+            .as_ref()
+            .map(|waiting| list("Once the members run", &waiting.actions))
+            .unwrap_or_default();
+        format!(
+            "{}\n{}{later}{}",
+            printable(&self.cloud),
+            list("Plan", &self.actions),
+            list("Notes", &self.notes)
+        )
     }
 
     pub(crate) fn result_text(&self, directory: &Path) -> String {
         let directory = quoted(&directory.to_string_lossy());
         let count = self.actions.len();
         // A run that has changed something has shown its notes with the plan.
-        let done = if count == 0 { list("Notes", &self.notes) + "Nothing was changed." } else { format!("Done: {count} of {count}.") };
+        let done = if count == 0 {
+            list("Notes", &self.notes) + "Nothing was changed."
+        } else {
+            format!("Done: {count} of {count}.")
+        };
         match &self.waiting {
             Some(Waiting { reason, installed_at: Some(port), .. }) => format!(
-                "{done} The members do not respond at their URL: {}\nCheck that they run, and that a DNS name or a load balancer leads from \
-                 that URL to their port {port}. Then run `jeroboam setup --dir {directory}` again.\n",
+                "{done} The members do not respond at their URL: {}\nCheck that they run, and that a DNS \
+                 name or a load balancer leads from that URL to their port {port}. Then run `jeroboam setup \
+                 --dir {directory}` again.\n",
                 printable(reason)
             ),
             Some(Waiting { reason, .. }) => format!(
-                "{done} No member of this directory responds yet: {}\nInstall them, and then run `jeroboam setup --dir {directory}` again:\n\n    \
-                 ansible-playbook -i {directory}/inventory.yml {PLAYBOOK} -e jeroboam_package=FILE\n",
+                "{done} No member of this directory responds yet: {}\nInstall them, and then run `jeroboam \
+                 setup --dir {directory}` again:\n\n    ansible-playbook -i {directory}/inventory.yml \
+                 {PLAYBOOK} -e jeroboam_package=FILE\n",
                 printable(reason)
             ),
-            None => format!("{done} To check the way from a server to the members, run `jeroboam doctor --trial` on one of their hosts.\n"),
+            None => format!(
+                "{done} To check the way from a server to the members, run `jeroboam doctor --trial` on one \
+                 of their hosts.\n"
+            ),
         }
     }
 }

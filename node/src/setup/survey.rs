@@ -29,14 +29,27 @@ impl Survey {
     pub(super) async fn of(session: &Session) -> Result<Self, Error> {
         let token = session.granted().await.map_err(failed)?.token.clone();
         if token.project.is_none() || !token.roles.iter().any(|role| role.name == "admin") {
-            return Err(usage(format!("the setup needs the role admin in a project, which this login of {} lacks", token.user.name)));
+            return Err(usage(format!(
+                "the setup needs the role admin in a project, which this login of {} lacks",
+                token.user.name
+            )));
         }
         let (interface, region) = session.place();
         let region = match (region, token.catalog.regions(Target::NOVA.kinds, interface).as_slice()) {
             (Some(region), _) => region.to_owned(),
             (None, [only]) => (*only).to_owned(),
-            (None, []) => return Err(Error::Refused(format!("the catalog has no {} endpoint of Nova in any region", interface.as_str()))),
-            (None, all) => return Err(usage(format!("the cloud has the regions {}; choose one with --os-region-name", all.join(", ")))),
+            (None, []) => {
+                return Err(Error::Refused(format!(
+                    "the catalog has no {} endpoint of Nova in any region",
+                    interface.as_str()
+                )));
+            }
+            (None, all) => {
+                return Err(usage(format!(
+                    "the cloud has the regions {}; choose one with --os-region-name",
+                    all.join(", ")
+                )));
+            }
         };
         let has = |service: Target| token.catalog.endpoint(service.kinds, interface, Some(&region)).is_some();
         if let Some(service) = REQUIRED.into_iter().find(|service| !has(*service)) {
@@ -50,7 +63,14 @@ impl Survey {
         let has_octavia = has(Target::OCTAVIA);
         let default: Value = session.get(Target::KEYSTONE, "/domains/default").await.map_err(failed)?;
         let default_domain = default["domain"]["name"].as_str().unwrap_or_default().to_owned();
-        Ok(Self { auth_url: session.auth_url().to_owned(), region, interface, default_domain, has_cinder, has_octavia })
+        Ok(Self {
+            auth_url: session.auth_url().to_owned(),
+            region,
+            interface,
+            default_domain,
+            has_cinder,
+            has_octavia,
+        })
     }
 
     /// Identifies the cloud.
@@ -59,10 +79,15 @@ impl Survey {
     }
 
     pub(super) fn describe(&self) -> String {
-        let mut features = [("TLS", self.auth_url.starts_with("https:")), ("Cinder", self.has_cinder), ("Octavia", self.has_octavia)];
+        let mut features = [
+            ("TLS", self.auth_url.starts_with("https:")),
+            ("Cinder", self.has_cinder),
+            ("Octavia", self.has_octavia),
+        ];
         // Missing features come last, because "no TLS, Cinder and Octavia" would deny all three.
         features.sort_by_key(|(_, is_there)| !is_there);
-        let [first, second, third] = features.map(|(name, is_there)| format!("{}{name}", if is_there { "" } else { "no " }));
+        let [first, second, third] =
+            features.map(|(name, is_there)| format!("{}{name}", if is_there { "" } else { "no " }));
         format!("The region {} has {first}, {second} and {third}.", self.cloud())
     }
 }
@@ -75,13 +100,22 @@ impl Run<'_> {
         let flavor = flavor(session, choices.flavor.as_deref(), image).await?;
         if flavor.vcpus < 2 || flavor.ram < MINIMUM.0 {
             let gib = MINIMUM.0 / 1024;
-            self.note(format!("the flavor {} is smaller than a master should be: 2 CPUs and {gib} GiB of memory", flavor.name));
+            self.note(format!(
+                "the flavor {} is smaller than a master should be: 2 CPUs and {gib} GiB of memory",
+                flavor.name
+            ));
         }
         let mut template = json!({
-            "name": image.name.as_ref().unwrap_or(&image.id), "public": true, "coe": "kubernetes", "driver": drivers_openstack::NAME,
-            "image_id": image.id, "flavor_id": flavor.name, "master_flavor_id": flavor.name,
+            "name": image.name.as_ref().unwrap_or(&image.id),
+            "public": true,
+            "coe": "kubernetes",
+            "driver": drivers_openstack::NAME,
+            "image_id": image.id,
+            "flavor_id": flavor.name,
+            "master_flavor_id": flavor.name,
             "external_network_id": external_network(session, choices.external_network.as_deref()).await?,
-            "master_lb_enabled": survey.has_octavia || image.has_keepalived(), "labels": {},
+            "master_lb_enabled": survey.has_octavia || image.has_keepalived(),
+            "labels": {},
         });
         if let Some(address) = choices.dns_nameserver {
             template["dns_nameserver"] = address.to_string().into();
@@ -90,14 +124,24 @@ impl Run<'_> {
             template["docker_volume_size"] = VOLUME_GB.into();
         }
         match (flavor.disk, survey.has_cinder) {
-            (0, true) => template["labels"]["boot_volume_size"] = image.min_disk.unwrap_or(0).max(VOLUME_GB.into()).to_string().into(),
-            (0, false) => return Err(usage(format!("the flavor {} has no disk, and the cloud has no Cinder", flavor.name))),
+            (0, true) => {
+                template["labels"]["boot_volume_size"] =
+                    image.min_disk.unwrap_or(0).max(VOLUME_GB.into()).to_string().into()
+            }
+            (0, false) => {
+                return Err(usage(format!(
+                    "the flavor {} has no disk, and the cloud has no Cinder",
+                    flavor.name
+                )));
+            }
             _ => {}
         }
         match (survey.has_octavia, image.has_keepalived()) {
             (true, _) => {}
             (false, true) => template["labels"]["master_lb_type"] = "keepalived".into(),
-            (false, false) => self.note("without Octavia, several masters need an image with the property keepalived=true".to_owned()),
+            (false, false) => self.note(
+                "without Octavia, several masters need an image with the property keepalived=true".to_owned(),
+            ),
         }
         if !survey.has_cinder {
             self.note("without Cinder, only a cluster with three masters can be upgraded".to_owned());
@@ -121,8 +165,10 @@ async fn flavor(session: &Session, given: Option<&str>, image: &Image) -> Result
     };
     let gib = MINIMUM.0 / 1024;
     let disk = MINIMUM.1;
-    let missing =
-        format!("no public flavor has 2 CPUs, {gib} GiB of memory and a disk of {disk} GB; create one, or name one with --flavor");
+    let missing = format!(
+        "no public flavor has 2 CPUs, {gib} GiB of memory and a disk of {disk} GB; create one, or name one \
+         with --flavor"
+    );
     [PREFERRED, MINIMUM].into_iter().find_map(smallest).ok_or_else(|| usage(missing))
 }
 
@@ -136,7 +182,12 @@ async fn external_network(session: &Session, given: Option<&str>) -> Result<Valu
     if let [network] = Vec::from_iter(all.iter().filter(is_wanted))[..] {
         return Ok(network["id"].clone());
     }
-    let name = |network: &Value| format!("{} ({})", network["name"], network["id"].as_str().unwrap_or_default());
-    let names = if all.is_empty() { "none".to_owned() } else { Vec::from_iter(all.iter().take(10).map(name)).join(", ") };
+    let name =
+        |network: &Value| format!("{} ({})", network["name"], network["id"].as_str().unwrap_or_default());
+    let names = if all.is_empty() {
+        "none".to_owned()
+    } else {
+        Vec::from_iter(all.iter().take(10).map(name)).join(", ")
+    };
     Err(usage(format!("name one external network with --external-network; the cloud has {names}")))
 }

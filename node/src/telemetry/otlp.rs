@@ -1,7 +1,7 @@
 //! Exports spans to an OpenTelemetry collector with OTLP over HTTP, in protobuf.
 //!
-//! One request is in flight at a time. While the collector is slow or down, the bounded queue fills, and further spans are dropped and
-//! counted. Nothing else in the member waits for it.
+//! One request is in flight at a time. While the collector is slow or down, the bounded queue fills, and
+//! further spans are dropped and counted. Nothing else in the member waits for it.
 
 use std::{
     sync::{
@@ -26,7 +26,8 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// The pauses before the retries of one batch, unless the collector asks for a longer one.
 const BACKOFF: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(4)];
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(30);
-const LIMITS: Limits = Limits { whole: Duration::from_secs(10), connect: Duration::from_secs(3), bytes: 64 << 10 };
+const LIMITS: Limits =
+    Limits { whole: Duration::from_secs(10), connect: Duration::from_secs(3), bytes: 64 << 10 };
 
 /// `[tracing]`
 #[derive(Clone, Debug)]
@@ -78,23 +79,40 @@ pub(crate) struct Exporter {
 ///
 /// # Errors
 /// Fails if the token or the CA certificates cannot be used.
-pub(crate) fn tracer(settings: Option<&Settings>, platform: &Platform) -> Result<(Tracer, Option<Exporter>), Error> {
+pub(crate) fn tracer(
+    settings: Option<&Settings>,
+    platform: &Platform,
+) -> Result<(Tracer, Option<Exporter>), Error> {
     let Some(settings) = settings else { return Ok((Tracer::default(), None)) };
     let transport = HttpTransport::new(LIMITS, settings.authorities.as_deref().map(str::as_bytes));
     let transport = transport.map_err(|error| Error(format!("tracing.ca_file: {error}")))?;
     let authorization = settings.token.as_ref().map(bearer).transpose()?;
-    let (tracer, queue) = Tracer::new(PlatformEnvironment(platform.clone()), settings.percent, settings.queue);
-    Ok((tracer, Some(Exporter { queue, url: settings.url.clone(), authorization, transport, counts: Arc::default(), failing: false })))
+    let (tracer, queue) =
+        Tracer::new(PlatformEnvironment(platform.clone()), settings.percent, settings.queue);
+    Ok((
+        tracer,
+        Some(Exporter {
+            queue,
+            url: settings.url.clone(),
+            authorization,
+            transport,
+            counts: Arc::default(),
+            failing: false,
+        }),
+    ))
 }
 
 fn bearer(token: &Secret) -> Result<HeaderValue, Error> {
     let value = HeaderValue::try_from(format!("Bearer {}", token.expose()));
-    let mut value = value.map_err(|_| Error("tracing.token_file contains characters that are invalid in an HTTP header".to_owned()))?;
+    let mut value = value.map_err(|_| {
+        Error("tracing.token_file contains characters that are invalid in an HTTP header".to_owned())
+    })?;
     value.set_sensitive(true);
     Ok(value)
 }
 
-/// Returns the exporter's task, and adds its metrics to `app`. Once stopped, the task sends the spans that are still queued.
+/// Returns the exporter's task, and adds its metrics to `app`. Once stopped, the task sends the spans that
+/// are still queued.
 pub(crate) fn task(
     exporter: Option<Exporter>,
     (tracer, app): (Tracer, &api::App),
@@ -107,7 +125,9 @@ pub(crate) fn task(
         let failed = counts.failed.load(Ordering::Relaxed);
         let spans = [("exported", exported), ("export_failed", failed), ("queue_full", tracer.dropped())];
         let spans = spans.map(|(outcome, value)| ([("outcome", outcome)], value));
-        exposition::encode(move |out| out.counters(New("trace_spans"), "Finished spans by the outcome of their export.", spans))
+        exposition::encode(move |out| {
+            out.counters(New("trace_spans"), "Finished spans by the outcome of their export.", spans)
+        })
     });
     let resource = [
         ("service.name", "jeroboam".to_owned()),
@@ -141,7 +161,10 @@ impl Exporter {
             self.counts.exported.fetch_add(batch.spans - failed, Ordering::Relaxed);
             self.counts.failed.fetch_add(failed, Ordering::Relaxed);
             match (std::mem::replace(&mut self.failing, failed > 0), outcome) {
-                (false, Err(error)) => tracing::warn!(error, "failed to export spans; they are dropped until the collector accepts them"),
+                (false, Err(error)) => tracing::warn!(
+                    error,
+                    "failed to export spans; they are dropped until the collector accepts them"
+                ),
                 (false, Ok(rejected @ 1..)) => tracing::warn!(rejected, "the collector rejected some spans"),
                 (true, Ok(0)) => tracing::info!("the collector accepts spans again"),
                 _ => {}
@@ -160,27 +183,41 @@ impl Exporter {
                 Ok(response) => return Ok(batch.rejected(&response.body)),
                 Err(failure) => failure,
             };
-            let Some((asked, pause)) = failure.retry_after.zip(backoff.next()) else { return Err(failure.reason) };
-            stop.run_until_cancelled(sleep(asked.clamp(pause, MAX_RETRY_AFTER))).await.ok_or(failure.reason)?;
+            let Some((asked, pause)) = failure.retry_after.zip(backoff.next()) else {
+                return Err(failure.reason);
+            };
+            stop.run_until_cancelled(sleep(asked.clamp(pause, MAX_RETRY_AFTER)))
+                .await
+                .ok_or(failure.reason)?;
         }
     }
 
     async fn post(&self, batch: &Batch) -> Result<HttpResponse, Failure> {
-        let mut request = http::Request::post(&self.url).header(header::CONTENT_TYPE, "application/x-protobuf");
+        let mut request =
+            http::Request::post(&self.url).header(header::CONTENT_TYPE, "application/x-protobuf");
         if let Some(authorization) = &self.authorization {
             request = request.header(header::AUTHORIZATION, authorization);
         }
-        let request = request.body(batch.body.clone().into()).map_err(|error| Failure { reason: error.to_string(), retry_after: None })?;
+        let request = request
+            .body(batch.body.clone().into())
+            .map_err(|error| Failure { reason: error.to_string(), retry_after: None })?;
         let response = self.transport.send("the collector", request).await;
-        let response = response.map_err(|error| Failure { reason: error.to_string(), retry_after: Some(Duration::ZERO) })?;
+        let response = response
+            .map_err(|error| Failure { reason: error.to_string(), retry_after: Some(Duration::ZERO) })?;
         if response.status.is_success() {
             return Ok(response);
         }
         // OTLP allows a retry after these statuses only.
-        let transient =
-            [StatusCode::TOO_MANY_REQUESTS, StatusCode::BAD_GATEWAY, StatusCode::SERVICE_UNAVAILABLE, StatusCode::GATEWAY_TIMEOUT];
-        let asked = response.headers.get(header::RETRY_AFTER).and_then(|seconds| seconds.to_str().ok()?.parse().ok());
-        let retry_after = transient.contains(&response.status).then(|| Duration::from_secs(asked.unwrap_or(0)));
+        let transient = [
+            StatusCode::TOO_MANY_REQUESTS,
+            StatusCode::BAD_GATEWAY,
+            StatusCode::SERVICE_UNAVAILABLE,
+            StatusCode::GATEWAY_TIMEOUT,
+        ];
+        let asked =
+            response.headers.get(header::RETRY_AFTER).and_then(|seconds| seconds.to_str().ok()?.parse().ok());
+        let retry_after =
+            transient.contains(&response.status).then(|| Duration::from_secs(asked.unwrap_or(0)));
         Err(Failure { reason: format!("the collector responded with {}", response.status), retry_after })
     }
 }

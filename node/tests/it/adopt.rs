@@ -1,5 +1,5 @@
-//! `jeroboam adopt inspect` against a server that replays the objects of a real Magnum, Cluster API and cloud. `steps` has the
-//! commands that change something.
+//! `jeroboam adopt inspect` against a server that replays the objects of a real Magnum, Cluster API and
+//! cloud. `steps` has the commands that change something.
 
 mod controllers;
 mod handover;
@@ -51,8 +51,10 @@ impl State {
             Vec::from_iter(resources(kind).into_iter().filter(|resource| resource[field] == value))
         };
         let objects = |plural: &str| {
-            let is_kind =
-                |object: &Value| object["kind"].as_str().unwrap().to_lowercase().trim_end_matches('s') == plural.trim_end_matches('s');
+            let is_kind = |object: &Value| {
+                object["kind"].as_str().unwrap().to_lowercase().trim_end_matches('s')
+                    == plural.trim_end_matches('s')
+            };
             Vec::from_iter(list(&recorded["objects"]).into_iter().filter(is_kind))
         };
         Some(match Vec::from_iter(path.split('/').skip(1))[..] {
@@ -61,13 +63,19 @@ impl State {
             ["container-infra", .., "clusters", _] => recorded["cluster"].clone(),
             ["container-infra", .., "nodegroups"] => json!({"nodegroups": recorded["groups"]}),
             ["container-infra", ..] => return None,
-            ["apis", _, _, plural] | ["apis", _, _, "namespaces", _, plural] => json!({"items": objects(plural)}),
-            ["apis" | "api", .., plural, name] => objects(plural).into_iter().find(|object| object["metadata"]["name"] == name)?,
+            ["apis", _, _, plural] | ["apis", _, _, "namespaces", _, plural] => {
+                json!({"items": objects(plural)})
+            }
+            ["apis" | "api", .., plural, name] => {
+                objects(plural).into_iter().find(|object| object["metadata"]["name"] == name)?
+            }
             [.., plural @ ("stacks" | "ports")] => json!({plural: filtered(plural.trim_end_matches('s'))}),
             [.., "floatingips"] => json!({"floatingips": filtered("floating_ip")}),
             [.., plural, id] => {
                 let key = plural.trim_end_matches('s').replace('-', "_");
-                json!({&key: resources(key.trim_start_matches("load")).into_iter().find(|resource| resource["id"] == id)?})
+                json!({
+                    &key: resources(key.trim_start_matches("load")).into_iter().find(|resource| resource["id"] == id)?,
+                })
             }
             _ => return None,
         })
@@ -75,17 +83,32 @@ impl State {
 
     fn serve(&mut self, method: &str, uri: &http::Uri) -> Answer {
         if uri.path().ends_with("/auth/tokens") {
-            let service = |kind| json!({"type": kind, "endpoints": [{"interface": "public", "url": format!("{}/{kind}/v1", self.url)}]});
-            let catalog = ["container-infra", "compute", "network", "load-balancer", "orchestration"].map(service);
-            let owner = json!({"id": "admin", "name": "admin", "domain": {"id": "default", "name": "Default"}});
+            let service = |kind| {
+                json!({
+                    "type": kind,
+                    "endpoints": [{"interface": "public", "url": format!("{}/{kind}/v1", self.url)}],
+                })
+            };
+            let catalog =
+                ["container-infra", "compute", "network", "load-balancer", "orchestration"].map(service);
+            let owner =
+                json!({"id": "admin", "name": "admin", "domain": {"id": "default", "name": "Default"}});
             let times = ["2030", "2031"];
             let [issued_at, expires_at] = times.map(|year| format!("{year}-01-01T00:00:00Z"));
-            let token = json!({"issued_at": issued_at, "expires_at": expires_at, "user": owner, "project": owner, "catalog": catalog});
+            let token = json!({
+                "issued_at": issued_at,
+                "expires_at": expires_at,
+                "user": owner,
+                "project": owner,
+                "catalog": catalog,
+            });
             return Answer { status: 201, body: json!({ "token": token }), token: Some("token".to_owned()) };
         }
         self.requests.push(format!("{method} {}", uri.path()));
         let (status, body) = match self.respond(uri.path(), uri.query().unwrap_or_default()) {
-            _ if self.denied.as_ref().is_some_and(|denied| uri.path().ends_with(denied)) => (403, json!({"message": "denied"})),
+            _ if self.denied.as_ref().is_some_and(|denied| uri.path().ends_with(denied)) => {
+                (403, json!({"message": "denied"}))
+            }
             Some(body) => (200, body),
             None => (404, json!({"message": "not found"})),
         };
@@ -119,32 +142,48 @@ fn revive_spec(object: &mut Value) {
 
 fn write_kubeconfig(directory: &Path, server: &str) {
     let clusters = json!([{"name": "k", "cluster": {"server": server}}]);
-    let config = json!({"current-context": "c", "clusters": clusters, "contexts": [{"name": "c", "context": {"cluster": "k"}}]});
+    let config = json!({
+        "current-context": "c",
+        "clusters": clusters,
+        "contexts": [{"name": "c", "context": {"cluster": "k"}}],
+    });
     std::fs::write(directory.join("kubeconfig"), config.to_string()).unwrap();
 }
 
-/// Moves the recorded cluster to `api`, and puts secrets in the places from which the recording has removed them.
+/// Moves the recorded cluster to `api`, and puts secrets in the places from which the recording has removed
+/// them.
 fn revive(recording: &str, api: &FakeKubernetes) -> Value {
     let text = read_recording(recording);
-    let address = serde_json::from_str::<Value>(&text).unwrap()["cluster"]["api_address"].as_str().unwrap().parse::<http::Uri>().unwrap();
+    let address = serde_json::from_str::<Value>(&text).unwrap()["cluster"]["api_address"]
+        .as_str()
+        .unwrap()
+        .parse::<http::Uri>()
+        .unwrap();
     let text = text.replace(address.host().unwrap(), "127.0.0.1").replace("(not recorded)", CANARY);
     let port = api.listener.address().port();
     let text = text.replace(":6443", &format!(":{port}")).replace(": 6443", &format!(": {port}"));
     let mut recorded: Value = serde_json::from_str(&text).unwrap();
-    let authority = CertificateAuthority::new("ca", jiff::Timestamp::now().as_millisecond().unsigned_abs()).unwrap();
+    let authority =
+        CertificateAuthority::new("ca", jiff::Timestamp::now().as_millisecond().unsigned_abs()).unwrap();
     let certificate = authority.certificate_pem();
     let key = authority.key();
     api.listener.set_tls(&Tls::issue(certificate, key.pem(), Ipv4Addr::LOCALHOST.into()).unwrap()).unwrap();
     for object in recorded["objects"].as_array_mut().unwrap() {
-        object["data"] = json!({"tls.crt": STANDARD.encode(certificate), "tls.key": STANDARD.encode(key.pem())});
+        object["data"] =
+            json!({"tls.crt": STANDARD.encode(certificate), "tls.key": STANDARD.encode(key.pem())});
         object["metadata"]["annotations"]["last-applied"] = json!(CANARY);
         revive_spec(object);
     }
     recorded["resources"]["server"][0]["OS-EXT-SRV-ATTR:user_data"] = json!(CANARY);
     recorded["cluster"]["labels"] = json!({"grafana_admin_passwd": CANARY});
-    api.with(|api| ["machine-1", "machine-2"].iter().for_each(|name| api.remove(&format!("/api/v1/nodes/{name}"))));
+    api.with(|api| {
+        ["machine-1", "machine-2"].iter().for_each(|name| api.remove(&format!("/api/v1/nodes/{name}")))
+    });
     for node in list(&recorded["nodes"]) {
-        let status = json!({"nodeInfo": {"kubeletVersion": node["version"]}, "conditions": [{"type": "Ready", "status": node["ready"]}]});
+        let status = json!({
+            "nodeInfo": {"kubeletVersion": node["version"]},
+            "conditions": [{"type": "Ready", "status": node["ready"]}],
+        });
         let object = json!({"spec": {"providerID": node["provider_id"]}, "status": status});
         api.with(|api| api.set(&format!("/api/v1/nodes/{}", node["name"].as_str().unwrap()), object));
     }
@@ -157,7 +196,9 @@ impl Site {
         let state = Arc::new(Mutex::new(State { recorded: revive(recording, &cluster), ..State::default() }));
         let served = Arc::clone(&state);
         let handler = move |head: http::request::Parts, _| {
-            std::future::ready(Ok(listener::response(served.lock().unwrap().serve(head.method.as_str(), &head.uri))))
+            std::future::ready(Ok(listener::response(
+                served.lock().unwrap().serve(head.method.as_str(), &head.uri),
+            )))
         };
         let listener = block_on(async { Listener::start((Ipv4Addr::LOCALHOST, 0).into(), handler) }).unwrap();
         state.lock().unwrap().url = listener.url();
@@ -167,9 +208,13 @@ impl Site {
     }
 
     fn inspect(&self, arguments: &str) -> Output {
-        let mut command = jeroboam(&Vec::from_iter("adopt inspect".split(' ').chain(arguments.split_whitespace())));
+        let mut command =
+            jeroboam(&Vec::from_iter("adopt inspect".split(' ').chain(arguments.split_whitespace())));
         command.current_dir(self.directory.path()).env("OS_AUTH_URL", &self.state.lock().unwrap().url);
-        command.envs(["OS_USER_ID", "OS_PASSWORD", "OS_PROJECT_ID"].map(|name| (name, "admin"))).output().unwrap()
+        command
+            .envs(["OS_USER_ID", "OS_PASSWORD", "OS_PROJECT_ID"].map(|name| (name, "admin")))
+            .output()
+            .unwrap()
     }
 
     /// Returns the exit status and the only cluster's report.
@@ -185,11 +230,20 @@ fn clusters_of_both_drivers_are_adoptable_by_reads_alone_and_leave_no_secret_in_
     for (recording, driver) in [("chart", "magnum-capi-helm"), ("topology", "magnum-cluster-api")] {
         let site = Site::new(recording);
         let (status, report) = site.report("--kubeconfig kubeconfig --evidence evidence.json");
-        assert_eq!((status, &report["verdict"], &report["driver"]), (Some(0), &json!("adoptable"), &json!(driver)), "{report:#}");
+        assert_eq!(
+            (status, &report["verdict"], &report["driver"]),
+            (Some(0), &json!("adoptable"), &json!(driver)),
+            "{report:#}"
+        );
         assert!(site.state.lock().unwrap().requests.iter().all(|request| request.starts_with("GET ")));
-        assert_eq!(BTreeSet::from_iter(site.cluster.received().iter().map(|request| request.verb)), ["api.list"].into());
+        assert_eq!(
+            BTreeSet::from_iter(site.cluster.received().iter().map(|request| request.verb)),
+            ["api.list"].into()
+        );
         let evidence = std::fs::read_to_string(site.directory.path().join("evidence.json")).unwrap();
-        assert!(evidence.contains("KubeadmConfig") && !evidence.contains(CANARY) && !evidence.contains("tls.key"));
+        assert!(
+            evidence.contains("KubeadmConfig") && !evidence.contains(CANARY) && !evidence.contains("tls.key")
+        );
         assert!(complaint(&site.inspect("--evidence evidence.json")).contains("exists already"));
     }
 }
@@ -205,7 +259,12 @@ fn no_failed_read_leaves_a_cluster_adoptable() {
         site.state.lock().unwrap().denied = Some(request.trim_start_matches("GET ").to_owned());
         let output = site.inspect("--kubeconfig kubeconfig");
         let text = String::from_utf8([&output.stdout[..], &output.stderr].concat()).unwrap();
-        assert!(matches!(output.status.code(), Some(1 | 6)) && text.contains("denied") && !text.contains("not exist"), "{request}: {text}");
+        assert!(
+            matches!(output.status.code(), Some(1 | 6))
+                && text.contains("denied")
+                && !text.contains("not exist"),
+            "{request}: {text}"
+        );
     }
     site.state.lock().unwrap().denied = Some("/v1/clusters".to_owned());
     let uuid = site.state.lock().unwrap().recorded["cluster"]["uuid"].as_str().unwrap().to_owned();
@@ -220,7 +279,11 @@ fn no_failed_read_leaves_a_cluster_adoptable() {
 fn a_heat_cluster_needs_no_management_cluster_and_any_other_does() {
     let site = Site::new("chart");
     let text = String::from_utf8(site.inspect("chart").stdout).unwrap();
-    assert!(text.contains("give --kubeconfig") && text.ends_with("0 adoptable, 0 hold only, 1 refused. Nothing was changed.\n"), "{text}");
+    assert!(
+        text.contains("give --kubeconfig")
+            && text.ends_with("0 adoptable, 0 hold only, 1 refused. Nothing was changed.\n"),
+        "{text}"
+    );
     assert!(complaint(&site.inspect("chart chrat")).contains("no cluster with the UUID or name \"chrat\""));
     let set_stack = |stacks: Value| {
         let recorded = &mut site.state.lock().unwrap().recorded;
@@ -234,6 +297,9 @@ fn a_heat_cluster_needs_no_management_cluster_and_any_other_does() {
     ] {
         set_stack(stacks);
         let (status, report) = site.report("");
-        assert_eq!((status == Some(0), &report["verdict"], &report["obstacles"][0]["code"]), (code.is_null(), &json!(verdict), &code));
+        assert_eq!(
+            (status == Some(0), &report["verdict"], &report["obstacles"][0]["code"]),
+            (code.is_null(), &json!(verdict), &code)
+        );
     }
 }

@@ -16,7 +16,11 @@ fn json(member: &Member, arguments: &[&str]) -> Value {
 }
 
 fn create_template(member: &Member, name: &str) {
-    let created = post(&member.address, "/v1/baymodels", &format!(r#"{{"name":"{name}","coe":"swarm","image_id":"local"}}"#));
+    let created = post(
+        &member.address,
+        "/v1/baymodels",
+        &format!(r#"{{"name":"{name}","coe":"swarm","image_id":"local"}}"#),
+    );
     assert!(created.0.contains("201"), "{created:?}");
 }
 
@@ -30,10 +34,17 @@ fn refuse_damaged_copies(member: &Member, file: &Path) {
     let copy = file.with_extension("bad");
     let mut flipped = intact.clone();
     flipped[intact.len() / 2] ^= 1;
-    for (bytes, reason) in [(&flipped[..], "is damaged"), (&intact[..intact.len() - 1], "is truncated"), (b"", "not a Jeroboam backup")] {
+    for (bytes, reason) in [
+        (&flipped[..], "is damaged"),
+        (&intact[..intact.len() - 1], "is truncated"),
+        (b"", "not a Jeroboam backup"),
+    ] {
         fs::write(&copy, bytes).unwrap();
         for command in ["verify", "restore"] {
-            assert!(complaint(&member.ask(&["backup", command, copy.to_str().unwrap()])).contains(reason), "{command}: {reason}");
+            assert!(
+                complaint(&member.ask(&["backup", command, copy.to_str().unwrap()])).contains(reason),
+                "{command}: {reason}"
+            );
         }
     }
     assert!(!member.data.exists());
@@ -44,8 +55,9 @@ fn restored_group_has_the_saved_objects_and_moves_past_the_old_one() {
     let directory = tempfile::tempdir().unwrap();
     let tokens = directory.path().join("tokens.toml");
     let path = directory.path().join("state.backup");
-    let entry =
-        |token: &str, role: &str| format!("[[token]]\ntoken = '{token}'\nproject_id = 'p'\nuser_id = 'alice'\nroles = ['{role}']\n");
+    let entry = |token: &str, role: &str| {
+        format!("[[token]]\ntoken = '{token}'\nproject_id = 'p'\nuser_id = 'alice'\nroles = ['{role}']\n")
+    };
     fs::write(&tokens, entry("secret", "admin") + &entry("tenant", "member")).unwrap();
     let tokens = tokens.to_str().unwrap();
     let file = path.to_str().unwrap();
@@ -57,7 +69,10 @@ fn restored_group_has_the_saved_objects_and_moves_past_the_old_one() {
     let saved = json(&old, &["backup", "save", file]);
     let piped = directory.path().join("piped");
     fs::write(&piped, old.ask(&["backup", "save", "-"]).stdout).unwrap();
-    assert!(json(&old, &["backup", "verify", piped.to_str().unwrap()])["index"].as_u64() >= saved["index"].as_u64());
+    assert!(
+        json(&old, &["backup", "verify", piped.to_str().unwrap()])["index"].as_u64()
+            >= saved["index"].as_u64()
+    );
     assert_eq!(old.ask(&["backup", "save", "-", "--json"]).status.code(), Some(2));
     let through_api = |token: &str| {
         let url = format!("http://{}", old.address);
@@ -67,7 +82,10 @@ fn restored_group_has_the_saved_objects_and_moves_past_the_old_one() {
     fs::remove_file(&piped).unwrap();
     assert!(complaint(&through_api("tenant")).contains("(HTTP 403)") && !piped.exists());
     said(&through_api("secret"));
-    assert!(json(&old, &["backup", "verify", piped.to_str().unwrap()])["index"].as_u64() >= saved["index"].as_u64());
+    assert!(
+        json(&old, &["backup", "verify", piped.to_str().unwrap()])["index"].as_u64()
+            >= saved["index"].as_u64()
+    );
     create_template(&old, "lost");
     assert_eq!(fs::metadata(file).unwrap().mode() & 0o777, 0o600);
     assert!(complaint(&old.ask(&["backup", "save", file])).ends_with("the file exists; --force replaces it"));
@@ -81,7 +99,11 @@ fn restored_group_has_the_saved_objects_and_moves_past_the_old_one() {
     refuse_damaged_copies(&new, &path);
     let group = saved["raft_group"].as_str().unwrap();
     let other = "00000000-0000-0000-0000-000000000001";
-    for (flag, value, reason) in [("--cluster", group, "needs a new ID"), ("--member", "2", "above 2"), ("--from", other, "comes from")] {
+    for (flag, value, reason) in [
+        ("--cluster", group, "needs a new ID"),
+        ("--member", "2", "above 2"),
+        ("--from", other, "comes from"),
+    ] {
         assert!(complaint(&new.ask(&["backup", "restore", file, flag, value])).contains(reason), "{flag}");
     }
     let restored = json(&new, &["backup", "restore", file, "--from", group, "--peer", &new.peer]);
@@ -102,14 +124,20 @@ fn schedule_keeps_the_newest_files_and_reports_them() {
     let directory = tempfile::tempdir().unwrap();
     let backups = directory.path().join("backups");
     let mut member = Member::new(directory.path());
-    let set = [&format!("backup.directory={}", backups.display()), "backup.interval=1s", "backup.keep=1", "cluster.bootstrap_wait=1ms"];
+    let set = [
+        &format!("backup.directory={}", backups.display()),
+        "backup.interval=1s",
+        "backup.keep=1",
+        "cluster.bootstrap_wait=1ms",
+    ];
     member.start(&[vec!["--bootstrap"], set.iter().flat_map(|pair| ["--set", pair]).collect()].concat());
     member.status();
     let only_file_but = |earlier: &str| {
         let began = Instant::now();
         loop {
             let entries = fs::read_dir(&backups).into_iter().flatten();
-            let mut files: Vec<String> = entries.map(|entry| entry.unwrap().path().display().to_string()).collect();
+            let mut files: Vec<String> =
+                entries.map(|entry| entry.unwrap().path().display().to_string()).collect();
             if files.len() == 1 && files[0].ends_with(".backup") && files[0] != earlier {
                 return files.remove(0);
             }
@@ -120,7 +148,10 @@ fn schedule_keeps_the_newest_files_and_reports_them() {
     only_file_but(&only_file_but(""));
     let metrics = get(&member.address, "/metrics").1;
     assert!(metrics.contains("\njeroboam_backup_failures_total 0\n"), "{metrics}");
-    assert!(!metrics.contains("\njeroboam_backup_last_success_timestamp_seconds 0\n") && metrics.contains("backup_last_success"));
+    assert!(
+        !metrics.contains("\njeroboam_backup_last_success_timestamp_seconds 0\n")
+            && metrics.contains("backup_last_success")
+    );
     assert_eq!(member.stop(), Some(0));
     let kept = fs::read_dir(&backups).unwrap().map(|entry| entry.unwrap().path()).max().unwrap();
     assert_eq!(json(&member, &["backup", "verify", kept.to_str().unwrap()])["member"], 1);

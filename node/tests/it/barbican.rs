@@ -6,7 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use openstack_client::{Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, User, barbican};
+use openstack_client::{
+    Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, User, barbican,
+};
 use serde_json::{Value, json};
 use testkit::backend::{
     Backend,
@@ -26,14 +28,27 @@ impl Cloud {
         let domain = DomainRef::Name("Default".to_owned());
         let user = User::Name { name: self.user.clone(), domain: domain.clone() };
         let scope = Scope::ProjectNamed { name: self.user.clone(), domain };
-        let wire = HttpTransport::new(Limits { whole: Duration::from_secs(60), ..Limits::default() }, None).unwrap();
-        Session::new(&self.url, Credentials::Password { user, password: Secret::new(&self.password), scope }, Arc::new(wire))
+        let wire =
+            HttpTransport::new(Limits { whole: Duration::from_secs(60), ..Limits::default() }, None).unwrap();
+        Session::new(
+            &self.url,
+            Credentials::Password { user, password: Secret::new(&self.password), scope },
+            Arc::new(wire),
+        )
     }
 }
 
 async fn fake() -> (Cloud, Backend) {
     let backend = Backend::start_cloud().await.unwrap();
-    (Cloud { url: backend.identity(), user: "admin".to_owned(), password: PASSWORD.to_owned(), keys: "members".to_owned() }, backend)
+    (
+        Cloud {
+            url: backend.identity(),
+            user: "admin".to_owned(),
+            password: PASSWORD.to_owned(),
+            keys: "members".to_owned(),
+        },
+        backend,
+    )
 }
 
 /// A single member with its master keys in Barbican.
@@ -114,12 +129,16 @@ impl Member {
             let output = self.ask(&["secrets", "status", "--json"]);
             let shown: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
             let rows = shown["keys"].as_array().into_iter().flatten();
-            let found: Vec<(&str, bool)> = rows.map(|row| (row["key"].as_str().unwrap(), row["wraps"] == true)).collect();
+            let found: Vec<(&str, bool)> =
+                rows.map(|row| (row["key"].as_str().unwrap(), row["wraps"] == true)).collect();
             if found == expected {
                 return;
             }
             let ended = self.process.program.unexpected_exit();
-            assert!(ended.is_none() && began.elapsed() < Duration::from_secs(60), "{ended:?}, {found:?} instead of {expected:?}");
+            assert!(
+                ended.is_none() && began.elapsed() < Duration::from_secs(60),
+                "{ended:?}, {found:?} instead of {expected:?}"
+            );
             std::thread::park_timeout(Duration::from_millis(50));
         }
     }
@@ -136,7 +155,11 @@ impl Member {
 async fn used(cloud: &Cloud) {
     let mut member = Member::new(cloud);
     let told = member.refused();
-    assert!(told.contains(&format!("no secret called {}", cloud.keys)) && told.contains("`jeroboam secrets store` creates one"), "{told}");
+    assert!(
+        told.contains(&format!("no secret called {}", cloud.keys))
+            && told.contains("`jeroboam secrets store` creates one"),
+        "{told}"
+    );
     let old = member.store(&[]);
     member.start();
     member.until(&[&old], "");
@@ -173,12 +196,16 @@ async fn keys_are_taken_from_barbican_and_change_while_the_member_runs() {
 #[tokio::test(flavor = "multi_thread")]
 async fn real_cloud_serves_keys_like_the_mock() {
     let Ok(url) = std::env::var("JEROBOAM_TEST_OPENSTACK") else {
-        println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `cargo xtask openstack up barbican` starts one");
+        println!(
+            "SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `cargo xtask openstack up barbican` starts one"
+        );
         return;
     };
     let password = std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").unwrap();
     let cloud = Cloud { url, user: "demo".to_owned(), password, keys: format!("it-{}", std::process::id()) };
-    if let Err(error @ openstack_client::Error::NoEndpoint { .. }) = barbican::named(&cloud.session(), &cloud.keys).await {
+    if let Err(error @ openstack_client::Error::NoEndpoint { .. }) =
+        barbican::named(&cloud.session(), &cloud.keys).await
+    {
         println!("SKIPPED: {error}; `cargo xtask openstack up barbican` starts it");
         return;
     }

@@ -50,7 +50,11 @@ fn no_emptied_member_bootstraps_while_its_peers_are_down() {
             assert!(refusal.contains(&format!("`jeroboam member remove {number}`")), "{refusal}");
             assert_eq!(named_places(&refusal).len(), if tls { 2 } else { 1 }, "{refusal}");
             assert!(!member.data.join("IDENTITY").exists());
-            assert_eq!(complaint(&exit_of(member, &[])), refusal, "without the flag, it is not told to add it");
+            assert_eq!(
+                complaint(&exit_of(member, &[])),
+                refusal,
+                "without the flag, it is not told to add it"
+            );
         }
         // The explicit way to a new group.
         named_records(&refusal(&members[0])).iter().for_each(|record| fs::remove_file(record).unwrap());
@@ -83,11 +87,17 @@ fn either_the_certificate_directory_or_the_record_directory_is_enough() {
     second.kill();
     second.set("cluster.record_dir", directory.path().join("records").to_str().unwrap());
     second.start(&[]);
-    wait_until("the record is written", || directory.path().join("records").read_dir().is_ok_and(|mut files| files.next().is_some()));
+    wait_until("the record is written", || {
+        directory.path().join("records").read_dir().is_ok_and(|mut files| files.next().is_some())
+    });
     second.kill();
     fs::remove_dir_all(second.data.parent().unwrap()).unwrap();
     second.tls = None;
-    assert!(named_records(&refusal(&second)).iter().all(|file| file.starts_with(directory.path().join("records"))));
+    assert!(
+        named_records(&refusal(&second))
+            .iter()
+            .all(|file| file.starts_with(directory.path().join("records")))
+    );
 }
 
 #[test]
@@ -119,7 +129,9 @@ fn a_lone_member_bootstraps_again_until_it_has_invited_another() {
     assert_eq!(names_in(directory.path()), [""; 0]);
     bootstraps(&mut member);
     token(&member);
-    wait_until("the record is written", || names_in(directory.path()).iter().any(|name| name.ends_with(".record")));
+    wait_until("the record is written", || {
+        names_in(directory.path()).iter().any(|name| name.ends_with(".record"))
+    });
     member.kill();
     wipe(&member);
     let [record] = named_records(&refusal(&member)).try_into().unwrap();
@@ -212,7 +224,9 @@ fn a_moved_member_beside_a_dead_voter_names_the_way_to_a_quorum() {
     second.start(&[]);
     let advice = "delete the file REPAIR";
     wait_until("the log has the advice", || second.program.read_log().contains(advice));
-    for command in [&["status"][..], &["doctor", "--set=peer.insecure=true", "--set=drivers.docker.endpoint="]] {
+    for command in
+        [&["status"][..], &["doctor", "--set=peer.insecure=true", "--set=drivers.docker.endpoint="]]
+    {
         for member in [&first, &second] {
             wait_until("the command has the advice", || {
                 let shown = String::from_utf8(member.ask(command).stdout).unwrap();
@@ -235,10 +249,16 @@ fn a_recovered_member_and_its_former_peer_name_each_others_group() {
         let group = "00000000-0000-4000-8000-000000000007";
         said(&second.ask(&["recover", "--yes", "--cluster", group]));
         let pki = directory.path().join("pki");
-        second.tls = tls.then(|| said(&run(&["pki", "member", "2", "--dir", pki.to_str().unwrap(), "--cluster", group])).trim().into());
+        second.tls = tls.then(|| {
+            said(&run(&["pki", "member", "2", "--dir", pki.to_str().unwrap(), "--cluster", group]))
+                .trim()
+                .into()
+        });
         second.start(&[]);
         second.status_with("runs at the address of member 1");
         let alarm = format!("alarm: another Raft group, {group}, runs at the address of member 2");
-        wait_until("the old group alarms", || String::from_utf8_lossy(&first.ask(&["status"]).stdout).contains(&alarm));
+        wait_until("the old group alarms", || {
+            String::from_utf8_lossy(&first.ask(&["status"]).stdout).contains(&alarm)
+        });
     }
 }

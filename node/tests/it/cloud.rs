@@ -25,7 +25,11 @@ impl Keystone {
             println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `cargo xtask keystone up` starts one");
             return None;
         };
-        Some(Self { url, password: std::env::var("JEROBOAM_TEST_KEYSTONE_PASSWORD").unwrap(), word: crate::secrets::canary() })
+        Some(Self {
+            url,
+            password: std::env::var("JEROBOAM_TEST_KEYSTONE_PASSWORD").unwrap(),
+            word: crate::secrets::canary(),
+        })
     }
 
     /// The openrc file of a user of the project `admin`.
@@ -33,7 +37,13 @@ impl Keystone {
         let url = self.url.as_str();
         let password = self.password.as_str();
         let region = self.word.as_str();
-        let pairs = [("AUTH_URL", url), ("USERNAME", user), ("PASSWORD", password), ("PROJECT_NAME", "admin"), ("REGION_NAME", region)];
+        let pairs = [
+            ("AUTH_URL", url),
+            ("USERNAME", user),
+            ("PASSWORD", password),
+            ("PROJECT_NAME", "admin"),
+            ("REGION_NAME", region),
+        ];
         pairs.into_iter().map(|(name, value)| (format!("OS_{name}"), value.to_owned())).collect()
     }
 
@@ -51,7 +61,11 @@ impl Keystone {
 
     /// Creates a resource and returns its ID.
     async fn make(&self, kind: &str, fields: Value) -> String {
-        let answer = self.admin().call(Target::KEYSTONE, Method::POST, &format!("/{kind}s"), Some(&json!({ kind: fields }))).await.unwrap();
+        let answer = self
+            .admin()
+            .call(Target::KEYSTONE, Method::POST, &format!("/{kind}s"), Some(&json!({ kind: fields })))
+            .await
+            .unwrap();
         serde_json::from_slice::<Value>(&answer.body).unwrap()[kind]["id"].as_str().unwrap().to_owned()
     }
 
@@ -70,7 +84,11 @@ impl Keystone {
         let region = self.make("region", json!({"id": self.word})).await;
         let service = self.make("service", json!({"type": "container-infra"})).await;
         let url = format!("http://{}/v1", member.address);
-        self.make("endpoint", json!({"service_id": service, "interface": "public", "url": url, "region_id": region})).await;
+        self.make(
+            "endpoint",
+            json!({"service_id": service, "interface": "public", "url": url, "region_id": region}),
+        )
+        .await;
     }
 
     fn typed(&self, user: &str, arguments: &[&str]) -> Output {
@@ -87,7 +105,11 @@ async fn only_cloud_admins_can_run_remote_commands() {
 
     let Keystone { url, password, word } = &keystone;
     let auth = format!("auth_url: '{url}', username: admin, password: '{password}', project_name: admin");
-    std::fs::write(directory.path().join("clouds.yaml"), format!("clouds:\n  lab: {{auth: {{{auth}}}, region_name: '{word}'}}\n")).unwrap();
+    std::fs::write(
+        directory.path().join("clouds.yaml"),
+        format!("clouds:\n  lab: {{auth: {{{auth}}}, region_name: '{word}'}}\n"),
+    )
+    .unwrap();
     let by_file = jeroboam(&["status", "--os-cloud", "lab"]).current_dir(directory.path()).output().unwrap();
     assert!(said(&by_file).contains(" leads term "));
 
@@ -103,15 +125,31 @@ async fn only_cloud_admins_can_run_remote_commands() {
     assert!(events.to_string().contains(&token.user.id), "the events say who it was: {events}");
     assert!(complaint(&keystone.typed("admin", &["snapshot"])).contains("concerns one member"));
 
-    let user = keystone.make("user", json!({"name": word, "password": password, "domain_id": "default"})).await;
+    let user =
+        keystone.make("user", json!({"name": word, "password": password, "domain_id": "default"})).await;
     keystone.grant(&format!("projects/{}", token.project.as_ref().unwrap().id), &user, "member").await;
-    assert!(complaint(&keystone.typed(word, &["status"])).contains("403: the policy does not allow jeroboam:admin"));
-    said(&keystone.typed(word, &["template", "create", word, "--coe", "swarm", "--driver", "local", "--image", "none"]));
+    assert!(
+        complaint(&keystone.typed(word, &["status"]))
+            .contains("403: the policy does not allow jeroboam:admin")
+    );
+    said(&keystone.typed(
+        word,
+        &["template", "create", word, "--coe", "swarm", "--driver", "local", "--image", "none"],
+    ));
     assert!(said(&keystone.typed(word, &["template", "show", word])).contains(&user));
-    assert!(complaint(&keystone.typed("nobody", &["template", "list"])).contains("Keystone rejected the credentials"));
+    assert!(
+        complaint(&keystone.typed("nobody", &["template", "list"]))
+            .contains("Keystone rejected the credentials")
+    );
     assert!(complaint(&keystone.typed("nobody", &["status"])).contains("Keystone rejected the credentials"));
     said(&keystone.typed("nobody", &["status", "--data-dir", member.data.to_str().unwrap()]));
-    said(&jeroboam(&["status"]).envs(keystone.openrc("nobody")).env("JEROBOAM__MEMBER__DATA_DIR", &member.data).output().unwrap());
+    said(
+        &jeroboam(&["status"])
+            .envs(keystone.openrc("nobody"))
+            .env("JEROBOAM__MEMBER__DATA_DIR", &member.data)
+            .output()
+            .unwrap(),
+    );
 }
 
 #[test]
@@ -125,17 +163,29 @@ async fn doctor_guides_the_trustee_domain_setup() {
     let Some(keystone) = Keystone::find() else { return };
     let directory = tempfile::tempdir().unwrap();
     let Keystone { password, word, .. } = &keystone;
-    let trustees = [format!("name={word}"), "admin_name=warden".to_owned(), format!("admin_password={password}")];
+    let trustees =
+        [format!("name={word}"), "admin_name=warden".to_owned(), format!("admin_password={password}")];
     let flags = keystone.flags(&trustees.map(|pair| format!("trustee_domain_{pair}")));
     let says = |verdict: &str, cure: &str| {
-        let mut doctor = jeroboam(&["doctor", "--json", "--set=peer.insecure=true", "--data-dir", directory.path().to_str().unwrap()]);
-        let findings: Vec<Value> = serde_json::from_slice(&doctor.args(&flags).output().unwrap().stdout).unwrap();
+        let mut doctor = jeroboam(&[
+            "doctor",
+            "--json",
+            "--set=peer.insecure=true",
+            "--data-dir",
+            directory.path().to_str().unwrap(),
+        ]);
+        let findings: Vec<Value> =
+            serde_json::from_slice(&doctor.args(&flags).output().unwrap().stdout).unwrap();
         let finding = findings.iter().find(|finding| finding["about"] == "trustees").unwrap();
-        assert!(finding["verdict"] == verdict && finding["cure"].as_str().unwrap().contains(cure), "{finding}");
+        assert!(
+            finding["verdict"] == verdict && finding["cure"].as_str().unwrap().contains(cure),
+            "{finding}"
+        );
     };
     says("mend", "openstack domain create");
     let domain = keystone.make("domain", json!({"name": word})).await;
-    let user = keystone.make("user", json!({"name": "warden", "password": password, "domain_id": domain})).await;
+    let user =
+        keystone.make("user", json!({"name": "warden", "password": password, "domain_id": domain})).await;
     keystone.grant(&format!("domains/{domain}"), &user, "member").await;
     says("mend", &format!("openstack role add --domain {word} --user {user} admin"));
     keystone.grant(&format!("domains/{domain}"), &user, "admin").await;

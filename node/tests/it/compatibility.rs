@@ -1,5 +1,5 @@
-//! The compatibility gate: this build against the fixture of every cluster version and release, and against all released interfaces. See
-//! docs/internals/compatibility.md.
+//! The compatibility gate: this build against the fixture of every cluster version and release, and against
+//! all released interfaces. See docs/internals/compatibility.md.
 //!
 //! Each test also shows that the gate fails when an interface is missing.
 
@@ -24,7 +24,11 @@ fn assert_unbroken(fixture: &Fixture, broken: &[String]) {
 
 /// Asserts that `lost` has one entry, which names the interface that the test has made up.
 fn assert_only_lost(lost: &[String], made_up: &str) {
-    assert!(matches!(lost, [only] if only.contains(made_up)), "expected only {made_up}, but this build lacks:\n{}", lost.join("\n"));
+    assert!(
+        matches!(lost, [only] if only.contains(made_up)),
+        "expected only {made_up}, but this build lacks:\n{}",
+        lost.join("\n")
+    );
 }
 
 /// Returns the released interfaces, and one that this build lacks.
@@ -41,8 +45,10 @@ async fn released_data_opens_and_the_api_keeps_its_routes_fields_and_metrics() {
         assert_unbroken(&fixture, &broken);
         (fixture, served)
     };
-    // All groups at once would starve each other of processor time, until their leases expire and no operation advances.
-    let all: Vec<_> = futures::stream::iter(fixtures()).map(check).buffer_unordered(GROUPS_AT_ONCE).collect().await;
+    // All groups at once would starve each other of processor time, until their leases expire and no
+    // operation advances.
+    let all: Vec<_> =
+        futures::stream::iter(fixtures()).map(check).buffer_unordered(GROUPS_AT_ONCE).collect().await;
     // Some metrics and fields appear only at the newest cluster version.
     let (newest, served) = all.iter().find(|(fixture, _)| *fixture == Fixture::new(model::VERSION)).unwrap();
     let released = Interfaces::released().unwrap();
@@ -65,7 +71,10 @@ async fn released_backups_restore_whole() {
 
 #[test]
 fn released_commands_and_flags_still_work() {
-    assert_only_lost(&released_with(Kind::Flags, "jeroboam status --removed").lost_flags(binary()).unwrap(), "--removed");
+    assert_only_lost(
+        &released_with(Kind::Flags, "jeroboam status --removed").lost_flags(binary()).unwrap(),
+        "--removed",
+    );
 }
 
 #[test]
@@ -76,5 +85,8 @@ fn released_config_keys_and_exit_codes_still_work() {
 
 #[test]
 fn released_make_targets_still_exist() {
-    assert_only_lost(&released_with(Kind::MakeTargets, "removed").lost_make_targets(include_str!("../../../Makefile")), "lost removed");
+    assert_only_lost(
+        &released_with(Kind::MakeTargets, "removed").lost_make_targets(include_str!("../../../Makefile")),
+        "lost removed",
+    );
 }

@@ -9,7 +9,8 @@ use testkit::backend::Backend;
 
 use crate::{Member, complaint, jeroboam, member::block_on, said};
 
-/// Starts a development server with `temporary` as its TMPDIR and `home` as its HOME, and returns it with its banner.
+/// Starts a development server with `temporary` as its TMPDIR and `home` as its HOME, and returns it with its
+/// banner.
 fn start(temporary: &Path, home: &Path, engine: &str, more: &[&str]) -> (Member, String) {
     let mut member = Member::new(temporary);
     let engine = format!("drivers.docker.endpoint={engine}");
@@ -24,7 +25,13 @@ fn start(temporary: &Path, home: &Path, engine: &str, more: &[&str]) -> (Member,
 fn shell(home: &Path, script: &str) -> Output {
     let programs = Path::new(env!("CARGO_BIN_EXE_jeroboam")).parent().unwrap();
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
-    Command::new("bash").args(["-ec", script]).env_clear().env("PATH", path).env("HOME", home).output().unwrap()
+    Command::new("bash")
+        .args(["-ec", script])
+        .env_clear()
+        .env("PATH", path)
+        .env("HOME", home)
+        .output()
+        .unwrap()
 }
 
 #[test]
@@ -34,24 +41,39 @@ fn the_printed_commands_work_and_nothing_is_left_behind() {
     let (mut server, banner) = start(temporary.path(), home.path(), &engine.endpoint(), &[]);
     // The mock engine has neither logs nor nodes; the quickstart's test and `tenant::kind` use a real one.
     let commands = Vec::from_iter(
-        banner.split_once("For Kubernetes").unwrap().0.lines().filter(|line| line.starts_with("  jeroboam ") && !line.contains(" logs ")),
+        banner
+            .split_once("For Kubernetes")
+            .unwrap()
+            .0
+            .lines()
+            .filter(|line| line.starts_with("  jeroboam ") && !line.contains(" logs ")),
     );
     let output = said(&shell(home.path(), &commands.join("\n")));
-    for expected in ["cluster.create succeeded", "hello is started", "1 of 1 voters up", "cluster.delete succeeded"] {
+    for expected in
+        ["cluster.create succeeded", "hello is started", "1 of 1 voters up", "cluster.delete succeeded"]
+    {
         assert!(output.contains(expected), "{output}");
     }
     assert!(banner.contains("/console") && !server.program.read_log().contains("warning"), "{banner}");
     assert_eq!(crate::send(&server.address, "GET", "/v1/bays", "").0, "HTTP/1.1 401 Unauthorized");
     assert_eq!(server.stop(), Some(0));
-    assert_eq!([temporary.path(), &home.path().join(".local/state/jeroboam/dev")].map(|path| path.read_dir().unwrap().count()), [0, 0]);
+    assert_eq!(
+        [temporary.path(), &home.path().join(".local/state/jeroboam/dev")]
+            .map(|path| path.read_dir().unwrap().count()),
+        [0, 0]
+    );
 }
 
 #[test]
 fn a_missing_docker_is_reported_at_the_start_and_refuses_a_creation() {
     let home = tempfile::tempdir().unwrap();
-    let (server, _) = start(home.path(), home.path(), &format!("unix://{}/absent.sock", home.path().display()), &[]);
-    assert!(server.program.read_log().contains("warning: no cluster can be created without Docker at unix://"));
-    let refusal = complaint(&shell(home.path(), "jeroboam cluster create web -t local-docker --wait --timeout 1m"));
+    let (server, _) =
+        start(home.path(), home.path(), &format!("unix://{}/absent.sock", home.path().display()), &[]);
+    assert!(
+        server.program.read_log().contains("warning: no cluster can be created without Docker at unix://")
+    );
+    let refusal =
+        complaint(&shell(home.path(), "jeroboam cluster create web -t local-docker --wait --timeout 1m"));
     assert!(refusal.contains("without Docker at unix://") && refusal.ends_with("(HTTP 409)"), "{refusal}");
     assert_eq!(said(&shell(home.path(), "jeroboam cluster list --json")), "[]\n");
 }
@@ -103,7 +125,8 @@ fn conflicting_settings_and_foreign_directories_are_refused() {
         (&["--data-dir", temporary.path().to_str().unwrap()], 3, "was not created by --dev"),
     ];
     for (arguments, status, message) in cases {
-        let output = jeroboam(&["server", "--dev"]).args(arguments).env("TMPDIR", temporary.path()).output().unwrap();
+        let output =
+            jeroboam(&["server", "--dev"]).args(arguments).env("TMPDIR", temporary.path()).output().unwrap();
         assert!(complaint(&output).contains(message), "{}", complaint(&output));
         assert_eq!(output.status.code(), Some(status), "{arguments:?}");
     }

@@ -38,7 +38,8 @@ fn token_entry(token: &str, role: &str) -> String {
 fn request(member: &Member, token: &str, path: &str) -> TcpStream {
     let mut stream = TcpStream::connect(&member.address).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
-    write!(stream, "GET {path} HTTP/1.1\r\nhost: h\r\nconnection: close\r\nx-auth-token: {token}\r\n\r\n").unwrap();
+    write!(stream, "GET {path} HTTP/1.1\r\nhost: h\r\nconnection: close\r\nx-auth-token: {token}\r\n\r\n")
+        .unwrap();
     stream
 }
 
@@ -63,8 +64,10 @@ impl Reloadable {
         this.write("policy.yaml", "");
         this.member.launch_through(&["env", "-C", this.directory.path().to_str().unwrap()]);
         let settings = ["--set", "drivers.docker.endpoint=", "--set", "cluster.bootstrap_wait=1ms"];
-        this.member
-            .start_only_with(&[&["server", "--config", "j.toml", "-d", "data", "--insecure", "--bootstrap"][..], &settings].concat());
+        this.member.start_only_with(
+            &[&["server", "--config", "j.toml", "-d", "data", "--insecure", "--bootstrap"][..], &settings]
+                .concat(),
+        );
         this.member.status();
         this
     }
@@ -74,7 +77,13 @@ impl Reloadable {
     }
 
     fn configure(&self, api: &str, filter: &str) {
-        self.write("j.toml", &format!("[api]\ntokens = \"tokens.toml\"\npolicy = \"policy.yaml\"\n{api}\n[log]\nfilter = \"{filter}\"\n"));
+        self.write(
+            "j.toml",
+            &format!(
+                "[api]\ntokens = \"tokens.toml\"\npolicy = \"policy.yaml\"\n{api}\n[log]\nfilter = \
+                 \"{filter}\"\n"
+            ),
+        );
     }
 
     fn log(&self) -> String {
@@ -93,8 +102,10 @@ impl Reloadable {
 #[test]
 fn a_reload_applies_everything_or_nothing() {
     let server = Reloadable::start(&token_entry("old", "member"));
-    let probe =
-        || [("old", "/v1/clusters"), ("new", "/v1/clusters"), ("new", "/v1/clustertemplates")].map(|(token, path)| server.get(token, path));
+    let probe = || {
+        [("old", "/v1/clusters"), ("new", "/v1/clusters"), ("new", "/v1/clustertemplates")]
+            .map(|(token, path)| server.get(token, path))
+    };
     let change_all = || {
         server.configure("project_rate = 1\nproject_burst = 3\nconnections = 77", "info");
         server.write("tokens.toml", &token_entry("new", "member"));
@@ -110,7 +121,11 @@ fn a_reload_applies_everything_or_nothing() {
         signal(&server.member, Signal::SIGHUP);
         wait_for(reason, || server.log());
         let refused = server.member.ask(&["config", "reload"]);
-        assert!(refused.status.code() == Some(1) && complaint(&refused).contains(reason), "{}", complaint(&refused));
+        assert!(
+            refused.status.code() == Some(1) && complaint(&refused).contains(reason),
+            "{}",
+            complaint(&refused)
+        );
         assert_eq!(probe(), ["200", "401", "401"], "{file}");
     }
     assert!(!server.log().contains("INFO"), "{}", server.log());
@@ -119,12 +134,16 @@ fn a_reload_applies_everything_or_nothing() {
     signal(&server.member, Signal::SIGHUP);
     let log = wait_for("only after a restart", || server.log());
     assert!(
-        log.contains(r#""applied":"api.project_burst, api.project_rate, log.filter""#) && log.contains(r#""keys":"api.connections""#),
+        log.contains(r#""applied":"api.project_burst, api.project_rate, log.filter""#)
+            && log.contains(r#""keys":"api.connections""#),
         "{log}"
     );
     assert_eq!(probe(), ["401", "403", "200"]);
     wait_for("429", || server.get("new", "/v1/clustertemplates"));
-    assert_eq!(server.json(&["config", "reload"]), json!({"applied": [], "restart_required": ["api.connections"], "warnings": []}));
+    assert_eq!(
+        server.json(&["config", "reload"]),
+        json!({"applied": [], "restart_required": ["api.connections"], "warnings": []})
+    );
     let in_effect = &server.json(&["debug", "report"])["Configuration"]["api"];
     assert_eq!([&in_effect["project_rate"], &in_effect["connections"]], [1, 10_000]);
 }
@@ -133,11 +152,13 @@ fn a_reload_applies_everything_or_nothing() {
 fn a_reload_ends_the_watches_of_revoked_tokens_only() {
     let admin = token_entry("secret", "admin");
     let server = Reloadable::start(&(token_entry("revoked", "admin") + &admin));
-    let [mut revoked, mut kept] = ["revoked", "secret"].map(|token| request(&server.member, token, "/v1/jeroboam/watch"));
+    let [mut revoked, mut kept] =
+        ["revoked", "secret"].map(|token| request(&server.member, token, "/v1/jeroboam/watch"));
     assert_eq!([status_code(&mut revoked), status_code(&mut kept)], ["200", "200"]);
     server.write("tokens.toml", &admin);
     server.json(&["config", "reload"]);
-    let created = post(&server.member.address, "/v1/baymodels", r#"{"name":"t","coe":"swarm","image_id":"i"}"#);
+    let created =
+        post(&server.member.address, "/v1/baymodels", r#"{"name":"t","coe":"swarm","image_id":"i"}"#);
     assert!(created.0.contains("201"), "{created:?}");
     let mut rest = String::new();
     revoked.read_to_string(&mut rest).unwrap();
@@ -150,7 +171,9 @@ fn a_reload_ends_the_watches_of_revoked_tokens_only() {
 fn unpack(path: &Path) -> BTreeMap<String, String> {
     let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(fs::File::open(path).unwrap()));
     let entries = archive.entries().unwrap().map(Result::unwrap);
-    let name = |entry: &tar::Entry<'_, _>| entry.path().unwrap().strip_prefix("jeroboam-debug").unwrap().display().to_string();
+    let name = |entry: &tar::Entry<'_, _>| {
+        entry.path().unwrap().strip_prefix("jeroboam-debug").unwrap().display().to_string()
+    };
     entries.map(|entry| (name(&entry), std::io::read_to_string(entry).unwrap())).collect()
 }
 
@@ -159,7 +182,8 @@ fn members_with_secrets(root: &Path, engine: &TcpListener) -> ([Member; 2], Vec<
     let text = |name: &str| root.join(name).display().to_string();
     let mut secrets: Vec<String> = std::iter::repeat_with(canary).take(7).collect();
     said(&run(&["pki", "init", "--dir", &text("pki")]));
-    fs::write(root.join("tokens.toml"), token_entry(&secrets[0], "member") + &token_entry("secret", "admin")).unwrap();
+    fs::write(root.join("tokens.toml"), token_entry(&secrets[0], "member") + &token_entry("secret", "admin"))
+        .unwrap();
     fs::write(root.join("webhook-token"), &secrets[1]).unwrap();
     let address = engine.local_addr().unwrap();
     let settings = [
@@ -167,13 +191,19 @@ fn members_with_secrets(root: &Path, engine: &TcpListener) -> ([Member; 2], Vec<
         format!("--set=audit.webhook_token_file={}", text("webhook-token")),
         format!("--set=audit.webhook=http://{address}/hooks/{}", secrets[2]),
         format!("--set=keystone.password={}", secrets[3]),
-        format!("--set=keystone.www_authenticate_uri=http://user:{}@keystone.example/v3?key={}", secrets[4], secrets[5]),
+        format!(
+            "--set=keystone.www_authenticate_uri=http://user:{}@keystone.example/v3?key={}",
+            secrets[4], secrets[5]
+        ),
         format!("--set=drivers.docker.endpoint=tcp://{address}"),
         "--set=cluster.bootstrap_wait=1ms".to_owned(),
     ];
     let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
-    let [mut first, mut second] = [1, 2].map(|number| Member::secure(&root.join(number.to_string()), &root.join("pki"), number));
-    first.start(&[&settings[..], &["--bootstrap", &format!("--set=log.report_dir={}", text("reports"))]].concat());
+    let [mut first, mut second] =
+        [1, 2].map(|number| Member::secure(&root.join(number.to_string()), &root.join("pki"), number));
+    first.start(
+        &[&settings[..], &["--bootstrap", &format!("--set=log.report_dir={}", text("reports"))]].concat(),
+    );
     first.status();
     let invite = || said(&first.ask(&["member", "add", "--quiet"])).trim().to_owned();
     let used = invite();
@@ -185,7 +215,9 @@ fn members_with_secrets(root: &Path, engine: &TcpListener) -> ([Member; 2], Vec<
     secrets.extend([used, unused]);
     for file in ["secrets.key", "member.key"] {
         let key = fs::read_to_string(crate::group::tls_dir(&first).join(file)).unwrap();
-        secrets.extend(key.lines().filter(|line| line.len() > 20 && !line.starts_with(['-', '#'])).map(str::to_owned));
+        secrets.extend(
+            key.lines().filter(|line| line.len() > 20 && !line.starts_with(['-', '#'])).map(str::to_owned),
+        );
     }
     ([first, second], secrets)
 }
@@ -197,7 +229,11 @@ fn reports_and_bundles_need_no_quorum_and_hold_no_secret() {
     fs::create_dir(root.join("reports")).unwrap();
     let silent_engine = TcpListener::bind("127.0.0.1:0").unwrap();
     let ([first, second], secrets) = members_with_secrets(root, &silent_engine);
-    assert!(post(&first.address, "/v1/baymodels", r#"{"name":"t","coe":"swarm","image_id":"local"}"#).0.contains("201"));
+    assert!(
+        post(&first.address, "/v1/baymodels", r#"{"name":"t","coe":"swarm","image_id":"local"}"#)
+            .0
+            .contains("201")
+    );
     assert!(post(&first.address, "/v1/bays", r#"{"name":"web","baymodel_id":"t"}"#).0.contains("201"));
     let bundle = |name: &str| first.ask(&["debug", "bundle", root.join(name).to_str().unwrap()]);
 
@@ -206,10 +242,19 @@ fn reports_and_bundles_need_no_quorum_and_hold_no_secret() {
     let all = unpack(&root.join("all.tar.gz"));
     for number in [1, 2] {
         let report: Value = serde_json::from_str(&all[&format!("member-{number}/report.json")]).unwrap();
-        assert_eq!((&report["Raft"]["member"], &report["Configuration"]["keystone"]["password"]), (&json!(number), &json!("***")));
+        assert_eq!(
+            (&report["Raft"]["member"], &report["Configuration"]["keystone"]["password"]),
+            (&json!(number), &json!("***"))
+        );
         assert!(all[&format!("member-{number}/metrics.txt")].contains("raft_term"));
     }
-    let remote = send(&second.address, "POST", "/v1/jeroboam/control", r#"{"command":{"request":"diagnostics","member":1}}"#).1;
+    let remote = send(
+        &second.address,
+        "POST",
+        "/v1/jeroboam/control",
+        r#"{"command":{"request":"diagnostics","member":1}}"#,
+    )
+    .1;
     assert!(remote.contains("Green Threads"), "{remote}");
     signal(&second, Signal::SIGUSR2);
     let on_stderr = wait_for("owned_omitted", || second.program.read_log());
@@ -222,11 +267,22 @@ fn reports_and_bundles_need_no_quorum_and_hold_no_secret() {
     let half = unpack(&root.join("half.tar.gz"));
     assert_eq!(serde_json::from_str::<Value>(&half["manifest.json"]).unwrap()["unreachable"][0]["member"], 2);
     signal(&first, Signal::SIGUSR2);
-    let reports = || fs::read_dir(root.join("reports")).unwrap().map(|file| fs::read_to_string(file.unwrap().path()).unwrap()).collect();
+    let reports = || {
+        fs::read_dir(root.join("reports"))
+            .unwrap()
+            .map(|file| fs::read_to_string(file.unwrap().path()).unwrap())
+            .collect()
+    };
     let in_file = wait_for("owned_omitted", reports);
-    for expected in
-        [" Package ", env!("CARGO_PKG_VERSION"), "name=raft state=", " Processes ", "password = ***", "member = 1", "unowned = "]
-    {
+    for expected in [
+        " Package ",
+        env!("CARGO_PKG_VERSION"),
+        "name=raft state=",
+        " Processes ",
+        "password = ***",
+        "member = 1",
+        "unowned = ",
+    ] {
         assert!(in_file.contains(expected), "{expected} is not in: {in_file}");
     }
     assert!(!in_file.contains("unready = None"), "{in_file}");

@@ -44,7 +44,11 @@ fn new_ca(directory: &Path) {
 
 fn peers(directory: &Path) -> [Peer; 3] {
     let tokens = directory.join("tokens.toml");
-    fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"u\"\nroles = [\"admin\"]\n").unwrap();
+    fs::write(
+        &tokens,
+        "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"u\"\nroles = [\"admin\"]\n",
+    )
+    .unwrap();
     new_ca(&directory.join("pki"));
     let addresses = [0, 1, 2].map(|_| format!("127.0.0.1:{}", free_port()));
     [0, 1, 2].map(|index| {
@@ -85,7 +89,11 @@ fn peers_form_one_group_and_a_wiped_first_peer_rejoins_under_a_new_id() {
         peer.member.status_with("3 of 3 voters up");
     }
     let group = identity(&first, "cluster");
-    let (status, body) = post(&first.member.address, "/v1/clustertemplates", r#"{"name": "kept", "coe": "swarm", "image_id": "i"}"#);
+    let (status, body) = post(
+        &first.member.address,
+        "/v1/clustertemplates",
+        r#"{"name": "kept", "coe": "swarm", "image_id": "i"}"#,
+    );
     assert!(status.contains("201"), "{status} {body}");
 
     [&mut first, &mut second, &mut third].into_iter().for_each(|peer| peer.member.kill());
@@ -124,7 +132,9 @@ fn a_recovered_peer_does_not_serve_beside_its_former_group() {
     second.start();
     assert_eq!(recovered.member.wait().code(), Some(5));
     recovered.start();
-    wait_until("the start waits", || recovered.member.program.read_log().contains("this member serves no request"));
+    wait_until("the start waits", || {
+        recovered.member.program.read_log().contains("this member serves no request")
+    });
     first.member.status_with(alarm);
     assert!(complaint(&recovered.member.ask(&["status"])).contains("no member is running"));
 
@@ -141,12 +151,16 @@ fn a_recovered_peer_does_not_serve_beside_its_former_group() {
 fn peers_whose_clocks_are_a_day_off_form_a_group() {
     let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
     if !Path::new(&library).exists() {
-        return std::io::stderr().write_all(b"SKIPPED: discovery with wrong clocks needs the package libfaketime\n").unwrap();
+        return std::io::stderr()
+            .write_all(b"SKIPPED: discovery with wrong clocks needs the package libfaketime\n")
+            .unwrap();
     }
     let directory = tempfile::tempdir().unwrap();
     let mut peers = peers(directory.path());
     for (peer, offset) in peers.iter_mut().zip(["+0", "+1d", "-1d"]) {
-        for (name, value) in [("LD_PRELOAD", library.as_str()), ("FAKETIME", offset), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")] {
+        for (name, value) in
+            [("LD_PRELOAD", library.as_str()), ("FAKETIME", offset), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")]
+        {
             peer.member.program.set_environment(name, Some(value));
         }
         peer.start();

@@ -16,7 +16,10 @@ fn the_id_of_an_engine_that_starts_late_is_announced() {
     member.status();
     let wait_for = |drivers: &str| {
         let began = Instant::now();
-        while !String::from_utf8_lossy(&member.ask(&["member", "list"]).stdout).split_whitespace().any(|cell| cell == drivers) {
+        while !String::from_utf8_lossy(&member.ask(&["member", "list"]).stdout)
+            .split_whitespace()
+            .any(|cell| cell == drivers)
+        {
             assert!(began.elapsed() < Duration::from_secs(40), "the member never announces {drivers}");
             std::thread::park_timeout(Duration::from_millis(200));
         }

@@ -43,7 +43,9 @@ pub(crate) fn token(member: &Member) -> String {
 pub(crate) fn copy_data(member: &Member) -> impl FnOnce() + use<> {
     let data = member.data.clone();
     let place = tempfile::tempdir().unwrap();
-    assert!(std::process::Command::new("cp").arg("-a").args([&data, place.path()]).status().unwrap().success());
+    assert!(
+        std::process::Command::new("cp").arg("-a").args([&data, place.path()]).status().unwrap().success()
+    );
     move || {
         std::fs::remove_dir_all(&data).unwrap();
         std::fs::rename(place.path().join("data"), &data).unwrap();

@@ -20,10 +20,15 @@ fn resaved_secrets_keep_their_value() {
     let secret = save(&directory.path().join("secret"), "pä ss\n");
     let file = directory.path().join("jeroboam.toml");
     let keystone = format!("auth_url = 'http://127.0.0.1:1'\nusername = 'u'\npassword_file = '{secret}'");
-    save(&file, &format!("[peer]\ninsecure = true\n[cluster]\ntoken_file = '{secret}'\n[keystone]\n{keystone}\n"));
+    save(
+        &file,
+        &format!("[peer]\ninsecure = true\n[cluster]\ntoken_file = '{secret}'\n[keystone]\n{keystone}\n"),
+    );
     let config = Config::load(&Sources { file: Some(file), ..Sources::default() }).unwrap();
     assert_eq!(config.cluster.token.unwrap().expose(), "pä ss");
-    assert!(matches!(config.keystone.unwrap().credentials, Credentials::Password { password, .. } if password.expose() == "pä ss"));
+    assert!(
+        matches!(config.keystone.unwrap().credentials, Credentials::Password { password, .. } if password.expose() == "pä ss")
+    );
 }
 
 #[test]
@@ -39,7 +44,10 @@ fn a_member_starts_from_resaved_certificates_keys_and_tokens() {
     resave(&pki);
     let mut member = Member::secure(directory.path(), &pki, 1);
     resave(&pki.join("member-1"));
-    let tokens = save(&directory.path().join("tokens.toml"), "[[token]]\ntoken = 't'\nproject_id = 'p'\nuser_id = 'u'\n");
+    let tokens = save(
+        &directory.path().join("tokens.toml"),
+        "[[token]]\ntoken = 't'\nproject_id = 'p'\nuser_id = 'u'\n",
+    );
     member.start(&["--bootstrap", "--set", &format!("api.tokens={tokens}")]);
     member.status();
 }
@@ -50,7 +58,10 @@ fn policy_check_exits_with_1_on_denial_and_2_on_a_broken_file() {
     let path = directory.path().join("policy.yaml");
     let setting = format!("--set=api.policy={}", save(&path, "# closed\ncluster:create: '!'\n"));
     let check = |rule| run(&["policy", "check", rule, "--role", "member", &setting]);
-    assert_eq!((check("cluster:get").status.code(), check("cluster:create").status.code()), (Some(0), Some(1)));
+    assert_eq!(
+        (check("cluster:get").status.code(), check("cluster:create").status.code()),
+        (Some(0), Some(1))
+    );
     fs::write(&path, b"# caf\xe9\n").unwrap();
     let broken = check("cluster:get");
     assert_eq!(broken.status.code(), Some(2));

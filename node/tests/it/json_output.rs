@@ -1,4 +1,5 @@
-//! With `--json`, commands print JSON and keep their exit statuses. A unit test in `cli` checks that all of them have the flag.
+//! With `--json`, commands print JSON and keep their exit statuses. A unit test in `cli` checks that all of
+//! them have the flag.
 
 use std::process::Output;
 
@@ -21,17 +22,28 @@ fn offline_commands_print_json() {
         ("policy list", "/0/source", json!("default")),
         ("policy check cluster:create --role member", "/allowed", json!(true)),
         ("config defaults", "/api.max_page_size/value", json!(1000)),
-        ("config show --set peer.insecure=true --set keystone.password=p", "/keystone.password", json!({"value": "…", "source": "--set"})),
+        (
+            "config show --set peer.insecure=true --set keystone.password=p",
+            "/keystone.password",
+            json!({"value": "…", "source": "--set"}),
+        ),
         ("completion bash", "/shell", json!("bash")),
         ("man pages", "/directory", json!("pages")),
     ] {
-        let output = jeroboam(&command.split(' ').collect::<Vec<_>>()).arg("--json").current_dir(directory.path()).output().unwrap();
+        let output = jeroboam(&command.split(' ').collect::<Vec<_>>())
+            .arg("--json")
+            .current_dir(directory.path())
+            .output()
+            .unwrap();
         assert_eq!(parse(&output).pointer(pointer), Some(&expected), "{command}");
     }
     assert!(parse(&run(&["policy", "sample", "--json"]))[0]["check"].is_string());
     let denied = run(&["policy", "check", "cluster:create", "--json"]);
     assert_eq!(denied.status.code(), Some(1));
-    assert_eq!(serde_json::from_slice::<Value>(&denied.stdout).unwrap(), json!({"rule": "cluster:create", "allowed": false}));
+    assert_eq!(
+        serde_json::from_slice::<Value>(&denied.stdout).unwrap(),
+        json!({"rule": "cluster:create", "allowed": false})
+    );
 }
 
 #[test]
@@ -41,11 +53,14 @@ fn a_server_and_its_commands_print_json() {
     let data = format!("--data-dir={}", member.data.display());
     member.program.set_environment("XDG_STATE_HOME", directory.path().to_str());
     let settings = ["--set", "drivers.docker.endpoint=", "--set", "cluster.bootstrap_wait=1ms"];
-    member.start_only_with(&[&["server", "--dev", "--json", "--log", "error", &data][..], &settings].concat());
+    member
+        .start_only_with(&[&["server", "--dev", "--json", "--log", "error", &data][..], &settings].concat());
     let line = member.stdout_with("\n").lines().next().unwrap().to_owned();
     assert_eq!(serde_json::from_str::<Value>(&line).unwrap()["api"], format!("http://{}", member.address));
     member.status();
-    let ask = |member: &Member, command: &str| parse(&member.ask(&command.split(' ').chain(["--json"]).collect::<Vec<_>>()));
+    let ask = |member: &Member, command: &str| {
+        parse(&member.ask(&command.split(' ').chain(["--json"]).collect::<Vec<_>>()))
+    };
     for (command, pointer, expected) in [
         ("member list", "/0/number", json!(1)),
         ("member add", "/member", json!(2)),

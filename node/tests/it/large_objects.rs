@@ -36,18 +36,30 @@ fn start(directory: &Path, servers: &[FakeKubernetes]) -> Member {
     };
     let kubeconfig = |(number, server): (usize, &FakeKubernetes)| {
         let clusters = json!([{"name": "k", "cluster": {"server": server.listener.url()}}]);
-        let config = json!({"current-context": "c", "clusters": clusters, "contexts": [{"name": "c", "context": {"cluster": "k"}}]});
+        let config = json!({
+            "current-context": "c",
+            "clusters": clusters,
+            "contexts": [{"name": "c", "context": {"cluster": "k"}}],
+        });
         format!("c{number}={}", file(format!("c{number}"), config.to_string()))
     };
     let mut member = Member::new(directory);
-    member.set("drivers.attach.kubeconfigs", &Vec::from_iter(servers.iter().enumerate().map(kubeconfig)).join(","));
+    member.set(
+        "drivers.attach.kubeconfigs",
+        &Vec::from_iter(servers.iter().enumerate().map(kubeconfig)).join(","),
+    );
     ["conductor.poll_min", "conductor.poll_max"].into_iter().for_each(|key| member.set(key, "1s"));
     // The limit also counts the stacks of threads, whose number would depend on the host.
     member.set("runtime.workers", "2");
     member.launch_through(&["prlimit", &format!("--data={}", 1 << 30)]);
-    member.start(&["--bootstrap", "--tokens", &file("tokens".to_owned(), testkit::group::Token::new("secret", "p", "u", "member").toml())]);
+    member.start(&[
+        "--bootstrap",
+        "--tokens",
+        &file("tokens".to_owned(), testkit::group::Token::new("secret", "p", "u", "member").toml()),
+    ]);
     member.status();
-    let template = json!({"name": "t", "coe": "kubernetes", "driver": "attach", "image_id": "none"}).to_string();
+    let template =
+        json!({"name": "t", "coe": "kubernetes", "driver": "attach", "image_id": "none"}).to_string();
     wait("the template", || post(&member.address, "/v1/clustertemplates", &template).0.contains("201"));
     for number in 0..servers.len() {
         let name = format!("c{number}");
@@ -69,16 +81,21 @@ fn large_objects_of_one_cluster_neither_end_its_owner_nor_delay_other_polls() {
     let before = member.program.peak_resident_bytes().unwrap();
     let id = cluster(&member, 0)["uuid"].take();
     let labels = json!({"jeroboam.cluster": id, "jeroboam.workload": "x"});
-    let object = json!({"metadata": {"labels": labels}, "spec": {"containers": [{"args": FakeKubernetes::BULK}]}});
+    let object =
+        json!({"metadata": {"labels": labels}, "spec": {"containers": [{"args": FakeKubernetes::BULK}]}});
     servers[0].with(|api| {
         api.page_size = 30;
         for (kind, count) in OBJECTS {
             let namespace = if kind == "nodes" { "" } else { "/namespaces/default" };
-            (0..count).for_each(|number| api.set(&format!("/api/v1{namespace}/{kind}/large-{number}"), object.clone()));
+            (0..count).for_each(|number| {
+                api.set(&format!("/api/v1{namespace}/{kind}/large-{number}"), object.clone())
+            });
         }
     });
 
-    let polls = |server: &FakeKubernetes| server.received().iter().filter(|request| request.verb == "api.version").count();
+    let polls = |server: &FakeKubernetes| {
+        server.received().iter().filter(|request| request.verb == "api.version").count()
+    };
     let began = Instant::now();
     let mut longest = Duration::ZERO;
     let mut last = servers.each_ref().map(|server| (polls(server), began));

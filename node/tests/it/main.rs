@@ -73,7 +73,11 @@ fn bad_config_prints_one_line_with_its_location_and_exits_2() {
     std::fs::write(&path, "[peer]\ninsecure = true\n\n[api]\nlisen = \"127.0.0.1:1\"\n").unwrap();
     let output = run(&["server", "--config", path.to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(2));
-    assert!(complaint(&output).ends_with("j.toml:5: unknown key api.lisen; did you mean api.listen?"), "{}", complaint(&output));
+    assert!(
+        complaint(&output).ends_with("j.toml:5: unknown key api.lisen; did you mean api.listen?"),
+        "{}",
+        complaint(&output)
+    );
     let output = run(&["server"]);
     assert_eq!(output.status.code(), Some(2));
     assert!(complaint(&output).contains("peer.tls_dir must name the directory"), "{}", complaint(&output));
@@ -85,7 +89,11 @@ fn empty_directory_needs_bootstrap_or_a_valid_token() {
     let member = Member::new(directory.path());
     let output = member.command(&[]).output().unwrap();
     assert_eq!(output.status.code(), Some(3));
-    assert!(complaint(&output).contains("holds no member yet: create a new Raft group with --bootstrap"), "{}", complaint(&output));
+    assert!(
+        complaint(&output).contains("holds no member yet: create a new Raft group with --bootstrap"),
+        "{}",
+        complaint(&output)
+    );
     let output = member.command(&["--join", "127.0.0.1:1"]).output().unwrap();
     assert!(complaint(&output).contains("joining needs a token"), "{}", complaint(&output));
     let output = member.command(&["--token", "nonsense"]).output().unwrap();
@@ -120,10 +128,17 @@ fn member_serves_stops_and_restarts() {
     same_port.peer.clone_from(&member.peer);
     let busy = same_port.command(&["--bootstrap"]).output().unwrap();
     assert_eq!(busy.status.code(), Some(4));
-    assert!(complaint(&busy).contains("(peer.listen): address already in use by another process"), "{}", complaint(&busy));
+    assert!(
+        complaint(&busy).contains("(peer.listen): address already in use by another process"),
+        "{}",
+        complaint(&busy)
+    );
 
     let token = said(&member.ask(&["member", "add"]));
-    assert!(token.contains("number 2, valid once and for 60 minutes") && token.contains("--insecure --token "), "{token}");
+    assert!(
+        token.contains("number 2, valid once and for 60 minutes") && token.contains("--insecure --token "),
+        "{token}"
+    );
     let refused = member.ask(&["member", "demote", "1"]);
     assert_eq!(refused.status.code(), Some(1));
     assert!(complaint(&refused).contains("last voter"), "{}", complaint(&refused));
@@ -154,8 +169,11 @@ fn post(address: &str, path: &str, json: &str) -> (String, String) {
 /// Status line and body of an administrator's request.
 fn send(address: &str, method: &str, path: &str, json: &str) -> (String, String) {
     let mut stream = TcpStream::connect(address).unwrap();
-    let head = format!("{method} {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\nx-auth-token: secret\r\n");
-    write!(stream, "{head}content-type: application/json\r\ncontent-length: {}\r\n\r\n{json}", json.len()).unwrap();
+    let head = format!(
+        "{method} {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\nx-auth-token: secret\r\n"
+    );
+    write!(stream, "{head}content-type: application/json\r\ncontent-length: {}\r\n\r\n{json}", json.len())
+        .unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
@@ -170,7 +188,10 @@ fn until(member: &Member, arguments: &[&str], expected: &str) -> String {
         if shown.contains(expected) {
             return shown;
         }
-        assert!(began.elapsed() < Duration::from_secs(30), "{arguments:?} never says {expected:?} but: {shown}");
+        assert!(
+            began.elapsed() < Duration::from_secs(30),
+            "{arguments:?} never says {expected:?} but: {shown}"
+        );
         std::thread::park_timeout(Duration::from_millis(50));
     }
 }
@@ -180,14 +201,22 @@ fn until(member: &Member, arguments: &[&str], expected: &str) -> String {
 fn operator_inspects_and_recovers_failed_operations() {
     let directory = tempfile::tempdir().unwrap();
     let tokens = directory.path().join("tokens.toml");
-    std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n").unwrap();
+    std::fs::write(
+        &tokens,
+        "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n",
+    )
+    .unwrap();
     let mut member = Member::new(directory.path());
     let tokens = tokens.display().to_string();
     member.start(&["--bootstrap", "--tokens", &tokens, "--set", "drivers.docker.endpoint=tcp://127.0.0.1:1"]);
     member.status();
     assert_eq!(said(&member.ask(&["operation", "list"])), "no operations\n");
     let nothing = said(&member.ask(&["operation", "orphans"]));
-    assert!(nothing.starts_with("no leftovers from forced deletions") && nothing.contains("could not check: member 1: local"), "{nothing}");
+    assert!(
+        nothing.starts_with("no leftovers from forced deletions")
+            && nothing.contains("could not check: member 1: local"),
+        "{nothing}"
+    );
     let template = r#"{"name":"t","coe":"swarm","image_id":"local"}"#;
     let began = Instant::now();
     while !post(&member.address, "/v1/baymodels", template).0.contains("201") {
@@ -197,12 +226,21 @@ fn operator_inspects_and_recovers_failed_operations() {
     assert!(made.0.contains("201"), "{made:?}");
 
     let listed = until(&member, &["operation", "list"], "cannot connect to the Docker Engine");
-    assert!(listed.contains("cluster.create") && listed.contains("web") && listed.contains("OPEN"), "{listed}");
+    assert!(
+        listed.contains("cluster.create") && listed.contains("web") && listed.contains("OPEN"),
+        "{listed}"
+    );
     let id = listed.lines().nth(1).unwrap().split_whitespace().next().unwrap().to_owned();
     let shown = until(&member, &["operation", "show", &id], "broken");
-    assert!(shown.contains("provision.create") && shown.contains("requested") && shown.contains("alice"), "{shown}");
+    assert!(
+        shown.contains("provision.create") && shown.contains("requested") && shown.contains("alice"),
+        "{shown}"
+    );
 
-    assert_eq!(said(&member.ask(&["operation", "cancel", &id])), "cluster.create of cluster web is cancelled\n");
+    assert_eq!(
+        said(&member.ask(&["operation", "cancel", &id])),
+        "cluster.create of cluster web is cancelled\n"
+    );
     let status = said(&member.ask(&["status"]));
     assert!(status.contains("CREATE_FAILED") && status.contains("cancelled on request"), "{status}");
     assert!(said(&member.ask(&["operation", "retry", &id])).contains("retrying as operation"));
@@ -229,7 +267,12 @@ fn supersede(member: &Member, ended: &str) {
     let instead = |id: &str, by: &str| member.ask(&["operation", "supersede", id, by]);
     let successor = |id: &str, by: &str| said(&instead(id, by)).split_whitespace().last().unwrap().to_owned();
     assert!(complaint(&instead(ended, "--delete")).ends_with("this cluster.create is CANCELLED"));
-    let patched = send(&member.address, "PATCH", "/v1/clusters/web", r#"[{"op":"replace","path":"/node_count","value":2}]"#);
+    let patched = send(
+        &member.address,
+        "PATCH",
+        "/v1/clusters/web",
+        r#"[{"op":"replace","path":"/node_count","value":2}]"#,
+    );
     assert!(patched.0.contains("202"), "{patched:?}");
     let listed = said(&member.ask(&["operation", "list"]));
     let first = listed.lines().nth(1).unwrap().split_whitespace().next().unwrap();
@@ -251,7 +294,10 @@ fn a_stop_is_announced_first_and_a_second_signal_ends_it_at_once() {
     assert_eq!(get(&member.address, "/readyz").0, "HTTP/1.1 200 OK");
     let (status, metrics) = get(&member.address, "/metrics");
     assert_eq!(status, "HTTP/1.1 200 OK");
-    assert!(metrics.contains("\nraft_is_leader 1\n") && metrics.contains("\nownership_bays{node=\"1\"} 0\n"), "{metrics}");
+    assert!(
+        metrics.contains("\nraft_is_leader 1\n") && metrics.contains("\nownership_bays{node=\"1\"} 0\n"),
+        "{metrics}"
+    );
     member.program.ask_to_stop().unwrap();
     let began = Instant::now();
     while get(&member.address, "/readyz").0 == "HTTP/1.1 200 OK" {
@@ -337,8 +383,10 @@ fn members_join_by_token_and_change_roles_under_tls() {
     assert_eq!(old.status.code(), Some(3), "{}", complaint(&old));
     // The printed commands work as they stand.
     let certificate = |instructions: &str| {
-        let command = instructions.lines().find_map(|line| line.trim().strip_prefix("jeroboam pki ")).unwrap();
-        let arguments = command.split(' ').map(|word| if word == "PKI" { pki.to_str().unwrap() } else { word });
+        let command =
+            instructions.lines().find_map(|line| line.trim().strip_prefix("jeroboam pki ")).unwrap();
+        let arguments =
+            command.split(' ').map(|word| if word == "PKI" { pki.to_str().unwrap() } else { word });
         Some(said(&run(&["pki"].into_iter().chain(arguments).collect::<Vec<_>>())).trim().into())
     };
     first.tls = certificate(&done);
@@ -347,7 +395,10 @@ fn members_join_by_token_and_change_roles_under_tls() {
     let invitation = said(&first.ask(&["member", "add"]));
     let mut fourth = Member::new(&directory.path().join("4"));
     fourth.tls = certificate(&invitation);
-    fourth.start(&["--token", invitation.split_whitespace().find(|word| word.starts_with("jeroboam-join-")).unwrap()]);
+    fourth.start(&[
+        "--token",
+        invitation.split_whitespace().find(|word| word.starts_with("jeroboam-join-")).unwrap(),
+    ]);
     first.status_with("2 of 2 voters up");
     assert_eq!(first.stop(), Some(0));
 }
@@ -369,8 +420,10 @@ fn peer_ca_is_created_shown_and_kept() {
 fn config_manual_parses_and_completions_work() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("all.toml");
-    std::fs::write(&path, said(&run(&["config", "defaults"])).replace("insecure = false", "insecure = true")).unwrap();
-    let shown = said(&run(&["config", "show", "--config", path.to_str().unwrap(), "--set", "raft.heartbeat=40ms"]));
+    std::fs::write(&path, said(&run(&["config", "defaults"])).replace("insecure = false", "insecure = true"))
+        .unwrap();
+    let shown =
+        said(&run(&["config", "show", "--config", path.to_str().unwrap(), "--set", "raft.heartbeat=40ms"]));
     assert!(shown.contains("heartbeat = \"40ms\"  # --set"), "{shown}");
     for shell in ["bash", "zsh", "fish"] {
         assert!(said(&run(&["completion", shell])).contains("transfer-leader"));
@@ -384,7 +437,8 @@ fn audited(path: &Path, kind: &str) -> Vec<(String, String)> {
         let text = std::fs::read_to_string(path).unwrap_or_default();
         let records = text.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
         let word = |record: &serde_json::Value, name: &str| record[name].as_str().unwrap().to_owned();
-        let all: Vec<_> = records.map(|record| (word(&record, "event_type"), word(&record, "message_id"))).collect();
+        let all: Vec<_> =
+            records.map(|record| (word(&record, "event_type"), word(&record, "message_id"))).collect();
         if all.iter().any(|(found, _)| found == kind) {
             return all;
         }
@@ -397,7 +451,11 @@ fn audited(path: &Path, kind: &str) -> Vec<(String, String)> {
 fn bay_events_and_audit_records_survive_a_restart() {
     let directory = tempfile::tempdir().unwrap();
     let tokens = directory.path().join("tokens.toml");
-    std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"member\"]\n").unwrap();
+    std::fs::write(
+        &tokens,
+        "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"member\"]\n",
+    )
+    .unwrap();
     let audit = directory.path().join("audit.jsonl");
     let file = format!("audit.file={}", audit.display());
     let mut member = Member::new(directory.path());
@@ -406,16 +464,29 @@ fn bay_events_and_audit_records_survive_a_restart() {
     let more = ["--tokens", tokens.to_str().unwrap(), "--set", &file, "--set", &engine];
     member.start(&[&more[..], &["--bootstrap"]].concat());
     member.status();
-    let (status, model) = post(&member.address, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i","keypair_id":"k"}"#);
+    let (status, model) = post(
+        &member.address,
+        "/v1/baymodels",
+        r#"{"name":"m","coe":"swarm","image_id":"i","keypair_id":"k"}"#,
+    );
     assert!(status.contains("201"), "{status} {model}");
-    let model = serde_json::from_str::<serde_json::Value>(&model).unwrap()["uuid"].as_str().unwrap().to_owned();
+    let model =
+        serde_json::from_str::<serde_json::Value>(&model).unwrap()["uuid"].as_str().unwrap().to_owned();
     let began = Instant::now();
-    while !post(&member.address, "/v1/bays", &format!(r#"{{"name":"web","baymodel_id":"{model}"}}"#)).0.contains("201") {
+    while !post(&member.address, "/v1/bays", &format!(r#"{{"name":"web","baymodel_id":"{model}"}}"#))
+        .0
+        .contains("201")
+    {
         assert!(began.elapsed() < Duration::from_secs(20), "the member does not say which drivers it has");
     }
 
     let told = said(&member.ask(&["events", "web"]));
-    assert!(told.starts_with("cluster web (") && told.contains("alice") && told.contains("requests the cluster (req-"), "{told}");
+    assert!(
+        told.starts_with("cluster web (")
+            && told.contains("alice")
+            && told.contains("requests the cluster (req-"),
+        "{told}"
+    );
     let json = said(&member.ask(&["events", "web", "--json", "--type", "operation.accepted"]));
     assert_eq!(json.lines().count(), 1, "{json}");
     assert!(complaint(&member.ask(&["events", "nothing"])).contains("cluster nothing could not be found"));
@@ -424,7 +495,11 @@ fn bay_events_and_audit_records_survive_a_restart() {
 
     member.start(&more);
     member.status();
-    let (status, _) = post(&member.address, "/v1/baymodels", r#"{"name":"n","coe":"mesos","image_id":"i","keypair_id":"k"}"#);
+    let (status, _) = post(
+        &member.address,
+        "/v1/baymodels",
+        r#"{"name":"n","coe":"mesos","image_id":"i","keypair_id":"k"}"#,
+    );
     assert!(status.contains("201"), "{status}");
     let after = audited(&audit, "magnum.member.start");
     assert!(after.starts_with(&before), "a restart goes on where it was: {before:?} {after:?}");
@@ -462,7 +537,9 @@ fn a_member_that_crashes_leaves_no_core_dump() {
     // Control: with core dumps enabled, a dump is written.
     let (limit, dumped) = crash(&directory.path().join("on"), &["--set", "runtime.core_dumps=true"]);
     if !dumped {
-        let line = format!("SKIPPED: this machine writes no core dumps (limit {limit}), so only the limit was looked at\n");
+        let line = format!(
+            "SKIPPED: this machine writes no core dumps (limit {limit}), so only the limit was looked at\n"
+        );
         std::io::stderr().write_all(line.as_bytes()).unwrap();
     }
 }
@@ -471,13 +548,20 @@ fn a_member_that_crashes_leaves_no_core_dump() {
 fn doctor_reports_problems_and_then_passes() {
     let directory = tempfile::tempdir().unwrap();
     let data = directory.path().display().to_string();
-    let common = ["doctor", "--data-dir", &data, "--set", "peer.insecure=true", "--set", "drivers.docker.endpoint="];
-    let common = [&common[..], &["--bootstrap", "--listen", "127.0.0.1:0", "--peer-listen", "127.0.0.1:0"]].concat();
+    let common =
+        ["doctor", "--data-dir", &data, "--set", "peer.insecure=true", "--set", "drivers.docker.endpoint="];
+    let common =
+        [&common[..], &["--bootstrap", "--listen", "127.0.0.1:0", "--peer-listen", "127.0.0.1:0"]].concat();
     let sick = run(&common);
     let shown = String::from_utf8_lossy(&sick.stdout).into_owned();
     assert_eq!(sick.status.code(), Some(1), "{shown}");
     assert!(complaint(&sick).ends_with("of the checks failed"), "{}", complaint(&sick));
-    for words in ["FAIL", "no authentication is configured", "there is no master key", "jeroboam pki key FILE creates one"] {
+    for words in [
+        "FAIL",
+        "no authentication is configured",
+        "there is no master key",
+        "jeroboam pki key FILE creates one",
+    ] {
         assert!(shown.contains(words), "{words}: {shown}");
     }
     let key = directory.path().join("key");
@@ -488,6 +572,9 @@ fn doctor_reports_problems_and_then_passes() {
     let well = run(&[&common[..], &["--set", &more[0], "--set", &more[1], "--json"]].concat());
     let findings: Vec<serde_json::Value> = serde_json::from_slice(&well.stdout).unwrap();
     // A busy disk may be a slow one.
-    let bad: Vec<_> = findings.iter().filter(|finding| finding["verdict"] == "mend" && finding["about"] != "disk").collect();
+    let bad: Vec<_> = findings
+        .iter()
+        .filter(|finding| finding["verdict"] == "mend" && finding["about"] != "disk")
+        .collect();
     assert!(bad.is_empty() && findings.len() > 3, "{findings:?}");
 }

@@ -19,8 +19,9 @@ const COMMAND: Duration = Duration::from_secs(120);
 
 /// Runs one of the kit's futures. Unlike `Runtime::block_on`, this also works inside an async test.
 pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
-    static RUNTIME: LazyLock<Runtime> =
-        LazyLock::new(|| tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap());
+    static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
+        tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap()
+    });
     let _context = RUNTIME.enter();
     // An async test's runtime is blocked meanwhile, so it cannot renew its task's budget.
     futures::executor::block_on(tokio::task::unconstrained(future))
@@ -40,7 +41,9 @@ pub(crate) fn free_port() -> u16 {
 
 /// The variables of the developer's shell that would configure the program.
 fn inherited() -> impl Iterator<Item = String> {
-    std::env::vars().map(|(name, _)| name).filter(|name| name.starts_with("JEROBOAM") || name.starts_with("OS_"))
+    std::env::vars()
+        .map(|(name, _)| name)
+        .filter(|name| name.starts_with("JEROBOAM") || name.starts_with("OS_"))
 }
 
 pub(crate) fn isolated(mut command: Command) -> Command {
@@ -51,7 +54,8 @@ pub(crate) fn isolated(mut command: Command) -> Command {
     command
 }
 
-/// A member with its own data directory and no Docker Engine, by default without TLS. A failing test prints its log.
+/// A member with its own data directory and no Docker Engine, by default without TLS. A failing test prints
+/// its log.
 pub(crate) struct Member {
     process: testkit::Member,
     launcher: Vec<String>,
@@ -62,7 +66,9 @@ pub(crate) struct Member {
 impl Member {
     pub(crate) fn new(directory: &Path) -> Self {
         let logs = tempfile::tempdir().unwrap();
-        let mut process = testkit::Member::new("member", binary(), directory.join("data"), logs.path().join("log")).unwrap();
+        let mut process =
+            testkit::Member::new("member", binary(), directory.join("data"), logs.path().join("log"))
+                .unwrap();
         process.program.set_logs(logs.path().join("stdout"), logs.path().join("log"));
         process.program.set_environment("NO_COLOR", Some("1"));
         inherited().for_each(|name| process.program.set_environment(&name, None));
@@ -136,7 +142,10 @@ impl Member {
     /// Returns whether its metrics show that alarm as raised, if they show it.
     pub(crate) fn alarm(&self, kind: &str) -> Option<bool> {
         let series = format!("jeroboam_member_alarm{{kind=\"{kind}\"}} ");
-        crate::get(&self.address, "/metrics").1.lines().find_map(|line| Some(line.strip_prefix(&series)? == "1"))
+        crate::get(&self.address, "/metrics")
+            .1
+            .lines()
+            .find_map(|line| Some(line.strip_prefix(&series)? == "1"))
     }
 
     /// Waits until the status contains `expected`, and returns it.
@@ -153,7 +162,8 @@ impl Member {
         last
     }
 
-    /// Waits until the server's standard output contains `expected` and ends with a whole line, and returns it.
+    /// Waits until the server's standard output contains `expected` and ends with a whole line, and returns
+    /// it.
     pub(crate) fn stdout_with(&mut self, expected: &str) -> String {
         let path = self.logs.path().join("stdout");
         let mut text = String::new();

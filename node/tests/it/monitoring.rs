@@ -1,4 +1,5 @@
-//! The alerts' runbook, the metrics' names, and the export of traces. `make monitoring` adds a real Prometheus and an OTLP decoder.
+//! The alerts' runbook, the metrics' names, and the export of traces. `make monitoring` adds a real
+//! Prometheus and an OTLP decoder.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,7 +38,8 @@ struct Mock {
 
 impl Mock {
     fn start(status: fn(usize) -> Option<u16>) -> Self {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let runtime =
+            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let requests = Requests::default();
@@ -56,13 +58,21 @@ impl Mock {
     }
 
     fn received(&self, part: &[u8]) -> bool {
-        self.requests.lock().unwrap().iter().any(|(_, body)| body.windows(part.len()).any(|window| window == part))
+        self.requests
+            .lock()
+            .unwrap()
+            .iter()
+            .any(|(_, body)| body.windows(part.len()).any(|window| window == part))
     }
 }
 
 fn member_with(directory: &Path, settings: &[(&str, &str)]) -> Member {
     let tokens = directory.join("tokens.toml");
-    std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"u\"\nroles = [\"admin\"]\n").unwrap();
+    std::fs::write(
+        &tokens,
+        "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"u\"\nroles = [\"admin\"]\n",
+    )
+    .unwrap();
     let settings: Vec<_> = settings.iter().map(|(key, value)| format!("--set={key}={value}")).collect();
     let flags = ["--bootstrap", "--set=cluster.bootstrap_wait=1ms", "--tokens", tokens.to_str().unwrap()];
     let mut member = Member::new(directory);
@@ -73,7 +83,8 @@ fn member_with(directory: &Path, settings: &[(&str, &str)]) -> Member {
 
 fn samples(member: &Member) -> BTreeMap<String, f64> {
     let text = get(&member.address, "/metrics").1;
-    let samples = text.lines().filter(|line| !line.starts_with('#')).map(|line| line.rsplit_once(' ').unwrap());
+    let samples =
+        text.lines().filter(|line| !line.starts_with('#')).map(|line| line.rsplit_once(' ').unwrap());
     samples.map(|(series, value)| (series.to_owned(), value.parse().unwrap())).collect()
 }
 
@@ -84,11 +95,17 @@ fn spans(member: &Member, outcome: &str) -> f64 {
 #[test]
 fn every_alert_links_to_its_own_runbook_entry() {
     let read = |path| std::fs::read_to_string(Path::new("..").join(path)).unwrap();
-    let rules = input::yaml::document(&read("deploy/monitoring/alerts.yml")).unwrap().unwrap().to_json().unwrap();
+    let rules =
+        input::yaml::document(&read("deploy/monitoring/alerts.yml")).unwrap().unwrap().to_json().unwrap();
     let mut alerts = BTreeSet::new();
-    for rule in rules["groups"].as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap()) {
+    for rule in
+        rules["groups"].as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap())
+    {
         let name = rule["alert"].as_str().unwrap();
-        assert_eq!(rule["annotations"]["runbook"], format!("docs/operating/runbook.md#{}", name.to_lowercase()));
+        assert_eq!(
+            rule["annotations"]["runbook"],
+            format!("docs/operating/runbook.md#{}", name.to_lowercase())
+        );
         assert!(alerts.insert(name), "{name} is defined twice");
     }
     let runbook = read("docs/operating/runbook.md");
@@ -104,10 +121,13 @@ fn every_alert_links_to_its_own_runbook_entry() {
 fn current_metrics_agree_with_the_released_ones_and_clients_add_no_series() {
     let directory = tempfile::tempdir().unwrap();
     let member = member_with(directory.path(), &[]);
-    let probe = |number| send(&member.address, &format!("VERB{number}"), &format!("/v1/nothing-{number}"), "{}");
+    let probe =
+        |number| send(&member.address, &format!("VERB{number}"), &format!("/v1/nothing-{number}"), "{}");
     probe(0);
     samples(&member);
-    let requests = |samples: &BTreeMap<String, f64>| samples.keys().filter(|series| series.contains("http_request")).count();
+    let requests = |samples: &BTreeMap<String, f64>| {
+        samples.keys().filter(|series| series.contains("http_request")).count()
+    };
     let before = requests(&samples(&member));
     (1..10).for_each(|number| drop(probe(number)));
     let samples = samples(&member);
@@ -144,22 +164,49 @@ fn a_request_is_traced_to_the_backend_and_queued_spans_are_sent_at_shutdown() {
     ];
     let mut member = member_with(directory.path(), &settings);
     let template = r#"{"name": "t", "coe": "swarm", "image_id": "i", "keypair_id": "k"}"#;
-    wait_for("the driver", || post(&member.address, "/v1/baymodels", template).0.contains("201").then_some(()));
-    wait_for("the cluster", || post(&member.address, "/v1/bays", r#"{"name": "c", "baymodel_id": "t"}"#).0.contains(" 20").then_some(()));
+    wait_for("the driver", || {
+        post(&member.address, "/v1/baymodels", template).0.contains("201").then_some(())
+    });
+    wait_for("the cluster", || {
+        post(&member.address, "/v1/bays", r#"{"name": "c", "baymodel_id": "t"}"#)
+            .0
+            .contains(" 20")
+            .then_some(())
+    });
 
-    let operations: Value = serde_json::from_str(&send(&member.address, "GET", "/v1/clusters/c/operations", "").1).unwrap();
-    let trace: uuid::Uuid = operations["operations"][0]["request_id"].as_str().unwrap().strip_prefix("req-").unwrap().parse().unwrap();
-    let header =
-        wait_for("a traced call", || docker.requests.lock().unwrap().iter().find_map(|(headers, _)| headers.get("traceparent").cloned()));
-    let span = header.to_str().unwrap().strip_prefix(&format!("00-{}-", trace.simple())).unwrap().strip_suffix("-01").unwrap();
-    wait_for("the call's span", || collector.received(&u64::from_str_radix(span, 16).unwrap().to_be_bytes()).then_some(()));
+    let operations: Value =
+        serde_json::from_str(&send(&member.address, "GET", "/v1/clusters/c/operations", "").1).unwrap();
+    let trace: uuid::Uuid = operations["operations"][0]["request_id"]
+        .as_str()
+        .unwrap()
+        .strip_prefix("req-")
+        .unwrap()
+        .parse()
+        .unwrap();
+    let header = wait_for("a traced call", || {
+        docker.requests.lock().unwrap().iter().find_map(|(headers, _)| headers.get("traceparent").cloned())
+    });
+    let span = header
+        .to_str()
+        .unwrap()
+        .strip_prefix(&format!("00-{}-", trace.simple()))
+        .unwrap()
+        .strip_suffix("-01")
+        .unwrap();
+    wait_for("the call's span", || {
+        collector.received(&u64::from_str_radix(span, 16).unwrap().to_be_bytes()).then_some(())
+    });
     assert!(collector.received(b"POST /v1/bays") && collector.received(trace.as_bytes()));
     assert_eq!(collector.requests.lock().unwrap()[0].0["authorization"], "Bearer bearer");
 
     get(&member.address, "/readyz");
     send(&member.address, "GET", "/v1/stats", "");
     assert_eq!(member.stop(), Some(0));
-    assert!(collector.received(b"GET /v1/stats") && !collector.received(b"/readyz") && !collector.received(b"secret"));
+    assert!(
+        collector.received(b"GET /v1/stats")
+            && !collector.received(b"/readyz")
+            && !collector.received(b"secret")
+    );
 }
 
 #[test]
@@ -179,7 +226,8 @@ fn an_export_is_retried_after_503_and_given_up_after_400() {
 fn a_silent_collector_costs_spans_and_no_request() {
     let directory = tempfile::tempdir().unwrap();
     let collector = Mock::start(|_| None);
-    let member = member_with(directory.path(), &[("tracing.otlp_endpoint", &collector.url), ("tracing.queue", "4")]);
+    let member =
+        member_with(directory.path(), &[("tracing.otlp_endpoint", &collector.url), ("tracing.queue", "4")]);
     send(&member.address, "GET", "/v1/stats", "");
     wait_for("the export", || (!collector.requests.lock().unwrap().is_empty()).then_some(()));
     for _ in 0..10 {

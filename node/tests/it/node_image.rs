@@ -27,22 +27,36 @@ mkdir -p root/usr/{local/,}bin
 
 fn shell(directory: &Path, script: &str) -> Output {
     let setup = r#"export {KUBERNETES,GITHUB,HELM}_URL="file://$PWD" PATH="$PWD/host:$0/../deploy/node-image:$PATH";"#;
-    Command::new("bash").args(["-ec", &format!("{setup}{script}"), env!("CARGO_MANIFEST_DIR")]).current_dir(directory).output().unwrap()
+    Command::new("bash")
+        .args(["-ec", &format!("{setup}{script}"), env!("CARGO_MANIFEST_DIR")])
+        .current_dir(directory)
+        .output()
+        .unwrap()
 }
 
 #[test]
 fn kubernetes_1_35_gets_upstreams_containerd_and_never_debians() {
     let directory = tempfile::tempdir().unwrap();
-    let check = "download.sh v1.35.0 programs; install.sh root programs; root/usr/local/bin/containerd; root/usr/local/bin/runc";
+    let check = "download.sh v1.35.0 programs; install.sh root programs; root/usr/local/bin/containerd; \
+                 root/usr/local/bin/runc";
     let built = shell(directory.path(), &format!("{MIRROR}{check}"));
     assert_eq!(built.stdout, b"upstream\nupstream\n", "{built:?}");
-    let unit = fs::read_to_string(directory.path().join("root/usr/lib/systemd/system/containerd.service.d/10-local.conf")).unwrap();
+    let unit = fs::read_to_string(
+        directory.path().join("root/usr/lib/systemd/system/containerd.service.d/10-local.conf"),
+    )
+    .unwrap();
     assert!(unit.ends_with("ExecStart=/usr/local/bin/containerd\n"), "{unit}");
     for (script, reason) in [
         ("rm -r programs/runtime; install.sh root programs", "does not support Kubernetes v1.35.0"),
-        ("echo >>opencontainers/*/*/*/*/runc.amd64; download.sh v1.35.0 programs", "runc.amd64 does not match its checksum"),
+        (
+            "echo >>opencontainers/*/*/*/*/runc.amd64; download.sh v1.35.0 programs",
+            "runc.amd64 does not match its checksum",
+        ),
     ] {
         let refused = shell(directory.path(), script);
-        assert!(!refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains(reason), "{refused:?}");
+        assert!(
+            !refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains(reason),
+            "{refused:?}"
+        );
     }
 }

@@ -7,7 +7,11 @@ use crate::{Member, get, run, said};
 #[test]
 fn the_version_is_followed_by_the_commit() {
     let version = said(&run(&["--version"]));
-    let commit = version.strip_prefix(concat!("jeroboam ", env!("CARGO_PKG_VERSION"), " (")).unwrap().strip_suffix(")\n").unwrap();
+    let commit = version
+        .strip_prefix(concat!("jeroboam ", env!("CARGO_PKG_VERSION"), " ("))
+        .unwrap()
+        .strip_suffix(")\n")
+        .unwrap();
     let head = std::process::Command::new("git").args(["rev-parse", "--short=7", "HEAD"]).output().unwrap();
     let head = if head.status.success() { said(&head) } else { "unknown commit".to_owned() };
     assert_eq!(commit, option_env!("JEROBOAM_COMMIT").unwrap_or(&head).trim());
@@ -35,7 +39,12 @@ fn systemd_is_notified_of_start_liveness_and_stop() {
     });
     let mut member = Member::new(directory.path());
     // systemd names the process that its watchdog is meant for.
-    member.launch_through(&["env", "-i", &format!("NOTIFY_SOCKET={}", path.display()), "WATCHDOG_USEC=4000000"]);
+    member.launch_through(&[
+        "env",
+        "-i",
+        &format!("NOTIFY_SOCKET={}", path.display()),
+        "WATCHDOG_USEC=4000000",
+    ]);
     member.launch_through(&["/bin/sh", "-c", "WATCHDOG_PID=$$ exec \"$@\"", "sh"]);
     member.start(&["--bootstrap"]);
 

@@ -1,15 +1,22 @@
-//! Signals, a low limit of open files, damaged and lost disks, changed addresses and greedy tenants, against the real program.
+//! Signals, a low limit of open files, damaged and lost disks, changed addresses and greedy tenants, against
+//! the real program.
 
 use std::{net::TcpStream, os::unix::fs::FileExt as _, path::Path};
 
 use nix::sys::signal::Signal;
 
-use crate::{Member, bootstrap::named_records, complaint, free_port, get, group::wait_until, post, run, said, send};
+use crate::{
+    Member, bootstrap::named_records, complaint, free_port, get, group::wait_until, post, run, said, send,
+};
 
 /// A single member on which the token of [`post`] belongs to a tenant.
 fn with_tenant(directory: &Path) -> Member {
     let tokens = directory.join("tokens.toml");
-    std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"u\"\nroles = [\"member\"]\n").unwrap();
+    std::fs::write(
+        &tokens,
+        "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"u\"\nroles = [\"member\"]\n",
+    )
+    .unwrap();
     let mut member = Member::new(directory);
     member.start(&["--bootstrap", "--tokens", tokens.to_str().unwrap()]);
     member.status();
@@ -17,7 +24,11 @@ fn with_tenant(directory: &Path) -> Member {
 }
 
 fn create_template(member: &Member, label: &str) -> (String, String) {
-    post(&member.address, "/v1/baymodels", &format!(r#"{{"name":"t","coe":"swarm","image_id":"i","labels":{{"l":"{label}"}}}}"#))
+    post(
+        &member.address,
+        "/v1/baymodels",
+        &format!(r#"{{"name":"t","coe":"swarm","image_id":"i","labels":{{"l":"{label}"}}}}"#),
+    )
 }
 
 #[test]
@@ -37,7 +48,13 @@ fn idle_connections_do_not_exhaust_a_low_file_limit() {
     let directory = tempfile::tempdir().unwrap();
     let mut member = Member::new(directory.path());
     member.launch_through(&["sh", "-c", "ulimit -n 200 && exec \"$@\"", "sh"]);
-    member.start(&["--bootstrap", "--set", "api.header_timeout=5m", "--set", "api.connections_per_source=1000"]);
+    member.start(&[
+        "--bootstrap",
+        "--set",
+        "api.header_timeout=5m",
+        "--set",
+        "api.connections_per_source=1000",
+    ]);
     member.status();
     // Those that are not accepted fit into the listeners' backlogs.
     let connect = |address, count| (0..count).map(move |_| TcpStream::connect(address).unwrap());
@@ -68,19 +85,23 @@ fn a_checksum_mismatch_stops_a_running_member() {
     const MARKER: &str = "this-label-will-be-damaged";
     let directory = tempfile::tempdir().unwrap();
     let mut member = with_tenant(directory.path());
-    // The templates fill blocks of their own. A block that they share with other rows may be cached, intact, by any read.
+    // The templates fill blocks of their own. A block that they share with other rows may be cached, intact,
+    // by any read.
     for _ in 0..100 {
         assert!(create_template(&member, &MARKER.repeat(8)).0.contains("201"));
     }
     // The snapshot flushes the state into a table file.
     said(&member.ask(&["snapshot"]));
     assert!(send(&member.address, "GET", "/v1/bays", "").0.contains("200"));
-    let files = std::fs::read_dir(member.data.join("state-000001")).unwrap().map(|entry| entry.unwrap().path());
+    let files =
+        std::fs::read_dir(member.data.join("state-000001")).unwrap().map(|entry| entry.unwrap().path());
     let mut damaged = 0;
     for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "sst")) {
         let bytes = std::fs::read(&path).unwrap();
         let file = std::fs::File::options().write(true).open(&path).unwrap();
-        for (offset, _) in (0..).zip(bytes.windows(MARKER.len())).filter(|(_, window)| *window == MARKER.as_bytes()) {
+        for (offset, _) in
+            (0..).zip(bytes.windows(MARKER.len())).filter(|(_, window)| *window == MARKER.as_bytes())
+        {
             file.write_all_at(b"!", offset).unwrap();
             damaged += 1;
         }
@@ -100,7 +121,12 @@ fn a_changed_peer_address_gives_a_warning_and_can_be_recorded() {
     first.start(&["--bootstrap"]);
     first.status();
     // A learner, so that the first member keeps its quorum.
-    moved.start(&["--token", said(&first.ask(&["member", "add", "--quiet"])).trim(), "--set", "cluster.promote=false"]);
+    moved.start(&[
+        "--token",
+        said(&first.ask(&["member", "add", "--quiet"])).trim(),
+        "--set",
+        "cluster.promote=false",
+    ]);
     moved.status();
     assert_eq!(moved.stop(), Some(0));
     std::fs::write(moved.program.log(), "").unwrap();
@@ -143,9 +169,15 @@ fn a_first_member_that_lost_its_disk_and_its_records_refuses_to_bootstrap() {
     for _start in 0..2 {
         let refused = first.command(&["--bootstrap"]).output().unwrap();
         assert_eq!(refused.status.code(), Some(3));
-        assert!(complaint(&refused).contains("member 2 of an existing Raft group"), "{}", complaint(&refused));
+        assert!(
+            complaint(&refused).contains("member 2 of an existing Raft group"),
+            "{}",
+            complaint(&refused)
+        );
     }
-    wait_until("the survivor is not ready", || get(&second.address, "/readyz").1.contains("no leader with a quorum"));
+    wait_until("the survivor is not ready", || {
+        get(&second.address, "/readyz").1.contains("no leader with a quorum")
+    });
     assert!(get(&second.address, "/metrics").1.contains("\nraft_has_leader 0\n"));
 }
 
@@ -154,6 +186,9 @@ fn a_first_member_that_lost_its_disk_and_its_records_refuses_to_bootstrap() {
 fn the_program_exits_without_destroying_rocksdbs_locks() {
     let output = crate::jeroboam(&["config", "defaults"]).env("LD_DEBUG", "files").output().unwrap();
     let trace = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && output.stdout.ends_with(b"\n") && trace.contains("calling init"), "{trace}");
+    assert!(
+        output.status.success() && output.stdout.ends_with(b"\n") && trace.contains("calling init"),
+        "{trace}"
+    );
     assert!(!trace.contains("calling fini"), "{trace}");
 }

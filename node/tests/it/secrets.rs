@@ -27,7 +27,10 @@ fn holding(directory: &Path, needles: &[&[u8]]) -> Vec<String> {
     let searcher = aho_corasick::AhoCorasick::new(needles).unwrap();
     let mut all = Vec::new();
     files(directory, &mut all);
-    all.into_iter().filter(|(_, bytes)| searcher.is_match(bytes)).map(|(path, _)| path.display().to_string()).collect()
+    all.into_iter()
+        .filter(|(_, bytes)| searcher.is_match(bytes))
+        .map(|(path, _)| path.display().to_string())
+        .collect()
 }
 
 /// Returns the files below a directory that contain any of the texts.
@@ -78,15 +81,19 @@ fn two(kept: &Path, pki: &Path, more: &[&str], filter: &str) -> Vec<Member> {
     members
 }
 
-/// A secret written through one of two members appears in neither member's files or most verbose log, while a non-secret control value is
-/// found where it is expected.
+/// A secret written through one of two members appears in neither member's files or most verbose log, while a
+/// non-secret control value is found where it is expected.
 #[test]
 fn a_planted_secret_is_found_in_no_file_snapshot_or_log() {
     let directory = tempfile::tempdir().unwrap();
     let pki = directory.path().join("pki");
     said(&run(&["pki", "init", "--dir", pki.to_str().unwrap()]));
     let tokens = directory.path().join("tokens.toml");
-    std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n").unwrap();
+    std::fs::write(
+        &tokens,
+        "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n",
+    )
+    .unwrap();
     let more = ["--tokens", tokens.to_str().unwrap(), "--set", "drivers.docker.endpoint=tcp://127.0.0.1:1"];
     let kept = directory.path().join("members");
     let mut members = two(&kept, &pki, &more, "trace");
@@ -94,7 +101,10 @@ fn a_planted_secret_is_found_in_no_file_snapshot_or_log() {
     first.status_with("2 of 2 voters up");
 
     let began = Instant::now();
-    while !post(&first.address, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i"}"#).0.contains("201") {
+    while !post(&first.address, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i"}"#)
+        .0
+        .contains("201")
+    {
         assert!(began.elapsed() < Duration::from_secs(30));
     }
     while !post(&first.address, "/v1/bays", r#"{"name":"web","baymodel_id":"m"}"#).0.contains("201") {
@@ -102,11 +112,14 @@ fn a_planted_secret_is_found_in_no_file_snapshot_or_log() {
     }
     let private = canary();
     let public = canary();
-    let pair = format!(r#"{{"name":"p","bay_uuid":"web","certificate":"{public}","private_key":"{private}"}}"#);
+    let pair =
+        format!(r#"{{"name":"p","bay_uuid":"web","certificate":"{public}","private_key":"{private}"}}"#);
     let made = post(&second.address, "/v1/x509keypairs", &pair);
     assert!(made.0.contains("201") && made.1.contains(&private), "{made:?}");
     assert_eq!(said(&first.ask(&["secrets", "reencrypt", "web"])), "clusters with a new data key: 1\n");
-    let request = serde_json::json!({"cluster_uuid": "web", "csr": include_str!("../../../api/tests/it/request.pem")}).to_string();
+    let request =
+        serde_json::json!({"cluster_uuid": "web", "csr": include_str!("../../../api/tests/it/request.pem")})
+            .to_string();
     let signed = post(&second.address, "/v1/certificates", &request);
     assert!(signed.0.contains("201") && signed.1.contains("BEGIN CERTIFICATE"), "{signed:?}");
     for member in [&*first, &*second] {
@@ -124,7 +137,11 @@ fn a_planted_secret_is_found_in_no_file_snapshot_or_log() {
     let key = key.trim().trim_start_matches("jeroboam-key-1:");
     let secrets = [private.as_bytes(), key.as_bytes(), b"BEGIN PRIVATE KEY", b"BEGIN EC PRIVATE KEY"];
     assert_eq!(holding(&kept, &secrets), Vec::<String>::new());
-    assert_eq!(holding(&pki, &[key.as_bytes()]).len(), 3, "the key is where it belongs, and would have been found");
+    assert_eq!(
+        holding(&pki, &[key.as_bytes()]).len(),
+        3,
+        "the key is where it belongs, and would have been found"
+    );
     let open = holding(&kept, &[public.as_bytes(), b"BEGIN CERTIFICATE-----"]);
     for part in ["/1/data/", "/2/data/", "/snapshots/"] {
         assert!(open.iter().any(|file| file.contains(part)), "{part}: {open:?}");
@@ -136,7 +153,11 @@ fn a_planted_secret_is_found_in_no_file_snapshot_or_log() {
 fn a_member_with_another_key_for_secrets_does_not_start() {
     let directory = tempfile::tempdir().unwrap();
     let tokens = directory.path().join("tokens.toml");
-    std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n").unwrap();
+    std::fs::write(
+        &tokens,
+        "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n",
+    )
+    .unwrap();
     let key = |name: &str| {
         let path = directory.path().join(name).display().to_string();
         assert!(said(&run(&["pki", "key", &path])).contains("copy it to every member"));
@@ -146,12 +167,16 @@ fn a_member_with_another_key_for_secrets_does_not_start() {
     let other = key("other");
     let again = run(&["pki", "key", directory.path().join("ours").to_str().unwrap()]);
     assert!(complaint(&again).ends_with("nothing was overwritten"), "{}", complaint(&again));
-    let more = ["--tokens", tokens.to_str().unwrap(), "--set", "drivers.docker.endpoint=tcp://127.0.0.1:1", "--set"];
+    let more =
+        ["--tokens", tokens.to_str().unwrap(), "--set", "drivers.docker.endpoint=tcp://127.0.0.1:1", "--set"];
     let mut member = Member::new(directory.path());
     member.start(&[&more[..], &[ours.as_str(), "--bootstrap"]].concat());
     member.status();
     let began = Instant::now();
-    while !post(&member.address, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i"}"#).0.contains("201") {
+    while !post(&member.address, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i"}"#)
+        .0
+        .contains("201")
+    {
         assert!(began.elapsed() < Duration::from_secs(30));
     }
     while !post(&member.address, "/v1/bays", r#"{"name":"web","baymodel_id":"m"}"#).0.contains("201") {
@@ -186,24 +211,36 @@ fn keys_are(member: &Member, expected: impl Fn(&[serde_json::Value]) -> bool) {
     }
 }
 
-/// Secrets are read and created through both members without errors while the master key and all data keys are rotated.
+/// Secrets are read and created through both members without errors while the master key and all data keys
+/// are rotated.
 #[test]
 fn master_key_rotates_under_load() {
     let directory = tempfile::tempdir().unwrap();
     let pki = directory.path().join("pki");
     let tokens = directory.path().join("tokens.toml");
     said(&run(&["pki", "init", "--dir", pki.to_str().unwrap()]));
-    std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n").unwrap();
-    let set = ["drivers.docker.endpoint=tcp://127.0.0.1:1", "secrets.key_reload=50ms", "api.default_quota=100000"];
-    let more = [&["--tokens", tokens.to_str().unwrap()][..], &set.map(|pair| ["--set", pair]).concat()].concat();
+    std::fs::write(
+        &tokens,
+        "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n",
+    )
+    .unwrap();
+    let set =
+        ["drivers.docker.endpoint=tcp://127.0.0.1:1", "secrets.key_reload=50ms", "api.default_quota=100000"];
+    let more =
+        [&["--tokens", tokens.to_str().unwrap()][..], &set.map(|pair| ["--set", pair]).concat()].concat();
     let mut members = two(directory.path(), &pki, &more, "warn");
     let [first, second] = members.as_mut_slice() else { panic!("two members") };
     first.status_with("2 of 2 voters up");
     let began = Instant::now();
-    while !post(&first.address, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i"}"#).0.contains("201") {
+    while !post(&first.address, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i"}"#)
+        .0
+        .contains("201")
+    {
         assert!(began.elapsed() < Duration::from_secs(30));
     }
-    let create = |address: &str, name: &str| post(address, "/v1/bays", &format!(r#"{{"name":"{name}","baymodel_id":"m"}}"#));
+    let create = |address: &str, name: &str| {
+        post(address, "/v1/bays", &format!(r#"{{"name":"{name}","baymodel_id":"m"}}"#))
+    };
     while !create(&first.address, "web").0.contains("201") {
         assert!(began.elapsed() < Duration::from_secs(30), "the members do not say which drivers they have");
     }
@@ -226,7 +263,9 @@ fn master_key_rotates_under_load() {
     let early = complaint(&first.ask(&["secrets", "rotate"]));
     assert!(early.contains("member 2 does not have it"), "{early}");
     std::fs::write(own(2), format!("{new}{old}")).unwrap();
-    keys_are(first, |keys| keys.len() == 2 && keys.iter().all(|key| key["members"] == serde_json::json!([1, 2])));
+    keys_are(first, |keys| {
+        keys.len() == 2 && keys.iter().all(|key| key["members"] == serde_json::json!([1, 2]))
+    });
 
     let over = AtomicBool::new(false);
     let addresses = [first.address.clone(), second.address.clone()];

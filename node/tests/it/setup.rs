@@ -1,4 +1,5 @@
-//! `jeroboam setup` and `jeroboam doctor --trial` on the fake cloud. `cargo xtask test-setup` runs them on a real one.
+//! `jeroboam setup` and `jeroboam doctor --trial` on the fake cloud. `cargo xtask test-setup` runs them on a
+//! real one.
 
 use std::{
     collections::BTreeMap,
@@ -32,10 +33,15 @@ impl Site {
         let directory = tempfile::tempdir().unwrap();
         backend.cloud(|cloud| {
             cloud.resources.add("networks", json!({"name": "public", "router:external": true}));
-            for (name, vcpus, ram, disk) in
-                [("tiny", 1, 4096, 20), ("large", 4, 8192, 80), ("medium", 2, 4096, 40), ("diskless", 2, 4096, 0)]
-            {
-                cloud.resources.add("flavors", json!({"name": name, "vcpus": vcpus, "ram": ram, "disk": disk}));
+            for (name, vcpus, ram, disk) in [
+                ("tiny", 1, 4096, 20),
+                ("large", 4, 8192, 80),
+                ("medium", 2, 4096, 40),
+                ("diskless", 2, 4096, 0),
+            ] {
+                cloud
+                    .resources
+                    .add("flavors", json!({"name": name, "vcpus": vcpus, "ram": ram, "disk": disk}));
             }
             for name in ["admin", "member"] {
                 cloud.resources.add("roles", json!({"name": name}));
@@ -50,9 +56,15 @@ impl Site {
     }
 
     fn run_as(&self, user: &str, options: &str) -> Output {
-        let login = [("AUTH_URL", self.backend.identity()), ("USERNAME", user.to_owned()), ("PROJECT_NAME", user.to_owned())];
+        let login = [
+            ("AUTH_URL", self.backend.identity()),
+            ("USERNAME", user.to_owned()),
+            ("PROJECT_NAME", user.to_owned()),
+        ];
         let mut command = jeroboam(&["setup", "--json"]);
-        command.args(options.split_whitespace()).envs(login.map(|(name, value)| (format!("OS_{name}"), value)));
+        command
+            .args(options.split_whitespace())
+            .envs(login.map(|(name, value)| (format!("OS_{name}"), value)));
         command.env("OS_PASSWORD", PASSWORD).current_dir(self.directory.path()).output().unwrap()
     }
 
@@ -66,17 +78,23 @@ impl Site {
 
     /// Installs the files as the Ansible role does, and starts the member.
     fn start(&mut self) {
-        let config = fs::read_to_string(self.path("site/etc/jeroboam.toml")).unwrap().replace("MEMBER_ADDRESS", "127.0.0.1");
+        let config = fs::read_to_string(self.path("site/etc/jeroboam.toml"))
+            .unwrap()
+            .replace("MEMBER_ADDRESS", "127.0.0.1");
         let config = config
             .replace("/etc/jeroboam/tls", "/etc/jeroboam/../pki/member-1")
             .replace("/etc/jeroboam", self.path("site/etc").to_str().unwrap());
         fs::write(self.path("member.toml"), config).unwrap();
-        (self.member.config, self.member.tls) =
-            (testkit::member::Config::FlagsOver(self.path("member.toml")), Some(self.path("site/pki/member-1")));
+        (self.member.config, self.member.tls) = (
+            testkit::member::Config::FlagsOver(self.path("member.toml")),
+            Some(self.path("site/pki/member-1")),
+        );
         self.member.set("autoscaler.listen", &format!("127.0.0.1:{}", crate::free_port()));
         self.member.start(&["--bootstrap"]);
         self.member.status();
-        wait_until("the member has registered its driver", || said(&self.member.ask(&["member", "list"])).contains("openstack"));
+        wait_until("the member has registered its driver", || {
+            said(&self.member.ask(&["member", "list"])).contains("openstack")
+        });
     }
 
     fn list(&self, kind: &str) -> Vec<Value> {
@@ -84,13 +102,18 @@ impl Site {
     }
 
     fn state(&self) -> (Vec<Vec<Value>>, BTreeMap<PathBuf, Vec<u8>>) {
-        let kinds = ["users", "projects", "domains", "roles", "assignments", "services", "endpoints", "images"];
+        let kinds =
+            ["users", "projects", "domains", "roles", "assignments", "services", "endpoints", "images"];
         (kinds.map(|kind| self.list(kind)).to_vec(), files(&self.path("site")))
     }
 
     fn trial(&self) -> Command {
-        let mut doctor =
-            crate::member::isolated(self.member.cli().command(&["doctor", "--json", "--trial", "--set=drivers.openstack.poll=20ms"]));
+        let mut doctor = crate::member::isolated(self.member.cli().command(&[
+            "doctor",
+            "--json",
+            "--trial",
+            "--set=drivers.openstack.poll=20ms",
+        ]));
         doctor.stdout(Stdio::piped()).stderr(Stdio::null());
         doctor
     }
@@ -98,12 +121,20 @@ impl Site {
     /// Returns the findings of a trial whose server prints these lines.
     fn trial_with(&self, console: &[&str]) -> Vec<Value> {
         let mut doctor = self.trial().spawn().unwrap();
-        let console: String = console.iter().map(|line| format!("[ 7.1] cloud-init: jeroboam-trial {line}\r\n")).collect();
+        let console: String =
+            console.iter().map(|line| format!("[ 7.1] cloud-init: jeroboam-trial {line}\r\n")).collect();
         wait_until("the trial has ended", || {
-            self.backend.cloud(|cloud| cloud.resources.all("servers").iter_mut().for_each(|server| server["console"] = json!(console)));
+            self.backend.cloud(|cloud| {
+                cloud
+                    .resources
+                    .all("servers")
+                    .iter_mut()
+                    .for_each(|server| server["console"] = json!(console))
+            });
             doctor.try_wait().unwrap().is_some()
         });
-        let findings: Vec<Value> = serde_json::from_slice(&doctor.wait_with_output().unwrap().stdout).unwrap();
+        let findings: Vec<Value> =
+            serde_json::from_slice(&doctor.wait_with_output().unwrap().stdout).unwrap();
         findings.into_iter().filter(|finding| finding["about"] == "trial").collect()
     }
 }
@@ -115,13 +146,19 @@ fn qcow2(tail: &str) -> Vec<u8> {
 
 fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let paths = fs::read_dir(directory).into_iter().flatten().map(|entry| entry.unwrap().path());
-    paths.flat_map(|path| fs::read(&path).map_or_else(|_| files(&path), |content| [(path.clone(), content)].into())).collect()
+    paths
+        .flat_map(|path| {
+            fs::read(&path).map_or_else(|_| files(&path), |content| [(path.clone(), content)].into())
+        })
+        .collect()
 }
 
 #[test]
 fn two_runs_lead_to_a_template_and_a_third_changes_nothing() {
     let mut site = Site::new();
-    site.backend.cloud(|cloud| cloud.catalog.retain(|endpoint| ![Service::Cinder, Service::Octavia].contains(&endpoint.service)));
+    site.backend.cloud(|cloud| {
+        cloud.catalog.retain(|endpoint| ![Service::Cinder, Service::Octavia].contains(&endpoint.service))
+    });
     let empty = site.state();
     let plan = site.run(&format!("{} --plan", site.first_options()));
     assert_eq!(site.state(), empty);
@@ -131,7 +168,8 @@ fn two_runs_lead_to_a_template_and_a_third_changes_nothing() {
     assert_eq!(site.run_as("admin", "").status.code(), Some(6));
 
     site.start();
-    let template = format!("publish the template {IMAGE}, with the flavor medium, no volumes and no load balancer");
+    let template =
+        format!("publish the template {IMAGE}, with the flavor medium, no volumes and no load balancer");
     assert_eq!(site.run("")["actions"][0], template);
     assert_eq!(site.list("endpoints").len(), 2);
     let done = site.state();
@@ -152,14 +190,20 @@ fn magnum_s_endpoint_is_replaced_only_on_request() {
         let service = cloud.resources.add("services", json!({"type": "container-infra"}));
         for region in [REGION, "elsewhere"] {
             let url = "http://magnum.example:9511/v1";
-            cloud.resources.add("endpoints", json!({"service_id": service["id"], "interface": "public", "region_id": region, "url": url}));
+            cloud.resources.add(
+                "endpoints",
+                json!({"service_id": service["id"], "interface": "public", "region_id": region, "url": url}),
+            );
         }
     });
     let magnum = site.list("endpoints");
     site.run(&format!("{} --replace-endpoint", site.first_options()));
     site.start();
     let report = site.run("");
-    assert!(report["actions"][0].as_str().unwrap().ends_with("volumes of 20 GB and a load balancer"), "{report}");
+    assert!(
+        report["actions"][0].as_str().unwrap().ends_with("volumes of 20 GB and a load balancer"),
+        "{report}"
+    );
     assert!(report["notes"].to_string().contains("--replace-endpoint"), "{report}");
     assert_eq!(site.list("endpoints"), magnum);
     site.run("--replace-endpoint");
@@ -174,7 +218,9 @@ fn a_run_completes_any_other() {
     let site = Site::new();
     site.run(&site.first_options());
     let whole = site.state();
-    for name in ["etc/jeroboam.toml", "etc/api.pem", "etc/node-ca.pem", "api-ca.pem", "inventory.yml", "pki/member-1"] {
+    for name in
+        ["etc/jeroboam.toml", "etc/api.pem", "etc/node-ca.pem", "api-ca.pem", "inventory.yml", "pki/member-1"]
+    {
         let path = site.path(&format!("site/{name}"));
         fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)).unwrap();
         site.run("");
@@ -187,7 +233,10 @@ fn a_run_completes_any_other() {
     assert!(complaint(&site.run_as("admin", "")).contains("is queued"));
     site.run(&site.first_options());
     let password = fs::read_to_string(site.path("site/etc/service.password")).unwrap();
-    assert_eq!((&site.list("users").pop().unwrap()["password"], &site.list("images")), (&json!(password), &whole.0[7]));
+    assert_eq!(
+        (&site.list("users").pop().unwrap()["password"], &site.list("images")),
+        (&json!(password), &whole.0[7])
+    );
 }
 
 #[test]
@@ -198,7 +247,10 @@ fn a_lost_key_is_reported_and_never_replaced() {
         fs::remove_file(site.path(&format!("site/pki/{name}"))).unwrap();
         let before = site.state();
         let output = site.run_as("admin", "");
-        assert!(String::from_utf8_lossy(&output.stdout).contains(name) && site.state() == before, "{output:?}");
+        assert!(
+            String::from_utf8_lossy(&output.stdout).contains(name) && site.state() == before,
+            "{output:?}"
+        );
     }
     for name in ["etc/api.pem", "api-ca.pem", "pki/api-ca.key"] {
         fs::remove_file(site.path(&format!("site/{name}"))).unwrap();
@@ -214,8 +266,12 @@ fn a_member_s_files_replace_a_lost_directory() {
     let accounts = site.state().0;
     let etc = files(&site.path("site/etc"));
     fs::rename(site.path("site"), site.path("lost")).unwrap();
-    assert!(complaint(&site.run_as("admin", &site.first_options())).contains("If its members still run, restore"));
-    fs::create_dir(site.path("site")).and_then(|()| fs::rename(site.path("lost/etc"), site.path("site/etc"))).unwrap();
+    assert!(
+        complaint(&site.run_as("admin", &site.first_options())).contains("If its members still run, restore")
+    );
+    fs::create_dir(site.path("site"))
+        .and_then(|()| fs::rename(site.path("lost/etc"), site.path("site/etc")))
+        .unwrap();
     assert!(complaint(&site.run_as("admin", &site.first_options())).contains("write {} into it"));
     fs::write(site.path("site/setup.json"), "{}").unwrap();
     fs::copy(site.path("site/etc/node-ca.pem"), site.path("site/api-ca.pem")).unwrap();
@@ -230,8 +286,16 @@ fn a_later_run_names_the_options_that_it_does_not_apply() {
     site.backend.cloud(|cloud| cloud.resources.add("domains", json!({"name": "former"})));
     site.run(&format!("{} --domain former", site.first_options()));
     site.backend.cloud(|cloud| cloud.resources.all("domains").retain(|domain| domain["name"] != "former"));
-    let notes = site.run(&format!("{} --image-property keepalived=true --flavor tiny", site.first_options()))["notes"].to_string();
-    for part in ["no domain former any more", "--property keepalived=true", "tiny is smaller", "fewer than three members", "loopback"] {
+    let notes = site.run(&format!("{} --image-property keepalived=true --flavor tiny", site.first_options()))
+        ["notes"]
+        .to_string();
+    for part in [
+        "no domain former any more",
+        "--property keepalived=true",
+        "tiny is smaller",
+        "fewer than three members",
+        "loopback",
+    ] {
         assert!(notes.contains(part), "{part}: {notes}");
     }
     assert!(!notes.contains("os_distro"), "{notes}");
@@ -269,8 +333,12 @@ fn a_refusal_changes_nothing() {
     }
     site.run(&first);
     let old = certificates::CertificateAuthority::new("old", 86_400_000).unwrap();
-    let request =
-        certificates::Request { name: "api".into(), names: vec!["127.0.0.1".into()], now_ms: 86_400_000, valid: Duration::from_secs(60) };
+    let request = certificates::Request {
+        name: "api".into(),
+        names: vec!["127.0.0.1".into()],
+        now_ms: 86_400_000,
+        valid: Duration::from_secs(60),
+    };
     let expired = old.issue_server(&request).unwrap();
     fs::write(site.path("expired.pem"), expired.certificate_pem + expired.key.pem()).unwrap();
     let own = "--tls-certificate site/etc/api.pem --tls-key site/etc/api.pem";
@@ -281,17 +349,24 @@ fn a_refusal_changes_nothing() {
         ("--user other", "the user jeroboam"),
         (&first, "another image named"),
         (
-            "--dir new --user new --members 127.0.0.1 --api-url https://127.0.0.2 --tls-certificate site/etc/api.pem --tls-key site/etc/api.pem",
+            "--dir new --user new --members 127.0.0.1 --api-url https://127.0.0.2 --tls-certificate \
+             site/etc/api.pem --tls-key site/etc/api.pem",
             "do not serve 127.0.0.2",
         ),
         ("--tls-certificate site/etc/api.pem --tls-key site/pki/ca.key", "do not serve 127.0.0.1"),
-        (&format!("{bare} --dir new --user new {own} --tls-ca site/pki/ca.pem"), "a client that trusts --tls-ca"),
+        (
+            &format!("{bare} --dir new --user new {own} --tls-ca site/pki/ca.pem"),
+            "a client that trusts --tls-ca",
+        ),
         ("--tls-certificate expired.pem --tls-key expired.pem", "expired at 1970"),
     ] {
         refuses("admin", options, reason);
     }
     site.run(&format!("{bare} --dir own --user own {own} --tls-ca site/pki/api-ca.key"));
-    assert_eq!(fs::read(site.path("own/etc/node-ca.pem")).unwrap(), fs::read(site.path("site/api-ca.pem")).unwrap());
+    assert_eq!(
+        fs::read(site.path("own/etc/node-ca.pem")).unwrap(),
+        fs::read(site.path("site/api-ca.pem")).unwrap()
+    );
     fs::write(site.path("site/etc/service.password"), "wrong").unwrap();
     refuses("admin", "", "its login with the password in site/etc/service.password failed");
 }
@@ -304,8 +379,10 @@ fn the_survey_names_missing_features_last() {
         assert!(plan["cloud"].as_str().unwrap().ends_with(&format!(" has {features}.")), "{plan}");
     };
     assert_has("Cinder, Octavia and no TLS");
-    for (service, features) in [(Service::Cinder, "Octavia, no TLS and no Cinder"), (Service::Octavia, "no TLS, no Cinder and no Octavia")]
-    {
+    for (service, features) in [
+        (Service::Cinder, "Octavia, no TLS and no Cinder"),
+        (Service::Octavia, "no TLS, no Cinder and no Octavia"),
+    ] {
         site.backend.cloud(|cloud| cloud.catalog.retain(|endpoint| endpoint.service != service));
         assert_has(features);
     }
@@ -317,9 +394,13 @@ fn a_failed_login_or_list_of_projects_is_no_missing_role() {
     site.run(&site.first_options());
     site.start();
     let assert_fix = |problem: &str, fix: &str| {
-        let findings: Vec<Value> = serde_json::from_slice(&site.member.ask(&["doctor", "--json"]).stdout).unwrap();
+        let findings: Vec<Value> =
+            serde_json::from_slice(&site.member.ask(&["doctor", "--json"]).stdout).unwrap();
         let finding = findings.iter().find(|finding| finding["found"].as_str().unwrap().contains(problem));
-        assert!(finding.is_some_and(|finding| finding["cure"].as_str().unwrap().contains(fix)), "{findings:?}");
+        assert!(
+            finding.is_some_and(|finding| finding["cure"].as_str().unwrap().contains(fix)),
+            "{findings:?}"
+        );
     };
     assert_fix("failed to log in to the project", "are enabled");
     site.backend.cloud(|cloud| cloud.quirks.insert(Quirk::NoProjectList));
@@ -333,7 +414,10 @@ fn a_trial_names_each_failure_and_leaves_nothing() {
     site.start();
     assert_eq!(site.trial_with(&[])[0]["found"], "there is no public template for Kubernetes");
     site.run("");
-    let resources = || ["servers", "networks", "subnets", "routers", "ports", "floatingips", "security_groups"].map(|kind| site.list(kind));
+    let resources = || {
+        ["servers", "networks", "subnets", "routers", "ports", "floatingips", "security_groups"]
+            .map(|kind| site.list(kind))
+    };
     let before = resources();
 
     let mut killed = site.trial().spawn().unwrap();
@@ -341,11 +425,25 @@ fn a_trial_names_each_failure_and_leaves_nothing() {
     assert_eq!(site.trial_with(&[])[0]["found"], "another trial is running on this host");
     killed.kill().and_then(|()| killed.wait()).unwrap();
 
-    let services = ["Keystone status 200", "Nova status 401", "Neutron status 200", "Cinder status 200", "Octavia status 300"];
+    let services = [
+        "Keystone status 200",
+        "Nova status 401",
+        "Neutron status 200",
+        "Cinder status 200",
+        "Octavia status 300",
+    ];
     let reachable = [&services[..], &["members status 200", "registry status 401", "images 0"]].concat();
     for (lines, verdict, fix) in [
-        (&["members curl: (60) SSL certificate problem: unable to get local issuer certificate"][..], "mend", "node_ca_file"),
-        (&["members curl: (28) Failed to connect to a port 9511 after 10001 ms: Timeout was reached"], "mend", "open its port"),
+        (
+            &["members curl: (60) SSL certificate problem: unable to get local issuer certificate"][..],
+            "mend",
+            "node_ca_file",
+        ),
+        (
+            &["members curl: (28) Failed to connect to a port 9511 after 10001 ms: Timeout was reached"],
+            "mend",
+            "open its port",
+        ),
         (&["members foreign 404"], "mend", "the members' TLS port"),
         (&["registry curl: (6) Could not resolve host: registry.k8s.io"], "mend", "dns_nameserver"),
         (&["registry curl: (7) Failed to connect", "images 3"], "note", "container_infra_prefix"),
@@ -354,7 +452,10 @@ fn a_trial_names_each_failure_and_leaves_nothing() {
         let findings = site.trial_with(&[&reachable, lines].concat());
         let problems = Vec::from_iter(findings.iter().filter(|finding| finding["verdict"] != "good"));
         assert!(findings.len() == 8 && problems.len() == 1, "{findings:?}");
-        assert!(problems[0]["verdict"] == verdict && problems[0]["cure"].as_str().unwrap().contains(fix), "{problems:?}");
+        assert!(
+            problems[0]["verdict"] == verdict && problems[0]["cure"].as_str().unwrap().contains(fix),
+            "{problems:?}"
+        );
         assert_eq!(resources(), before);
     }
 }

@@ -39,14 +39,24 @@ async fn the_version_is_held_until_all_members_are_upgraded_and_the_operator_fin
     start(&mut group, &[3], false).await;
     // The leader's balancer, which raises the version under `auto_finalize`, runs twice a second.
     tokio::time::sleep(std::time::Duration::from_secs(2)).await;
-    let status: Value = serde_json::from_str(&group.command(3, &["upgrade", "status", "--json"]).await.unwrap()).unwrap();
-    assert_eq!(status, json!({"cluster_version": FIRST, "supported_version": VERSION, "outdated_members": []}));
+    let status: Value =
+        serde_json::from_str(&group.command(3, &["upgrade", "status", "--json"]).await.unwrap()).unwrap();
+    assert_eq!(
+        status,
+        json!({"cluster_version": FIRST, "supported_version": VERSION, "outdated_members": []})
+    );
 
     let raised = group.command(2, &["upgrade", "finalize"]).await.unwrap();
     assert_eq!(raised, format!("raised the cluster version from {FIRST} to {VERSION}\n"));
-    assert_eq!(group.command(1, &["upgrade", "finalize"]).await.unwrap(), format!("the cluster version is already {VERSION}\n"));
+    assert_eq!(
+        group.command(1, &["upgrade", "finalize"]).await.unwrap(),
+        format!("the cluster version is already {VERSION}\n")
+    );
     assert_eq!(cluster_version(&group).await, VERSION);
-    assert!(group.command(1, &["member", "list"]).await.unwrap().contains("invited"), "the unused token stays valid");
+    assert!(
+        group.command(1, &["member", "list"]).await.unwrap().contains("invited"),
+        "the unused token stays valid"
+    );
 }
 
 #[tokio::test]
@@ -77,7 +87,10 @@ fn a_new_cluster_starts_at_the_newest_version() {
     let mut member = Member::new(directory.path());
     member.start(&["--bootstrap"]);
     assert!(!member.status().contains("upgrade"));
-    assert!(said(&member.ask(&["upgrade", "status"])).starts_with(&format!("cluster version {VERSION}; no upgrade is pending")));
+    assert!(
+        said(&member.ask(&["upgrade", "status"]))
+            .starts_with(&format!("cluster version {VERSION}; no upgrade is pending"))
+    );
 }
 
 #[tokio::test]
@@ -86,12 +99,17 @@ async fn data_of_a_newer_cluster_version_is_refused_at_the_start() {
     let member = Member::new(directory.path());
     let store = storage::Store::create_in(&member.data, uuid::Uuid::nil(), 1).await.unwrap();
     let mut transaction = store.state.begin();
-    model::record::put(&mut transaction, &model::meta::Meta { version: VERSION + 1, ..Default::default() }).unwrap();
+    model::record::put(&mut transaction, &model::meta::Meta { version: VERSION + 1, ..Default::default() })
+        .unwrap();
     store.state.commit(transaction, storage::Mark::new(1, ""), None).unwrap();
     store.flush().await.unwrap();
     drop(store);
 
     let output = member.command(&[]).output().unwrap();
-    assert!(complaint(&output).contains(&format!("is at cluster version {}", VERSION + 1)), "{}", complaint(&output));
+    assert!(
+        complaint(&output).contains(&format!("is at cluster version {}", VERSION + 1)),
+        "{}",
+        complaint(&output)
+    );
     assert_eq!(output.status.code(), Some(3));
 }

@@ -1,6 +1,7 @@
 //! Online backups, and their restore into a new Raft group.
 //!
-//! A backup holds the state's rows and nothing of Raft: no log, vote or membership. [`storage::backup`] defines the file.
+//! A backup holds the state's rows and nothing of Raft: no log, vote or membership. [`storage::backup`]
+//! defines the file.
 
 mod restore;
 
@@ -17,7 +18,8 @@ pub use restore::{NewGroup, Restored, is_after_restore, restore};
 
 use crate::{Error, Handle};
 
-/// The state at one log index, ready to be written as a backup. The member keeps applying entries while this lives.
+/// The state at one log index, ready to be written as a backup. The member keeps applying entries while this
+/// lives.
 pub struct Backup {
     view: Arc<StateView>,
     header: Header,

@@ -1,4 +1,5 @@
-//! Tracks how stale a follower's state may be: the age of the leader's newest commit index that this member has applied.
+//! Tracks how stale a follower's state may be: the age of the leader's newest commit index that this member
+//! has applied.
 
 use std::{
     sync::{Mutex, PoisonError},

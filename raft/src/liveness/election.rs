@@ -1,8 +1,9 @@
 //! The election timer, pre-votes and the leader lease.
 //!
-//! openraft counts the votes, but its timers are fixed at start, and its election timeout also bounds the vote RPCs. They cannot serve both
-//! a fast failover in one rack and a cluster across regions, so they are off. The timer, the pre-vote and the leader's lease are here, on
-//! [`Timing`]. They affect only liveness. [`crate::store::repair`] and [`survey`] add the conditions for safety.
+//! openraft counts the votes, but its timers are fixed at start, and its election timeout also bounds the
+//! vote RPCs. They cannot serve both a fast failover in one rack and a cluster across regions, so they are
+//! off. The timer, the pre-vote and the leader's lease are here, on [`Timing`]. They affect only liveness.
+//! [`crate::store::repair`] and [`survey`] add the conditions for safety.
 //!
 //! [`Timing`]: super::timing::Timing
 
@@ -51,7 +52,8 @@ impl RaftView {
             let committed = state.membership_state.committed();
             Self {
                 vote: *state.vote_ref(),
-                refreshed: Instant::now() - state.vote_last_modified().map_or(Duration::ZERO, |at| at.elapsed()),
+                refreshed: Instant::now()
+                    - state.vote_last_modified().map_or(Duration::ZERO, |at| at.elapsed()),
                 state: state.server_state,
                 membership: effective.clone(),
                 voter: effective.voter_ids().chain(committed.voter_ids()).any(|voter| voter == own),
@@ -65,7 +67,10 @@ impl RaftView {
         let follows = self.vote.committed && core.shared.liveness.contact.silence().is_some();
         let end = self.refreshed + if follows { core.shared.liveness.timing.lease() } else { Duration::ZERO };
         let liveness = &core.shared.liveness;
-        let broken = [liveness.probe.refused_since(self.refreshed), liveness.writes.failed_at(liveness.timing.outage())];
+        let broken = [
+            liveness.probe.refused_since(self.refreshed),
+            liveness.writes.failed_at(liveness.timing.outage()),
+        ];
         broken.into_iter().flatten().fold(end, Instant::min)
     }
 
@@ -83,12 +88,19 @@ impl RaftView {
         }
     }
 
-    /// Returns the time of the first attempt after the leader has refused a connection. All followers learn of that at about the same
-    /// moment, so they take turns by their numbers.
+    /// Returns the time of the first attempt after the leader has refused a connection. All followers learn
+    /// of that at about the same moment, so they take turns by their numbers.
     fn early_attempt(&self, core: &MemberCore, attempted: Option<Instant>) -> Option<Instant> {
         let shared = &core.shared;
-        let refused = shared.liveness.probe.refused_since(self.refreshed).filter(|refused| attempted.is_none_or(|at| at < *refused))?;
-        let turn = self.membership.voter_ids().filter(|voter| *voter <= shared.identity.member.0 && *voter != self.vote.leader_id.node_id);
+        let refused = shared
+            .liveness
+            .probe
+            .refused_since(self.refreshed)
+            .filter(|refused| attempted.is_none_or(|at| at < *refused))?;
+        let turn = self
+            .membership
+            .voter_ids()
+            .filter(|voter| *voter <= shared.identity.member.0 && *voter != self.vote.leader_id.node_id);
         let length = (shared.settings.heartbeat / 2).max(shared.liveness.timing.latency() * 4);
         Some(refused + length * u32::try_from(turn.count()).ok()?)
     }
@@ -113,7 +125,8 @@ async fn time_elections(core: &MemberCore) -> Result<(), Error> {
     let shared = &core.shared;
     let min = shared.settings.election_min;
     let max = shared.settings.election_max;
-    let draw = || min + ((max - min) / 1024) * u32::try_from(shared.platform.rng.number() % 1024).unwrap_or(0);
+    let draw =
+        || min + ((max - min) / 1024) * u32::try_from(shared.platform.rng.number() % 1024).unwrap_or(0);
     let mut timeout = draw();
     let mut attempted = None;
     let mut led_term = None;
@@ -126,7 +139,10 @@ async fn time_elections(core: &MemberCore) -> Result<(), Error> {
             // Otherwise the members that lost the last race would keep their long timeouts.
             timeout = draw();
         }
-        if view.state == ServerState::Leader || !view.voter || !shared.store.repair.is_intact() || *core.peers.removal().removed().borrow()
+        if view.state == ServerState::Leader
+            || !view.voter
+            || !shared.store.repair.is_intact()
+            || *core.peers.removal().removed().borrow()
         {
             // A leader that steps down starts no election within `min`.
             sleep(if view.state == ServerState::Leader { min } else { shared.settings.heartbeat }).await;
@@ -135,7 +151,8 @@ async fn time_elections(core: &MemberCore) -> Result<(), Error> {
         let failed = term.saturating_sub(*led_term.get_or_insert(term) + 1);
         let backoff = 1 << u32::try_from(failed).map_or(DOUBLINGS, |failed| failed.min(DOUBLINGS));
         let lease_end = view.lease_end(core);
-        let due = lease_end.max(attempted.unwrap_or(lease_end)) + shared.liveness.timing.scale(timeout) * backoff;
+        let due =
+            lease_end.max(attempted.unwrap_or(lease_end)) + shared.liveness.timing.scale(timeout) * backoff;
         let due = view.early_attempt(core, attempted).map_or(due, |early| early.min(due));
         let only_voter = view.membership.voter_ids().eq([shared.identity.member.0]);
         let alone = only_voter && attempted.is_none() && view.state != ServerState::Candidate;
@@ -156,8 +173,12 @@ async fn time_elections(core: &MemberCore) -> Result<(), Error> {
         attempted = Some(began);
         // The leader's next heartbeat may be waiting for this member's own fsync, and so would its vote.
         if (alone || shared.liveness.timing.disk_wait().is_none()) && wins_pre_vote(core, &view).await? {
-            let unchanged = RaftView::of(core).await.is_ok_and(|now| now.vote == view.vote && !now.has_live_leader(core));
-            if unchanged && !std::mem::replace(&mut campaigned, true) && shared.store.survey.may_have_used_terms() {
+            let unchanged =
+                RaftView::of(core).await.is_ok_and(|now| now.vote == view.vote && !now.has_live_leader(core));
+            if unchanged
+                && !std::mem::replace(&mut campaigned, true)
+                && shared.store.survey.may_have_used_terms()
+            {
                 led_term = Some(skip_terms(core, term).await);
             }
             if unchanged && core.raft.trigger().elect(false).await.is_err() {
@@ -170,11 +191,12 @@ async fn time_elections(core: &MemberCore) -> Result<(), Error> {
 
 /// Skips a random number of terms, and returns the new one.
 ///
-/// After a rollback of its disk, this member could win a term a second time. Its new entries would have the ids of the forgotten ones, and a
-/// member that holds those would see no conflict.
+/// After a rollback of its disk, this member could win a term a second time. Its new entries would have the
+/// ids of the forgotten ones, and a member that holds those would see no conflict.
 async fn skip_terms(core: &MemberCore, term: u64) -> u64 {
     let shared = &core.shared;
-    let term = term + SKIPPED_TERMS.start + shared.platform.rng.number() % (SKIPPED_TERMS.end - SKIPPED_TERMS.start);
+    let term =
+        term + SKIPPED_TERMS.start + shared.platform.rng.number() % (SKIPPED_TERMS.end - SKIPPED_TERMS.start);
     // If Raft has stopped, the timer notices next.
     raise_vote(core, LeaderId { term, node_id: shared.identity.member.0 }).await.unwrap_or(());
     term
@@ -189,17 +211,22 @@ fn allows_vote(core: &MemberCore, candidate: Option<LogId>) -> bool {
 async fn wins_pre_vote(core: &MemberCore, view: &RaftView) -> Result<bool, Error> {
     let shared = &core.shared;
     let own = shared.identity.member.0;
-    let proposed = Vote { leader_id: LeaderId { term: view.vote.leader_id.term + 1, node_id: own }, committed: false };
+    let proposed =
+        Vote { leader_id: LeaderId { term: view.vote.leader_id.term + 1, node_id: own }, committed: false };
     let request = wire::VoteRequest::from(VoteRequest::<Types>::new(proposed, Position::read(shared)?.last));
     let began = Instant::now();
     let mut responses = poll::members(core, &view.membership, view.membership.voter_ids(), request);
     let mut deadline = began + shared.settings.rpc_timeout();
     let mut granted = BTreeSet::from([own]);
     while !majority(view.membership.get_joint_config(), &granted) {
-        let Ok(Some((voter, response))) = timeout_at(deadline, responses.recv()).await else { return Ok(false) };
+        let Ok(Some((voter, response))) = timeout_at(deadline, responses.recv()).await else {
+            return Ok(false);
+        };
         shared.liveness.timing.round_trip(began.elapsed());
         // The first response shows how long one takes. A dead voter must not hold up the next attempt.
-        deadline = deadline.min(Instant::now() + began.elapsed().max(shared.liveness.timing.scale(shared.settings.election_min)));
+        deadline = deadline.min(
+            Instant::now() + began.elapsed().max(shared.liveness.timing.scale(shared.settings.election_min)),
+        );
         let response = VoteResponse::<Types>::from(response);
         if response.vote_granted {
             granted.insert(voter);
@@ -213,15 +240,25 @@ async fn wins_pre_vote(core: &MemberCore, view: &RaftView) -> Result<bool, Error
 }
 
 /// Responds to a pre-vote.
-pub(crate) async fn pre_vote(core: &MemberCore, request: &VoteRequest<Types>) -> Result<VoteResponse<Types>, Error> {
+pub(crate) async fn pre_vote(
+    core: &MemberCore,
+    request: &VoteRequest<Types>,
+) -> Result<VoteResponse<Types>, Error> {
     let has_leader = RaftView::of(core).await?.has_live_leader(core);
     let own = Position::read(&core.shared)?;
-    let granted = !has_leader && allows_vote(core, request.last_log_id) && request.last_log_id >= own.last && request.vote >= own.vote;
+    let granted = !has_leader
+        && allows_vote(core, request.last_log_id)
+        && request.last_log_id >= own.last
+        && request.vote >= own.vote;
     Ok(VoteResponse::new(own.vote, own.last, granted))
 }
 
 /// Responds to a request for a vote.
-pub(crate) async fn vote(core: &MemberCore, is_transfer: bool, mut request: VoteRequest<Types>) -> Result<VoteResponse<Types>, Error> {
+pub(crate) async fn vote(
+    core: &MemberCore,
+    is_transfer: bool,
+    mut request: VoteRequest<Types>,
+) -> Result<VoteResponse<Types>, Error> {
     let shared = &core.shared;
     shared.store.repair.checked().await;
     let view = RaftView::of(core).await?;

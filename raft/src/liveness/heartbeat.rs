@@ -1,6 +1,7 @@
 //! The leader's heartbeat timer.
 //!
-//! openraft's own timer is off, because its interval is also the timeout of a heartbeat, and a round trip may take longer than that.
+//! openraft's own timer is off, because its interval is also the timeout of a heartbeat, and a round trip may
+//! take longer than that.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,7 +11,11 @@ use tokio::time::{MissedTickBehavior, interval};
 use crate::{member_core::MemberCore, types::index_of};
 
 pub(crate) fn is_only_voter(core: &MemberCore) -> bool {
-    core.raft.server_metrics().borrow_watched().membership_config.voter_ids().eq([core.shared.identity.member.0])
+    core.raft.server_metrics().borrow_watched().membership_config.voter_ids().eq([core
+        .shared
+        .identity
+        .member
+        .0])
 }
 
 /// On a leader, returns the time since a quorum last acknowledged or elected it.
@@ -44,16 +49,21 @@ pub(crate) async fn run(core: Arc<MemberCore>) {
         let committed = index_of(core.raft.metrics().borrow_watched().local_committed.as_ref());
         shared.liveness.quorum.record(committed, shared.read.progress.applied(), age);
         let trouble = age.max(shared.liveness.timing.disk_wait().unwrap_or_default());
-        if !yields(trouble, shared.liveness.timing.lease()) && core.raft.trigger().heartbeat().await.is_err() {
+        if !yields(trouble, shared.liveness.timing.lease()) && core.raft.trigger().heartbeat().await.is_err()
+        {
             return;
         }
     }
 }
 
-/// A leader that hears no quorum, or whose disk hangs, may still reach its followers and keep them from electing another. So it alternates
-/// between silence, long enough for an election, and heartbeats, in case it is the only possible leader.
+/// A leader that hears no quorum, or whose disk hangs, may still reach its followers and keep them from
+/// electing another. So it alternates between silence, long enough for an election, and heartbeats, in case
+/// it is the only possible leader.
 fn yields(trouble: Duration, lease: Duration) -> bool {
-    trouble.checked_sub(lease * 2).and_then(|lost| lost.as_nanos().checked_div((lease * 3).as_nanos())).is_some_and(|slot| slot % 2 == 0)
+    trouble
+        .checked_sub(lease * 2)
+        .and_then(|lost| lost.as_nanos().checked_div((lease * 3).as_nanos()))
+        .is_some_and(|slot| slot % 2 == 0)
 }
 
 #[cfg(test)]
@@ -62,7 +72,8 @@ mod tests {
 
     #[test]
     fn a_leader_without_a_quorum_alternates_between_silence_and_heartbeats() {
-        let silent = [0, 599, 600, 1499, 1500, 2399, 2400].map(|ms| yields(Duration::from_millis(ms), Duration::from_millis(300)));
+        let silent = [0, 599, 600, 1499, 1500, 2399, 2400]
+            .map(|ms| yields(Duration::from_millis(ms), Duration::from_millis(300)));
         assert_eq!(silent, [false, false, true, true, false, false, true]);
     }
 }

@@ -1,8 +1,9 @@
 //! Detects a leader whose process has ended, before its lease does.
 //!
-//! A host refuses connections to a port on which nothing listens. A follower that misses two heartbeats therefore connects to the leader,
-//! and a refusal ends that leader's lease for this follower only. A pre-vote still needs a majority, so a firewall that rejects one
-//! follower starts no election. A dead host, a partition and a paused process refuse nothing, and wait for the usual timeouts.
+//! A host refuses connections to a port on which nothing listens. A follower that misses two heartbeats
+//! therefore connects to the leader, and a refusal ends that leader's lease for this follower only. A
+//! pre-vote still needs a majority, so a firewall that rejects one follower starts no election. A dead host,
+//! a partition and a paused process refuse nothing, and wait for the usual timeouts.
 
 use std::{
     io::ErrorKind,
@@ -27,7 +28,8 @@ impl LeaderProbe {
     /// Connects to `address`. Returns at once after a refusal, and otherwise after `interval`.
     pub(crate) async fn run(&self, network: &dyn Network, address: &str, interval: Duration) {
         let began = Instant::now();
-        let connected = timeout_at(began + interval, network.connect(address)).await.map(|connected| connected.map(drop));
+        let connected =
+            timeout_at(began + interval, network.connect(address)).await.map(|connected| connected.map(drop));
         match connected {
             Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
                 *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(began)

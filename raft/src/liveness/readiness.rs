@@ -1,8 +1,8 @@
 //! Determines whether this member can serve requests.
 //!
-//! Knowing a leader is not enough, because a partitioned member keeps its last one forever. A member is ready while its state holds
-//! everything that was committed when a quorum recently acknowledged the leader, and it can call that leader. This is computed on
-//! each call, so it also fails when Raft's thread hangs.
+//! Knowing a leader is not enough, because a partitioned member keeps its last one forever. A member is ready
+//! while its state holds everything that was committed when a quorum recently acknowledged the leader, and it
+//! can call that leader. This is computed on each call, so it also fails when Raft's thread hangs.
 
 use std::time::Duration;
 
@@ -48,13 +48,18 @@ impl Unready {
             Self::NoQuorum => "no leader with a quorum can be reached",
             Self::OneWayLink => "this member hears the leader, but cannot connect to it",
             Self::CatchingUp => "this member is catching up with the leader",
-            Self::Repairing => "this member's data may have gone backwards, and it waits for its peers to repair it",
+            Self::Repairing => {
+                "this member's data may have gone backwards, and it waits for its peers to repair it"
+            }
             Self::Copied => {
-                "this member's data may have gone backwards, and it waits for its peers to repair it; if its data directory was only moved or \
-                 copied after its last stop, stop it, delete the file REPAIR there, and start it again"
+                "this member's data may have gone backwards, and it waits for its peers to repair it; if its \
+                 data directory was only moved or copied after its last stop, stop it, delete the file \
+                 REPAIR there, and start it again"
             }
             Self::DataLost => "a quorum of the voters has lost data; see `jeroboam recover`",
-            Self::Conflict => "this member holds acknowledged writes that the Raft group has lost; see `jeroboam recover`",
+            Self::Conflict => {
+                "this member holds acknowledged writes that the Raft group has lost; see `jeroboam recover`"
+            }
             Self::DiskStalled => "this member's disk does not respond",
             Self::Removed => "this member was removed from the Raft group",
             Self::Stopped => "this member has stopped",
@@ -67,7 +72,9 @@ pub(crate) fn unready(core: &MemberCore) -> Option<Unready> {
     let shared = &core.shared;
     let outage = shared.liveness.timing.outage();
     let recent = |age: Option<Duration>| age.is_some_and(|age| age < outage);
-    let unless_lost = |reason| if shared.store.losses.all(|_| true).contains(&Loss::Quorum) { Unready::DataLost } else { reason };
+    let unless_lost = |reason| {
+        if shared.store.losses.all(|_| true).contains(&Loss::Quorum) { Unready::DataLost } else { reason }
+    };
     Some(if shared.fatal.get().is_some() {
         Unready::Stopped
     } else if *core.peers.removal().removed().borrow() {
@@ -82,7 +89,13 @@ pub(crate) fn unready(core: &MemberCore) -> Option<Unready> {
         unless_lost(Unready::Repairing)
     } else if recent(shared.liveness.quorum.age(shared.read.progress.applied())) || leads_alone(core) {
         // The connection for reads shares its threads with the requests, so it gets more time.
-        if shared.liveness.writes.failed_at(outage).or_else(|| shared.liveness.reads.failed_at(outage * 2)).is_some() {
+        if shared
+            .liveness
+            .writes
+            .failed_at(outage)
+            .or_else(|| shared.liveness.reads.failed_at(outage * 2))
+            .is_some()
+        {
             return Some(Unready::OneWayLink);
         }
         return shared.liveness.leadership.borrow().leader.is_none().then_some(Unready::Electing);

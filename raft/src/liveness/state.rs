@@ -13,7 +13,8 @@ pub(crate) struct LivenessState {
     pub(crate) leadership: watch::Sender<Leadership>,
     /// The leader's reports, dated by their arrival.
     pub(crate) contact: Contact,
-    /// The same reports, dated by when a quorum last acknowledged the leader. On the leader, its own acknowledgements.
+    /// The same reports, dated by when a quorum last acknowledged the leader. On the leader, its own
+    /// acknowledgements.
     pub(crate) quorum: Contact,
     pub(crate) probe: LeaderProbe,
     /// The connection that forwards writes to the leader.

@@ -1,7 +1,7 @@
 //! Timeouts that follow the measured round trips and fsync times.
 //!
-//! The configured timeouts are lower bounds. They hold while the latency is at most half of `election_min`, and grow in proportion beyond
-//! that. The latency is a median, so one pause does not slow the next failover.
+//! The configured timeouts are lower bounds. They hold while the latency is at most half of `election_min`,
+//! and grow in proportion beyond that. The latency is a median, so one pause does not slow the next failover.
 
 use std::{
     sync::{Mutex, MutexGuard, PoisonError},
@@ -108,7 +108,8 @@ impl Timing {
         self.scale(self.election_max)
     }
 
-    /// Returns the time without a quorum after which a member rejects requests. Longer than a usual failover, which requests wait out.
+    /// Returns the time without a quorum after which a member rejects requests. Longer than a usual failover,
+    /// which requests wait out.
     pub(crate) fn outage(&self) -> Duration {
         (self.election_max * 5).max(self.lease() * 2)
     }

@@ -1,8 +1,9 @@
 //! Checks that a follower can call its leader.
 //!
-//! Heartbeats arrive over the leader's connections, but forwarded writes and reads use the follower's. A firewall can block only those, and
-//! the follower would then look healthy and serve nothing. A follower that gets no response is not ready, and stops honouring the leader's
-//! lease: if a quorum has the same problem, it elects another.
+//! Heartbeats arrive over the leader's connections, but forwarded writes and reads use the follower's. A
+//! firewall can block only those, and the follower would then look healthy and serve nothing. A follower that
+//! gets no response is not ready, and stops honouring the leader's lease: if a quorum has the same problem,
+//! it elects another.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -41,7 +42,14 @@ impl Uplink {
             if let Some(addresses) = core.addresses(leader) {
                 self.since().get_or_insert_with(Instant::now);
                 let to = Destination { member: leader, address: &addresses.peer, purpose };
-                match Box::pin(core.peers.unary(to, method::PRE_VOTE, request.clone(), core.shared.settings.rpc_timeout())).await {
+                match Box::pin(core.peers.unary(
+                    to,
+                    method::PRE_VOTE,
+                    request.clone(),
+                    core.shared.settings.rpc_timeout(),
+                ))
+                .await
+                {
                     Ok(_) => *self.since() = None,
                     Err(error) => tracing::debug!(%leader, %error, "failed to call the leader"),
                 }
@@ -56,10 +64,14 @@ pub(crate) async fn run(core: Arc<MemberCore>) {
     let liveness = &core.shared.liveness;
     let mut leadership = liveness.leadership.subscribe();
     loop {
-        let leader = leadership.borrow_and_update().leader.filter(|leader| *leader != core.shared.identity.member);
+        let leader =
+            leadership.borrow_and_update().leader.filter(|leader| *leader != core.shared.identity.member);
         let watch = async {
             let Some(leader) = leader else { return std::future::pending().await };
-            tokio::join!(liveness.writes.watch(&core, leader, Purpose::General), liveness.reads.watch(&core, leader, Purpose::Read))
+            tokio::join!(
+                liveness.writes.watch(&core, leader, Purpose::General),
+                liveness.reads.watch(&core, leader, Purpose::Read)
+            )
         };
         tokio::select! {
             biased;

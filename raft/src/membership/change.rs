@@ -64,10 +64,12 @@ pub(crate) async fn change(core: &Arc<MemberCore>, change: Change, deadline: Ins
         let leader = core.shared.liveness.leadership.borrow().leader;
         let error = match leader {
             None => ChangeError::NotLeader,
-            Some(member) if member == core.shared.identity.member => match execute(core, &change, deadline).await {
-                Ok(()) => return Ok(()),
-                Err(error) => error,
-            },
+            Some(member) if member == core.shared.identity.member => {
+                match execute(core, &change, deadline).await {
+                    Ok(()) => return Ok(()),
+                    Err(error) => error,
+                }
+            }
             Some(member) => match forward_change(core, member, &change, deadline).await {
                 Ok(()) => return Ok(()),
                 Err(error) => error,
@@ -83,17 +85,32 @@ pub(crate) async fn change(core: &Arc<MemberCore>, change: Change, deadline: Ins
     Err(last.map_or(Error::NoLeader { retry_after: core.shared.settings.election_max }, Error::NotNow))
 }
 
-async fn forward_change(core: &MemberCore, leader: MemberId, change: &Change, deadline: Instant) -> Result<(), ChangeError> {
+async fn forward_change(
+    core: &MemberCore,
+    leader: MemberId,
+    change: &Change,
+    deadline: Instant,
+) -> Result<(), ChangeError> {
     let Some(addresses) = core.addresses(leader) else { return Err(ChangeError::NotLeader) };
     let within = deadline.saturating_duration_since(Instant::now());
     let request = wire::encode(&encode_change(change, within));
     let to = Destination { member: leader, address: &addresses.peer, purpose: Purpose::General };
-    let response = core.peers.unary(to, method::CHANGE, request, within).await.map_err(|error| ChangeError::Later(error.to_string()))?;
-    from_response(wire::read("change response", response).map_err(|status| ChangeError::Later(status.message().to_owned()))?)
+    let response = core
+        .peers
+        .unary(to, method::CHANGE, request, within)
+        .await
+        .map_err(|error| ChangeError::Later(error.to_string()))?;
+    from_response(
+        wire::read("change response", response)
+            .map_err(|status| ChangeError::Later(status.message().to_owned()))?,
+    )
 }
 
 fn encode_change(change: &Change, within: Duration) -> ChangeRequest {
-    let mut request = ChangeRequest { within_ms: u64::try_from(within.as_millis()).unwrap_or(u64::MAX), ..Default::default() };
+    let mut request = ChangeRequest {
+        within_ms: u64::try_from(within.as_millis()).unwrap_or(u64::MAX),
+        ..Default::default()
+    };
     let (kind, member, other) = match change {
         Change::AddLearner(member, addresses) => {
             request.peer.clone_from(&addresses.peer);
@@ -120,7 +137,9 @@ fn encode_change(change: &Change, within: Duration) -> ChangeRequest {
 fn decode_change(request: ChangeRequest) -> Option<Change> {
     let member = MemberId(request.member);
     Some(match request.kind() {
-        ChangeKind::AddLearner => Change::AddLearner(member, Addresses { peer: request.peer, api: request.api, name: request.name }),
+        ChangeKind::AddLearner => {
+            Change::AddLearner(member, Addresses { peer: request.peer, api: request.api, name: request.name })
+        }
         ChangeKind::Promote => Change::Promote(member),
         ChangeKind::Demote => Change::Demote(member),
         ChangeKind::Remove => Change::Remove(member),
@@ -143,7 +162,9 @@ pub(super) fn from_response(response: ChangeResponse) -> Result<(), ChangeError>
 pub(super) fn to_response(result: Result<(), ChangeError>) -> ChangeResponse {
     let (result, reason) = match result {
         Ok(()) => (ChangeResult::Done, String::new()),
-        Err(ChangeError::NotLeader) => (ChangeResult::NotLeader, String::from("this member is not the leader")),
+        Err(ChangeError::NotLeader) => {
+            (ChangeResult::NotLeader, String::from("this member is not the leader"))
+        }
         Err(ChangeError::Refused(reason)) => (ChangeResult::Refused, reason),
         Err(ChangeError::Later(reason)) => (ChangeResult::Later, reason),
     };
@@ -154,7 +175,8 @@ pub(super) fn to_response(result: Result<(), ChangeError>) -> ChangeResponse {
 pub(crate) async fn serve_change(core: &Arc<MemberCore>, body: Bytes) -> Result<Bytes, Status> {
     let request: ChangeRequest = wire::read("change request", body)?;
     let deadline = Instant::now() + Duration::from_millis(request.within_ms.min(600_000));
-    let change = decode_change(request).ok_or_else(|| Status::invalid_argument("unknown kind of membership change"))?;
+    let change = decode_change(request)
+        .ok_or_else(|| Status::invalid_argument("unknown kind of membership change"))?;
     Ok(wire::encode(&to_response(execute(core, &change, deadline).await)))
 }
 
@@ -165,7 +187,8 @@ async fn execute(core: &Arc<MemberCore>, change: &Change, deadline: Instant) -> 
         return Err(ChangeError::NotLeader);
     }
     let busy = || ChangeError::Later(String::from("another membership change is in progress"));
-    let _one_at_a_time = timeout_at(deadline, core.shared.membership.changing.lock()).await.map_err(|_| busy())?;
+    let _one_at_a_time =
+        timeout_at(deadline, core.shared.membership.changing.lock()).await.map_err(|_| busy())?;
     if !matches!(change, Change::Transfer(_)) {
         finish(core, deadline).await?;
     }
@@ -210,7 +233,12 @@ impl MembershipView {
             .map(|(id, _)| *id)
             .collect();
         reachable.insert(own.0);
-        let matched = metrics.replication.iter().flatten().filter_map(|(id, at)| Some((*id, at.as_ref()?.index))).collect();
+        let matched = metrics
+            .replication
+            .iter()
+            .flatten()
+            .filter_map(|(id, at)| Some((*id, at.as_ref()?.index)))
+            .collect();
         Self {
             own,
             voters: metrics.membership_config.voter_ids().collect(),
@@ -241,27 +269,45 @@ impl MembershipView {
         }
         let reachable = voters.intersection(&self.reachable).count();
         if reachable <= voters.len() / 2 {
-            let message =
-                format!("of the {} voters that would remain only {reachable} can be reached, which is not a quorum", voters.len());
+            let message = format!(
+                "of the {} voters that would remain only {reachable} can be reached, which is not a quorum",
+                voters.len()
+            );
             return Err(ChangeError::refused(message));
         }
         Ok(())
     }
 }
 
-async fn add_learner(core: &MemberCore, view: &MembershipView, member: MemberId, addresses: &Addresses) -> Result<(), ChangeError> {
+async fn add_learner(
+    core: &MemberCore,
+    view: &MembershipView,
+    member: MemberId,
+    addresses: &Addresses,
+) -> Result<(), ChangeError> {
     match view.node(member) {
         Some(present) if present.peer == addresses.peer => Ok(()),
-        Some(present) => Err(ChangeError::refused(format!("member {member} already exists, at {}", present.peer))),
-        None => raft_change(core, ChangeMembers::AddNodes([(member.0, addresses.clone().into())].into())).await,
+        Some(present) => {
+            Err(ChangeError::refused(format!("member {member} already exists, at {}", present.peer)))
+        }
+        None => {
+            raft_change(core, ChangeMembers::AddNodes([(member.0, addresses.clone().into())].into())).await
+        }
     }
 }
 
-async fn set_address(core: &MemberCore, view: &MembershipView, member: MemberId, peer: &str) -> Result<(), ChangeError> {
+async fn set_address(
+    core: &MemberCore,
+    view: &MembershipView,
+    member: MemberId,
+    peer: &str,
+) -> Result<(), ChangeError> {
     view.ensure_member(member)?;
     match view.stored.nodes().find(|(_, node)| node.addresses.peer == peer) {
         Some((holder, _)) if *holder == member.0 => return Ok(()),
-        Some((holder, _)) => return Err(ChangeError::refused(format!("{peer} is the address of member {holder}"))),
+        Some((holder, _)) => {
+            return Err(ChangeError::refused(format!("{peer} is the address of member {holder}")));
+        }
         None => {}
     }
     let addresses = Addresses { peer: peer.to_owned(), ..view.node(member).cloned().unwrap_or_default() };
@@ -274,19 +320,28 @@ async fn wait_caught_up(core: &MemberCore, member: MemberId, deadline: Instant) 
         let view = MembershipView::of(core);
         let lag = view.lag(member);
         if core.shared.store.space.is_low_on(member.0) {
-            return Err(ChangeError::Later(format!("the disk of member {member} is nearly full; as a voter it would stop all creates")));
+            return Err(ChangeError::Later(format!(
+                "the disk of member {member} is nearly full; as a voter it would stop all creates"
+            )));
         }
         if view.reachable.contains(&member.0) && lag <= MAX_PROMOTION_LAG {
             return Ok(());
         }
         if Instant::now() + RETRY_INTERVAL >= deadline {
-            return Err(ChangeError::Later(format!("member {member} has not caught up: it is {lag} entries behind")));
+            return Err(ChangeError::Later(format!(
+                "member {member} has not caught up: it is {lag} entries behind"
+            )));
         }
         sleep(RETRY_INTERVAL).await;
     }
 }
 
-async fn promote(core: &MemberCore, view: &MembershipView, member: MemberId, deadline: Instant) -> Result<(), ChangeError> {
+async fn promote(
+    core: &MemberCore,
+    view: &MembershipView,
+    member: MemberId,
+    deadline: Instant,
+) -> Result<(), ChangeError> {
     view.ensure_member(member)?;
     if view.voters.contains(&member.0) {
         return Ok(());
@@ -298,7 +353,8 @@ async fn promote(core: &MemberCore, view: &MembershipView, member: MemberId, dea
     raft_change(core, ChangeMembers::AddVoterIds(BTreeSet::from([member.0]))).await
 }
 
-/// Prepares a voter's departure: checks the remaining quorum, and transfers leadership if the voter is the leader.
+/// Prepares a voter's departure: checks the remaining quorum, and transfers leadership if the voter is the
+/// leader.
 async fn leave_voters(
     core: &Arc<MemberCore>,
     view: &MembershipView,
@@ -317,7 +373,12 @@ async fn leave_voters(
     Ok(())
 }
 
-async fn remove(core: &Arc<MemberCore>, view: &MembershipView, member: MemberId, deadline: Instant) -> Result<(), ChangeError> {
+async fn remove(
+    core: &Arc<MemberCore>,
+    view: &MembershipView,
+    member: MemberId,
+    deadline: Instant,
+) -> Result<(), ChangeError> {
     if view.node(member).is_none() {
         return delete_record(core, member, deadline).await;
     }
@@ -340,7 +401,9 @@ async fn replace(
         return delete_record(core, old, deadline).await;
     }
     if !view.voters.contains(&old.0) {
-        return Err(ChangeError::refused(format!("member {old} is not a voter; remove it, and promote member {new}")));
+        return Err(ChangeError::refused(format!(
+            "member {old} is not a voter; remove it, and promote member {new}"
+        )));
     }
     wait_caught_up(core, new, deadline).await?;
     leave_voters(core, &MembershipView::of(core), old, Some(new)).await?;
@@ -348,7 +411,8 @@ async fn replace(
     finish(core, deadline).await
 }
 
-/// The change that begins a removal: the member is marked as leaving, and stops voting. [`finish`] does the rest.
+/// The change that begins a removal: the member is marked as leaving, and stops voting. [`finish`] does the
+/// rest.
 fn departure(view: &MembershipView, member: MemberId, instead: Option<MemberId>) -> ChangeMembers<u64, Node> {
     let node = Node { addresses: view.node(member).cloned().unwrap_or_default(), leaving: true };
     ChangeMembers::Batch(vec![
@@ -358,7 +422,8 @@ fn departure(view: &MembershipView, member: MemberId, instead: Option<MemberId>)
     ])
 }
 
-/// Takes the remaining steps of a change that this leader or an earlier one has begun. The caller holds the lock for changes.
+/// Takes the remaining steps of a change that this leader or an earlier one has begun. The caller holds the
+/// lock for changes.
 pub(super) async fn finish(core: &Arc<MemberCore>, deadline: Instant) -> Result<(), ChangeError> {
     let view = MembershipView::of(core);
     let voters = view.stored.get_joint_config();
@@ -381,7 +446,10 @@ pub(super) async fn finish(core: &Arc<MemberCore>, deadline: Instant) -> Result<
 /// Deletes the member's record, which releases its clusters.
 async fn delete_record(core: &MemberCore, member: MemberId, deadline: Instant) -> Result<(), ChangeError> {
     let command = command::Command::MemberRemove(command::MemberRemove { member: member.0 });
-    let written = core.write(Write::system(command), deadline).await.map_err(|error| ChangeError::Later(error.to_string()))?;
+    let written = core
+        .write(Write::system(command), deadline)
+        .await
+        .map_err(|error| ChangeError::Later(error.to_string()))?;
     match written.outcome.into_result() {
         Ok(_) => Ok(()),
         Err(refusal) if refusal.class() == Class::Missing => Ok(()),
@@ -401,40 +469,59 @@ async fn raft_change(core: &MemberCore, change: ChangeMembers<u64, Node>) -> Res
 
 /// Waits until the metrics show the membership entry at `index`.
 ///
-/// openraft responds to a change before it publishes its metrics, and the next change is validated against those.
+/// openraft responds to a change before it publishes its metrics, and the next change is validated against
+/// those.
 async fn wait_published(core: &MemberCore, index: u64) -> Result<(), ChangeError> {
     let wait = core.raft.wait(Some(PUBLISH_TIMEOUT));
-    let published = wait.metrics(|metrics| metrics.membership_config.log_id().as_ref().is_some_and(|id| id.index >= index), "membership");
+    let published = wait.metrics(
+        |metrics| metrics.membership_config.log_id().as_ref().is_some_and(|id| id.index >= index),
+        "membership",
+    );
     published.await.map(drop).map_err(|error| ChangeError::Later(error.to_string()))
 }
 
 fn classify_error(error: &ClientWriteError<Types>) -> ChangeError {
     match error {
-        ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_) => ChangeError::NotLeader,
-        ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_)) => {
-            ChangeError::Later(String::from("another membership change is in progress"))
+        ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_) => {
+            ChangeError::NotLeader
         }
+        ClientWriteError::ChangeMembershipError(
+            ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
+        ) => ChangeError::Later(String::from("another membership change is in progress")),
         ClientWriteError::PreconditionFailed(failed) => ChangeError::Later(failed.to_string()),
         ClientWriteError::ChangeMembershipError(error) => ChangeError::Refused(error.to_string()),
     }
 }
 
 /// Transfers this member's leadership to another voter and waits for the new leader.
-async fn hand_over(core: &Arc<MemberCore>, view: &MembershipView, to: Option<MemberId>) -> Result<(), ChangeError> {
+async fn hand_over(
+    core: &Arc<MemberCore>,
+    view: &MembershipView,
+    to: Option<MemberId>,
+) -> Result<(), ChangeError> {
     let target = match to {
         Some(to) if to == view.own => return Ok(()),
-        Some(to) if !view.voters.contains(&to.0) => return Err(ChangeError::refused(format!("member {to} is not a voter"))),
+        Some(to) if !view.voters.contains(&to.0) => {
+            return Err(ChangeError::refused(format!("member {to} is not a voter")));
+        }
         // A leader accepts no writes during a transfer, so it begins none that cannot end.
-        Some(to) if !view.reachable.contains(&to.0) => return Err(ChangeError::Later(format!("member {to} does not respond"))),
+        Some(to) if !view.reachable.contains(&to.0) => {
+            return Err(ChangeError::Later(format!("member {to} does not respond")));
+        }
         Some(to) => to,
-        None => best_successor(view).ok_or_else(|| ChangeError::refused("there is no other voter that can be reached"))?,
+        None => best_successor(view)
+            .ok_or_else(|| ChangeError::refused("there is no other voter that can be reached"))?,
     };
     let mut leadership = core.shared.liveness.leadership.subscribe();
     let own = view.own;
     let term = leadership.borrow().term;
     let limit = core.shared.liveness.timing.lease() * 3;
     core.shared.tasks.spawn(resign_after(core.clone(), term, limit));
-    core.raft.trigger().transfer_leader(target.0).await.map_err(|fatal| ChangeError::Later(fatal.to_string()))?;
+    core.raft
+        .trigger()
+        .transfer_leader(target.0)
+        .await
+        .map_err(|fatal| ChangeError::Later(fatal.to_string()))?;
     let taken_over = leadership.wait_for(|current| current.leader.is_some_and(|leader| leader != own));
     match tokio::time::timeout(limit, taken_over).await {
         Ok(Ok(_)) => Ok(()),
@@ -442,11 +529,18 @@ async fn hand_over(core: &Arc<MemberCore>, view: &MembershipView, to: Option<Mem
     }
 }
 
-/// Ends a term whose transfer has failed. Its leader refuses writes, while its read-index rounds keep the followers from electing another.
+/// Ends a term whose transfer has failed. Its leader refuses writes, while its read-index rounds keep the
+/// followers from electing another.
 async fn resign_after(core: Arc<MemberCore>, term: u64, limit: Duration) {
     let mut leadership = core.shared.liveness.leadership.subscribe();
     let own = core.shared.identity.member;
-    if tokio::time::timeout(limit, leadership.wait_for(|current| (current.term, current.leader) != (term, Some(own)))).await.is_err() {
+    if tokio::time::timeout(
+        limit,
+        leadership.wait_for(|current| (current.term, current.leader) != (term, Some(own))),
+    )
+    .await
+    .is_err()
+    {
         tracing::warn!(term, "the leadership transfer has failed; stepping down");
         // If Raft has stopped, the task that watches it stops the member.
         raise_vote(&core, LeaderId { term: term + 1, node_id: own.0 }).await.unwrap_or(());
@@ -465,15 +559,20 @@ fn best_successor(view: &MembershipView) -> Option<MemberId> {
 }
 
 /// Asks the leader to transfer leadership, and waits until this member sees the result.
-pub(crate) async fn transfer_leader(core: &Arc<MemberCore>, to: Option<MemberId>, deadline: Instant) -> Result<(), Error> {
+pub(crate) async fn transfer_leader(
+    core: &Arc<MemberCore>,
+    to: Option<MemberId>,
+    deadline: Instant,
+) -> Result<(), Error> {
     let before = core.shared.liveness.leadership.borrow().leader;
     if to.is_some() && before == to {
         return Ok(());
     }
     change(core, Change::Transfer(to), deadline).await?;
     let mut leadership = core.shared.liveness.leadership.subscribe();
-    let changed =
-        leadership.wait_for(|current| current.leader.is_some() && (to.is_none() && current.leader != before || current.leader == to));
+    let changed = leadership.wait_for(|current| {
+        current.leader.is_some() && (to.is_none() && current.leader != before || current.leader == to)
+    });
     match timeout_at(deadline, changed).await {
         Ok(_) => Ok(()),
         Err(_) => Err(Error::Timeout),

@@ -1,7 +1,7 @@
 //! The members that a joining member may ask.
 //!
-//! A token names the members at the time of its creation. They may be down or replaced when it is used, so the list also takes the members
-//! that a contact names and those that call this member.
+//! A token names the members at the time of its creation. They may be down or replaced when it is used, so
+//! the list also takes the members that a contact names and those that call this member.
 
 use model::MemberId;
 use tokio::sync::watch;
@@ -29,7 +29,9 @@ impl Contacts {
 
     pub(crate) fn add(&self, member: MemberId, address: &str) {
         self.0.send_if_modified(|contacts| {
-            let Some(contacts) = contacts.as_mut().filter(|contacts| contacts.len() < MAX_CONTACTS) else { return false };
+            let Some(contacts) = contacts.as_mut().filter(|contacts| contacts.len() < MAX_CONTACTS) else {
+                return false;
+            };
             let new = !contacts.iter().any(|known| (known.0, known.1.as_str()) == (member, address));
             if new {
                 contacts.push((member, address.to_owned()));

@@ -37,16 +37,27 @@ fn digest(secret: &[u8]) -> String {
 }
 
 /// Reserves a member id and creates its join token.
-pub(crate) async fn create_token(core: &MemberCore, life: Duration, deadline: Instant) -> Result<JoinToken, Error> {
+pub(crate) async fn create_token(
+    core: &MemberCore,
+    life: Duration,
+    deadline: Instant,
+) -> Result<JoinToken, Error> {
     let shared = &core.shared;
     let mut secret = [0; SECRET_BYTES];
     shared.platform.rng.fill(&mut secret);
-    let expires_ms = shared.write.clock.now_ms().saturating_add(u64::try_from(life.as_millis()).unwrap_or(u64::MAX));
+    let expires_ms =
+        shared.write.clock.now_ms().saturating_add(u64::try_from(life.as_millis()).unwrap_or(u64::MAX));
     let name = format!("{INVITATION}:{}:{expires_ms}", digest(&secret));
     let member = join_member(core, Member { name, ..Member::default() }, deadline).await?;
     let contacts = peer_addresses(core).into_iter().map(|(id, address)| (MemberId(id), address)).collect();
     let founding = core.peers.founding().get().copied();
-    Ok(JoinToken { cluster: shared.identity.cluster, member, contacts, founding, secret: Bytes::copy_from_slice(&secret) })
+    Ok(JoinToken {
+        cluster: shared.identity.cluster,
+        member,
+        contacts,
+        founding,
+        secret: Bytes::copy_from_slice(&secret),
+    })
 }
 
 fn peer_addresses(core: &MemberCore) -> BTreeMap<u64, String> {
@@ -54,10 +65,24 @@ fn peer_addresses(core: &MemberCore) -> BTreeMap<u64, String> {
 }
 
 /// Creates a member record and returns the id that the replicated counter assigned.
-pub(crate) async fn join_member(core: &MemberCore, member: Member, deadline: Instant) -> Result<MemberId, Error> {
-    let member = Member { joined_ms: core.shared.platform.wall.now_ms(), version_max: model::version::VERSION, ..member };
-    let written = core.write(Write::system(command::Command::MemberJoin(command::MemberJoin { member })), deadline).await?;
-    written.outcome.into_result().map(|done| MemberId(done.number)).map_err(|refusal| Error::Refused(refusal.message))
+pub(crate) async fn join_member(
+    core: &MemberCore,
+    member: Member,
+    deadline: Instant,
+) -> Result<MemberId, Error> {
+    let member = Member {
+        joined_ms: core.shared.platform.wall.now_ms(),
+        version_max: model::version::VERSION,
+        ..member
+    };
+    let written = core
+        .write(Write::system(command::Command::MemberJoin(command::MemberJoin { member })), deadline)
+        .await?;
+    written
+        .outcome
+        .into_result()
+        .map(|done| MemberId(done.number))
+        .map_err(|refusal| Error::Refused(refusal.message))
 }
 
 /// Serves a join request: any member checks the token, and the leader adds the learner.
@@ -65,12 +90,19 @@ pub(crate) async fn serve_join(core: &Arc<MemberCore>, from: MemberId, body: Byt
     let request: JoinRequest = wire::read("join request", body)?;
     let deadline = Instant::now() + Duration::from_millis(request.within_ms.min(60_000));
     let result = admit(core, from, request, deadline).await;
-    let members = if matches!(result, Err(ChangeError::Later(_))) { peer_addresses(core) } else { BTreeMap::new() };
+    let members =
+        if matches!(result, Err(ChangeError::Later(_))) { peer_addresses(core) } else { BTreeMap::new() };
     Ok(wire::encode(&ChangeResponse { members, ..to_response(result) }))
 }
 
-async fn admit(core: &Arc<MemberCore>, from: MemberId, request: JoinRequest, deadline: Instant) -> Result<(), ChangeError> {
-    // This needs no quorum, which the loss of that voter may have cost. The second check sees a promotion that this member had missed.
+async fn admit(
+    core: &Arc<MemberCore>,
+    from: MemberId,
+    request: JoinRequest,
+    deadline: Instant,
+) -> Result<(), ChangeError> {
+    // This needs no quorum, which the loss of that voter may have cost. The second check sees a promotion
+    // that this member had missed.
     refuse_voter(core, from)?;
     check_token(core, from, &request.secret, deadline).await?;
     refuse_voter(core, from)?;
@@ -87,17 +119,30 @@ async fn admit(core: &Arc<MemberCore>, from: MemberId, request: JoinRequest, dea
 /// Only a member without data sends a join request, and a voter must have had data.
 fn refuse_voter(core: &MemberCore, from: MemberId) -> Result<(), ChangeError> {
     if MembershipView::of(core).voters.contains(&from.0) {
-        return Err(ChangeError::refused(format!("member {from} is a voter that has lost its data; remove it, and join with a new token")));
+        return Err(ChangeError::refused(format!(
+            "member {from} is a voter that has lost its data; remove it, and join with a new token"
+        )));
     }
     Ok(())
 }
 
-async fn check_token(core: &MemberCore, member: MemberId, secret: &[u8], deadline: Instant) -> Result<(), ChangeError> {
-    let reading = core.read(crate::Consistency::Linearizable, deadline).await.map_err(|error| ChangeError::Later(error.to_string()))?;
-    let record: Option<Member> =
-        model::record::get(&*reading.view, &member.0.to_be_bytes()).map_err(|fault| ChangeError::Later(fault.to_string()))?;
-    let wrong =
-        || ChangeError::refused(format!("the join token is not valid for member {member}; create a new one with `jeroboam member add`"));
+async fn check_token(
+    core: &MemberCore,
+    member: MemberId,
+    secret: &[u8],
+    deadline: Instant,
+) -> Result<(), ChangeError> {
+    let reading = core
+        .read(crate::Consistency::Linearizable, deadline)
+        .await
+        .map_err(|error| ChangeError::Later(error.to_string()))?;
+    let record: Option<Member> = model::record::get(&*reading.view, &member.0.to_be_bytes())
+        .map_err(|fault| ChangeError::Later(fault.to_string()))?;
+    let wrong = || {
+        ChangeError::refused(format!(
+            "the join token is not valid for member {member}; create a new one with `jeroboam member add`"
+        ))
+    };
     let name = record.ok_or_else(wrong)?.name;
     let mut parts = name.split(':');
     let title = parts.next();
@@ -108,19 +153,27 @@ async fn check_token(core: &MemberCore, member: MemberId, secret: &[u8], deadlin
     }
     let expires: u64 = expires.and_then(|text| text.parse().ok()).ok_or_else(wrong)?;
     if core.shared.write.clock.now_ms() > expires {
-        return Err(ChangeError::refused("the join token has expired; create a new one with `jeroboam member add`"));
+        return Err(ChangeError::refused(
+            "the join token has expired; create a new one with `jeroboam member add`",
+        ));
     }
     Ok(())
 }
 
 /// Asks all contacts at once, again and again, until one admits or refuses this member.
-pub(crate) async fn ask_to_join(core: &MemberCore, token: &JoinToken, own: &Addresses, deadline: Instant) -> Result<(), Error> {
+pub(crate) async fn ask_to_join(
+    core: &MemberCore,
+    token: &JoinToken,
+    own: &Addresses,
+    deadline: Instant,
+) -> Result<(), Error> {
     let contacts = &core.shared.membership.contacts;
     let mut known = contacts.open();
     token.contacts.iter().for_each(|(member, address)| contacts.add(*member, address));
     let attempt = async |contact: Contact, at: Instant| {
         sleep_until(at).await;
-        let result = Box::pin(ask(core, token, &contact, own, deadline.min(Instant::now() + ATTEMPT_TIMEOUT))).await;
+        let result =
+            Box::pin(ask(core, token, &contact, own, deadline.min(Instant::now() + ATTEMPT_TIMEOUT))).await;
         (contact, result)
     };
     let mut attempts = FuturesUnordered::new();
@@ -154,7 +207,13 @@ pub(crate) async fn ask_to_join(core: &MemberCore, token: &JoinToken, own: &Addr
 }
 
 /// Sends the join request to one contact, and notes the contacts that it leads to.
-async fn ask(core: &MemberCore, token: &JoinToken, (member, address): &Contact, own: &Addresses, deadline: Instant) -> Result<(), Error> {
+async fn ask(
+    core: &MemberCore,
+    token: &JoinToken,
+    (member, address): &Contact,
+    own: &Addresses,
+    deadline: Instant,
+) -> Result<(), Error> {
     let member = *member;
     let contacts = &core.shared.membership.contacts;
     let within = deadline.saturating_duration_since(Instant::now());
@@ -177,7 +236,8 @@ async fn ask(core: &MemberCore, token: &JoinToken, (member, address): &Contact, 
             return Err(Error::Unreachable { to: member, reason });
         }
     };
-    let response: ChangeResponse = wire::read("join response", response).map_err(|status| Error::NotNow(status.message().to_owned()))?;
+    let response: ChangeResponse =
+        wire::read("join response", response).map_err(|status| Error::NotNow(status.message().to_owned()))?;
     response.members.iter().for_each(|(member, address)| contacts.add(MemberId(*member), address));
     from_response(response).map_err(|error| match error {
         ChangeError::NotLeader => Error::NoLeader { retry_after: RETRY_INTERVAL },

@@ -1,14 +1,17 @@
 //! Tells a removed member about its removal.
 //!
-//! The member cannot find out by itself, because its log may end before the removal. A peer that has *applied* the removal
-//! ([`was_removed`]) rejects its requests with a header that older versions ignore. The member's record is deleted only once it has stopped
-//! voting, and ids are never reused, so the verdict is final. A lagging peer just does not send it.
+//! The member cannot find out by itself, because its log may end before the removal. A peer that has
+//! *applied* the removal ([`was_removed`]) rejects its requests with a header that older versions ignore. The
+//! member's record is deleted only once it has stopped voting, and ids are never reused, so the verdict is
+//! final. A lagging peer just does not send it.
 //!
-//! A notified member has no leader from then on: it forwards nothing, requests no leases and starts no elections. Its process keeps
-//! running, because a supervisor would only restart it, and `/readyz` reports the reason.
+//! A notified member has no leader from then on: it forwards nothing, requests no leases and starts no
+//! elections. Its process keeps running, because a supervisor would only restart it, and `/readyz` reports
+//! the reason.
 //!
-//! Deliberately absent: a marker on disk (the member is notified again after a restart), and any conclusion from its own log, whose last
-//! entries may be uncommitted. A member whose known peers are all gone is never notified.
+//! Deliberately absent: a marker on disk (the member is notified again after a restart), and any conclusion
+//! from its own log, whose last entries may be uncommitted. A member whose known peers are all gone is never
+//! notified.
 
 use std::sync::Arc;
 

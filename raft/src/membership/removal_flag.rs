@@ -25,7 +25,8 @@ impl Removal {
 
     /// Sets the flag if `status` says that this member was removed.
     pub(crate) fn observe(&self, status: &Status) {
-        let named = status.metadata().get(REMOVED.as_str()).and_then(|value| value.to_str().ok()?.parse().ok());
+        let named =
+            status.metadata().get(REMOVED.as_str()).and_then(|value| value.to_str().ok()?.parse().ok());
         if named == Some(self.member.0) {
             self.removed.send_if_modified(|removed| !std::mem::replace(removed, true));
         }
@@ -40,12 +41,17 @@ impl Removal {
 /// Returns the error for a request from a removed member.
 pub(crate) fn refusal(member: MemberId) -> Status {
     let mut headers = MetadataMap::new();
-    if let (Ok(name), Ok(value)) =
-        (MetadataKey::<Ascii>::from_bytes(REMOVED.as_str().as_bytes()), MetadataValue::try_from(member.to_string()))
-    {
+    if let (Ok(name), Ok(value)) = (
+        MetadataKey::<Ascii>::from_bytes(REMOVED.as_str().as_bytes()),
+        MetadataValue::try_from(member.to_string()),
+    ) {
         headers.insert(name, value);
     }
-    Status::with_metadata(Code::PermissionDenied, format!("member {member} was removed from the Raft group"), headers)
+    Status::with_metadata(
+        Code::PermissionDenied,
+        format!("member {member} was removed from the Raft group"),
+        headers,
+    )
 }
 
 #[cfg(test)]

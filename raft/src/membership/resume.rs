@@ -1,6 +1,7 @@
 //! Finishes a membership change that was interrupted by a change of leader, or whose caller has gone away.
 //!
-//! A joint configuration that stays needs a quorum of both sets of voters, and so tolerates fewer failures than either.
+//! A joint configuration that stays needs a quorum of both sets of voters, and so tolerates fewer failures
+//! than either.
 
 use std::{sync::Arc, time::Duration};
 

@@ -77,12 +77,18 @@ impl FromStr for JoinToken {
                 cluster: Uuid::from_slice(&record.cluster).ok()?,
                 member: MemberId(record.member),
                 founding: record.founding.map(|founding| Uuid::from_slice(&founding)).transpose().ok()?,
-                contacts: record.contacts.into_iter().map(|(member, address)| (MemberId(member), address)).collect(),
+                contacts: record
+                    .contacts
+                    .into_iter()
+                    .map(|(member, address)| (MemberId(member), address))
+                    .collect(),
                 secret: (record.secret.len() == SECRET_BYTES).then_some(record.secret)?,
             })
         });
         token.ok_or_else(|| {
-            Error::Refused(String::from("this is not a join token; create one with `jeroboam member add` on a running member"))
+            Error::Refused(String::from(
+                "this is not a join token; create one with `jeroboam member add` on a running member",
+            ))
         })
     }
 }

@@ -21,15 +21,26 @@ pub struct Upgrade {
 
 pub(crate) fn status(core: &MemberCore, view: &dyn View) -> Result<Upgrade, Error> {
     // The record of a member that has just used its token does not show its version yet.
-    let outdated = |member: &&Member| if member.is_invitation() { core.is_member(member.id()) } else { member.version_max < VERSION };
+    let outdated = |member: &&Member| {
+        if member.is_invitation() { core.is_member(member.id()) } else { member.version_max < VERSION }
+    };
     Ok(Upgrade {
         cluster_version: model::meta::cluster_version(view).map_err(Error::storage)?,
-        outdated: member::query::all(view).map_err(Error::storage)?.iter().filter(outdated).map(Member::id).collect(),
+        outdated: member::query::all(view)
+            .map_err(Error::storage)?
+            .iter()
+            .filter(outdated)
+            .map(Member::id)
+            .collect(),
     })
 }
 
 /// Raises the cluster version to [`VERSION`] and returns the previous one.
-pub(crate) async fn finalize(core: &MemberCore, actor: Option<Actor>, deadline: Instant) -> Result<u32, Error> {
+pub(crate) async fn finalize(
+    core: &MemberCore,
+    actor: Option<Actor>,
+    deadline: Instant,
+) -> Result<u32, Error> {
     let view = core.read(Consistency::Linearizable, deadline).await?.view;
     let Upgrade { cluster_version, outdated } = status(core, &*view)?;
     if cluster_version >= VERSION {
@@ -47,11 +58,17 @@ pub(crate) async fn finalize(core: &MemberCore, actor: Option<Actor>, deadline: 
         written.outcome.into_result().map_err(|refusal| Error::Refused(refusal.message))
     };
     if !Gate::InvitationsDoNotBlockRaise.is_open(cluster_version) {
-        // Apply still counts invitations, and must: an old program that replays the raise has to reach the same verdict. So they are
-        // rewritten with a command that old programs know. A member that has started meanwhile has a higher incarnation, and wins.
+        // Apply still counts invitations, and must: an old program that replays the raise has to reach the
+        // same verdict. So they are rewritten with a command that old programs know. A member that has
+        // started meanwhile has a higher incarnation, and wins.
         let members = member::query::all(&*view).map_err(Error::storage)?;
-        for invitation in members.into_iter().filter(|member| member.is_invitation() && member.version_max < VERSION) {
-            write(Command::MemberStarted(MemberStarted { member: Member { version_max: VERSION, ..invitation } })).await?;
+        for invitation in
+            members.into_iter().filter(|member| member.is_invitation() && member.version_max < VERSION)
+        {
+            write(Command::MemberStarted(MemberStarted {
+                member: Member { version_max: VERSION, ..invitation },
+            }))
+            .await?;
         }
     }
     write(Command::RaiseVersion(RaiseVersion { version: VERSION })).await?;

@@ -1,7 +1,7 @@
 //! The read path.
 //!
-//! A linearizable read waits in the [`queue`] until the [`reader`] has a [`read_index`] from the leader, and then until [`progress`]
-//! reaches it.
+//! A linearizable read waits in the [`queue`] until the [`reader`] has a [`read_index`] from the leader, and
+//! then until [`progress`] reaches it.
 
 pub(crate) mod progress;
 pub(crate) mod queue;
@@ -39,7 +39,11 @@ impl MemberCore {
         self.await_read(response, deadline).await
     }
 
-    async fn await_read<T>(&self, mut response: tokio::sync::oneshot::Receiver<Result<T, Error>>, deadline: Instant) -> Result<T, Error> {
+    async fn await_read<T>(
+        &self,
+        mut response: tokio::sync::oneshot::Receiver<Result<T, Error>>,
+        deadline: Instant,
+    ) -> Result<T, Error> {
         let settings = &self.shared.settings;
         let retry_after = settings.election_max;
         if let Ok(outcome) = timeout_at(cap_deadline(deadline, settings.leader_wait), &mut response).await {

@@ -1,7 +1,7 @@
 //! The applied index, and the tasks waiting for it to advance.
 //!
-//! Waiters are ordered by index, so an apply wakes only those whose entry it covers. A cancelled waiter is removed, because an index
-//! supplied by a client may never be reached.
+//! Waiters are ordered by index, so an apply wakes only those whose entry it covers. A cancelled waiter is
+//! removed, because an index supplied by a client may never be reached.
 
 use std::{
     collections::BTreeMap,
@@ -45,7 +45,8 @@ impl Progress {
         self.applied.load(Ordering::Acquire)
     }
 
-    /// Publishes that everything up to `index` is visible in the state, and runs the callbacks that waited for it.
+    /// Publishes that everything up to `index` is visible in the state, and runs the callbacks that waited
+    /// for it.
     pub(crate) fn advance(&self, index: u64) {
         let ready = {
             let mut waiting = self.waiting();
@@ -61,7 +62,8 @@ impl Progress {
         }
     }
 
-    /// Calls `reached` with the applied index once `index` is applied, possibly immediately. Returns the waiter's key if it has to wait.
+    /// Calls `reached` with the applied index once `index` is applied, possibly immediately. Returns the
+    /// waiter's key if it has to wait.
     pub(crate) fn when(&self, index: u64, reached: Reached) -> Option<(u64, u64)> {
         let mut waiting = self.waiting();
         let applied = self.applied.load(Ordering::Acquire);

@@ -1,7 +1,7 @@
 //! The queue of linearizable reads. One read-index round serves all queued reads.
 //!
-//! A read joins only a round that was not sent yet when the read arrived: a round takes the whole queue when it is sent, and later reads
-//! wait for the next one. The [`reader`](super::reader) runs one round at a time.
+//! A read joins only a round that was not sent yet when the read arrived: a round takes the whole queue when
+//! it is sent, and later reads wait for the next one. The [`reader`](super::reader) runs one round at a time.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -1,17 +1,18 @@
 //! Read-index rounds, by which a leader confirms its leadership (Raft dissertation, section 6.4).
 //!
-//! The leader notes its commit index, sends the voters an empty append, and counts the responses to exactly those requests. With a quorum,
-//! no other leader can have been elected, or have acknowledged a write, before the requests were sent. A leader that has not committed an
-//! entry of its own term does not know the commit index, and its rounds fail.
+//! The leader notes its commit index, sends the voters an empty append, and counts the responses to exactly
+//! those requests. With a quorum, no other leader can have been elected, or have acknowledged a write, before
+//! the requests were sent. A leader that has not committed an entry of its own term does not know the commit
+//! index, and its rounds fail.
 //!
-//! openraft's own rounds are not used, because they lack the two savings below. `raft/tests/it/reads.rs` checks that a delayed response
-//! never counts for a later round.
+//! openraft's own rounds are not used, because they lack the two savings below. `raft/tests/it/reads.rs`
+//! checks that a delayed response never counts for a later round.
 //!
-//! A follower that requests a round sends its [`FollowerVote`], read after its own reads arrived. That counts as an acknowledgement, so
-//! with three voters no further request is needed.
+//! A follower that requests a round sends its [`FollowerVote`], read after its own reads arrived. That counts
+//! as an acknowledgement, so with three voters no further request is needed.
 //!
-//! The voters of the last quorum are asked first, and the others only if those are late. An unresponsive voter has at most
-//! `MAX_IN_FLIGHT` requests outstanding.
+//! The voters of the last quorum are asked first, and the others only if those are late. An unresponsive
+//! voter has at most `MAX_IN_FLIGHT` requests outstanding.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -66,7 +67,10 @@ impl LeaderClaim {
         let membership = state.membership_state.effective().membership();
         let voters = membership.get_joint_config().clone();
         let others: BTreeSet<u64> = voters.iter().flatten().copied().filter(|voter| *voter != own).collect();
-        let others = others.into_iter().filter_map(|voter| Some((voter, membership.get_node(&voter)?.addresses.peer.clone()))).collect();
+        let others = others
+            .into_iter()
+            .filter_map(|voter| Some((voter, membership.get_node(&voter)?.addresses.peer.clone())))
+            .collect();
         Some(Self { vote, index: committed.index, voters, others })
     }
 
@@ -77,8 +81,8 @@ impl LeaderClaim {
     }
 }
 
-/// Runs a round and returns an index that covers every write acknowledged before it began, or before `follower` was read. Returns `None` if
-/// this member is not the leader or cannot confirm that in time.
+/// Runs a round and returns an index that covers every write acknowledged before it began, or before
+/// `follower` was read. Returns `None` if this member is not the leader or cannot confirm that in time.
 pub(crate) async fn round(core: &MemberCore, follower: Option<FollowerVote>) -> Option<u64> {
     let began = Instant::now();
     let own = core.shared.identity.member.0;
@@ -98,7 +102,11 @@ pub(crate) async fn round(core: &MemberCore, follower: Option<FollowerVote>) -> 
 }
 
 /// Serves a member's stream of read-index requests, with one round each.
-pub(crate) fn serve(core: Arc<MemberCore>, from: MemberId, requests: Streaming<Bytes>) -> impl Stream<Item = Result<Bytes, Status>> {
+pub(crate) fn serve(
+    core: Arc<MemberCore>,
+    from: MemberId,
+    requests: Streaming<Bytes>,
+) -> impl Stream<Item = Result<Bytes, Status>> {
     // An idle stream must not keep a stopped member alive.
     let core = Arc::downgrade(&core);
     requests.then(move |request| {
@@ -113,7 +121,12 @@ pub(crate) fn serve(core: Arc<MemberCore>, from: MemberId, requests: Streaming<B
     })
 }
 
-async fn confirmed(core: &MemberCore, claim: &LeaderClaim, mut acks: BTreeSet<u64>, deadline: Instant) -> bool {
+async fn confirmed(
+    core: &MemberCore,
+    claim: &LeaderClaim,
+    mut acks: BTreeSet<u64>,
+    deadline: Instant,
+) -> bool {
     if majority(&claim.voters, &acks) {
         return true;
     }
@@ -124,7 +137,9 @@ async fn confirmed(core: &MemberCore, claim: &LeaderClaim, mut acks: BTreeSet<u6
     let (sender, mut responses) = mpsc::channel(claim.others.len().max(1));
     first.into_iter().for_each(|voter| ask(core, claim.vote, voter.clone(), deadline, sender.clone()));
     let hedge = (core.shared.liveness.timing.usual_round_trip() * 3).clamp(HEDGE_MIN, HEDGE_MAX);
-    if majority(&claim.voters, &last_quorum) && await_quorum(claim, &mut acks, &mut responses, Instant::now() + hedge).await {
+    if majority(&claim.voters, &last_quorum)
+        && await_quorum(claim, &mut acks, &mut responses, Instant::now() + hedge).await
+    {
         return true;
     }
     others.into_iter().for_each(|voter| ask(core, claim.vote, voter.clone(), deadline, sender.clone()));
@@ -136,7 +151,12 @@ async fn confirmed(core: &MemberCore, claim: &LeaderClaim, mut acks: BTreeSet<u6
 }
 
 /// Collects acknowledgements. Returns whether they reach a quorum before `until`.
-async fn await_quorum(claim: &LeaderClaim, acks: &mut BTreeSet<u64>, responses: &mut mpsc::Receiver<u64>, until: Instant) -> bool {
+async fn await_quorum(
+    claim: &LeaderClaim,
+    acks: &mut BTreeSet<u64>,
+    responses: &mut mpsc::Receiver<u64>,
+    until: Instant,
+) -> bool {
     while !majority(&claim.voters, acks) {
         let Ok(Some(voter)) = timeout_at(until, responses.recv()).await else { return false };
         acks.insert(voter);
@@ -144,16 +164,24 @@ async fn await_quorum(claim: &LeaderClaim, acks: &mut BTreeSet<u64>, responses: 
     true
 }
 
-/// Asks one voter to confirm the leader, and sends its id to `acks` if it does. The request runs to completion even if the round has ended,
-/// because cancelling it would close its stream.
-fn ask(core: &MemberCore, vote: Vote, (voter, address): (u64, String), deadline: Instant, acks: mpsc::Sender<u64>) {
+/// Asks one voter to confirm the leader, and sends its id to `acks` if it does. The request runs to
+/// completion even if the round has ended, because cancelling it would close its stream.
+fn ask(
+    core: &MemberCore,
+    vote: Vote,
+    (voter, address): (u64, String),
+    deadline: Instant,
+    acks: mpsc::Sender<u64>,
+) {
     let Some(permit) = core.shared.read.rounds.permit(voter) else { return };
     let shared = core.shared.clone();
     let peers = core.peers.clone();
-    let request = AppendEntriesRequest::<Types> { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+    let request =
+        AppendEntriesRequest::<Types> { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
     let request = wire::encode(&wire::AppendRequest::from(request));
     let idle = shared.read.rounds.idle_streams().get_mut(&voter).and_then(Vec::pop);
-    let following = |(stream, response): (RpcStream, wire::AppendResponse)| response.follows().then_some(stream);
+    let following =
+        |(stream, response): (RpcStream, wire::AppendResponse)| response.follows().then_some(stream);
     let follows = async move {
         if let Some(stream) = idle
             && let Some(stream) = stream.ask(request.clone()).await.and_then(following)
@@ -163,7 +191,9 @@ fn ask(core: &MemberCore, vote: Vote, (voter, address): (u64, String), deadline:
         // An idle stream may have broken, which says nothing about the voter.
         let to = Destination { member: MemberId(voter), address: &address, purpose: Purpose::Heartbeat };
         let within = deadline.saturating_duration_since(Instant::now());
-        Box::pin(RpcStream::open(&peers, to, method::APPEND_STREAM, request, within)).await.and_then(following)
+        Box::pin(RpcStream::open(&peers, to, method::APPEND_STREAM, request, within))
+            .await
+            .and_then(following)
     };
     core.shared.tasks.spawn(async move {
         let Ok(Some(stream)) = timeout_at(deadline, follows).await else { return };
@@ -193,7 +223,12 @@ mod tests {
     #[test]
     fn only_followers_of_this_leader_acknowledge() {
         let vote = |term, member| Vote { leader_id: LeaderId { term, node_id: member }, committed: true };
-        let claim = LeaderClaim { vote: vote(3, 1), index: 7, voters: vec![BTreeSet::from([1, 2, 3])], others: Vec::new() };
+        let claim = LeaderClaim {
+            vote: vote(3, 1),
+            index: 7,
+            voters: vec![BTreeSet::from([1, 2, 3])],
+            others: Vec::new(),
+        };
         let acks = |follower| claim.acks(1, follower);
         assert_eq!(acks(None), BTreeSet::from([1]));
         assert_eq!(acks(Some(FollowerVote { member: 2, vote: vote(3, 1) })), BTreeSet::from([1, 2]));

@@ -1,7 +1,8 @@
 //! The reader task, which obtains a read index from the leader for the queued reads.
 //!
-//! Each member has one such task, with one round in flight. The task and its connection to the leader run on the application runtime:
-//! waking another thread would dominate the cost of a small read. A follower's read thus never wakes Raft's thread or waits behind writes.
+//! Each member has one such task, with one round in flight. The task and its connection to the leader run on
+//! the application runtime: waking another thread would dominate the cost of a small read. A follower's read
+//! thus never wakes Raft's thread or waits behind writes.
 //!
 //! A round is retried if it fails or the leader changes. Each read has its own deadline.
 
@@ -52,7 +53,9 @@ async fn follow(core: &Arc<MemberCore>, leader: Option<MemberId>, round: &mut Ve
         let index = if leader == shared.identity.member {
             local_round(core).await
         } else {
-            timeout(shared.settings.rpc_timeout(), remote_round(core, leader, &mut stream)).await.unwrap_or(None)
+            timeout(shared.settings.rpc_timeout(), remote_round(core, leader, &mut stream))
+                .await
+                .unwrap_or(None)
         };
         let reads = std::mem::take(round);
         match index {
@@ -65,7 +68,8 @@ async fn follow(core: &Arc<MemberCore>, leader: Option<MemberId>, round: &mut Ve
     }
 }
 
-/// Runs local rounds until one succeeds or this member is no longer the leader. Bypasses the queue and the application runtime.
+/// Runs local rounds until one succeeds or this member is no longer the leader. Bypasses the queue and the
+/// application runtime.
 pub(crate) async fn confirm_leadership(core: &Arc<MemberCore>) -> Option<u64> {
     while core.shared.liveness.leadership.borrow().leader == Some(core.shared.identity.member) {
         if let Some(index) = local_round(core).await {
@@ -86,15 +90,32 @@ async fn local_round(core: &Arc<MemberCore>) -> Option<u64> {
 
 /// Requests a round from the leader, reusing the idle stream if there is one.
 async fn remote_round(core: &MemberCore, leader: MemberId, idle: &mut Option<RpcStream>) -> Option<u64> {
-    // Read the vote after taking the reads, so that it counts for all of them. Without a vote, the leader asks the other voters.
-    let vote =
-        core.shared.store.log.vote().filter(|_| core.shared.store.repair.trusts_vote()).and_then(|bytes| codec::decode("vote", bytes).ok());
+    // Read the vote after taking the reads, so that it counts for all of them. Without a vote, the leader
+    // asks the other voters.
+    let vote = core
+        .shared
+        .store
+        .log
+        .vote()
+        .filter(|_| core.shared.store.repair.trusts_vote())
+        .and_then(|bytes| codec::decode("vote", bytes).ok());
     let request = wire::encode(&ReadIndexRequest { vote });
     let (stream, ReadIndexResponse { index }) = match idle.take() {
         Some(stream) => stream.ask(request).await?,
         None => {
-            let to = Destination { member: leader, address: &core.addresses(leader)?.peer, purpose: Purpose::Read };
-            Box::pin(RpcStream::open(&core.peers, to, method::READ_INDEX, request, core.shared.settings.rpc_timeout())).await?
+            let to = Destination {
+                member: leader,
+                address: &core.addresses(leader)?.peer,
+                purpose: Purpose::Read,
+            };
+            Box::pin(RpcStream::open(
+                &core.peers,
+                to,
+                method::READ_INDEX,
+                request,
+                core.shared.settings.rpc_timeout(),
+            ))
+            .await?
         }
     };
     *idle = Some(stream);

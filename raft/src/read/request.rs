@@ -26,6 +26,7 @@ pub struct Reading {
     pub view: SharedView,
     /// The last entry applied to `view`.
     pub index: u64,
-    /// The maximum staleness: the time since the leader last confirmed that this member was up to date. Zero for a linearizable read.
+    /// The maximum staleness: the time since the leader last confirmed that this member was up to date. Zero
+    /// for a linearizable read.
     pub age: Duration,
 }

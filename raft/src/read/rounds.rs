@@ -51,6 +51,11 @@ impl Rounds {
     /// Returns a permit for one request, unless the voter has too many outstanding.
     pub(super) fn permit(&self, voter: u64) -> Option<OwnedSemaphorePermit> {
         let mut permits = self.permits.lock().unwrap_or_else(PoisonError::into_inner);
-        permits.entry(voter).or_insert_with(|| Arc::new(Semaphore::new(MAX_IN_FLIGHT))).clone().try_acquire_owned().ok()
+        permits
+            .entry(voter)
+            .or_insert_with(|| Arc::new(Semaphore::new(MAX_IN_FLIGHT)))
+            .clone()
+            .try_acquire_owned()
+            .ok()
     }
 }

@@ -1,7 +1,8 @@
 //! Change notifications for applied entries.
 //!
-//! A notification is sent after its batch is visible in the state. The channel is bounded: a slow subscriber gets [`Changed::Lagged`] and
-//! must re-read the state. So does every subscriber when a snapshot is installed, since a snapshot has no list of changes.
+//! A notification is sent after its batch is visible in the state. The channel is bounded: a slow subscriber
+//! gets [`Changed::Lagged`] and must re-read the state. So does every subscriber when a snapshot is
+//! installed, since a snapshot has no list of changes.
 
 use std::sync::Arc;
 

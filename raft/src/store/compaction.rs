@@ -1,8 +1,8 @@
 //! Log compaction: triggers snapshots and purges.
 //!
-//! openraft's policy is disabled, because it knows neither the size of an entry, nor a full disk, nor secrets to erase. Here a purge follows
-//! a flushed snapshot and never passes the applied index. It keeps a margin for lagging followers, and is done in large steps because each
-//! one causes work for the log's engine.
+//! openraft's policy is disabled, because it knows neither the size of an entry, nor a full disk, nor secrets
+//! to erase. Here a purge follows a flushed snapshot and never passes the applied index. It keeps a margin
+//! for lagging followers, and is done in large steps because each one causes work for the log's engine.
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -25,7 +25,8 @@ pub(crate) async fn run(core: Arc<MemberCore>) {
         if let Err(error) = erasure.advance(&core).await {
             tracing::warn!(%error, "failed to erase the plain text of encrypted specs");
         }
-        let compacted = if core.shared.store.space.is_low() { reclaim(&core).await } else { compact(&core, false).await };
+        let compacted =
+            if core.shared.store.space.is_low() { reclaim(&core).await } else { compact(&core, false).await };
         if let Err(error) = compacted {
             tracing::warn!(%error, "failed to compact the log");
         }
@@ -36,19 +37,26 @@ pub(crate) async fn run(core: Arc<MemberCore>) {
 async fn reclaim(core: &MemberCore) -> Result<(), Error> {
     let shared = &core.shared;
     shared.store.state.compact_deleted().await.map_err(Error::storage)?;
-    if core.snapshots.latest().is_some_and(|latest| latest.applied().index == shared.read.progress.applied()) {
+    if core.snapshots.latest().is_some_and(|latest| latest.applied().index == shared.read.progress.applied())
+    {
         // The snapshot still links the files that compactions have replaced since.
         core.snapshots.build().await.map_err(Error::storage)?;
     }
     purge(core, true, shared.settings.keep_entries.min(KEEP_WHEN_LOW)).await?;
     // A compaction copies the remaining entries, so it waits until the purge has taken effect.
-    if shared.store.log.purged().is_some_and(|purged| shared.store.log.last_index().saturating_sub(purged.index) <= KEEP_WHEN_LOW * 2) {
+    if shared
+        .store
+        .log
+        .purged()
+        .is_some_and(|purged| shared.store.log.last_index().saturating_sub(purged.index) <= KEEP_WHEN_LOW * 2)
+    {
         shared.store.log.compact().await.map_err(Error::storage)?;
     }
     Ok(())
 }
 
-/// Builds a snapshot if enough entries were applied since the last one (or if `force` is set), and purges the entries that it covers.
+/// Builds a snapshot if enough entries were applied since the last one (or if `force` is set), and purges the
+/// entries that it covers.
 pub(crate) async fn compact(core: &MemberCore, force: bool) -> Result<(), Error> {
     purge(core, force, core.shared.settings.keep_entries).await
 }
@@ -60,13 +68,18 @@ pub(super) async fn purge(core: &MemberCore, force: bool, keep: u64) -> Result<(
     // The settings bound the log's size, so a bundle counts as its proposals.
     let entries = applied.saturating_sub(before).max(1);
     let bundled = shared.store.bundled.load(Ordering::Relaxed);
-    let in_entries = |proposals: u64| if bundled == 0 { proposals } else { proposals.saturating_mul(entries).div_ceil(entries + bundled) };
-    let is_due = applied >= before.saturating_add(if force { 1 } else { in_entries(shared.settings.purge_step) });
+    let in_entries = |proposals: u64| {
+        if bundled == 0 { proposals } else { proposals.saturating_mul(entries).div_ceil(entries + bundled) }
+    };
+    let is_due =
+        applied >= before.saturating_add(if force { 1 } else { in_entries(shared.settings.purge_step) });
     // A few entries say little about the size of those before them.
-    let [step, keep] = [shared.settings.purge_step, keep].map(|proposals| if is_due && !force { in_entries(proposals) } else { proposals });
+    let [step, keep] = [shared.settings.purge_step, keep]
+        .map(|proposals| if is_due && !force { in_entries(proposals) } else { proposals });
     if is_due {
         shared.store.bundled.store(0, Ordering::Relaxed);
-        // Building flushes the state, which can be slow. The timeout keeps a hung disk from blocking this task forever.
+        // Building flushes the state, which can be slow. The timeout keeps a hung disk from blocking this
+        // task forever.
         let built = tokio::time::timeout(shared.settings.snapshot_timeout, snapshot(core, applied));
         built.await.map_err(|_| Error::Timeout)??;
     }
@@ -82,7 +95,8 @@ pub(super) async fn purge(core: &MemberCore, force: bool, keep: u64) -> Result<(
     Ok(())
 }
 
-/// Builds a snapshot that includes entry `applied`. Repeats the trigger, which openraft ignores while an older snapshot is being built.
+/// Builds a snapshot that includes entry `applied`. Repeats the trigger, which openraft ignores while an
+/// older snapshot is being built.
 async fn snapshot(core: &MemberCore, applied: u64) -> Result<(), Error> {
     let mut metrics = core.raft.data_metrics();
     loop {

@@ -1,9 +1,10 @@
 //! Keeps committed entries when a leader lacks them.
 //!
-//! Raft rules that out, so openraft does not look: it takes any entry below its commit index for its own. But members whose disks have gone
-//! back can elect such a leader while the holder of the entries is away. Every append and snapshot is therefore compared with this
-//! member's committed entries before openraft sees it. After a conflict the member neither follows nor votes, and alarms the others,
-//! until an operator recovers from its copy or removes it.
+//! Raft rules that out, so openraft does not look: it takes any entry below its commit index for its own. But
+//! members whose disks have gone back can elect such a leader while the holder of the entries is away. Every
+//! append and snapshot is therefore compared with this member's committed entries before openraft sees it.
+//! After a conflict the member neither follows nor votes, and alarms the others, until an operator recovers
+//! from its copy or removes it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -43,30 +44,52 @@ pub(crate) fn check_append(shared: &Shared, request: &AppendEntriesRequest<Types
 }
 
 /// Fails if this member must not install the snapshot.
-pub(crate) fn check_snapshot(shared: &Shared, leader: Vote, last: Option<LogId>, history: &LeaderHistory) -> Result<(), Status> {
-    check(shared, leader, |committed| Ok(history.excludes(committed) || last.map_or(Ok(false), |last| differs(shared, committed, last))?))
+pub(crate) fn check_snapshot(
+    shared: &Shared,
+    leader: Vote,
+    last: Option<LogId>,
+    history: &LeaderHistory,
+) -> Result<(), Status> {
+    check(shared, leader, |committed| {
+        Ok(history.excludes(committed) || last.map_or(Ok(false), |last| differs(shared, committed, last))?)
+    })
 }
 
 /// `lacks` tells whether the leader's log lacks this member's last committed entry.
-fn check(shared: &Shared, leader: Vote, lacks: impl FnOnce(LogId) -> Result<bool, Error>) -> Result<(), Status> {
+fn check(
+    shared: &Shared,
+    leader: Vote,
+    lacks: impl FnOnce(LogId) -> Result<bool, Error>,
+) -> Result<(), Status> {
     let unavailable = |error: Error| Status::unavailable(error.to_string());
     if shared.store.repair.phase() != Phase::Conflict {
         let Some(committed) = committed(shared).map_err(unavailable)? else { return Ok(()) };
-        // A deposed leader need not have the entry, and openraft refuses it. The vote is read last, so it is at least that of the leader
-        // that committed the entry.
-        if !lacks(committed).map_err(unavailable)? || leader.leader_id < stored_vote(shared).map_err(unavailable)?.leader_id {
+        // A deposed leader need not have the entry, and openraft refuses it. The vote is read last, so it is
+        // at least that of the leader that committed the entry.
+        if !lacks(committed).map_err(unavailable)?
+            || leader.leader_id < stored_vote(shared).map_err(unavailable)?.leader_id
+        {
             return Ok(());
         }
         let member = leader.leader_id.node_id;
         let term = leader.leader_id.term;
-        declare(shared, &format!("member {member} leads term {term} without entry {}, which is committed here", committed.index));
+        declare(
+            shared,
+            &format!(
+                "member {member} leads term {term} without entry {}, which is committed here",
+                committed.index
+            ),
+        );
     }
     Err(Status::failed_precondition(Unready::Conflict.as_str()))
 }
 
 /// Whether a log with the entry `theirs` cannot hold this member's `committed` one.
 fn differs(shared: &Shared, committed: LogId, theirs: LogId) -> Result<bool, Error> {
-    if theirs.leader_id == committed.leader_id || theirs.index >= committed.index || contradicts(committed, theirs) {
+    if theirs.leader_id == committed.leader_id
+        || theirs.index >= committed.index
+        || contradicts(committed, theirs)
+    {
         return Ok(contradicts(committed, theirs));
     }
     let own = shared.store.log.present(theirs.index..theirs.index + 1, 1).map_err(Error::storage)?.pop();

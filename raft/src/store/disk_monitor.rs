@@ -6,7 +6,8 @@ use crate::shared::Shared;
 
 const POLL: Duration = Duration::from_millis(100);
 
-/// Runs until the member stops. A checksum mismatch stops it: the same disk may have damaged data that no checksum covers.
+/// Runs until the member stops. A checksum mismatch stops it: the same disk may have damaged data that no
+/// checksum covers.
 pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         if let Some(error) = shared.store.disk.corruption() {

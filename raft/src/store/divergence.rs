@@ -1,8 +1,9 @@
 //! Compares state digests between members at run time.
 //!
-//! The first entry of each [`Settings::digest_interval`] of log time is a checkpoint. Log time is replicated, so all members choose the
-//! same entries without a message. Each member hashes its state at the checkpoint, which also verifies the checksums of its files, and asks
-//! the others for their digests. A mismatch raises an alarm. A member whose digest differs from a quorum's is fenced and stops.
+//! The first entry of each [`Settings::digest_interval`] of log time is a checkpoint. Log time is replicated,
+//! so all members choose the same entries without a message. Each member hashes its state at the checkpoint,
+//! which also verifies the checksums of its files, and asks the others for their digests. A mismatch raises
+//! an alarm. A member whose digest differs from a quorum's is fenced and stops.
 //!
 //! [`Settings::digest_interval`]: crate::Settings::digest_interval
 
@@ -31,7 +32,15 @@ const ATTEMPTS: u32 = 8;
 /// Responds to another member's request for a digest.
 pub(crate) fn serve(core: &MemberCore, body: Bytes) -> Result<Bytes, Status> {
     let wire::DigestRequest { index } = wire::read("digest request", body)?;
-    let digest = core.shared.store.checkpoints.state().digests.iter().find(|(at, _)| *at == index).map(|(_, digest)| digest.clone());
+    let digest = core
+        .shared
+        .store
+        .checkpoints
+        .state()
+        .digests
+        .iter()
+        .find(|(at, _)| *at == index)
+        .map(|(_, digest)| digest.clone());
     Ok(wire::encode(&wire::DigestResponse { digest }))
 }
 
@@ -60,9 +69,11 @@ pub(crate) async fn run(core: Arc<MemberCore>) {
 
 async fn compare(core: &MemberCore, index: u64, own: &Bytes) {
     let shared = &core.shared;
-    // Read anew each time: a member that replays its log reaches checkpoints under memberships that are long gone.
+    // Read anew each time: a member that replays its log reaches checkpoints under memberships that are long
+    // gone.
     let membership = || core.raft.server_metrics().borrow_watched().membership_config.clone();
-    let mut unknown: BTreeSet<u64> = membership().nodes().map(|(id, _)| *id).filter(|id| *id != shared.identity.member.0).collect();
+    let mut unknown: BTreeSet<u64> =
+        membership().nodes().map(|(id, _)| *id).filter(|id| *id != shared.identity.member.0).collect();
     let mut holders: BTreeMap<Bytes, BTreeSet<u64>> = BTreeMap::new();
     for attempt in 0..ATTEMPTS {
         if unknown.is_empty() {
@@ -78,16 +89,25 @@ async fn compare(core: &MemberCore, index: u64, own: &Bytes) {
                 state.mismatched.remove(&MemberId(member));
                 continue;
             }
-            tracing::error!(member, index, "state digest mismatch: this member and the other hold different data");
+            tracing::error!(
+                member,
+                index,
+                "state digest mismatch: this member and the other hold different data"
+            );
             state.mismatched.insert(MemberId(member));
             holders.entry(digest).or_default().insert(member);
         }
-        if let Some(quorum) = holders.values().find(|holders| majority(membership().get_joint_config(), holders)) {
-            let reason = format!("its state at entry {index} differs from the one that members {quorum:?} agree on");
+        if let Some(quorum) =
+            holders.values().find(|holders| majority(membership().get_joint_config(), holders))
+        {
+            let reason =
+                format!("its state at entry {index} differs from the one that members {quorum:?} agree on");
             if let Err(error) = shared.store.directory().fence(&reason) {
                 tracing::error!(%error, "failed to fence the data directory");
             }
-            return shared.fail(&format!("{reason}; remove this member, and join it again with an empty data directory"));
+            return shared.fail(&format!(
+                "{reason}; remove this member, and join it again with an empty data directory"
+            ));
         }
         if shared.store.checkpoints.state().due.is_some() {
             return;
@@ -99,6 +119,9 @@ async fn compare(core: &MemberCore, index: u64, own: &Bytes) {
 async fn ask(core: &MemberCore, member: MemberId, index: u64) -> Option<Bytes> {
     let to = Destination { member, address: &core.addresses(member)?.peer, purpose: Purpose::General };
     let request = wire::encode(&wire::DigestRequest { index });
-    let response = Box::pin(core.peers.unary(to, method::DIGEST, request, core.shared.settings.rpc_timeout())).await.ok()?;
+    let response =
+        Box::pin(core.peers.unary(to, method::DIGEST, request, core.shared.settings.rpc_timeout()))
+            .await
+            .ok()?;
     wire::read::<wire::DigestResponse>("digest response", response).ok()?.digest
 }

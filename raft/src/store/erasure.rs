@@ -1,6 +1,7 @@
 //! Erases specs that were stored in plain text from this member's files, once the state has them encrypted.
 //!
-//! Copies stay in the state's old files, in the snapshot that links those files, and in the log. Each is rewritten or purged in that order.
+//! Copies stay in the state's old files, in the snapshot that links those files, and in the log. Each is
+//! rewritten or purged in that order.
 
 use model::meta::Meta;
 
@@ -27,11 +28,14 @@ impl Erasure {
     /// Makes the next step, if there is one. It is called periodically.
     pub(super) async fn advance(&mut self, core: &MemberCore) -> Result<(), Error> {
         let store = &core.shared.store;
-        let until = Meta::read(&*store.state.view().map_err(Error::storage)?).map_err(Error::storage)?.plaintext_until;
+        let until = Meta::read(&*store.state.view().map_err(Error::storage)?)
+            .map_err(Error::storage)?
+            .plaintext_until;
         let is_in_log = store.log.purged().map_or(0, |purged| purged.index) < until;
         let previous = self.until.replace(until);
         if previous != Some(until) {
-            // It begins at the next call. More specs may follow, and the views that can read the old ones end meanwhile.
+            // It begins at the next call. More specs may follow, and the views that can read the old ones end
+            // meanwhile.
             self.stage = if is_in_log || previous.is_some() { Stage::State } else { Stage::Done };
             return Ok(());
         }

@@ -1,8 +1,8 @@
 //! The latest changes of leader in the applied log.
 //!
-//! A snapshot has no entries that a follower could compare with its own. This history travels with it, and shows where each leader's
-//! entries end. It is stored in the membership mark, as a field that older releases skip and drop. Each change is a fact by itself, so the
-//! gaps that those releases leave do no harm.
+//! A snapshot has no entries that a follower could compare with its own. This history travels with it, and
+//! shows where each leader's entries end. It is stored in the membership mark, as a field that older releases
+//! skip and drop. Each change is a fact by itself, so the gaps that those releases leave do no harm.
 
 use bytes::Bytes;
 use prost::Message;
@@ -52,7 +52,9 @@ impl LeaderHistory {
 
     /// Whether the history proves that its log does not hold this entry.
     pub(crate) fn excludes(&self, entry: LogId) -> bool {
-        self.changes.iter().any(|change| contradicts(change.before.into(), entry) || contradicts(change.after.into(), entry))
+        self.changes
+            .iter()
+            .any(|change| contradicts(change.before.into(), entry) || contradicts(change.after.into(), entry))
     }
 }
 
@@ -74,7 +76,9 @@ mod tests {
     fn exactly_the_entries_of_other_logs_are_excluded() {
         let log = [id(1, 1), id(1, 2), id(3, 3), id(3, 4), id(3, 5), id(6, 6)];
         let mut history = LeaderHistory::default();
-        log.windows(2).filter(|pair| pair[0].leader_id != pair[1].leader_id).for_each(|pair| history.push(pair[0], pair[1]));
+        log.windows(2)
+            .filter(|pair| pair[0].leader_id != pair[1].leader_id)
+            .for_each(|pair| history.push(pair[0], pair[1]));
         for entry in (1..=7).flat_map(|term| (1..=6).map(move |index| id(term, index))) {
             assert_eq!(history.excludes(entry), !log.contains(&entry), "{entry}");
         }
@@ -89,6 +93,9 @@ mod tests {
         let mark = history.encode_mark(&membership);
         assert_eq!(decode_membership(Some(&mark)).unwrap(), membership);
         assert_eq!(LeaderHistory::decode_mark(Some(&mark)).unwrap(), history);
-        assert_eq!(LeaderHistory::decode_mark(Some(&encode_membership(&membership))).unwrap(), LeaderHistory::default());
+        assert_eq!(
+            LeaderHistory::decode_mark(Some(&encode_membership(&membership))).unwrap(),
+            LeaderHistory::default()
+        );
     }
 }

@@ -1,7 +1,7 @@
 //! openraft's log storage on top of `storage::Log`.
 //!
-//! An append returns as soon as its entries are readable, and is acknowledged from its `Flushed` callback, on the thread that resolves it.
-//! A failed read is an error, never a shorter result.
+//! An append returns as soon as its entries are readable, and is acknowledged from its `Flushed` callback, on
+//! the thread that resolves it. A failed read is an error, never a shorter result.
 
 use std::{fmt::Debug, io, ops::RangeBounds, sync::Arc};
 
@@ -61,7 +61,11 @@ impl LogStore {
     }
 
     fn vote(&self) -> io::Result<Option<Vote>> {
-        self.log.vote().map(|bytes| codec::decode::<VoteRecord>("vote", bytes).map(Into::into)).transpose().map_err(Into::into)
+        self.log
+            .vote()
+            .map(|bytes| codec::decode::<VoteRecord>("vote", bytes).map(Into::into))
+            .transpose()
+            .map_err(Into::into)
     }
 }
 
@@ -106,7 +110,8 @@ impl RaftLogReader<Types> for LogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        // A follower appends these after entry `start - 1`, so entries that begin later would leave a hole in its log.
+        // A follower appends these after entry `start - 1`, so entries that begin later would leave a hole in
+        // its log.
         self.refuse_purged(&(start..end))?;
         self.read(start..end, BATCH_BYTES)
     }
@@ -156,7 +161,10 @@ impl RaftLogStorage<Types> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
-        Ok(LogState { last_purged_log_id: decode_mark(self.log.purged())?, last_log_id: last_log_id(&self.log)? })
+        Ok(LogState {
+            last_purged_log_id: decode_mark(self.log.purged())?,
+            last_log_id: last_log_id(&self.log)?,
+        })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -174,7 +182,8 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let Some(id) = committed else { return Ok(()) };
-        // Not awaited: the mark reaches the disk after the entries that it covers, and losing it costs only a replay.
+        // Not awaited: the mark reaches the disk after the entries that it covers, and losing it costs only a
+        // replay.
         self.log.save_committed(mark(id)).then(|result| {
             if let Err(error) = result {
                 tracing::warn!(%error, "failed to save the committed index");
@@ -220,7 +229,10 @@ impl RaftLogStorage<Types> for LogStore {
         let from = last_log_id.map_or(0, |id| id.index.saturating_add(1));
         // `conflict` refuses such a leader before openraft sees it. This is the last line of defence.
         if let Some(committed) = self.log.committed().filter(|committed| committed.index >= from) {
-            let reason = format!("a leader has replaced entry {from}, and entries up to {} are committed here", committed.index);
+            let reason = format!(
+                "a leader has replaced entry {from}, and entries up to {} are committed here",
+                committed.index
+            );
             conflict::declare(&self.shared, &reason);
             return Err(io::Error::other(reason));
         }

@@ -11,7 +11,8 @@ use std::{
 use model::MemberId;
 use tokio::time::Instant;
 
-/// A report of [`Loss::Quorum`] counts for this long, because it ends without notice when the missing entries return.
+/// A report of [`Loss::Quorum`] counts for this long, because it ends without notice when the missing entries
+/// return.
 const QUORUM_REPORT: Duration = Duration::from_secs(5);
 
 /// A loss of acknowledged writes that needs an operator.
@@ -27,13 +28,14 @@ impl std::fmt::Display for Loss {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Quorum => f.write_str(
-                "a quorum of the voters has lost data, and writes have stopped; to accept the loss, run `jeroboam recover` on the member \
-                 with the longest log",
+                "a quorum of the voters has lost data, and writes have stopped; to accept the loss, run \
+                 `jeroboam recover` on the member with the longest log",
             ),
             Self::Conflict(member) => write!(
                 f,
-                "member {member} holds acknowledged writes that the Raft group has lost; do not wipe it: run `jeroboam recover` on it to \
-                 get them back, or `jeroboam member remove {member}` to give them up"
+                "member {member} holds acknowledged writes that the Raft group has lost; do not wipe it: \
+                 run `jeroboam recover` on it to get them back, or `jeroboam member remove {member}` to \
+                 give them up"
             ),
         }
     }
@@ -65,7 +67,11 @@ impl LossAlarms {
 
     /// Returns the losses that the given members report.
     pub(crate) fn all(&self, is_member: impl Fn(MemberId) -> bool) -> BTreeSet<Loss> {
-        self.reports().iter().filter(|(member, _)| is_member(**member)).filter_map(|(_, report)| current(report)).collect()
+        self.reports()
+            .iter()
+            .filter(|(member, _)| is_member(**member))
+            .filter_map(|(_, report)| current(report))
+            .collect()
     }
 }
 

@@ -1,8 +1,9 @@
 //! openraft's storage traits on top of the `storage` crate, and the checks that guard the stored data.
 //!
-//! [`log_store`] and [`state_machine`] implement the traits, and [`compaction`] bounds the log. Against lost data, [`repair`] and
-//! [`survey`] ask the peers before voting, [`conflict`] keeps committed entries, and [`rebootstrap`] stops a second Raft group.
-//! [`divergence`] compares the members' states, and [`disk_monitor`] and [`space`] watch the disk.
+//! [`log_store`] and [`state_machine`] implement the traits, and [`compaction`] bounds the log. Against lost
+//! data, [`repair`] and [`survey`] ask the peers before voting, [`conflict`] keeps committed entries, and
+//! [`rebootstrap`] stops a second Raft group. [`divergence`] compares the members' states, and
+//! [`disk_monitor`] and [`space`] watch the disk.
 
 pub mod changes;
 pub(crate) mod checkpoints;

@@ -25,7 +25,8 @@ pub(crate) struct Position {
 }
 
 impl Position {
-    /// Reads them from storage, which has everything that was acknowledged. openraft's metrics may lag behind that.
+    /// Reads them from storage, which has everything that was acknowledged. openraft's metrics may lag behind
+    /// that.
     pub(crate) fn read(shared: &Shared) -> Result<Self, Error> {
         let logged = last_log_id(&shared.store.log).map_err(Error::storage)?;
         // An installed snapshot is acknowledged before the log is purged up to it.
@@ -49,16 +50,18 @@ pub(crate) fn committed(shared: &Shared) -> Result<Option<LogId>, Error> {
     Ok(decode_mark(shared.store.log.committed()).map_err(Error::storage)?.max(applied(shared)?))
 }
 
-/// Raises this member's vote, durably, to one that another member holds: older leaders are refused from then on. A lower one changes
-/// nothing.
+/// Raises this member's vote, durably, to one that another member holds: older leaders are refused from then
+/// on. A lower one changes nothing.
 pub(crate) async fn raise_vote(core: &MemberCore, leader_id: LeaderId) -> Result<(), Error> {
     // The response goes to no candidate, so the checks of the log and the lease do not apply.
     let any_log = LogId::new(LeaderId { term: u64::MAX, node_id: 0 }, 0);
     let vote = Vote { leader_id, committed: false };
     let mut current = stored_vote(&core.shared)?;
     for _ in 0..RAISE_ATTEMPTS {
-        // openraft skips its lease only for a request that names the current vote, which may have just changed.
-        let request = VoteRequest { vote, last_log_id: Some(any_log), leadership_transfer_from: Some(current) };
+        // openraft skips its lease only for a request that names the current vote, which may have just
+        // changed.
+        let request =
+            VoteRequest { vote, last_log_id: Some(any_log), leadership_transfer_from: Some(current) };
         current = core.raft.vote(request).await.map_err(|fatal| Error::Fatal(fatal.to_string()))?.vote;
         if current.leader_id >= leader_id {
             return Ok(());

@@ -37,12 +37,20 @@ pub(super) struct Report {
 pub(super) type Reports = BTreeMap<u64, Report>;
 
 /// Notes the loss that a prober reports, and returns the details for its response.
-pub(crate) fn serve(core: &MemberCore, from: MemberId, loss: wire::LossKind) -> Result<wire::ProbeDetails, Error> {
+pub(crate) fn serve(
+    core: &MemberCore,
+    from: MemberId,
+    loss: wire::LossKind,
+) -> Result<wire::ProbeDetails, Error> {
     let shared = &core.shared;
     note_loss(core, from, loss.of(from));
     let metrics = core.raft.metrics().borrow_watched().clone();
     let phase = shared.store.repair.phase();
-    let marker = if phase == Phase::Intact { None } else { shared.store.directory().repair().map_err(Error::storage)? };
+    let marker = if phase == Phase::Intact {
+        None
+    } else {
+        shared.store.directory().repair().map_err(Error::storage)?
+    };
     Ok(wire::ProbeDetails {
         repairing: phase != Phase::Intact,
         incarnation: incarnation::latest(&*shared.store.state.view().map_err(Error::storage)?, from)?,
@@ -65,7 +73,8 @@ pub(super) fn note_loss(core: &MemberCore, member: MemberId, loss: Option<Loss>)
     }
 }
 
-/// Probes the members of the newest membership that it has heard of. This member's own may be as old as its log.
+/// Probes the members of the newest membership that it has heard of. This member's own may be as old as its
+/// log.
 pub(super) struct Prober<'a> {
     core: &'a MemberCore,
     pub(super) membership: Arc<StoredMembership>,
@@ -77,21 +86,28 @@ impl<'a> Prober<'a> {
         Ok(Self { core, membership: membership.await.map_err(|fatal| Error::Fatal(fatal.to_string()))? })
     }
 
-    /// Collects reports until all members have responded or failed, the deadline passes, or `enough` accepts a report.
-    pub(super) async fn ask(&self, deadline: Instant, mut enough: impl FnMut(u64, &Report) -> bool) -> Result<Reports, Error> {
+    /// Collects reports until all members have responded or failed, the deadline passes, or `enough` accepts
+    /// a report.
+    pub(super) async fn ask(
+        &self,
+        deadline: Instant,
+        mut enough: impl FnMut(u64, &Report) -> bool,
+    ) -> Result<Reports, Error> {
         let core = self.core;
         let shared = &self.core.shared;
         let own = Position::read(shared)?;
         let mut request = wire::VoteRequest::from(VoteRequest::<Types>::new(own.vote, own.last));
         request.probe = true;
         request.set_loss(shared.store.losses.of(shared.identity.member).into());
-        let mut responses = poll::members(core, &self.membership, self.membership.nodes().map(|(id, _)| *id), request);
+        let mut responses =
+            poll::members(core, &self.membership, self.membership.nodes().map(|(id, _)| *id), request);
         let mut reports = Reports::new();
         while let Ok(Some((member, mut response))) = timeout_at(deadline, responses.recv()).await {
             let details = response.probe.take().unwrap_or_default();
             note_loss(core, MemberId(member), details.loss().of(MemberId(member)));
             let response = VoteResponse::<Types>::from(response);
-            let report = Report { position: Position { vote: response.vote, last: response.last_log_id }, details };
+            let report =
+                Report { position: Position { vote: response.vote, last: response.last_log_id }, details };
             let done = enough(member, &report);
             reports.insert(member, report);
             if done {
@@ -101,17 +117,23 @@ impl<'a> Prober<'a> {
         Ok(reports)
     }
 
-    /// Collects the reports of all members that can be reached, and passes each to `each` as it arrives. Begins again if one of them knows
-    /// a newer membership.
+    /// Collects the reports of all members that can be reached, and passes each to `each` as it arrives.
+    /// Begins again if one of them knows a newer membership.
     pub(super) async fn round(&mut self, mut each: impl FnMut(&Report)) -> Result<Reports, Error> {
         loop {
             let never_enough = |_, report: &Report| {
                 each(report);
                 false
             };
-            let reports = self.ask(Instant::now() + self.core.shared.settings.rpc_timeout(), never_enough).await?;
-            let reported = reports.values().filter_map(|report| decode_membership(report.details.membership.as_deref()).ok());
-            match reported.filter(|reported| reported.log_id() > self.membership.log_id()).max_by_key(|reported| *reported.log_id()) {
+            let reports =
+                self.ask(Instant::now() + self.core.shared.settings.rpc_timeout(), never_enough).await?;
+            let reported = reports
+                .values()
+                .filter_map(|report| decode_membership(report.details.membership.as_deref()).ok());
+            match reported
+                .filter(|reported| reported.log_id() > self.membership.log_id())
+                .max_by_key(|reported| *reported.log_id())
+            {
                 Some(newer) => self.membership = Arc::new(newer),
                 None => return Ok(reports),
             }

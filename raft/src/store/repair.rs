@@ -1,18 +1,21 @@
 //! Repair of a member whose log or vote may have gone backwards.
 //!
-//! Such a member may have been part of a quorum that it no longer remembers. If it voted, it could elect a leader that lacks committed
-//! entries. If it acknowledged appends, it could give a quorum to a leader that it had already deposed. The repair follows protocol-aware
-//! recovery (Alagappan et al., FAST 2018) and the recovery protocol of Viewstamped Replication:
+//! Such a member may have been part of a quorum that it no longer remembers. If it voted, it could elect a
+//! leader that lacks committed entries. If it acknowledged appends, it could give a quorum to a leader that
+//! it had already deposed. The repair follows protocol-aware recovery (Alagappan et al., FAST 2018) and the
+//! recovery protocol of Viewstamped Replication:
 //!
-//! 1. The member neither votes nor follows, and probes the other voters until their responses bound everything that it can have promised.
-//! 2. It raises its vote to the highest one reported. It now follows leaders, and votes only for candidates whose log reaches the highest
-//!    reported.
+//! 1. The member neither votes nor follows, and probes the other voters until their responses bound
+//!    everything that it can have promised.
+//! 2. It raises its vote to the highest one reported. It now follows leaders, and votes only for candidates
+//!    whose log reaches the highest reported.
 //! 3. Once its own log reaches that far, it is intact.
 //!
-//! If the damaged voters form a quorum, they may have been the only holders of an entry. Nothing bounds that loss, so they stay in step 1
-//! and raise an alarm.
+//! If the damaged voters form a quorum, they may have been the only holders of an entry. Nothing bounds that
+//! loss, so they stay in step 1 and raise an alarm.
 //!
-//! The evidence comes from storage (a damaged or shortened log, a copied directory) or from the peers, which every start probes.
+//! The evidence comes from storage (a damaged or shortened log, a copied directory) or from the peers, which
+//! every start probes.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -52,7 +55,9 @@ pub(crate) async fn check(core: &MemberCore) -> Result<(), Error> {
     }
     let prober = Prober::new(core).await?;
     let own = Position::read(shared)?;
-    let leads = |member, Report { position, details }: &Report| details.ready && position.vote.leader_id.node_id == member;
+    let leads = |member, Report { position, details }: &Report| {
+        details.ready && position.vote.leader_id.node_id == member
+    };
     let reports = prober.ask(Instant::now() + START_PROBE, leads).await?;
     for (peer, Report { position, details }) in &reports {
         let leader = position.vote.leader_id;
@@ -61,18 +66,28 @@ pub(crate) async fn check(core: &MemberCore) -> Result<(), Error> {
             format!("member {peer} has seen incarnation {} of this member", details.incarnation)
         } else if details.matched > index_of(own.last.as_ref()) && position.vote >= own.vote {
             format!("this member has acknowledged entry {} to member {peer}", details.matched)
-        } else if position.vote.committed && leader.node_id == shared.identity.member.0 && leader > own.vote.leader_id {
+        } else if position.vote.committed
+            && leader.node_id == shared.identity.member.0
+            && leader > own.vote.leader_id
+        {
             format!("member {peer} has followed this member in term {}", leader.term)
         } else {
             continue;
         };
-        let repair = Repair { reason: format!("the data directory has gone back to an older state: {reason}"), certain: true };
+        let repair = Repair {
+            reason: format!("the data directory has gone back to an older state: {reason}"),
+            certain: true,
+        };
         shared.store.directory().mark_for_repair(&repair).map_err(Error::storage)?;
     }
     let marker = shared.store.directory().repair().map_err(Error::storage)?;
     let Some(Repair { reason, certain }) = marker else {
-        // A rollback may have left no evidence. This member must not then give a quorum to a leader that was deposed.
-        let leaders = reports.values().filter(|report| report.position.vote.committed).map(|report| report.position.vote.leader_id);
+        // A rollback may have left no evidence. This member must not then give a quorum to a leader that was
+        // deposed.
+        let leaders = reports
+            .values()
+            .filter(|report| report.position.vote.committed)
+            .map(|report| report.position.vote.leader_id);
         if let Some(newest) = leaders.max().filter(|newest| *newest > own.vote.leader_id) {
             raise_vote(core, newest).await?;
         }
@@ -80,10 +95,14 @@ pub(crate) async fn check(core: &MemberCore) -> Result<(), Error> {
         return Ok(());
     };
     if certain && prober.membership.voter_ids().all(|voter| voter == shared.identity.member.0) {
-        let advice = "no other voter is known that could repair it; to go on with the remaining data, run `jeroboam recover`";
+        let advice = "no other voter is known that could repair it; to go on with the remaining data, run \
+                      `jeroboam recover`";
         return Err(Error::Storage(format!("{reason}; {advice}")));
     }
-    tracing::warn!(reason, "this member needs repair, and does not vote until its peers have brought it up to date");
+    tracing::warn!(
+        reason,
+        "this member needs repair, and does not vote until its peers have brought it up to date"
+    );
     shared.store.repair.advance(Phase::Probing { known_loss: certain });
     Ok(())
 }
@@ -146,9 +165,16 @@ async fn find_floor(core: &MemberCore, known_loss: bool) -> Result<Floor, Error>
             Verdict::Unbounded => note_loss(core, own, Some(Loss::Quorum)),
             Verdict::Incomplete if Instant::now() >= reminder => {
                 reminder = Instant::now() + REMINDER;
-                let missing: Vec<u64> =
-                    prober.membership.voter_ids().filter(|voter| *voter != own.0 && !reports.contains_key(voter)).collect();
-                let advice = if known_loss { "if they are lost for good, see `jeroboam recover`" } else { Unready::Copied.as_str() };
+                let missing: Vec<u64> = prober
+                    .membership
+                    .voter_ids()
+                    .filter(|voter| *voter != own.0 && !reports.contains_key(voter))
+                    .collect();
+                let advice = if known_loss {
+                    "if they are lost for good, see `jeroboam recover`"
+                } else {
+                    Unready::Copied.as_str()
+                };
                 tracing::warn!(?missing, "the repair waits for other voters; {advice}");
             }
             Verdict::Incomplete => {}
@@ -157,20 +183,23 @@ async fn find_floor(core: &MemberCore, known_loss: bool) -> Result<Floor, Error>
     }
 }
 
-/// A quorum of intact voters shares a member with every quorum that this member was part of. The holder of the highest vote must be among
-/// the reports, because it alone knows of acknowledgements that it is still collecting. Failing that, reports from all voters suffice,
-/// unless the damaged ones form a quorum. Copied directories without a known loss may form one: that is how a Raft group is moved.
+/// A quorum of intact voters shares a member with every quorum that this member was part of. The holder of
+/// the highest vote must be among the reports, because it alone knows of acknowledgements that it is still
+/// collecting. Failing that, reports from all voters suffice, unless the damaged ones form a quorum. Copied
+/// directories without a known loss may form one: that is how a Raft group is moved.
 fn judge((own, known_loss): (u64, bool), voters: &[BTreeSet<u64>], reports: &Reports) -> Verdict {
     let vote = reports.values().map(|report| report.position.vote.leader_id).max();
     let last = reports.values().filter_map(|report| report.position.last).max();
     let heard = |member: u64| member == own || reports.contains_key(&member);
-    let intact = reports.iter().filter(|(_, report)| !report.details.repairing).map(|(voter, _)| *voter).collect();
+    let intact =
+        reports.iter().filter(|(_, report)| !report.details.repairing).map(|(voter, _)| *voter).collect();
     if majority(voters, &intact) && vote.is_some_and(|vote| heard(vote.node_id)) {
         return Verdict::Bounded(Floor { vote, last });
     }
     let lost = |voter: &u64| reports.get(voter).map_or(known_loss, |report| !report.details.no_known_loss);
     let damaged_quorum = |set: &BTreeSet<u64>| {
-        let damaged: Vec<u64> = set.iter().copied().filter(|voter| heard(*voter) && !intact.contains(voter)).collect();
+        let damaged: Vec<u64> =
+            set.iter().copied().filter(|voter| heard(*voter) && !intact.contains(voter)).collect();
         damaged.len() * 2 > set.len() && damaged.iter().any(lost)
     };
     if voters.iter().any(damaged_quorum) {
@@ -199,8 +228,15 @@ mod tests {
     fn floor_of(size: u64, own: Disk, reports: &[(u64, u64, u64, Disk)]) -> Result<u64, Verdict> {
         let reports = reports.iter().map(|&(peer, leader, index, disk)| {
             let leader_id = LeaderId { term: 7, node_id: leader };
-            let position = Position { vote: Vote { leader_id, committed: true }, last: Some(LogId::new(leader_id, index)) };
-            let details = wire::ProbeDetails { repairing: disk != Intact, no_known_loss: disk != Damaged, ..Default::default() };
+            let position = Position {
+                vote: Vote { leader_id, committed: true },
+                last: Some(LogId::new(leader_id, index)),
+            };
+            let details = wire::ProbeDetails {
+                repairing: disk != Intact,
+                no_known_loss: disk != Damaged,
+                ..Default::default()
+            };
             (peer, Report { position, details })
         });
         match judge((1, own == Damaged), &[(1..=size).collect()], &reports.collect()) {
@@ -219,8 +255,14 @@ mod tests {
     #[test]
     fn of_five_voters_an_intact_quorum_with_the_leader_suffices() {
         assert_eq!(floor_of(5, Damaged, &[(2, 2, 9, Intact), (3, 2, 5, Intact), (4, 2, 5, Intact)]), Ok(9));
-        assert_eq!(floor_of(5, Damaged, &[(2, 5, 9, Intact), (3, 5, 5, Intact), (4, 5, 5, Intact)]), Err(Verdict::Incomplete));
-        assert_eq!(floor_of(5, Damaged, &[(2, 2, 9, Intact), (3, 2, 5, Damaged), (4, 2, 5, Intact)]), Err(Verdict::Incomplete));
+        assert_eq!(
+            floor_of(5, Damaged, &[(2, 5, 9, Intact), (3, 5, 5, Intact), (4, 5, 5, Intact)]),
+            Err(Verdict::Incomplete)
+        );
+        assert_eq!(
+            floor_of(5, Damaged, &[(2, 2, 9, Intact), (3, 2, 5, Damaged), (4, 2, 5, Intact)]),
+            Err(Verdict::Incomplete)
+        );
     }
 
     #[test]

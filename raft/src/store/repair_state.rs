@@ -16,7 +16,8 @@ pub(crate) enum Phase {
     /// Following a leader until the log reaches this entry (step 2).
     CatchingUp(Option<LogId>),
     Intact,
-    /// The member holds committed entries that a leader lacks, and takes no further part in Raft ([`super::conflict`]).
+    /// The member holds committed entries that a leader lacks, and takes no further part in Raft
+    /// ([`super::conflict`]).
     Conflict,
 }
 
@@ -54,7 +55,8 @@ impl RepairState {
         *self.0.borrow() == Phase::Intact
     }
 
-    /// Whether the vote is at least as high as any that this member has given, so that it may follow a leader.
+    /// Whether the vote is at least as high as any that this member has given, so that it may follow a
+    /// leader.
     pub(crate) fn trusts_vote(&self) -> bool {
         matches!(*self.0.borrow(), Phase::CatchingUp(_) | Phase::Intact)
     }

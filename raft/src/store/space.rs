@@ -1,8 +1,9 @@
 //! The space alarm: refuses creates before a disk is full.
 //!
-//! All members store the same data, so their disks fill together, and a member with a full disk cannot even log a deletion. While any
-//! voter is low on space, all refuse the commands that make the state grow. The alarm travels with heartbeats and their responses, not
-//! through the log: it needs no disk space, and ends by itself. No quorum needs a learner, so its disk raises no alarm.
+//! All members store the same data, so their disks fill together, and a member with a full disk cannot even
+//! log a deletion. While any voter is low on space, all refuse the commands that make the state grow. The
+//! alarm travels with heartbeats and their responses, not through the log: it needs no disk space, and ends
+//! by itself. No quorum needs a learner, so its disk raises no alarm.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -50,7 +51,11 @@ impl SpaceAlarm {
         self.low.store(low, Ordering::Relaxed);
         match (was_low, low) {
             (false, true) => {
-                tracing::error!(space.available, reserve, "space alarm: the disk is nearly full; if this member votes, creates are refused")
+                tracing::error!(
+                    space.available,
+                    reserve,
+                    "space alarm: the disk is nearly full; if this member votes, creates are refused"
+                )
             }
             (true, false) => tracing::warn!(space.available, "space alarm cleared: the disk has room again"),
             _ => {}
@@ -96,12 +101,14 @@ impl SpaceAlarm {
 
     pub(crate) fn is_raised(&self) -> bool {
         let reports = self.reports();
-        let voters = reports.followers.iter().filter(|(member, _)| reports.voters.contains(member)).map(|(_, at)| at);
+        let voters =
+            reports.followers.iter().filter(|(member, _)| reports.voters.contains(member)).map(|(_, at)| at);
         self.is_low() && !reports.learner || voters.chain(&reports.leader).any(|at| at.elapsed() < REPORT)
     }
 }
 
-/// Whether a user can make the state grow with this command. Deletions, operators' commands and the reports of running operations go on.
+/// Whether a user can make the state grow with this command. Deletions, operators' commands and the reports
+/// of running operations go on.
 pub(crate) fn grows(command: &Command) -> bool {
     match command {
         Command::FederationSet(set) => set.change() != FederationChange::Delete,
@@ -134,7 +141,10 @@ mod tests {
             alarm.measured(Space { available, total }, 800);
             alarm.is_raised()
         };
-        assert_eq!([800, 799, 899, 900].map(|available| raised(available, 10_000)), [false, true, true, false]);
+        assert_eq!(
+            [800, 799, 899, 900].map(|available| raised(available, 10_000)),
+            [false, true, true, false]
+        );
         assert_eq!([300, 299].map(|available| raised(available, 600)), [false, true]);
     }
 

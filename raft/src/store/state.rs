@@ -7,7 +7,10 @@ use tokio::sync::broadcast;
 
 use crate::{
     Committed, Settings,
-    store::{checkpoints::Checkpoints, loss::LossAlarms, repair_state::RepairState, space::SpaceAlarm, survey::Survey},
+    store::{
+        checkpoints::Checkpoints, loss::LossAlarms, repair_state::RepairState, space::SpaceAlarm,
+        survey::Survey,
+    },
 };
 
 /// The store's part of the member's state.

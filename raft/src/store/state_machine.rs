@@ -1,8 +1,8 @@
 //! openraft's state machine on top of `storage::State` and `model::apply`.
 //!
-//! Committed entries are applied in batches. Each batch is one transaction that includes the applied mark and any new membership. Pending
-//! writes, waiting reads and change subscribers are notified only once the batch is visible. An entry that cannot be applied stops the
-//! member, and nothing of its batch is kept.
+//! Committed entries are applied in batches. Each batch is one transaction that includes the applied mark and
+//! any new membership. Pending writes, waiting reads and change subscribers are notified only once the batch
+//! is visible. An entry that cannot be applied stops the member, and nothing of its batch is kept.
 
 use std::{
     io,
@@ -33,7 +33,8 @@ use crate::{
 const BATCH: usize = 1_024;
 /// Bytes of changes after which a transaction is ended.
 const BATCH_BYTES: usize = 8 << 20;
-/// Changes after which a notification takes no further entry. With the channel's capacity, this bounds what a slow subscriber pins.
+/// Changes after which a notification takes no further entry. With the channel's capacity, this bounds what a
+/// slow subscriber pins.
 const NOTIFICATION_CHANGES: usize = 256;
 /// Bytes of a snapshot read at once.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -45,7 +46,8 @@ pub(crate) struct StateMachine {
     shared: Arc<Shared>,
     snapshots: Snapshots,
     applied: AppliedRecord,
-    /// Rejects gaps between entries. Disabled only for openraft's test suite, which applies arbitrary indexes.
+    /// Rejects gaps between entries. Disabled only for openraft's test suite, which applies arbitrary
+    /// indexes.
     gapless: bool,
 }
 
@@ -114,11 +116,15 @@ impl StateMachine {
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
         let before = batch.applied.log_id.replace(log_id.into()).map(LogId::from);
-        batch.leader_changes.extend(before.filter(|before| before.leader_id != log_id.leader_id).map(|before| (before, log_id)));
+        batch.leader_changes.extend(
+            before.filter(|before| before.leader_id != log_id.leader_id).map(|before| (before, log_id)),
+        );
         batch.entries += 1;
         match entry.payload {
             Payload::Blank => {}
-            Payload::Membership(membership) => batch.membership = Some(StoredMembership::new(Some(log_id), membership)),
+            Payload::Membership(membership) => {
+                batch.membership = Some(StoredMembership::new(Some(log_id), membership))
+            }
             Payload::Normal(command) => self.apply_command(batch, log_id, &command)?,
         }
         Ok(())
@@ -138,9 +144,13 @@ impl StateMachine {
         let result = model::apply_all(transaction, &entry, &mut |payload, mut applied| {
             proposals += 1;
             changes.append(&mut applied.changes);
-            let is_own = |origin: &Origin| origin.member == shared.identity.member.0 && origin.incarnation >= shared.incarnation();
+            let is_own = |origin: &Origin| {
+                origin.member == shared.identity.member.0 && origin.incarnation >= shared.incarnation()
+            };
             let Some(origin) = applied.origin.take().filter(is_own) else { return };
-            if origin.incarnation > shared.incarnation() || !shared.write.pending.issued(origin.sequence, payload) {
+            if origin.incarnation > shared.incarnation()
+                || !shared.write.pending.issued(origin.sequence, payload)
+            {
                 reused = reused.max(Some(origin.incarnation));
             }
             outcomes.push((origin.sequence, Written::from_apply(index, applied)));
@@ -166,7 +176,17 @@ impl StateMachine {
 
     /// Commits the transaction and notifies the waiters.
     fn commit(&mut self, batch: Batch) -> io::Result<()> {
-        let Batch { transaction, applied, membership, leader_changes, outcomes, committed, responders, entries, bundled } = batch;
+        let Batch {
+            transaction,
+            applied,
+            membership,
+            leader_changes,
+            outcomes,
+            committed,
+            responders,
+            entries,
+            bundled,
+        } = batch;
         let Some(log_id) = applied.log_id else { return Ok(()) };
         let shared = &self.shared;
         let membership = self.membership_mark(membership, leader_changes)?;
@@ -192,7 +212,11 @@ impl StateMachine {
     }
 
     /// Returns the new membership mark, if a batch changes it.
-    fn membership_mark(&self, membership: Option<StoredMembership>, leader_changes: Vec<(LogId, LogId)>) -> io::Result<Option<Bytes>> {
+    fn membership_mark(
+        &self,
+        membership: Option<StoredMembership>,
+        leader_changes: Vec<(LogId, LogId)>,
+    ) -> io::Result<Option<Bytes>> {
         if membership.is_none() && leader_changes.is_empty() {
             return Ok(None);
         }
@@ -203,7 +227,11 @@ impl StateMachine {
     }
 
     /// Copies a snapshot from another store, as if it had been received.
-    async fn fetch(&self, from: &Snapshots, snapshot: &storage::Snapshot) -> Result<Received, storage::Error> {
+    async fn fetch(
+        &self,
+        from: &Snapshots,
+        snapshot: &storage::Snapshot,
+    ) -> Result<Received, storage::Error> {
         let mut incoming = self.snapshots.receive(snapshot.listing().clone())?;
         while let Some((file, offset)) = incoming.next().map(|(file, offset)| (file.to_owned(), offset)) {
             let bytes = from.read(snapshot, &file, offset, CHUNK_BYTES).await?;
@@ -227,7 +255,8 @@ impl StateMachine {
             self.apply_entry(&mut batch, entry)?;
             let checkpoint = period(&batch) != before;
             batch.responders.extend(responder);
-            if checkpoint || batch.entries + batch.bundled >= BATCH || batch.transaction.size() >= BATCH_BYTES {
+            if checkpoint || batch.entries + batch.bundled >= BATCH || batch.transaction.size() >= BATCH_BYTES
+            {
                 let full = std::mem::replace(&mut batch, self.begin());
                 self.commit(full)?;
                 if checkpoint {
@@ -245,10 +274,15 @@ impl StateMachine {
         let received = match snapshot {
             SnapshotData::Received(received) => received,
             SnapshotData::Here(from, snapshot) => self.fetch(&from, &snapshot).await?,
-            SnapshotData::Nothing => return Err(io::Error::new(io::ErrorKind::InvalidInput, "there is nothing to install")),
+            SnapshotData::Nothing => {
+                return Err(io::Error::new(io::ErrorKind::InvalidInput, "there is nothing to install"));
+            }
         };
         if read_meta(received.listing())? != *meta {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the snapshot's files do not match its metadata"));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the snapshot's files do not match its metadata",
+            ));
         }
         self.snapshots.install(received).await?;
         model::fault_point!("raft::snapshot::installed");
@@ -261,15 +295,16 @@ impl StateMachine {
         shared.write.clock.observe(self.applied.at_ms, self.applied.log_id.map_or(0, |id| id.term));
         shared.read.progress.advance(index);
         drop(shared.store.changes.send(Arc::new(Committed { index, changes: Vec::new(), everything: true })));
-        // The snapshot may cover pending writes of this member. Proposing them again returns their recorded outcomes.
+        // The snapshot may cover pending writes of this member. Proposing them again returns their recorded
+        // outcomes.
         shared.counters.resent(shared.write.pending.relink());
         shared.write.notifier.notify_now();
         Ok(())
     }
 }
 
-/// Stops the member if `work` panics. openraft would notice only when it has more to apply, and until then the member would vote and
-/// respond.
+/// Stops the member if `work` panics. openraft would notice only when it has more to apply, and until then
+/// the member would vote and respond.
 async fn catch_panic<T>(shared: &Shared, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     AssertUnwindSafe(work).catch_unwind().await.unwrap_or_else(|_| {
         shared.fail("the state machine panicked");
@@ -290,7 +325,10 @@ pub(crate) fn read_applied(mark: Option<Mark>) -> Result<AppliedRecord, codec::D
 /// Decodes a snapshot's metadata from its listing.
 pub(crate) fn read_meta(listing: &Listing) -> Result<SnapshotMeta, codec::DecodeError> {
     let applied = decode_applied(Some(&listing.applied.id))?;
-    Ok(SnapshotMeta { last_log_id: applied.log_id.map(Into::into), last_membership: decode_membership(listing.membership.as_deref())? })
+    Ok(SnapshotMeta {
+        last_log_id: applied.log_id.map(Into::into),
+        last_membership: decode_membership(listing.membership.as_deref())?,
+    })
 }
 
 impl RaftStateMachine<Types> for StateMachine {
@@ -321,7 +359,10 @@ impl RaftStateMachine<Types> for StateMachine {
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         let Some(snapshot) = self.snapshots.latest() else { return Ok(None) };
-        Ok(Some(Snapshot { meta: read_meta(snapshot.listing())?, snapshot: SnapshotData::Here(self.snapshots.clone(), snapshot) }))
+        Ok(Some(Snapshot {
+            meta: read_meta(snapshot.listing())?,
+            snapshot: SnapshotData::Here(self.snapshots.clone(), snapshot),
+        }))
     }
 }
 

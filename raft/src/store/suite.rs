@@ -22,15 +22,31 @@ use crate::{
 
 fn platform() -> Platform {
     let executor = Executor::current().unwrap();
-    Platform { rng: Arc::new(OsRandom), wall: Arc::new(OsWallClock), network: Arc::new(Tcp), raft: executor.clone(), rest: executor }
+    Platform {
+        rng: Arc::new(OsRandom),
+        wall: Arc::new(OsWallClock),
+        network: Arc::new(Tcp),
+        raft: executor.clone(),
+        rest: executor,
+    }
 }
 
 async fn open(disk: Arc<dyn Disk>) -> (LogStore, StateMachine) {
-    let Store { log, state, snapshots, directory } = Store::create(disk, Uuid::from_u128(1), 1).await.unwrap();
+    let Store { log, state, snapshots, directory } =
+        Store::create(disk, Uuid::from_u128(1), 1).await.unwrap();
     let platform = platform();
     let tasks = Arc::new(Tasks::new(platform.raft.clone(), 1));
     let applied = AppliedRecord::default();
-    let parts = Parts { directory, settings: Settings::default(), platform, log, state, applied, clock: Default::default(), tasks };
+    let parts = Parts {
+        directory,
+        settings: Settings::default(),
+        platform,
+        log,
+        state,
+        applied,
+        clock: Default::default(),
+        tasks,
+    };
     let shared = Arc::new(Shared::new(parts));
     (LogStore::new(shared.clone()), StateMachine::new(shared, snapshots).unwrap().with_gaps())
 }

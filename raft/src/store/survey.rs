@@ -1,11 +1,12 @@
 //! Keeps a member that has just started from electing a leader without entries that a reachable member holds.
 //!
-//! A disk that was reverted to a snapshot shows no trace of that, so [`repair`](super::repair) may never begin. Raft then lets this member
-//! and a lagging one elect each other. Therefore every member, from its start until it has caught up with a leader, asks all others for
-//! their logs, and supports only candidates whose log reaches what they report.
+//! A disk that was reverted to a snapshot shows no trace of that, so [`repair`](super::repair) may never
+//! begin. Raft then lets this member and a lagging one elect each other. Therefore every member, from its
+//! start until it has caught up with a leader, asks all others for their logs, and supports only candidates
+//! whose log reaches what they report.
 //!
-//! Every rightful leader has all committed entries, so that limit costs no availability. A longer log that is not known to be committed
-//! only delays other candidates, because its holder may be unable to win.
+//! Every rightful leader has all committed entries, so that limit costs no availability. A longer log that is
+//! not known to be committed only delays other candidates, because its holder may be unable to win.
 
 use std::{
     collections::BTreeSet,
@@ -66,7 +67,11 @@ pub(crate) fn allows_vote(shared: &Shared, candidate: Option<LogId>) -> bool {
 }
 
 fn is_current(shared: &Shared) -> bool {
-    let fresh = shared.liveness.quorum.age(shared.read.progress.applied()).is_some_and(|age| age < shared.liveness.timing.outage());
+    let fresh = shared
+        .liveness
+        .quorum
+        .age(shared.read.progress.applied())
+        .is_some_and(|age| age < shared.liveness.timing.outage());
     let mut findings = shared.store.survey.findings();
     findings.current |= fresh;
     findings.current
@@ -87,7 +92,8 @@ async fn survey(core: &MemberCore) -> Result<(), Error> {
     let survey = &shared.store.survey;
     let mut prober = Prober::new(core).await?;
     loop {
-        // An entry that is committed during the round may be newer than the logs that were reported before it.
+        // An entry that is committed during the round may be newer than the logs that were reported before
+        // it.
         let committed = survey.findings().committed;
         let note = |report: &Report| {
             let mut findings = survey.findings();
@@ -98,10 +104,16 @@ async fn survey(core: &MemberCore) -> Result<(), Error> {
         if is_current(shared) || shared.store.repair.phase() == Phase::Conflict {
             return Ok(());
         }
-        let mut lacking: BTreeSet<u64> = reports.iter().filter(|(_, report)| report.position.last < committed).map(|(id, _)| *id).collect();
+        let mut lacking: BTreeSet<u64> = reports
+            .iter()
+            .filter(|(_, report)| report.position.last < committed)
+            .map(|(id, _)| *id)
+            .collect();
         lacking.extend((Position::read(shared)?.last < committed).then_some(own.0));
-        let heard_holder =
-            prober.membership.voter_ids().any(|voter| (voter == own.0 || reports.contains_key(&voter)) && !lacking.contains(&voter));
+        let heard_holder = prober
+            .membership
+            .voter_ids()
+            .any(|voter| (voter == own.0 || reports.contains_key(&voter)) && !lacking.contains(&voter));
         if !heard_holder && !lacking.is_empty() && majority(prober.membership.get_joint_config(), &lacking) {
             note_loss(core, own, Some(Loss::Quorum));
         }
@@ -110,8 +122,11 @@ async fn survey(core: &MemberCore) -> Result<(), Error> {
 }
 
 fn conclude(shared: &Shared, membership: &StoredMembership, reports: &Reports) {
-    let voters: Vec<_> =
-        membership.voter_ids().filter(|voter| *voter != shared.identity.member.0).map(|voter| reports.get(&voter)).collect();
+    let voters: Vec<_> = membership
+        .voter_ids()
+        .filter(|voter| *voter != shared.identity.member.0)
+        .map(|voter| reports.get(&voter))
+        .collect();
     let longest = voters.iter().flatten().filter_map(|report| report.position.last).max();
     let until = Instant::now() + shared.liveness.timing.outage() * 2;
     let mut findings = shared.store.survey.findings();

@@ -27,7 +27,13 @@ use crate::{
 const STREAM_QUEUE: usize = 16;
 
 /// Makes a unary call to `to`.
-pub(crate) async fn call(core: &Arc<MemberCore>, to: MemberId, method: &str, body: Bytes, deadline: Instant) -> Result<Bytes, Error> {
+pub(crate) async fn call(
+    core: &Arc<MemberCore>,
+    to: MemberId,
+    method: &str,
+    body: Bytes,
+    deadline: Instant,
+) -> Result<Bytes, Error> {
     if to == core.shared.identity.member {
         let handler = handler(core).map_err(refused)?;
         return match timeout_at(deadline, spawn_call(core, handler, to, method.to_owned(), body)).await {
@@ -40,7 +46,11 @@ pub(crate) async fn call(core: &Arc<MemberCore>, to: MemberId, method: &str, bod
     let destination = Destination { member: to, address: &address, purpose: Purpose::General };
     let request = wire::encode(&CallRequest { method: method.to_owned(), body });
     let within = deadline.saturating_duration_since(Instant::now());
-    let response = core.peers.unary(destination, method::CALL, request, within).await.map_err(|error| unreachable(to, error))?;
+    let response = core
+        .peers
+        .unary(destination, method::CALL, request, within)
+        .await
+        .map_err(|error| unreachable(to, error))?;
     decode_response(to, response)
 }
 
@@ -54,7 +64,8 @@ pub(crate) async fn call_stream(
 ) -> Result<ByteStream<Error>, Error> {
     if to == core.shared.identity.member {
         let handler = handler(core).map_err(refused)?;
-        let stream = timeout_at(deadline, handler.stream(to, method, body)).await.map_err(|_| Error::Timeout)?;
+        let stream =
+            timeout_at(deadline, handler.stream(to, method, body)).await.map_err(|_| Error::Timeout)?;
         return Ok(stream.map_err(refused)?.map(|item| item.map_err(refused)).boxed());
     }
     let address = address(core, to)?;
@@ -62,7 +73,11 @@ pub(crate) async fn call_stream(
     let request = wire::encode(&CallRequest { method: method.to_owned(), body });
     let within = deadline.saturating_duration_since(Instant::now());
     let messages = futures::stream::once(std::future::ready(request));
-    let responses = core.peers.stream(destination, method::CALL_STREAM, messages, within).await.map_err(|error| unreachable(to, error))?;
+    let responses = core
+        .peers
+        .stream(destination, method::CALL_STREAM, messages, within)
+        .await
+        .map_err(|error| unreachable(to, error))?;
     Ok(responses
         .map(move |response| match response {
             Ok(bytes) => decode_response(to, bytes),
@@ -72,8 +87,8 @@ pub(crate) async fn call_stream(
 }
 
 fn decode_response(to: MemberId, bytes: Bytes) -> Result<Bytes, Error> {
-    let response: CallResponse =
-        wire::read("call response", bytes).map_err(|status| Error::Unreachable { to, reason: status.message().to_owned() })?;
+    let response: CallResponse = wire::read("call response", bytes)
+        .map_err(|status| Error::Unreachable { to, reason: status.message().to_owned() })?;
     match response.body {
         // A slice would pin the connection's whole read buffer as long as it is kept.
         Some(body) => Ok(Bytes::copy_from_slice(&body)),
@@ -93,7 +108,9 @@ fn unreachable(to: MemberId, error: CallError) -> Error {
 }
 
 fn address(core: &MemberCore, to: MemberId) -> Result<String, Error> {
-    let addresses = core.addresses(to).ok_or_else(|| Error::Unreachable { to, reason: String::from("it is not a member") })?;
+    let addresses = core
+        .addresses(to)
+        .ok_or_else(|| Error::Unreachable { to, reason: String::from("it is not a member") })?;
     Ok(addresses.peer)
 }
 
@@ -127,7 +144,8 @@ pub(crate) async fn serve_call(core: &MemberCore, from: MemberId, body: Bytes) -
     let response = match handler(core) {
         Ok(handler) => {
             let work = spawn_call(core, handler, from, method, Bytes::copy_from_slice(&body));
-            work.await.unwrap_or_else(|_| Err(Refused::transient("the call handler panicked or was cancelled")))
+            work.await
+                .unwrap_or_else(|_| Err(Refused::transient("the call handler panicked or was cancelled")))
         }
         Err(refused) => Err(refused),
     };

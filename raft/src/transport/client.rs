@@ -1,7 +1,7 @@
 //! Outgoing connections to other members.
 //!
-//! Connections are opened lazily and reopened after a failure. A request on a broken connection fails immediately. Every wait is bounded by
-//! the caller's deadline.
+//! Connections are opened lazily and reopened after a failure. A request on a broken connection fails
+//! immediately. Every wait is bounded by the caller's deadline.
 
 use std::{
     collections::BTreeMap,
@@ -75,7 +75,8 @@ impl Purpose {
     const fn ping_interval(self) -> Duration {
         Duration::from_millis(match self {
             Self::Log | Self::Heartbeat | Self::Snapshot => 500,
-            // Longer than the interval of `liveness::uplink`, whose responses then make pings of the leader unnecessary.
+            // Longer than the interval of `liveness::uplink`, whose responses then make pings of the leader
+            // unnecessary.
             Self::Read | Self::General => 650,
         })
     }
@@ -144,10 +145,23 @@ impl Peers {
         let PeersParts { platform, tls, cluster, member, advertised, connect_within, max_message } = parts;
         let removal = Removal::new(member);
         let (founding, open, addresses) = Default::default();
-        Self { platform, tls, cluster, founding, member, advertised, connect_within, max_message, open, addresses, removal }
+        Self {
+            platform,
+            tls,
+            cluster,
+            founding,
+            member,
+            advertised,
+            connect_within,
+            max_message,
+            open,
+            addresses,
+            removal,
+        }
     }
 
-    /// The founding id of the Raft group ([`crate::store::rebootstrap`]). Set at start, if this member knows one.
+    /// The founding id of the Raft group ([`crate::store::rebootstrap`]). Set at start, if this member knows
+    /// one.
     pub(crate) const fn founding(&self) -> &OnceLock<Uuid> {
         &self.founding
     }
@@ -157,11 +171,17 @@ impl Peers {
         // No member has this id, so the certificate or the refusal names the right one.
         let nobody = MemberId(0);
         if self.tls.is_some() {
-            let (group, member) = tls::presented_member(&connect::open(self.target(nobody, address.into())).await.err()?)?;
-            return Some(if group == self.cluster { Occupant::Member(member) } else { Occupant::OtherGroup(group) });
+            let (group, member) =
+                tls::presented_member(&connect::open(self.target(nobody, address.into())).await.err()?)?;
+            return Some(if group == self.cluster {
+                Occupant::Member(member)
+            } else {
+                Occupant::OtherGroup(group)
+            });
         }
         let to = Destination { member: nobody, address, purpose: Purpose::General };
-        let refusal = self.unary(to, method::JOIN, Bytes::new(), self.connect_within).await.err()?.to_string();
+        let refusal =
+            self.unary(to, method::JOIN, Bytes::new(), self.connect_within).await.err()?.to_string();
         match refusal.rsplit_once(WRONG_GROUP) {
             Some((_, group)) => group.parse().ok().map(Occupant::OtherGroup),
             None => refusal.rsplit_once(WRONG_RECIPIENT)?.1.parse().ok().map(MemberId).map(Occupant::Member),
@@ -170,7 +190,14 @@ impl Peers {
 
     fn target(&self, member: MemberId, address: Arc<str>) -> Target {
         let network = self.platform.network.clone();
-        Target { network, tls: self.tls.clone(), cluster: self.cluster, member, address, within: self.connect_within }
+        Target {
+            network,
+            tls: self.tls.clone(),
+            cluster: self.cluster,
+            member,
+            address,
+            within: self.connect_within,
+        }
     }
 
     fn channel(&self, to: Destination<'_>) -> Result<Channel, CallError> {
@@ -195,18 +222,24 @@ impl Peers {
             .initial_connection_window_size(16 << 20)
             .http2_keep_alive_interval(purpose.ping_interval())
             .keep_alive_timeout(Duration::from_secs(1))
-            // Every pair of members has idle connections. Only those for votes must be known to work before they are used.
+            // Every pair of members has idle connections. Only those for votes must be known to work before
+            // they are used.
             .keep_alive_while_idle(purpose == Purpose::Log);
         let target = self.target(member, address);
         // A connection's tasks run on the runtime that uses it, regardless of which caller opens it.
         let executor = if purpose == Purpose::Read { &self.platform.rest } else { &self.platform.raft };
         let _inside = executor.handle().enter();
-        Ok(endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| connect::open(target.clone()))))
+        Ok(endpoint
+            .connect_with_connector_lazy(tower::service_fn(move |_: Uri| connect::open(target.clone()))))
     }
 
-    /// Takes the addresses of a new membership. openraft keeps its replication streams when only an address changes.
+    /// Takes the addresses of a new membership. openraft keeps its replication streams when only an address
+    /// changes.
     pub(crate) fn set_addresses(&self, membership: &StoredMembership) {
-        let addresses = membership.nodes().map(|(id, node)| (MemberId(*id), node.addresses.peer.as_str().into())).collect();
+        let addresses = membership
+            .nodes()
+            .map(|(id, node)| (MemberId(*id), node.addresses.peer.as_str().into()))
+            .collect();
         *self.addresses.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
     }
 
@@ -223,7 +256,9 @@ impl Peers {
         let mut request = Request::new(message);
         let headers = request.metadata_mut();
         let mut set = |name: &HeaderName, value: &str| {
-            if let (Ok(name), Ok(value)) = (MetadataKey::<Ascii>::from_bytes(name.as_str().as_bytes()), MetadataValue::try_from(value)) {
+            if let (Ok(name), Ok(value)) =
+                (MetadataKey::<Ascii>::from_bytes(name.as_str().as_bytes()), MetadataValue::try_from(value))
+            {
                 headers.insert(name, value);
             }
         };
@@ -248,13 +283,21 @@ impl Peers {
     }
 
     async fn grpc(&self, to: Destination<'_>) -> Result<Grpc<Channel>, CallError> {
-        let mut grpc = Grpc::new(self.channel(to)?).max_decoding_message_size(self.max_message).max_encoding_message_size(self.max_message);
+        let mut grpc = Grpc::new(self.channel(to)?)
+            .max_decoding_message_size(self.max_message)
+            .max_encoding_message_size(self.max_message);
         grpc.ready().await.map_err(|error| CallError::Failed(error.to_string()))?;
         Ok(grpc)
     }
 
     /// Makes a unary call.
-    pub(crate) async fn unary(&self, to: Destination<'_>, path: &'static str, body: Bytes, within: Duration) -> Result<Bytes, CallError> {
+    pub(crate) async fn unary(
+        &self,
+        to: Destination<'_>,
+        path: &'static str,
+        body: Bytes,
+        within: Duration,
+    ) -> Result<Bytes, CallError> {
         with_timeout(within, async {
             let mut grpc = self.grpc(to).await?;
             let request = self.with_headers(to.member, body);
@@ -299,6 +342,9 @@ impl Peers {
     }
 }
 
-async fn with_timeout<T>(within: Duration, work: impl Future<Output = Result<T, CallError>>) -> Result<T, CallError> {
+async fn with_timeout<T>(
+    within: Duration,
+    work: impl Future<Output = Result<T, CallError>>,
+) -> Result<T, CallError> {
     tokio::time::timeout(within, work).await.unwrap_or(Err(CallError::Timeout(within)))
 }

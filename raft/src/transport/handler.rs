@@ -1,7 +1,8 @@
 //! Application RPCs between members: leases, container logs and exec.
 //!
-//! One handler, registered with [`Handle::serve`](crate::Handle::serve), serves all of them. Methods are strings (`"lease.grant"`) and
-//! bodies are the callers' own prost messages. The handler runs on the application runtime, except for urgent methods.
+//! One handler, registered with [`Handle::serve`](crate::Handle::serve), serves all of them. Methods are
+//! strings (`"lease.grant"`) and bodies are the callers' own prost messages. The handler runs on the
+//! application runtime, except for urgent methods.
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -36,10 +37,12 @@ impl Refused {
 pub trait CallHandler: Send + Sync + 'static {
     /// Handles a unary call. The future is dropped when the caller's deadline passes.
     async fn call(&self, from: MemberId, method: &str, body: Bytes) -> Result<Bytes, Refused>;
-    /// Whether a unary method runs on Raft's runtime, where no request can delay it. Such a method must not scan, block or compute for long.
+    /// Whether a unary method runs on Raft's runtime, where no request can delay it. Such a method must not
+    /// scan, block or compute for long.
     fn is_urgent(&self, _method: &str) -> bool {
         false
     }
     /// Handles a server-streaming call. The stream is dropped when the caller disconnects.
-    async fn stream(&self, from: MemberId, method: &str, body: Bytes) -> Result<ByteStream<Refused>, Refused>;
+    async fn stream(&self, from: MemberId, method: &str, body: Bytes)
+    -> Result<ByteStream<Refused>, Refused>;
 }

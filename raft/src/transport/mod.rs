@@ -1,11 +1,11 @@
 //! gRPC transport between members.
 //!
-//! Uses tonic over the platform's connectors and listeners. Every method is a bidirectional stream of byte messages, defined in [`wire`]. A
-//! member keeps separate connections to each peer for replication, heartbeats, snapshots, reads and all other traffic, so that none delays
-//! another.
+//! Uses tonic over the platform's connectors and listeners. Every method is a bidirectional stream of byte
+//! messages, defined in [`wire`]. A member keeps separate connections to each peer for replication,
+//! heartbeats, snapshots, reads and all other traffic, so that none delays another.
 //!
-//! The headers of every request name the Raft group, the sender and the recipient. A mismatch is rejected before the body is read. This
-//! also fences the old members of a group that was recovered under a new id.
+//! The headers of every request name the Raft group, the sender and the recipient. A mismatch is rejected
+//! before the body is read. This also fences the old members of a group that was recovered under a new id.
 
 pub(crate) mod calls;
 mod client;

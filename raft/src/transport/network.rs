@@ -1,7 +1,7 @@
 //! openraft's network traits: the RPCs that a leader or candidate sends.
 //!
-//! A broken connection is reported as `Network`, never as `Unreachable`. The latter makes openraft back off for a long time, while most
-//! failures say nothing about the next attempt.
+//! A broken connection is reported as `Network`, never as `Unreachable`. The latter makes openraft back off
+//! for a long time, while most failures say nothing about the next attempt.
 
 use std::{future::Future, io, sync::Arc, time::Duration};
 
@@ -18,8 +18,8 @@ use openraft::{
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout},
     network::RPCOption,
     raft::{
-        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse,
-        VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+        TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
 use tokio::time::Instant;
@@ -38,8 +38,8 @@ use crate::{
     types::{Types, Vote},
 };
 
-/// Heartbeats share a stream for this long. Opening one costs more than a heartbeat, but makes the follower check again whether it may
-/// follow this member.
+/// Heartbeats share a stream for this long. Opening one costs more than a heartbeat, but makes the follower
+/// check again whether it may follow this member.
 const HEARTBEAT_STREAM_LIFE: Duration = Duration::from_secs(1);
 
 /// Creates connections for openraft.
@@ -107,13 +107,26 @@ impl Connection {
 
     fn failed(&self, action: RPCTypes, error: CallError) -> RPCError<Types> {
         match error {
-            CallError::Timeout(timeout) => Timeout { action, id: self.shared.identity.member.0, target: self.to.0, timeout }.into(),
-            CallError::Failed(reason) => NetworkError::from_string(format!("member {}: {reason}", self.to)).into(),
+            CallError::Timeout(timeout) => {
+                Timeout { action, id: self.shared.identity.member.0, target: self.to.0, timeout }.into()
+            }
+            CallError::Failed(reason) => {
+                NetworkError::from_string(format!("member {}: {reason}", self.to)).into()
+            }
         }
     }
 
-    async fn ask(&self, action: RPCTypes, path: &'static str, body: Bytes, within: Duration) -> Result<Bytes> {
-        self.peers.unary(self.destination(), path, body, within).await.map_err(|error| self.failed(action, error))
+    async fn ask(
+        &self,
+        action: RPCTypes,
+        path: &'static str,
+        body: Bytes,
+        within: Duration,
+    ) -> Result<Bytes> {
+        self.peers
+            .unary(self.destination(), path, body, within)
+            .await
+            .map_err(|error| self.failed(action, error))
     }
 
     /// Sends a heartbeat. openraft bounds the wait.
@@ -123,14 +136,23 @@ impl Connection {
         request.clock = Some(self.shared.write.clock.reading()).filter(|clock| clock.running);
         let request = wire::encode(&request);
         let began = Instant::now();
-        let (exchange, opened) = match self.heartbeats.take().filter(|(_, opened)| opened.elapsed() < HEARTBEAT_STREAM_LIFE) {
+        let (exchange, opened) = match self
+            .heartbeats
+            .take()
+            .filter(|(_, opened)| opened.elapsed() < HEARTBEAT_STREAM_LIFE)
+        {
             Some((stream, opened)) => (stream.ask(request).await, opened),
             None => {
                 let within = self.shared.settings.rpc_timeout();
-                (RpcStream::open(&self.peers, self.destination(), method::APPEND_STREAM, request, within).await, began)
+                (
+                    RpcStream::open(&self.peers, self.destination(), method::APPEND_STREAM, request, within)
+                        .await,
+                    began,
+                )
             }
         };
-        let (stream, response) = exchange.ok_or_else(|| NetworkError::from_string(format!("member {}: the heartbeat failed", self.to)))?;
+        let (stream, response) = exchange
+            .ok_or_else(|| NetworkError::from_string(format!("member {}: the heartbeat failed", self.to)))?;
         self.round_trip = Some(began.elapsed());
         self.shared.liveness.timing.round_trip(began.elapsed());
         let result = self.append_result(response)?;
@@ -150,7 +172,8 @@ impl Connection {
 /// Adds the leader's health to an append.
 fn with_health(shared: &Shared, request: AppendEntriesRequest<Types>) -> wire::AppendRequest {
     let mut request = wire::AppendRequest::from(request);
-    request.quorum_age_ms = shared.liveness.quorum.silence().map_or(0, |age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
+    request.quorum_age_ms =
+        shared.liveness.quorum.silence().map_or(0, |age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
     request.space_alarm = shared.store.space.is_raised();
     request
 }
@@ -167,7 +190,11 @@ impl RaftNetworkV2<Types> for Connection {
     type SnapshotData = SnapshotData;
 
     /// Only the default of `stream_append` would call this.
-    async fn append_entries(&mut self, rpc: AppendEntriesRequest<Types>, _option: RPCOption) -> Result<AppendResult<Types>> {
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<Types>,
+        _option: RPCOption,
+    ) -> Result<AppendResult<Types>> {
         self.heartbeat(rpc).await
     }
 
@@ -184,21 +211,33 @@ impl RaftNetworkV2<Types> for Connection {
                 self.address = address;
             }
             if self.purpose == Purpose::Heartbeat {
-                let response = OptionFuture::from(input.next().await.map(|request| self.heartbeat(request))).await;
+                let response =
+                    OptionFuture::from(input.next().await.map(|request| self.heartbeat(request))).await;
                 return Ok(stream::iter(response).boxed() as BoxStream<'s, _>);
             }
             let shared = self.shared.clone();
             let requests = input.map(move |request| wire::encode(&with_health(&shared, request)));
-            // The stream lives as long as it is used; keep-alive pings of the connection end it when the other member falls silent.
+            // The stream lives as long as it is used; keep-alive pings of the connection end it when the
+            // other member falls silent.
             let responses = self
                 .peers
-                .stream(self.destination(), method::APPEND_STREAM, requests, self.shared.settings.rpc_timeout())
+                .stream(
+                    self.destination(),
+                    method::APPEND_STREAM,
+                    requests,
+                    self.shared.settings.rpc_timeout(),
+                )
                 .await
                 .map_err(|error| self.failed(RPCTypes::AppendEntries, error))?;
             let to = self.to;
             let responses = responses.map(move |response| match response {
                 Ok(bytes) => self.append_result(read("append response", bytes)?),
-                Err(status) => Err(NetworkError::from_string(format!("member {to}: {}: {}", status.code(), status.message())).into()),
+                Err(status) => Err(NetworkError::from_string(format!(
+                    "member {to}: {}: {}",
+                    status.code(),
+                    status.message()
+                ))
+                .into()),
             });
             let responses: BoxStream<'s, _> = responses.boxed();
             Ok(responses)
@@ -230,7 +269,11 @@ impl RaftNetworkV2<Types> for Connection {
         Ok(SnapshotResponse::new(response.vote.into()))
     }
 
-    async fn transfer_leader(&mut self, req: TransferLeaderRequest<Types>, option: RPCOption) -> Result<TransferLeaderResponse<Types>> {
+    async fn transfer_leader(
+        &mut self,
+        req: TransferLeaderRequest<Types>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<Types>> {
         let expected = *req.from_leader();
         let last = req.last_log_id().copied();
         let body = wire::encode(&wire::TransferRequest::from(req));
@@ -241,7 +284,10 @@ impl RaftNetworkV2<Types> for Connection {
                 Err(TransferLeaderError::VoteChanged { expected, actual: actual.into() })
             }
             wire::TransferResponse { behind: true, last_log_id, .. } => {
-                Err(TransferLeaderError::LogNotFlushed { expected: last, actual: last_log_id.map(Into::into) })
+                Err(TransferLeaderError::LogNotFlushed {
+                    expected: last,
+                    actual: last_log_id.map(Into::into),
+                })
             }
             wire::TransferResponse { .. } => Ok(()),
         })

@@ -9,9 +9,11 @@ use crate::{
     types::StoredMembership,
 };
 
-/// Returns the responses of `targets` as they arrive; the channel closes when every request has ended. Both sides compare their log time.
+/// Returns the responses of `targets` as they arrive; the channel closes when every request has ended. Both
+/// sides compare their log time.
 ///
-/// The requests run to their end even if the receiver is dropped: a cancelled one would leave a half-open connection for the next election.
+/// The requests run to their end even if the receiver is dropped: a cancelled one would leave a half-open
+/// connection for the next election.
 pub(crate) fn members(
     core: &MemberCore,
     membership: &StoredMembership,
@@ -23,7 +25,9 @@ pub(crate) fn members(
     let body = wire::encode(&request);
     let within = core.shared.settings.rpc_timeout();
     for member in targets.filter(|member| *member != core.shared.identity.member.0) {
-        let Some(address) = membership.get_node(&member).map(|node| node.addresses.peer.clone()) else { continue };
+        let Some(address) = membership.get_node(&member).map(|node| node.addresses.peer.clone()) else {
+            continue;
+        };
         let shared = core.shared.clone();
         let peers = core.peers.clone();
         let body = body.clone();

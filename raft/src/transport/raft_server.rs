@@ -24,7 +24,11 @@ fn fatal(error: impl std::fmt::Display) -> Status {
 /// Fails while this member must not follow any leader.
 pub(crate) async fn may_follow(core: &MemberCore) -> Result<(), Status> {
     core.shared.store.repair.checked().await;
-    if core.shared.store.repair.trusts_vote() { Ok(()) } else { Err(Status::unavailable(Unready::Repairing.as_str())) }
+    if core.shared.store.repair.trusts_vote() {
+        Ok(())
+    } else {
+        Err(Status::unavailable(Unready::Repairing.as_str()))
+    }
 }
 
 fn decode_append(core: &MemberCore, bytes: Bytes) -> Result<AppendEntriesRequest<Types>, Status> {
@@ -38,13 +42,15 @@ fn decode_append(core: &MemberCore, bytes: Bytes) -> Result<AppendEntriesRequest
         shared.store.space.raised_by_leader();
     }
     let clock = request.clock;
-    let request: AppendEntriesRequest<Types> =
-        request.try_into().map_err(|error: crate::codec::DecodeError| Status::invalid_argument(error.to_string()))?;
+    let request: AppendEntriesRequest<Types> = request
+        .try_into()
+        .map_err(|error: crate::codec::DecodeError| Status::invalid_argument(error.to_string()))?;
     conflict::check_append(shared, &request)?;
     if let Some(clock) = clock {
         shared.write.clock.follow(clock);
     }
-    // openraft checks whether the leader is current; even a deposed leader's commit index is true. Read-index rounds carry none.
+    // openraft checks whether the leader is current; even a deposed leader's commit index is true. Read-index
+    // rounds carry none.
     if let Some(committed) = &request.leader_commit {
         shared.liveness.contact.record(committed.index, shared.read.progress.applied(), Duration::ZERO);
         shared.liveness.quorum.record(committed.index, shared.read.progress.applied(), quorum_age);
@@ -96,7 +102,8 @@ pub(crate) async fn pre_vote(core: &MemberCore, from: MemberId, body: Bytes) -> 
     let is_probe = request.probe;
     let loss = request.loss();
     core.shared.write.clock.compare(request.clock);
-    let mut response = wire::VoteResponse::from(election::pre_vote(core, &request.into()).await.map_err(fatal)?);
+    let mut response =
+        wire::VoteResponse::from(election::pre_vote(core, &request.into()).await.map_err(fatal)?);
     response.probe = is_probe.then(|| probe::serve(core, from, loss)).transpose().map_err(fatal)?;
     response.clock = Some(core.shared.write.clock.reading());
     Ok(wire::encode(&response))

@@ -1,7 +1,8 @@
-//! A long-lived request/response stream for read-index rounds and heartbeats, where one RPC per request would cost twice as much.
+//! A long-lived request/response stream for read-index rounds and heartbeats, where one RPC per request would
+//! cost twice as much.
 //!
-//! A stream carries one request at a time, and is handed back only together with its response. A late response is therefore dropped with
-//! its stream, and is never mistaken for the response to a later request.
+//! A stream carries one request at a time, and is handed back only together with its response. A late
+//! response is therefore dropped with its stream, and is never mistaken for the response to a later request.
 
 use std::time::Duration;
 
@@ -38,7 +39,8 @@ impl RpcStream {
         Self { requests, responses }.receive().await
     }
 
-    /// Sends a request and returns the stream with the response, or `None` if the stream broke. The caller bounds the wait.
+    /// Sends a request and returns the stream with the response, or `None` if the stream broke. The caller
+    /// bounds the wait.
     pub(crate) async fn ask<A: Message + Default>(self, request: Bytes) -> Option<(Self, A)> {
         self.requests.try_send(request).ok()?;
         self.receive().await

@@ -1,6 +1,7 @@
 //! Accepts connections from other members and routes their requests.
 //!
-//! A request must name this Raft group and this member. With TLS, the sender that it names must match the client certificate.
+//! A request must name this Raft group and this member. With TLS, the sender that it names must match the
+//! client certificate.
 
 use std::{
     convert::Infallible,
@@ -107,8 +108,15 @@ type Certificate = Option<CertificateDer<'static>>;
 async fn handshake(server: &PeerServer, socket: BoxedIo) -> io::Result<(BoxedIo, Certificate)> {
     let Some(tls) = &server.tls else { return Ok((socket, None)) };
     let accepted = tokio::time::timeout(HANDSHAKE_TIMEOUT, TlsAcceptor::from(tls.server()).accept(socket));
-    let stream = accepted.await.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out"))??;
-    let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first().cloned()).map(CertificateDer::into_owned);
+    let stream = accepted
+        .await
+        .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out"))??;
+    let certificate = stream
+        .get_ref()
+        .1
+        .peer_certificates()
+        .and_then(|chain| chain.first().cloned())
+        .map(CertificateDer::into_owned);
     Ok((Box::new(stream), certificate))
 }
 
@@ -127,7 +135,8 @@ impl ConnectionService {
         let from = text(&FROM).and_then(|id| id.parse().ok()).map(MemberId);
         if text(&CLUSTER).and_then(|id| Uuid::parse_str(id).ok()) != Some(server.cluster) {
             // Without certificates, a second bootstrap generates a new group id.
-            if let (None, Some("1"), Some(from), Some(core)) = (&server.tls, text(&TO), from, server.core.upgrade())
+            if let (None, Some("1"), Some(from), Some(core)) =
+                (&server.tls, text(&TO), from, server.core.upgrade())
                 && is_raft(path)
             {
                 rebootstrap::detect(&core, from);
@@ -137,10 +146,18 @@ impl ConnectionService {
         if text(&TO).and_then(|id| id.parse().ok()) != Some(server.member.0) {
             return Err(Status::failed_precondition(format!("{WRONG_RECIPIENT}{}", server.member)));
         }
-        let from =
-            from.filter(|from| *from != server.member).ok_or_else(|| Status::invalid_argument("the request names no valid sender"))?;
-        if server.tls.is_some() && !self.certificate.as_ref().is_some_and(|certificate| tls::is_for(certificate, server.cluster, from)) {
-            return Err(Status::unauthenticated(format!("the client certificate was not issued for member {from}")));
+        let from = from
+            .filter(|from| *from != server.member)
+            .ok_or_else(|| Status::invalid_argument("the request names no valid sender"))?;
+        if server.tls.is_some()
+            && !self
+                .certificate
+                .as_ref()
+                .is_some_and(|certificate| tls::is_for(certificate, server.cluster, from))
+        {
+            return Err(Status::unauthenticated(format!(
+                "the client certificate was not issued for member {from}"
+            )));
         }
         let Some(core) = server.core.upgrade() else { return Ok(from) };
         let founding = text(&FOUNDING).and_then(|id| Uuid::parse_str(id).ok());
@@ -188,8 +205,17 @@ impl Service<http::Request<Incoming>> for ConnectionService {
 pub(crate) type ResponseStream = BoxStream<'static, Result<Bytes, Status>>;
 
 impl ConnectionService {
-    async fn route(&self, from: MemberId, path: &str, messages: Streaming<Bytes>) -> Result<ResponseStream, Status> {
-        let core = self.server.core.upgrade().ok_or_else(|| Status::unavailable("this member is starting or stopping"))?;
+    async fn route(
+        &self,
+        from: MemberId,
+        path: &str,
+        messages: Streaming<Bytes>,
+    ) -> Result<ResponseStream, Status> {
+        let core = self
+            .server
+            .core
+            .upgrade()
+            .ok_or_else(|| Status::unavailable("this member is starting or stopping"))?;
         // Join and change requests have their own errors for removed members.
         if !matches!(path, method::JOIN | method::CHANGE) && removal::was_removed(&core, from) {
             return Err(removal_flag::refusal(from));
@@ -224,7 +250,15 @@ impl ConnectionService {
 }
 
 fn is_raft(path: &str) -> bool {
-    matches!(path, method::APPEND_STREAM | method::APPEND | method::SNAPSHOT | method::VOTE | method::PRE_VOTE | method::TRANSFER)
+    matches!(
+        path,
+        method::APPEND_STREAM
+            | method::APPEND
+            | method::SNAPSHOT
+            | method::VOTE
+            | method::PRE_VOTE
+            | method::TRANSFER
+    )
 }
 
 /// Returns the only message of a unary request.

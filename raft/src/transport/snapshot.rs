@@ -35,7 +35,8 @@ struct Sender {
     bytes_per_second: u64,
 }
 
-/// Streams the parts of a snapshot in order. An unreadable file ends the stream early, which the receiver detects.
+/// Streams the parts of a snapshot in order. An unreadable file ends the stream early, which the receiver
+/// detects.
 ///
 /// # Errors
 /// If the snapshot is not one of this member's.
@@ -49,7 +50,15 @@ pub(crate) fn parts(
     };
     let header = SnapshotHeader { vote: vote.into(), listing: data.listing().encode() };
     let bytes_per_second = bytes_per_second.max(1);
-    let sender = Sender { header: Some(header), snapshots, snapshot: data, file: 0, offset: 0, next: Instant::now(), bytes_per_second };
+    let sender = Sender {
+        header: Some(header),
+        snapshots,
+        snapshot: data,
+        file: 0,
+        offset: 0,
+        next: Instant::now(),
+        bytes_per_second,
+    };
     Ok(futures::stream::unfold(sender, |mut sender| async move {
         let part = sender.next_part().await?;
         Some((wire::encode(&part), sender))
@@ -81,7 +90,8 @@ impl Sender {
                 }
             };
             self.pace(bytes.len()).await;
-            let chunk = SnapshotChunk { crc32c: crc32c::crc32c(&bytes), file: name, offset: self.offset, bytes };
+            let chunk =
+                SnapshotChunk { crc32c: crc32c::crc32c(&bytes), file: name, offset: self.offset, bytes };
             self.offset += chunk.bytes.len() as u64;
             return Some(SnapshotPart { header: None, chunk: Some(chunk) });
         }
@@ -106,10 +116,14 @@ pub(crate) async fn receive(core: &Arc<MemberCore>, mut messages: Streaming<Byte
     }
     let listing = Listing::decode(&header.listing).map_err(refused)?;
     let meta = read_meta(&listing).map_err(|error| Status::invalid_argument(error.to_string()))?;
-    let history = LeaderHistory::decode_mark(listing.membership.as_deref()).map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let history = LeaderHistory::decode_mark(listing.membership.as_deref())
+        .map_err(|error| Status::invalid_argument(error.to_string()))?;
     conflict::check_snapshot(&core.shared, vote, meta.last_log_id, &history)?;
     if is_redundant(core, vote, meta.last_log_id).await {
-        tracing::info!(index = listing.applied.index, "skipping a snapshot that this member has already applied");
+        tracing::info!(
+            index = listing.applied.index,
+            "skipping a snapshot that this member has already applied"
+        );
         return Ok(wire::encode(&SnapshotResponse { vote: vote.into() }));
     }
     tracing::info!(index = listing.applied.index, bytes = listing.bytes(), "receiving a snapshot");
@@ -123,21 +137,27 @@ pub(crate) async fn receive(core: &Arc<MemberCore>, mut messages: Streaming<Byte
     // This member may have followed another leader during the transfer.
     conflict::check_snapshot(&core.shared, vote, meta.last_log_id, &history)?;
     let snapshot = Snapshot { meta, snapshot: SnapshotData::Received(received) };
-    let response = core.raft.install_full_snapshot(vote, snapshot).await.map_err(|fatal| Status::unavailable(fatal.to_string()))?;
+    let response = core
+        .raft
+        .install_full_snapshot(vote, snapshot)
+        .await
+        .map_err(|fatal| Status::unavailable(fatal.to_string()))?;
     tracing::info!("the snapshot is installed");
     model::fault_point!("raft::snapshot::answered", Err(Status::unavailable("the answer was lost")));
     Ok(wire::encode(&SnapshotResponse { vote: response.vote.into() }))
 }
 
-/// Returns whether this member already has everything in the snapshot, as happens when append responses were lost. The leader sends nothing
-/// else until its snapshot is acknowledged (Raft dissertation, section 5.1). The empty append checks the vote and waits for the log flush.
+/// Returns whether this member already has everything in the snapshot, as happens when append responses were
+/// lost. The leader sends nothing else until its snapshot is acknowledged (Raft dissertation, section 5.1).
+/// The empty append checks the vote and waits for the log flush.
 async fn is_redundant(core: &MemberCore, vote: Vote, last: Option<LogId>) -> bool {
     let probe = AppendEntriesRequest { vote, prev_log_id: last, entries: Vec::new(), leader_commit: None };
     index_of(last.as_ref()) <= core.shared.read.progress.applied()
         && core.raft.append_entries(probe).await.is_ok_and(|response| response.is_ok())
 }
 
-/// Returns this member's vote if it is higher, so that a deposed leader's snapshot is rejected before the transfer.
+/// Returns this member's vote if it is higher, so that a deposed leader's snapshot is rejected before the
+/// transfer.
 fn higher_vote(core: &MemberCore, vote: Vote) -> Option<Vote> {
     let present = core.raft.server_metrics().borrow_watched().vote;
     (present > vote).then_some(present)

@@ -1,8 +1,9 @@
 //! Mutual TLS between members.
 //!
-//! Every member has a certificate for `member-<id>.<group id>`, signed by the Raft group's peer CA. The client checks that the server's
-//! name is that of the member it dialed, and the server checks that the client's name is that of the claimed sender. The group id in the
-//! name rejects members of other groups, including the one that this group was recovered from.
+//! Every member has a certificate for `member-<id>.<group id>`, signed by the Raft group's peer CA. The
+//! client checks that the server's name is that of the member it dialed, and the server checks that the
+//! client's name is that of the claimed sender. The group id in the name rejects members of other groups,
+//! including the one that this group was recovered from.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -15,7 +16,8 @@ use rustls::{
 };
 use uuid::Uuid;
 
-/// A member's TLS client and server configuration. Clones share it, so replaced certificates take effect everywhere.
+/// A member's TLS client and server configuration. Clones share it, so replaced certificates take effect
+/// everywhere.
 #[derive(Clone, Debug)]
 pub struct PeerTls {
     configs: Arc<RwLock<Configs>>,
@@ -61,7 +63,9 @@ impl PeerTls {
         }
         let roots = Arc::new(roots);
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone()).build().map_err(TlsError::from)?;
+        let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
+            .build()
+            .map_err(TlsError::from)?;
         let mut server = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(TlsError::from)?
@@ -69,7 +73,9 @@ impl PeerTls {
             .with_single_cert(chain.clone(), key.clone_key())
             .map_err(TlsError::from)?;
         server.alpn_protocols = vec![b"h2".to_vec()];
-        let servers = WebPkiServerVerifier::builder_with_provider(roots, provider.clone()).build().map_err(TlsError::from)?;
+        let servers = WebPkiServerVerifier::builder_with_provider(roots, provider.clone())
+            .build()
+            .map_err(TlsError::from)?;
         let mut client = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(TlsError::from)?
@@ -77,7 +83,13 @@ impl PeerTls {
             .with_client_auth_cert(chain, key)
             .map_err(TlsError::from)?;
         client.alpn_protocols = vec![b"h2".to_vec()];
-        Ok(Self { configs: Arc::new(RwLock::new(Configs { client: Arc::new(client), server: Arc::new(server), certificate })) })
+        Ok(Self {
+            configs: Arc::new(RwLock::new(Configs {
+                client: Arc::new(client),
+                server: Arc::new(server),
+                certificate,
+            })),
+        })
     }
 
     /// Builds the configuration from PEM data.
@@ -93,7 +105,8 @@ impl PeerTls {
                 Err(error) => Err(TlsError(format!("the {what} file is not PEM: {error}"))),
             }
         };
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| TlsError(format!("the key file: {error}")))?;
+        let key =
+            PrivateKeyDer::from_pem_slice(key).map_err(|error| TlsError(format!("the key file: {error}")))?;
         Self::new(certificates(ca, "CA")?, certificates(chain, "certificate")?, key)
     }
 
@@ -117,7 +130,8 @@ impl PeerTls {
         self.configs().client
     }
 
-    /// Returns the current configuration for incoming connections. It requires a client certificate from the CA.
+    /// Returns the current configuration for incoming connections. It requires a client certificate from the
+    /// CA.
     pub fn server(&self) -> Arc<ServerConfig> {
         self.configs().server
     }
@@ -134,9 +148,11 @@ pub(crate) fn is_for(certificate: &CertificateDer<'_>, cluster: Uuid, member: Me
     ParsedCertificate::try_from(certificate).is_ok_and(|parsed| verify_server_name(&parsed, &name).is_ok())
 }
 
-/// Returns the group and the member whose certificate a server presented, if the handshake failed only because another member was expected.
+/// Returns the group and the member whose certificate a server presented, if the handshake failed only
+/// because another member was expected.
 pub(crate) fn presented_member(error: &std::io::Error) -> Option<(Uuid, MemberId)> {
-    let rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. }) = error.get_ref()?.downcast_ref()?
+    let rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. }) =
+        error.get_ref()?.downcast_ref()?
     else {
         return None;
     };

@@ -1,4 +1,5 @@
-//! The prost messages between members. A tag is never reused and unknown fields are skipped, so that different versions interoperate.
+//! The prost messages between members. A tag is never reused and unknown fields are skipped, so that
+//! different versions interoperate.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +31,8 @@ pub(crate) struct ClockReading {
     /// The latest term whose leader has set the clock.
     #[prost(uint64, tag = "2")]
     pub(crate) term: u64,
-    /// The clock has run without interruption since that leader's own clock set it. Otherwise only an entry has.
+    /// The clock has run without interruption since that leader's own clock set it. Otherwise only an entry
+    /// has.
     #[prost(bool, tag = "3")]
     pub(crate) running: bool,
 }
@@ -162,7 +164,11 @@ impl From<openraft::raft::VoteResponse<Types>> for VoteResponse {
 
 impl From<VoteResponse> for openraft::raft::VoteResponse<Types> {
     fn from(response: VoteResponse) -> Self {
-        Self { vote: response.vote.into(), vote_granted: response.granted, last_log_id: response.last_log_id.map(Into::into) }
+        Self {
+            vote: response.vote.into(),
+            vote_granted: response.granted,
+            last_log_id: response.last_log_id.map(Into::into),
+        }
     }
 }
 
@@ -266,11 +272,15 @@ type AppendError = openraft::raft::AppendError<Types>;
 impl From<AppendResult> for AppendResponse {
     fn from(result: AppendResult) -> Self {
         match result {
-            Ok(matched) => Self { result: Appended::Success.into(), log_id: matched.map(Into::into), ..Self::default() },
+            Ok(matched) => {
+                Self { result: Appended::Success.into(), log_id: matched.map(Into::into), ..Self::default() }
+            }
             Err(AppendError::Conflict { log_id: at, hint: _ }) => {
                 Self { result: Appended::Conflict.into(), log_id: Some(at.into()), ..Self::default() }
             }
-            Err(AppendError::HigherVote(vote)) => Self { result: Appended::HigherVote.into(), vote: Some(vote.into()), ..Self::default() },
+            Err(AppendError::HigherVote(vote)) => {
+                Self { result: Appended::HigherVote.into(), vote: Some(vote.into()), ..Self::default() }
+            }
         }
     }
 }
@@ -280,7 +290,9 @@ impl AppendResponse {
     pub(crate) fn into_stream_result(self) -> Result<AppendResult, DecodeError> {
         match (self.result(), self.log_id, self.vote) {
             (Appended::Success | Appended::Partial, matched, _) => Ok(Ok(matched.map(Into::into))),
-            (Appended::Conflict, Some(at), _) => Ok(Err(AppendError::Conflict { log_id: at.into(), hint: None })),
+            (Appended::Conflict, Some(at), _) => {
+                Ok(Err(AppendError::Conflict { log_id: at.into(), hint: None }))
+            }
             (Appended::HigherVote, _, Some(vote)) => Ok(Err(AppendError::HigherVote(vote.into()))),
             (Appended::Conflict, None, _) => Err(DecodeError::new("append response", "no log id")),
             (Appended::HigherVote, _, None) => Err(DecodeError::new("append response", "no vote")),

@@ -1,8 +1,9 @@
 //! The leader's task that appends concurrent proposals together.
 //!
-//! A replication round costs every member an fsync and four messages, however few entries it carries. So proposals wait while a round is
-//! in flight. After the round they also wait for its writers to return, for as long as the round took; otherwise the writers would split
-//! into groups that take turns. A lone writer never waits. Neither does a full batch, so rounds overlap under a high load.
+//! A replication round costs every member an fsync and four messages, however few entries it carries. So
+//! proposals wait while a round is in flight. After the round they also wait for its writers to return, for
+//! as long as the round took; otherwise the writers would split into groups that take turns. A lone writer
+//! never waits. Neither does a full batch, so rounds overlap under a high load.
 //!
 //! This changes only the time at which proposals reach Raft, never their order.
 
@@ -46,20 +47,25 @@ impl Queue {
 pub(crate) fn run(core: Arc<MemberCore>) -> impl Future<Output = ()> {
     let receiver = core.shared.write.queue.receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
     async move {
-        let Some(mut batcher) = receiver.map(|receiver| Batcher::new(receiver, &core.shared.settings)) else { return };
+        let Some(mut batcher) = receiver.map(|receiver| Batcher::new(receiver, &core.shared.settings)) else {
+            return;
+        };
         let mut may_bundle = false;
         while let Some((batch, round)) = batcher.next().await {
             may_bundle = may_bundle || (batch.len() > 1 && knows_bundles(&core));
             let at_ms = core.shared.write.clock.now_ms();
             let mut rest = batch.into_iter();
             while rest.len() > 0 {
-                let footprints = rest.as_slice().iter().map(|proposal| (proposal.footprint, proposal.payload.len()));
+                let footprints =
+                    rest.as_slice().iter().map(|proposal| (proposal.footprint, proposal.payload.len()));
                 let count = if may_bundle { bundler::next_entry(footprints) } else { 1 };
                 let mut proposals = Vec::from_iter(rest.by_ref().take(count));
                 let command = take_command(at_ms, &mut proposals);
                 let round = round.clone();
                 let responder = ProposalResponder::new(move |rejection| {
-                    proposals.iter().for_each(|proposal| proposal.proposer.completed(proposal.origin.sequence, rejection));
+                    proposals.iter().for_each(|proposal| {
+                        proposal.proposer.completed(proposal.origin.sequence, rejection)
+                    });
                     drop(round);
                 });
                 if core.raft.client_write_ff(command, Some(responder)).await.is_err() {
@@ -71,9 +77,11 @@ pub(crate) fn run(core: Arc<MemberCore>) -> impl Future<Output = ()> {
     }
 }
 
-/// Whether the applied state allows bundles. Any new entry follows that state in the log, and the cluster version is never lowered.
+/// Whether the applied state allows bundles. Any new entry follows that state in the log, and the cluster
+/// version is never lowered.
 fn knows_bundles(core: &MemberCore) -> bool {
-    let version = core.shared.store.state.view().ok().and_then(|view| model::meta::cluster_version(&*view).ok());
+    let version =
+        core.shared.store.state.view().ok().and_then(|view| model::meta::cluster_version(&*view).ok());
     version.is_some_and(|version| Gate::Bundles.is_open(version))
 }
 
@@ -83,7 +91,11 @@ fn take_command(at_ms: u64, proposals: &mut [Proposal]) -> Command {
         return Command { at_ms, origin: only.origin, payload: std::mem::take(&mut only.payload) };
     }
     let payloads = Vec::from_iter(proposals.iter_mut().map(|proposal| std::mem::take(&mut proposal.payload)));
-    Command { at_ms, origin: Origin::default(), payload: bundle::pack(payloads.iter().map(|payload| &**payload)).into() }
+    Command {
+        at_ms,
+        origin: Origin::default(),
+        payload: bundle::pack(payloads.iter().map(|payload| &**payload)).into(),
+    }
 }
 
 /// A round ends when the last clone is dropped.
@@ -107,7 +119,13 @@ struct Batcher<T> {
 impl<T> Batcher<T> {
     fn new(queue: mpsc::Receiver<T>, settings: &Settings) -> Self {
         let round = Round::Ended { wait_until: Instant::now(), writers: 0 };
-        Self { queue, full: settings.batch_entries, max_delay: settings.batch_delay, round, round_end: oneshot::channel().1 }
+        Self {
+            queue,
+            full: settings.batch_entries,
+            max_delay: settings.batch_delay,
+            round,
+            round_end: oneshot::channel().1,
+        }
     }
 
     /// Waits for the next batch; `None` if the queue is closed. Not cancel safe.
@@ -140,7 +158,8 @@ impl<T> Batcher<T> {
 
     fn end_round(&mut self, waiting: usize) {
         if let Round::InFlight { began, entries } = self.round {
-            self.round = Round::Ended { wait_until: Instant::now() + began.elapsed(), writers: entries + waiting };
+            self.round =
+                Round::Ended { wait_until: Instant::now() + began.elapsed(), writers: entries + waiting };
         }
     }
 
@@ -165,7 +184,8 @@ mod tests {
     async fn batches(arrivals_ms: &'static [u64], round_ms: u64) -> Vec<(u128, usize)> {
         let (sender, receiver) = mpsc::channel(100);
         let began = Instant::now();
-        let settings = Settings { batch_entries: 4, batch_delay: Duration::from_millis(10), ..Settings::default() };
+        let settings =
+            Settings { batch_entries: 4, batch_delay: Duration::from_millis(10), ..Settings::default() };
         tokio::spawn(async move {
             for (number, at) in arrivals_ms.iter().enumerate() {
                 sleep_until(began + Duration::from_millis(*at)).await;

@@ -5,8 +5,8 @@ use model::{Command, IdempotencyKey, bundle};
 /// The most bytes of proposals in a bundle. A larger proposal gains little from one.
 const BYTES_MAX: usize = 16 << 10;
 
-/// Hashes of the things that a proposal must not share with another of its entry. Its author computes them, so that the leader need not
-/// decode it. A collision costs only an entry.
+/// Hashes of the things that a proposal must not share with another of its entry. Its author computes them,
+/// so that the leader need not decode it. A collision costs only an entry.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub(crate) struct Footprint {
     /// Of [`bundle::subject`]. Without one, the proposal stays alone.
@@ -19,11 +19,15 @@ pub(crate) struct Footprint {
 
 impl Footprint {
     pub(crate) fn of(command: &Command, key: Option<&IdempotencyKey>) -> Self {
-        Self { subject: bundle::subject(command).map(|id| crc32c::crc32c(id)), key: key.map(|key| crc32c::crc32c(key.key.as_bytes())) }
+        Self {
+            subject: bundle::subject(command).map(|id| crc32c::crc32c(id)),
+            key: key.map(|key| crc32c::crc32c(key.key.as_bytes())),
+        }
     }
 
     fn is_independent_of(self, other: Self) -> bool {
-        self.subject.zip(other.subject).is_some_and(|(one, other)| one != other) && (self.key.is_none() || self.key != other.key)
+        self.subject.zip(other.subject).is_some_and(|(one, other)| one != other)
+            && (self.key.is_none() || self.key != other.key)
     }
 }
 
@@ -52,7 +56,10 @@ mod tests {
         let count = |proposals: &[_]| next_entry(proposals.iter().copied());
         assert_eq!(count(&[of(1, None), of(2, None), of(3, Some(1)), of(1, None), of(4, None)]), 3);
         assert_eq!(count(&[of(1, Some(7)), of(2, Some(8)), of(3, Some(7))]), 2);
-        assert_eq!((count(&[alone, of(1, None)]), count(&[of(1, None), alone]), count(&[alone, alone])), (1, 1, 1));
+        assert_eq!(
+            (count(&[alone, of(1, None)]), count(&[of(1, None), alone]), count(&[alone, alone])),
+            (1, 1, 1)
+        );
         for (size, expected) in [(1, bundle::PROPOSALS_MAX), (BYTES_MAX / 2, 2), (BYTES_MAX + 1, 1)] {
             assert_eq!(next_entry((0..100).map(|subject| (of(subject, None).0, size))), expected);
         }

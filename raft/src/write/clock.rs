@@ -1,11 +1,13 @@
-//! Log time: milliseconds that pass at the rate of the monotonic clock while any member runs, and stand still while none does.
+//! Log time: milliseconds that pass at the rate of the monotonic clock while any member runs, and stand still
+//! while none does.
 //!
-//! Deadlines and idempotency keys are in log time, so no wall clock can shorten them. It begins at the wall-clock time of the bootstrap,
-//! and has no relation to the wall clock afterwards.
+//! Deadlines and idempotency keys are in log time, so no wall clock can shorten them. It begins at the
+//! wall-clock time of the bootstrap, and has no relation to the wall clock afterwards.
 //!
-//! The leader stamps proposals with its clock, and its heartbeats set those of the followers. A clock that was read from disk has missed
-//! the member's downtime, and one that has not heard the latest leader may be on another timeline. So members also compare their clocks in
-//! probes and pre-votes, which precede every election, and take the better informed one. Apply never lets the log's time go back.
+//! The leader stamps proposals with its clock, and its heartbeats set those of the followers. A clock that
+//! was read from disk has missed the member's downtime, and one that has not heard the latest leader may be
+//! on another timeline. So members also compare their clocks in probes and pre-votes, which precede every
+//! election, and take the better informed one. Apply never lets the log's time go back.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -105,7 +107,8 @@ impl LogClock {
         anchor.reading.running = true;
     }
 
-    /// Takes a peer's clock if it has a later source, or the same source and a later time. Older releases send none.
+    /// Takes a peer's clock if it has a later source, or the same source and a later time. Older releases
+    /// send none.
     pub(crate) fn compare(&self, peer: Option<ClockReading>) {
         let Some(peer) = peer else { return };
         let mut anchor = self.anchor();
@@ -116,7 +119,8 @@ impl LogClock {
     }
 }
 
-/// Returns the log time at which a member stopped. It is 0 for a member without data, which learns the time from its peers.
+/// Returns the log time at which a member stopped. It is 0 for a member without data, which learns the time
+/// from its peers.
 pub(crate) fn stored(log: &storage::Log, applied: &AppliedRecord) -> Result<ClockReading, Error> {
     let mut at_ms = applied.at_ms.max(log.clock().map_err(Error::storage)?);
     let mut term = applied.log_id.map_or(0, |id| id.term);
@@ -183,7 +187,10 @@ mod tests {
             clock.follow(leader);
             clock.now_ms()
         };
-        assert_eq!([reading(9_500, 5, true), reading(1, 4, true), reading(99_000, 4, true)].map(after), [10_000; 3]);
+        assert_eq!(
+            [reading(9_500, 5, true), reading(1, 4, true), reading(99_000, 4, true)].map(after),
+            [10_000; 3]
+        );
         assert_eq!([reading(8_000, 5, true), reading(12_000, 6, true)].map(after), [8_000, 12_000]);
     }
 }

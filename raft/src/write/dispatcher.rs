@@ -1,7 +1,8 @@
 //! The dispatcher task, which sends this member's pending writes to the leader.
 //!
-//! The task follows leadership changes and keeps one *link*: none, the local Raft, or a forward stream to another member. A new link
-//! resends all pending writes. Writes that accumulate while the task is busy go out as one batch, so the batch size adapts to the load.
+//! The task follows leadership changes and keeps one *link*: none, the local Raft, or a forward stream to
+//! another member. A new link resends all pending writes. Writes that accumulate while the task is busy go
+//! out as one batch, so the batch size adapts to the load.
 
 use std::{
     future::{Future, pending},
@@ -193,9 +194,18 @@ impl Dispatcher {
             }
             let commands = commands
                 .into_iter()
-                .map(|write| ForwardCommand { sequence: write.sequence, payload: write.payload, footprint: write.footprint })
+                .map(|write| ForwardCommand {
+                    sequence: write.sequence,
+                    payload: write.payload,
+                    footprint: write.footprint,
+                })
                 .collect();
-            drop(permit.send(wire::encode(&ForwardRequest { incarnation: self.shared().incarnation(), commands })));
+            drop(
+                permit.send(wire::encode(&ForwardRequest {
+                    incarnation: self.shared().incarnation(),
+                    commands,
+                })),
+            );
             model::fault_point!("raft::forward::sent", self.broken("it was cut"));
         }
     }
@@ -218,7 +228,9 @@ impl Dispatcher {
         }
         let (opening, response, room) = match &mut self.link {
             Link::Opening { opening, .. } => (Some(opening), None, None),
-            Link::Stream { sender, responses } => (None, Some(&mut **responses), wants_room.then_some(sender)),
+            Link::Stream { sender, responses } => {
+                (None, Some(&mut **responses), wants_room.then_some(sender))
+            }
             Link::None | Link::Own => (None, None, None),
         };
         tokio::select! {
@@ -293,7 +305,9 @@ async fn has_room(sender: Option<&mut mpsc::Sender<Bytes>>) -> bool {
 async fn next_response(responses: Option<&mut Streaming<Bytes>>) -> Result<ForwardResponse, String> {
     let Some(responses) = responses else { return pending().await };
     match responses.next().await {
-        Some(Ok(bytes)) => wire::read("forward response", bytes).map_err(|status| status.message().to_owned()),
+        Some(Ok(bytes)) => {
+            wire::read("forward response", bytes).map_err(|status| status.message().to_owned())
+        }
         Some(Err(status)) => Err(format!("{}: {}", status.code(), status.message())),
         None => Err(String::from("the leader closed the stream")),
     }

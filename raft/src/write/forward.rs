@@ -54,7 +54,11 @@ impl Outbox {
 impl Proposer for Outbox {
     fn completed(&self, sequence: u64, rejection: Option<Rejection>) {
         if let Some(rejection) = rejection {
-            self.response.lock().unwrap_or_else(PoisonError::into_inner).rejections.push(ForwardRejection::new(sequence, rejection));
+            self.response
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .rejections
+                .push(ForwardRejection::new(sequence, rejection));
             self.wake.notify_one();
         }
     }
@@ -89,10 +93,16 @@ pub(crate) fn serve(
     })
 }
 
-async fn receive(core: &Arc<MemberCore>, from: MemberId, mut messages: Streaming<Bytes>, outbox: &Arc<Outbox>) -> Result<(), Status> {
+async fn receive(
+    core: &Arc<MemberCore>,
+    from: MemberId,
+    mut messages: Streaming<Bytes>,
+    outbox: &Arc<Outbox>,
+) -> Result<(), Status> {
     let proposer: Arc<dyn Proposer> = outbox.clone();
     while let Some(message) = messages.next().await {
-        // A leaving member still receives the log. If it runs an older release, it would return apply's refusal to its client as a 404.
+        // A leaving member still receives the log. If it runs an older release, it would return apply's
+        // refusal to its client as a 404.
         if !removal::is_staying(core, from) {
             return Err(Status::unavailable(format!("member {from} is leaving the Raft group")));
         }
@@ -103,7 +113,8 @@ async fn receive(core: &Arc<MemberCore>, from: MemberId, mut messages: Streaming
             .map(|command| Outgoing { sequence: command.sequence, payload: Bytes::copy_from_slice(&command.payload), footprint: command.footprint })
             .collect();
         let author = Author { member: from.0, incarnation };
-        proposer::propose(core, author, commands, &proposer).map_err(|error| Status::unavailable(error.to_string()))?;
+        proposer::propose(core, author, commands, &proposer)
+            .map_err(|error| Status::unavailable(error.to_string()))?;
     }
     Ok(())
 }

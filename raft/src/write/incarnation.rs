@@ -1,11 +1,12 @@
 //! Keeps a member from using an incarnation twice.
 //!
-//! A proposal is identified by its member, incarnation and sequence number. A member that starts from an older copy of its directory counts
-//! up to an incarnation that it has used before, and apply would respond to its proposals with the outcomes of earlier ones.
+//! A proposal is identified by its member, incarnation and sequence number. A member that starts from an
+//! older copy of its directory counts up to an incarnation that it has used before, and apply would respond
+//! to its proposals with the outcomes of earlier ones.
 //!
-//! The probe at start ([`crate::store::repair`]) usually finds this, and the member skips ahead. If the peers were unreachable then, the
-//! member finds the earlier proposals in the log or in a snapshot. It then stops, because the rest of the process already uses the number,
-//! and skips at its restart.
+//! The probe at start ([`crate::store::repair`]) usually finds this, and the member skips ahead. If the peers
+//! were unreachable then, the member finds the earlier proposals in the log or in a snapshot. It then stops,
+//! because the rest of the process already uses the number, and skips at its restart.
 
 use std::sync::{PoisonError, atomic::Ordering};
 
@@ -31,10 +32,15 @@ pub(crate) fn skip(shared: &Shared, used: u64) -> Result<(), Error> {
 
 /// Stops the member after it has found a proposal with its incarnation that this process did not make.
 pub(crate) fn reused(shared: &Shared, used: u64) -> Error {
-    let reason = format!("the data directory has gone back to an older state: the Raft group has seen incarnation {used} of this member");
+    let reason = format!(
+        "the data directory has gone back to an older state: the Raft group has seen incarnation {used} of \
+         this member"
+    );
     let recorded = {
         let mut directory = shared.store.directory();
-        directory.mark_for_repair(&Repair { reason: reason.clone(), certain: true }).and_then(|()| directory.skip_incarnations(used))
+        directory
+            .mark_for_repair(&Repair { reason: reason.clone(), certain: true })
+            .and_then(|()| directory.skip_incarnations(used))
     };
     let reason = match recorded {
         Ok(()) => format!("{reason}; start it again, and its peers repair it"),
@@ -44,7 +50,8 @@ pub(crate) fn reused(shared: &Shared, used: u64) -> Error {
     Error::Fatal(reason)
 }
 
-/// Must succeed before a proposal is made. The first call after a start costs one linearizable read; later calls are free.
+/// Must succeed before a proposal is made. The first call after a start costs one linearizable read; later
+/// calls are free.
 pub(crate) async fn verify(core: &MemberCore, deadline: Instant) -> Result<(), Error> {
     let shared = &core.shared;
     let Incarnation { verified, verifying, .. } = &shared.write.incarnation;

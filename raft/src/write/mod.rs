@@ -1,8 +1,8 @@
 //! The write path, from [`Handle::write`](crate::Handle::write) to the leader's log.
 //!
-//! A write enters [`pending`]. The [`dispatcher`] sends it to the local [`proposer`], or to the leader's through [`forward`]. The
-//! [`batcher`] appends it to the log, in an entry that the [`bundler`] may share with others. The state machine completes it when this
-//! member applies that entry.
+//! A write enters [`pending`]. The [`dispatcher`] sends it to the local [`proposer`], or to the leader's
+//! through [`forward`]. The [`batcher`] appends it to the log, in an entry that the [`bundler`] may share
+//! with others. The state machine completes it when this member applies that entry.
 
 pub(crate) mod batcher;
 pub(crate) mod bundler;
@@ -33,7 +33,11 @@ use crate::{
 
 impl MemberCore {
     /// Encodes the command at once, so that the future does not hold it.
-    pub(crate) fn write(&self, write: Write, deadline: Instant) -> impl Future<Output = Result<Written, Error>> {
+    pub(crate) fn write(
+        &self,
+        write: Write,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Written, Error>> {
         let encoded = self.encode(write);
         async move { self.submit(encoded?, deadline).await }
     }
@@ -44,7 +48,8 @@ impl MemberCore {
         self.ensure_running()?;
         let Write { command, actor, key } = write;
         if space::grows(&command) && shared.store.space.is_raised() {
-            let reason = "a member's disk is nearly full; reads and deletes work, and other changes will once there is space again";
+            let reason = "a member's disk is nearly full; reads and deletes work, and other changes will \
+                          once there is space again";
             return Err(Error::NotNow(reason.to_owned()));
         }
         let footprint = Footprint::of(&command, key.as_ref());
@@ -64,11 +69,19 @@ impl MemberCore {
         Ok((encoded, footprint))
     }
 
-    async fn submit(&self, (encoded, footprint): (Vec<u8>, Footprint), deadline: Instant) -> Result<Written, Error> {
+    async fn submit(
+        &self,
+        (encoded, footprint): (Vec<u8>, Footprint),
+        deadline: Instant,
+    ) -> Result<Written, Error> {
         let shared = &self.shared;
         incarnation::verify(self, deadline).await?;
         let (sequence, response) = shared.write.pending.accept(footprint, |sequence| {
-            let origin = Some(ModelOrigin { member: shared.identity.member.0, incarnation: shared.incarnation(), sequence });
+            let origin = Some(ModelOrigin {
+                member: shared.identity.member.0,
+                incarnation: shared.incarnation(),
+                sequence,
+            });
             // Concatenated protobuf messages decode as one.
             Ok(Bytes::from([record::encode(&Proposal { origin, ..Proposal::default() }), encoded].concat()))
         })?;
@@ -80,13 +93,19 @@ impl MemberCore {
         outcome
     }
 
-    async fn outcome(&self, sequence: u64, mut response: OutcomeReceiver, deadline: Instant) -> Result<Written, Error> {
+    async fn outcome(
+        &self,
+        sequence: u64,
+        mut response: OutcomeReceiver,
+        deadline: Instant,
+    ) -> Result<Written, Error> {
         let shared = &self.shared;
         let first = cap_deadline(deadline, shared.settings.leader_wait);
         if let Ok(outcome) = timeout_at(first, &mut response).await {
             return outcome.unwrap_or_else(|_| Err(self.stopped_error()));
         }
-        // The write was never sent. Fail now instead of at the deadline, so that the client can try another member.
+        // The write was never sent. Fail now instead of at the deadline, so that the client can try another
+        // member.
         if shared.write.pending.ever_sent(sequence) == Some(false) {
             return match shared.write.pending.forget(sequence) {
                 Some(false) => Err(Error::NoLeader { retry_after: shared.settings.election_max }),

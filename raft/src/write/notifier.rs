@@ -1,8 +1,8 @@
 //! Wakes the dispatcher once for all writes that are ready at the same time.
 //!
-//! Raft's thread has the higher priority. Woken immediately, it would preempt the first of many requests and send it in a batch of one. So
-//! the first caller yields to its runtime before it notifies, and callers that arrive meanwhile rely on that notification. No timer is
-//! involved.
+//! Raft's thread has the higher priority. Woken immediately, it would preempt the first of many requests and
+//! send it in a batch of one. So the first caller yields to its runtime before it notifies, and callers that
+//! arrive meanwhile rely on that notification. No timer is involved.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -22,7 +22,8 @@ impl CoalescingNotifier {
         self.notify.notify_one();
     }
 
-    /// Wakes the dispatcher after one yield, so that concurrent writes share a batch. Cancel safe: the wake-up is sent on drop.
+    /// Wakes the dispatcher after one yield, so that concurrent writes share a batch. Cancel safe: the
+    /// wake-up is sent on drop.
     pub(crate) async fn notify_coalesced(&self) {
         if !self.scheduled.swap(true, Ordering::AcqRel) {
             let _guard = NotifyOnDrop(self);

@@ -1,8 +1,9 @@
 //! This member's writes that await their outcome, by sequence number.
 //!
-//! A write stays here until this member applies its entry or the caller gives up. The table tracks whether it was sent over the current
-//! *link* to the leader. A new link resends everything, and the origin window of `model::apply` deduplicates it. The span between the
-//! oldest and the newest sequence is kept below that window.
+//! A write stays here until this member applies its entry or the caller gives up. The table tracks whether it
+//! was sent over the current *link* to the leader. A new link resends everything, and the origin window of
+//! `model::apply` deduplicates it. The span between the oldest and the newest sequence is kept below that
+//! window.
 
 use std::{
     collections::VecDeque,
@@ -83,7 +84,10 @@ impl Pending {
         encode: impl FnOnce(u64) -> Result<Bytes, Error>,
     ) -> Result<(u64, OutcomeReceiver), Error> {
         let mut table = self.table();
-        if table.taken >= self.bounds.writes || table.bytes >= self.bounds.bytes || table.slots.len() >= self.bounds.span {
+        if table.taken >= self.bounds.writes
+            || table.bytes >= self.bounds.bytes
+            || table.slots.len() >= self.bounds.span
+        {
             return Err(Error::Overloaded { retry_after: std::time::Duration::from_millis(100) });
         }
         let sequence = table.first + table.slots.len() as u64;
@@ -95,10 +99,12 @@ impl Pending {
         Ok((sequence, receiver))
     }
 
-    /// Returns whether this incarnation can have made the proposal. An abandoned write cannot be compared, and does no harm.
+    /// Returns whether this incarnation can have made the proposal. An abandoned write cannot be compared,
+    /// and does no harm.
     pub(crate) fn issued(&self, sequence: u64, payload: &[u8]) -> bool {
         let mut table = self.table();
-        sequence < table.first + table.slots.len() as u64 && table.slot(sequence).is_none_or(|slot| slot.payload == *payload)
+        sequence < table.first + table.slots.len() as u64
+            && table.slot(sequence).is_none_or(|slot| slot.payload == *payload)
     }
 
     /// Completes a write whose entry was applied.
@@ -246,7 +252,11 @@ mod tests {
     }
 
     fn accept(pending: &Pending) -> (u64, OutcomeReceiver) {
-        pending.accept(Footprint::default(), |sequence| Ok(Bytes::from(vec![7; usize::try_from(sequence).unwrap()]))).unwrap()
+        pending
+            .accept(Footprint::default(), |sequence| {
+                Ok(Bytes::from(vec![7; usize::try_from(sequence).unwrap()]))
+            })
+            .unwrap()
     }
 
     fn sequences(outgoing: &[Outgoing]) -> Vec<u64> {
@@ -296,7 +306,10 @@ mod tests {
         let pending = table(2);
         let (one, _a) = accept(&pending);
         let (_, _b) = accept(&pending);
-        assert!(matches!(pending.accept(Footprint::default(), |_| Ok(Bytes::new())), Err(Error::Overloaded { .. })));
+        assert!(matches!(
+            pending.accept(Footprint::default(), |_| Ok(Bytes::new())),
+            Err(Error::Overloaded { .. })
+        ));
         assert_eq!(pending.forget(one), Some(false));
         let (three, _c) = accept(&pending);
         assert_eq!(three, 3);

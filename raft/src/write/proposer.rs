@@ -1,6 +1,7 @@
 //! The leader's side of writes: admits proposals, and queues them for the [`batcher`](super::batcher).
 //!
-//! The number of proposals in flight is bounded across all members. The excess is rejected, and the originating member retries it.
+//! The number of proposals in flight is bounded across all members. The excess is rejected, and the
+//! originating member retries it.
 
 use std::sync::{
     Arc,
@@ -32,11 +33,17 @@ pub(super) struct Proposal {
     _permit: Permit,
 }
 
-/// Proposes commands in order. Rejections are reported to `proposer`; the state machine completes applied commands.
+/// Proposes commands in order. Rejections are reported to `proposer`; the state machine completes applied
+/// commands.
 ///
 /// # Errors
 /// [`Error::Fatal`] if Raft has stopped.
-pub(crate) fn propose(core: &MemberCore, author: Author, commands: Vec<Outgoing>, proposer: &Arc<dyn Proposer>) -> Result<(), Error> {
+pub(crate) fn propose(
+    core: &MemberCore,
+    author: Author,
+    commands: Vec<Outgoing>,
+    proposer: &Arc<dyn Proposer>,
+) -> Result<(), Error> {
     let shared = &core.shared;
     for Outgoing { sequence, payload, footprint } in commands {
         let Some(permit) = Permit::take(&shared.write.proposals, shared.settings.max_proposals) else {

@@ -34,8 +34,12 @@ pub struct Written {
 }
 
 impl Written {
-    /// A refusal promises that the command had no effect, and clients do not retry it. An indeterminate outcome is therefore an error.
-    pub(crate) fn from_apply(index: u64, Applied { outcome, indeterminate, wall_ms, .. }: Applied) -> Result<Self, Error> {
+    /// A refusal promises that the command had no effect, and clients do not retry it. An indeterminate
+    /// outcome is therefore an error.
+    pub(crate) fn from_apply(
+        index: u64,
+        Applied { outcome, indeterminate, wall_ms, .. }: Applied,
+    ) -> Result<Self, Error> {
         match outcome.answer {
             Some(Answer::Refused(refusal)) if indeterminate => Err(Error::NotNow(refusal.message)),
             _ => Ok(Self { index, outcome, wall_ms }),

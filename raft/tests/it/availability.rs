@@ -1,4 +1,5 @@
-//! Failover over slow links and disks, readiness, and the space alarm, with the default settings and in simulated time.
+//! Failover over slow links and disks, readiness, and the space alarm, with the default settings and in
+//! simulated time.
 
 use std::time::Duration;
 
@@ -16,11 +17,15 @@ const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-/// The times from a leader's death to the next acknowledged write, sorted. The cluster must also keep an idle leader.
+/// The times from a leader's death to the next acknowledged write, sorted. The cluster must also keep an idle
+/// leader.
 async fn failovers(size: u64, one_way_delay: Duration, fsync: Duration, count: usize) -> Vec<Duration> {
     let mut cluster = Simulated::of(size, Settings::default()).await;
     cluster.links.lock().unwrap().one_way_delay = one_way_delay;
-    cluster.disks.values().for_each(|disk| disk.set_faults(Faults { delay: fsync..fsync + ms(1), ..Faults::default() }));
+    cluster
+        .disks
+        .values()
+        .for_each(|disk| disk.set_faults(Faults { delay: fsync..fsync + ms(1), ..Faults::default() }));
     let mut times = Vec::new();
     for _ in 0..count {
         let leader = cluster.settle().await;
@@ -137,13 +142,20 @@ async fn a_leader_with_a_hung_disk_is_not_ready_and_is_replaced() {
 async fn one_full_disk_refuses_creates_on_all_members_until_it_has_room_again() {
     let cluster = Simulated::of(3, Settings::default()).await;
     let handle = cluster.handle(2);
-    let free = |available| cluster.disks[&3].set_faults(Faults { space: Some(Space { available, total: 100 << 30 }), ..Faults::default() });
-    let create = async || handle.write(Write::system(Command::TemplateCreate(TemplateCreate::default())), soon()).await;
+    let free = |available| {
+        cluster.disks[&3]
+            .set_faults(Faults { space: Some(Space { available, total: 100 << 30 }), ..Faults::default() })
+    };
+    let create = async || {
+        handle.write(Write::system(Command::TemplateCreate(TemplateCreate::default())), soon()).await
+    };
     free(1 << 20);
     sleep(ms(500)).await;
     assert!(matches!(create().await, Err(Error::NotNow(reason)) if reason.contains("nearly full")));
     assert!(handle.status().space_alarm && handle.unready().is_none());
-    assert!(handle.write(Write::system(Command::TemplateDelete(TemplateDelete::default())), soon()).await.is_ok());
+    assert!(
+        handle.write(Write::system(Command::TemplateDelete(TemplateDelete::default())), soon()).await.is_ok()
+    );
     assert!(handle.read(Consistency::Linearizable, soon()).await.is_ok());
     free(2 << 30);
     sleep(ms(6_500)).await;

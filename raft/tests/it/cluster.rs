@@ -39,7 +39,13 @@ pub(crate) struct Cluster {
 
 pub(crate) fn platform() -> Platform {
     let executor = Executor::current().unwrap();
-    Platform { rng: Arc::new(OsRandom), wall: Arc::new(OsWallClock), network: Arc::new(Tcp), raft: executor.clone(), rest: executor }
+    Platform {
+        rng: Arc::new(OsRandom),
+        wall: Arc::new(OsWallClock),
+        network: Arc::new(Tcp),
+        raft: executor.clone(),
+        rest: executor,
+    }
 }
 
 /// A runtime with one thread, as every member has for Raft in production. It lives as long as the process.
@@ -168,7 +174,8 @@ impl Cluster {
     pub(crate) async fn leader_of(&self, members: &[u64]) -> u64 {
         let deadline = soon();
         loop {
-            let seen: Vec<_> = members.iter().map(|id| self.handle(*id).leadership().borrow().leader).collect();
+            let seen: Vec<_> =
+                members.iter().map(|id| self.handle(*id).leadership().borrow().leader).collect();
             if let Some(Some(first)) = seen.first()
                 && seen.iter().all(|leader| leader == &Some(*first))
                 && members.contains(&first.0)

@@ -53,9 +53,22 @@ async fn a_full_disk_ends_the_member_with_a_reason() {
 async fn invalid_timings_give_clear_errors() {
     let disk = SimDisk::new(4);
     let store = Store::create(disk.attach(), Uuid::from_u128(9), 1).await.unwrap();
-    let settings = Settings { election_min: Duration::from_millis(300), election_max: Duration::from_millis(200), ..settings() };
-    let boot =
-        Boot { store, platform: platform(), settings, tls: None, listen: String::from("127.0.0.1:0"), addresses: Addresses::default() };
+    let settings = Settings {
+        election_min: Duration::from_millis(300),
+        election_max: Duration::from_millis(200),
+        ..settings()
+    };
+    let boot = Boot {
+        store,
+        platform: platform(),
+        settings,
+        tls: None,
+        listen: String::from("127.0.0.1:0"),
+        addresses: Addresses::default(),
+    };
     let refused = raft::bootstrap(boot, soon()).await.unwrap_err();
-    assert!(matches!(&refused, Error::Refused(reason) if reason.contains("invalid Raft timeouts")), "{refused}");
+    assert!(
+        matches!(&refused, Error::Refused(reason) if reason.contains("invalid Raft timeouts")),
+        "{refused}"
+    );
 }

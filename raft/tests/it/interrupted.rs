@@ -12,8 +12,8 @@ fn ids(status: &Status) -> (Vec<u64>, Vec<u64>) {
     (status.voters.keys().map(|id| id.0).collect(), status.learners.keys().map(|id| id.0).collect())
 }
 
-/// Kills the leader `after` member 2 has seen the first entry of a change that the leader was asked for, and starts it again. Returns the
-/// voters and the learners once nothing changes any more.
+/// Kills the leader `after` member 2 has seen the first entry of a change that the leader was asked for, and
+/// starts it again. Returns the voters and the learners once nothing changes any more.
 async fn interrupt(
     cluster: &mut Simulated,
     after: Duration,
@@ -28,7 +28,11 @@ async fn interrupt(
     sleep(Duration::from_secs(2)).await;
     cluster.restart(1).await;
     cluster
-        .until(|cluster| [1, 2].iter().all(|id| cluster.handle(*id).unready().is_none() && !cluster.handle(*id).status().changing))
+        .until(|cluster| {
+            [1, 2]
+                .iter()
+                .all(|id| cluster.handle(*id).unready().is_none() && !cluster.handle(*id).status().changing)
+        })
         .await;
     cluster.write(2).await;
     ids(&cluster.handle(2).status())
@@ -40,7 +44,9 @@ fn moments() -> impl Iterator<Item = Duration> {
 }
 
 async fn has_record(cluster: &Simulated, id: u64) -> bool {
-    by_number(&*cluster.handle(2).read(Consistency::Linearizable, soon()).await.unwrap().view, MemberId(id)).unwrap().is_some()
+    by_number(&*cluster.handle(2).read(Consistency::Linearizable, soon()).await.unwrap().view, MemberId(id))
+        .unwrap()
+        .is_some()
 }
 
 #[tokio::test(start_paused = true)]
@@ -48,7 +54,8 @@ async fn the_next_leader_finishes_a_demotion() {
     for after in moments() {
         let mut cluster = Simulated::of(3, Settings::default()).await;
         let leader = cluster.handle(1);
-        let result = interrupt(&mut cluster, after, async move { leader.demote(MemberId(3), soon()).await }).await;
+        let result =
+            interrupt(&mut cluster, after, async move { leader.demote(MemberId(3), soon()).await }).await;
         assert_eq!(result, (vec![1, 2], vec![3]), "{after:?}");
         assert!(has_record(&cluster, 3).await);
         assert_ne!(cluster.settle().await, 3);
@@ -60,7 +67,8 @@ async fn the_next_leader_finishes_a_removal() {
     for after in moments() {
         let mut cluster = Simulated::of(5, Settings::default()).await;
         let leader = cluster.handle(1);
-        let result = interrupt(&mut cluster, after, async move { leader.remove(MemberId(5), soon()).await }).await;
+        let result =
+            interrupt(&mut cluster, after, async move { leader.remove(MemberId(5), soon()).await }).await;
         assert_eq!(result, (vec![1, 2, 3, 4], vec![]), "{after:?}");
         assert!(!has_record(&cluster, 5).await);
     }
@@ -73,7 +81,10 @@ async fn the_next_leader_finishes_a_replacement() {
         let new = cluster.join(&cluster.invite(1).await).await.unwrap();
         cluster.settle().await;
         let leader = cluster.handle(1);
-        let result = interrupt(&mut cluster, after, async move { leader.replace(MemberId(3), MemberId(new), soon()).await }).await;
+        let result = interrupt(&mut cluster, after, async move {
+            leader.replace(MemberId(3), MemberId(new), soon()).await
+        })
+        .await;
         assert_eq!(result, (vec![1, 2, 4], vec![]), "{after:?}");
         assert!(!has_record(&cluster, 3).await);
     }
@@ -88,7 +99,9 @@ async fn a_wiped_voter_is_refused_by_the_members_that_call_it_when_its_contact_i
     let token = cluster.tokens[&2].clone();
     let began = Instant::now();
     assert_eq!(token.contacts.len(), 1);
-    assert!(matches!(cluster.join(&token).await, Err(Error::Refused(reason)) if reason.contains("has lost its data")));
+    assert!(
+        matches!(cluster.join(&token).await, Err(Error::Refused(reason)) if reason.contains("has lost its data"))
+    );
     assert!(began.elapsed() < Duration::from_secs(3));
 }
 

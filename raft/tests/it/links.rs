@@ -37,8 +37,11 @@ impl Host {
     }
 
     async fn reachable(&self, other: u64) {
-        let held =
-            |links: &Links| links.isolated.contains(&self.member) || links.isolated.contains(&other) || links.blocked.contains(&other);
+        let held = |links: &Links| {
+            links.isolated.contains(&self.member)
+                || links.isolated.contains(&other)
+                || links.blocked.contains(&other)
+        };
         while held(&self.links.lock().unwrap()) {
             sleep(Duration::from_millis(50)).await;
         }

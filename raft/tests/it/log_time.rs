@@ -27,10 +27,16 @@ impl Stopwatch {
         let leader = cluster.handle(cluster.settle().await);
         cluster.write(leader.member().0).await;
         sleep(Duration::from_millis(200)).await;
-        let stamped = model::meta::log_time(&*leader.read(raft::Consistency::Stale, soon()).await.unwrap().view).unwrap() + 200;
+        let stamped =
+            model::meta::log_time(&*leader.read(raft::Consistency::Stale, soon()).await.unwrap().view)
+                .unwrap()
+                + 200;
         let expected = self.log_ms + u64::try_from((self.began.elapsed() - paused).as_millis()).unwrap();
         for actual in cluster.members.values().map(|member| member.handle().now_ms()).chain([stamped]) {
-            assert!(u128::from(actual.abs_diff(expected)) <= within.as_millis(), "{actual} instead of {expected}");
+            assert!(
+                u128::from(actual.abs_diff(expected)) <= within.as_millis(),
+                "{actual} instead of {expected}"
+            );
         }
     }
 

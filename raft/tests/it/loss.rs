@@ -43,7 +43,11 @@ async fn assert_no_writes(cluster: &Simulated) {
 }
 
 async fn all_show(cluster: &Simulated, loss: Loss) {
-    cluster.until(|cluster| cluster.members.values().all(|member| member.handle().status().losses == [loss].into())).await;
+    cluster
+        .until(|cluster| {
+            cluster.members.values().all(|member| member.handle().status().losses == [loss].into())
+        })
+        .await;
 }
 
 /// Stops all members, and restarts this one as the only voter.
@@ -107,7 +111,8 @@ async fn the_holder_of_lost_writes_keeps_them_and_alarms_every_member() {
     }
 }
 
-/// The holder ends the first stream that reaches it without a response. Some of the pauses make that a stream with only a commit index.
+/// The holder ends the first stream that reaches it without a response. Some of the pauses make that a stream
+/// with only a commit index.
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_has_purged_its_log_survives_the_holders_refusal() {
     for pause_ms in (0..600).step_by(37) {
@@ -218,7 +223,12 @@ async fn a_damaged_quorum_stops_writes_until_an_operator_recovers() {
     cluster.kill(3).await;
     cluster.disks[&3].restore(&before);
     for id in [1, 3] {
-        cluster.open(id).unwrap().directory.mark_for_repair(&Repair { reason: "the log is shorter".into(), certain: true }).unwrap();
+        cluster
+            .open(id)
+            .unwrap()
+            .directory
+            .mark_for_repair(&Repair { reason: "the log is shorter".into(), certain: true })
+            .unwrap();
     }
     for id in 1..=3 {
         cluster.restart(id).await;
@@ -251,6 +261,9 @@ async fn two_groups_with_one_id_do_not_merge() {
         cluster.write(1).await;
         sleep(A_WHILE / 30).await;
     }
-    assert_eq!((cluster.handle(3).status().last_log, cluster.handle(3).unready()), (old.last_log, Some(Unready::NoQuorum)));
+    assert_eq!(
+        (cluster.handle(3).status().last_log, cluster.handle(3).unready()),
+        (old.last_log, Some(Unready::NoQuorum))
+    );
     assert_has(&cluster, 3, &acknowledged, Consistency::Stale).await;
 }

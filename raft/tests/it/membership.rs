@@ -85,7 +85,10 @@ async fn a_write_that_is_applied_after_its_members_removal_can_be_retried() {
     assert!(error.retryable() && error.to_string().contains("was removed"), "{error}");
     done(leader.write(write, soon()).await.unwrap());
     // A command about a missing member is still refused.
-    assert_eq!(leader.write(removal, soon()).await.unwrap().outcome.into_result().unwrap_err().code, "member-missing");
+    assert_eq!(
+        leader.write(removal, soon()).await.unwrap().outcome.into_result().unwrap_err().code,
+        "member-missing"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -128,7 +131,8 @@ async fn removed_member_is_notified_even_after_downtime() {
     let down = others[1];
     let stays = others[2];
     cluster.handle(leader).remove(MemberId(up), soon()).await.unwrap();
-    let refused = cluster.handle(up).call(MemberId(leader), "anything", Bytes::new(), soon()).await.unwrap_err();
+    let refused =
+        cluster.handle(up).call(MemberId(leader), "anything", Bytes::new(), soon()).await.unwrap_err();
     assert!(refused.to_string().contains("was removed"), "{refused}");
     stands_still(&cluster.handle(up)).await;
     // Its link to the leader closes a moment later.
@@ -217,7 +221,11 @@ async fn a_lost_quorum_is_recovered_under_a_new_cluster_id_and_the_old_members_a
     let fresh = Uuid::from_u128(0xfeed);
     let expect = Expect { cluster: Some(cluster.id), member: Some(survivor) };
     let store = Store::open_in(&cluster.directory(survivor), expect).unwrap();
-    let addresses = Addresses { peer: cluster.peers[&survivor].clone(), api: String::from("http://new"), name: String::from("rescued") };
+    let addresses = Addresses {
+        peer: cluster.peers[&survivor].clone(),
+        api: String::from("http://new"),
+        name: String::from("rescued"),
+    };
     let recovered = raft::recover(store, addresses, fresh).await.unwrap();
     assert!(recovered.last > recovered.committed);
     let old = cluster.id;

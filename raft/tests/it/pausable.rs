@@ -1,5 +1,5 @@
-//! A network that can hold back all traffic without losing any. This simulates a paused machine: when it resumes, the responses to all its
-//! earlier requests arrive at once.
+//! A network that can hold back all traffic without losing any. This simulates a paused machine: when it
+//! resumes, the responses to all its earlier requests arrive at once.
 
 use std::{
     io,
@@ -75,14 +75,22 @@ struct PausableStream {
 }
 
 impl AsyncRead for PausableStream {
-    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
         std::task::ready!(self.valve.pass(&self.to, context, |state| state.deaf));
         Pin::new(&mut self.io).poll_read(context, buffer)
     }
 }
 
 impl AsyncWrite for PausableStream {
-    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         std::task::ready!(self.valve.pass(&self.to, context, |state| state.mute));
         Pin::new(&mut self.io).poll_write(context, bytes)
     }

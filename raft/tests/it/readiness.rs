@@ -1,4 +1,5 @@
-//! A member is ready exactly if it serves requests, also where connections can be opened in one direction only.
+//! A member is ready exactly if it serves requests, also where connections can be opened in one direction
+//! only.
 
 use std::time::Duration;
 
@@ -56,7 +57,9 @@ async fn a_transfer_to_a_member_that_has_just_failed_ends_with_a_leader_that_ser
         let cluster = Simulated::of(3, Settings::default()).await;
         cluster.isolate(&[3]);
         sleep(wait).await;
-        assert!(cluster.handle(1).transfer_leader(Some(MemberId(3)), Instant::now() + A_WHILE).await.is_err());
+        assert!(
+            cluster.handle(1).transfer_leader(Some(MemberId(3)), Instant::now() + A_WHILE).await.is_err()
+        );
         assert_eq!(serving(&cluster).await, [1, 2]);
     }
 }

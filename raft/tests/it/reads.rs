@@ -88,7 +88,10 @@ async fn only_a_leader_with_a_quorum_confirms_its_leadership() {
     let leader = cluster.leader().await;
     assert!(cluster.handle(leader).confirm_leadership(soon()).await.unwrap() >= index);
     for follower in (1..=3).filter(|member| *member != leader) {
-        assert!(matches!(cluster.handle(follower).confirm_leadership(soon()).await, Err(Error::NoLeader { .. })));
+        assert!(matches!(
+            cluster.handle(follower).confirm_leadership(soon()).await,
+            Err(Error::NoLeader { .. })
+        ));
         cluster.kill(follower).await;
     }
     let shortly = tokio::time::Instant::now() + Duration::from_millis(300);
@@ -107,7 +110,12 @@ impl CallHandler for Echo {
         }
     }
 
-    async fn stream(&self, _from: MemberId, method: &str, body: Bytes) -> Result<ByteStream<Refused>, Refused> {
+    async fn stream(
+        &self,
+        _from: MemberId,
+        method: &str,
+        body: Bytes,
+    ) -> Result<ByteStream<Refused>, Refused> {
         if method != "count" {
             return Err(Refused::new("no such stream"));
         }
@@ -130,8 +138,12 @@ async fn members_call_each_other_and_themselves() {
         assert_eq!(answer, format!("1 to {to}: hello"));
         let refused = handle.call(MemberId(to), "none", Bytes::new(), soon()).await.unwrap_err();
         assert!(matches!(&refused, Error::Refused(reason) if reason == "no such method"), "{refused}");
-        assert!(matches!(handle.call(MemberId(to), "later", Bytes::new(), soon()).await, Err(Error::NotNow(_))));
-        let items = handle.call_stream(MemberId(to), "count", Bytes::from_static(b"....."), soon()).await.unwrap();
+        assert!(matches!(
+            handle.call(MemberId(to), "later", Bytes::new(), soon()).await,
+            Err(Error::NotNow(_))
+        ));
+        let items =
+            handle.call_stream(MemberId(to), "count", Bytes::from_static(b"....."), soon()).await.unwrap();
         let items: Vec<_> = items.map(|item| item.unwrap()).collect().await;
         assert_eq!(items, ["0", "1", "2", "3", "4"]);
     }
@@ -139,10 +151,13 @@ async fn members_call_each_other_and_themselves() {
     assert!(matches!(nobody, Error::Unreachable { .. }), "{nobody}");
 }
 
-/// A paused leader must not count delayed acknowledgements as current ones. (openraft's own read-index rounds do, when the response to an
-/// append arrives after a later empty append was sent.)
+/// A paused leader must not count delayed acknowledgements as current ones. (openraft's own read-index rounds
+/// do, when the response to an append arrives after a later empty append was sent.)
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[expect(clippy::disallowed_methods, reason = "the timer of the runtime cannot wait for less than a millisecond")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the timer of the runtime cannot wait for less than a millisecond"
+)]
 async fn paused_leader_serves_no_stale_read() {
     let cluster = Cluster::three_apart(settings()).await;
     let name = fresh_name();
@@ -171,7 +186,8 @@ async fn paused_leader_serves_no_stale_read() {
             });
         }
         tokio::time::sleep(Duration::from_millis(2)).await;
-        // Release one first: its responses commit entries, and the other learns of that before its own responses arrive.
+        // Release one first: its responses commit entries, and the other learns of that before its own
+        // responses arrive.
         for other in &others {
             cluster.valves[&leader].open_to(&cluster.peers[other]);
             std::thread::sleep(Duration::from_micros(u64::from(round) * 120));

@@ -17,7 +17,12 @@ const A_WHILE: Duration = Duration::from_secs(4);
 
 /// Leaves the marker that real storage writes when it finds a damaged log or a copied directory.
 fn mark(cluster: &Simulated, id: u64, certain: bool) {
-    cluster.open(id).unwrap().directory.mark_for_repair(&Repair { reason: "the test says so".into(), certain }).unwrap();
+    cluster
+        .open(id)
+        .unwrap()
+        .directory
+        .mark_for_repair(&Repair { reason: "the test says so".into(), certain })
+        .unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -32,7 +37,10 @@ async fn a_member_that_lost_acknowledged_entries_elects_no_leader_without_them()
     mark(&cluster, 2, true);
     cluster.restart(2).await;
     cluster.restart(3).await;
-    assert!(matches!(cluster.handle(3).write(create(&fresh_name(), 1), Instant::now() + A_WHILE).await, Err(Error::NoLeader { .. })));
+    assert!(matches!(
+        cluster.handle(3).write(create(&fresh_name(), 1), Instant::now() + A_WHILE).await,
+        Err(Error::NoLeader { .. })
+    ));
     assert_eq!(cluster.handle(2).unready(), Some(Unready::Repairing));
 
     cluster.restart(1).await;
@@ -89,10 +97,13 @@ async fn the_only_voter_goes_on_from_a_copy_but_not_after_a_known_loss() {
     cluster.kill(1).await;
     mark(&cluster, 1, true);
     let boot = cluster.boot(1, cluster.open(1).unwrap());
-    assert!(matches!(raft::restart(boot).await, Err(Error::Storage(reason)) if reason.contains("jeroboam recover")));
+    assert!(
+        matches!(raft::restart(boot).await, Err(Error::Storage(reason)) if reason.contains("jeroboam recover"))
+    );
 }
 
-/// Member 2 is stopped, and its disk is back at an image from before its second start, without any trace of that.
+/// Member 2 is stopped, and its disk is back at an image from before its second start, without any trace of
+/// that.
 async fn rolled_back() -> Simulated {
     let mut cluster = Simulated::of(3, Settings::default()).await;
     cluster.kill(2).await;
@@ -136,10 +147,16 @@ async fn a_reused_incarnation_that_no_peer_reported_stops_the_member_before_it_r
 async fn a_wiped_first_member_does_not_bootstrap_again() {
     // With certificates the cluster id stays; without, a new one is drawn.
     for id in [CLUSTER, Uuid::from_u128(99)] {
-        let mut cluster = Simulated::of(3, Settings { bootstrap_wait: Duration::from_millis(1_500), ..Settings::default() }).await;
+        let mut cluster = Simulated::of(
+            3,
+            Settings { bootstrap_wait: Duration::from_millis(1_500), ..Settings::default() },
+        )
+        .await;
         cluster.kill(1).await;
         let boot = cluster.boot(1, Store::create(SimDisk::new(1).attach(), id, 1).await.unwrap());
-        assert!(matches!(raft::bootstrap(boot, soon()).await, Err(Error::Storage(reason)) if reason.contains("existing Raft group")));
+        assert!(
+            matches!(raft::bootstrap(boot, soon()).await, Err(Error::Storage(reason)) if reason.contains("existing Raft group"))
+        );
     }
 }
 
@@ -154,10 +171,15 @@ async fn a_wiped_voter_with_its_used_token_elects_no_leader_and_is_refused() {
     let boot = cluster.boot(2, Store::create(SimDisk::new(2).attach(), CLUSTER, 2).await.unwrap());
     let token = cluster.tokens[&2].clone();
     let joining = tokio::spawn(async move { raft::join(boot, &token, Instant::now() + 10 * A_WHILE).await });
-    assert!(matches!(cluster.handle(3).write(create(&fresh_name(), 1), Instant::now() + A_WHILE).await, Err(Error::NoLeader { .. })));
+    assert!(matches!(
+        cluster.handle(3).write(create(&fresh_name(), 1), Instant::now() + A_WHILE).await,
+        Err(Error::NoLeader { .. })
+    ));
 
     cluster.restart(1).await;
-    assert!(matches!(joining.await.unwrap(), Err(Error::Refused(reason)) if reason.contains("has lost its data")));
+    assert!(
+        matches!(joining.await.unwrap(), Err(Error::Refused(reason)) if reason.contains("has lost its data"))
+    );
     cluster.settle().await;
     assert_eq!(get(&cluster.handle(3), &acknowledged, Consistency::Linearizable).await, Some(1));
 }
@@ -174,13 +196,16 @@ async fn a_second_bootstrap_behind_a_partition_stops_at_first_contact() {
     assert!(timeout(A_WHILE, cluster.handle(1).fatal()).await.unwrap().contains("existing Raft group"));
     cluster.kill(1).await;
     let boot = cluster.boot(1, cluster.open(1).unwrap());
-    assert!(matches!(raft::restart(boot).await, Err(Error::Storage(reason)) if reason.contains("existing Raft group")));
+    assert!(
+        matches!(raft::restart(boot).await, Err(Error::Storage(reason)) if reason.contains("existing Raft group"))
+    );
     cluster.write(2).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_member_whose_state_differs_from_the_quorums_raises_the_alarm_and_stops_for_good() {
-    let mut cluster = Simulated::of(3, Settings { digest_interval: Duration::from_secs(2), ..Settings::default() }).await;
+    let mut cluster =
+        Simulated::of(3, Settings { digest_interval: Duration::from_secs(2), ..Settings::default() }).await;
     let next_checkpoint = async |cluster: &Simulated| {
         sleep(Duration::from_secs(2)).await;
         cluster.write(1).await;
@@ -210,7 +235,10 @@ async fn a_member_that_moved_is_reached_once_its_address_is_recorded() {
     boot.listen = "elsewhere:1".into();
     boot.addresses.peer = "elsewhere:1".into();
     cluster.members.insert(3, raft::restart(boot).await.unwrap());
-    assert!(matches!(cluster.handle(2).set_address(MemberId(3), "member-1:1".into(), soon()).await, Err(Error::Refused(_))));
+    assert!(matches!(
+        cluster.handle(2).set_address(MemberId(3), "member-1:1".into(), soon()).await,
+        Err(Error::Refused(_))
+    ));
     cluster.handle(2).set_address(MemberId(3), "elsewhere:1".into(), soon()).await.unwrap();
     cluster.write(3).await;
     assert_eq!(cluster.settle().await, 1);

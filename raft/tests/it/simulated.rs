@@ -1,4 +1,5 @@
-//! Voters on simulated disks and links. Tests use it with tokio's clock paused, so their durations are simulated and do not depend on the machine.
+//! Voters on simulated disks and links. Tests use it with tokio's clock paused, so their durations are
+//! simulated and do not depend on the machine.
 
 use std::{
     collections::BTreeMap,
@@ -70,13 +71,24 @@ impl Simulated {
         let disks = (1..=count).map(|id| (id, SimDisk::new(id))).collect();
         let rng = Arc::new(Seeded(AtomicU64::new(count)));
         let (members, states, tokens) = Default::default();
-        let mut cluster = Self { settings, links: Arc::default(), disks, members, states, tokens, wall_ms: 1_800_000_000_000, rng };
+        let mut cluster = Self {
+            settings,
+            links: Arc::default(),
+            disks,
+            members,
+            states,
+            tokens,
+            wall_ms: 1_800_000_000_000,
+            rng,
+        };
         for id in 1..=count {
-            let boot = cluster.boot(id, Store::create(cluster.disks[&id].attach(), CLUSTER, id).await.unwrap());
+            let boot =
+                cluster.boot(id, Store::create(cluster.disks[&id].attach(), CLUSTER, id).await.unwrap());
             let member = match id {
                 1 => raft::bootstrap(boot, soon()).await,
                 _ => {
-                    let token = cluster.handle(1).create_token(Duration::from_secs(60), soon()).await.unwrap();
+                    let token =
+                        cluster.handle(1).create_token(Duration::from_secs(60), soon()).await.unwrap();
                     raft::join(boot, cluster.tokens.entry(id).or_insert(token), soon()).await
                 }
             };
@@ -124,7 +136,11 @@ impl Simulated {
     pub(crate) async fn until(&self, condition: impl Fn(&Self) -> bool) {
         let deadline = soon();
         while !condition(self) {
-            assert!(Instant::now() < deadline, "{:#?}", self.members.values().map(|member| member.handle().status()).collect::<Vec<_>>());
+            assert!(
+                Instant::now() < deadline,
+                "{:#?}",
+                self.members.values().map(|member| member.handle().status()).collect::<Vec<_>>()
+            );
             sleep(Duration::from_millis(1)).await;
         }
     }
@@ -158,9 +174,12 @@ impl Simulated {
         self.links.lock().unwrap().isolated = members.iter().copied().collect();
     }
 
-    /// Waits until all running members are ready under one leader and have equal states, and returns the leader.
+    /// Waits until all running members are ready under one leader and have equal states, and returns the
+    /// leader.
     pub(crate) async fn settle(&self) -> u64 {
-        let view = |member: &Member| (member.handle().unready(), member.handle().status().leader, member.handle().digest().unwrap());
+        let view = |member: &Member| {
+            (member.handle().unready(), member.handle().status().leader, member.handle().digest().unwrap())
+        };
         let deadline = soon();
         loop {
             let views: Vec<_> = self.members.values().map(view).collect();

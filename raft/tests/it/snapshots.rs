@@ -54,7 +54,8 @@ async fn a_follower_that_was_away_too_long_catches_up_by_snapshot() {
     cluster.assert_equal().await;
 }
 
-/// Such a follower must acknowledge the snapshot. If it rejected it as too old, the leader would send it nothing else.
+/// Such a follower must acknowledge the snapshot. If it rejected it as too old, the leader would send it
+/// nothing else.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_ahead_of_the_snapshot_continues_after_lost_responses() {
     let cluster = Cluster::of(3, Settings { keep_entries: 1, ..settings() }).await;

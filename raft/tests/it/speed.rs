@@ -50,7 +50,12 @@ where
     let seconds = begun.elapsed().as_secs_f64();
     let cpu = (cpu_micros() - cpu) / count.max(1);
     let at = |share: usize| took[(took.len() - 1) * share / 100];
-    println!("{what} x{callers}: {:.0}/s, p50 {:?}, p99 {:?}, {cpu} us CPU each", count as f64 / seconds, at(50), at(99));
+    println!(
+        "{what} x{callers}: {:.0}/s, p50 {:?}, p99 {:?}, {cpu} us CPU each",
+        count as f64 / seconds,
+        at(50),
+        at(99)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

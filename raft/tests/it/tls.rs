@@ -19,7 +19,12 @@ fn issue(authority: &CertifiedIssuer<'static, KeyPair>, cluster: Uuid, member: M
     let key = KeyPair::generate().unwrap();
     let params = CertificateParams::new(vec![certificate_name(cluster, member)]).unwrap();
     let certificate = params.signed_by(&key, authority).unwrap();
-    PeerTls::from_pem(authority.pem().as_bytes(), certificate.pem().as_bytes(), key.serialize_pem().as_bytes()).unwrap()
+    PeerTls::from_pem(
+        authority.pem().as_bytes(),
+        certificate.pem().as_bytes(),
+        key.serialize_pem().as_bytes(),
+    )
+    .unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -50,7 +55,8 @@ async fn members_with_certificates_work_and_others_are_kept_out() {
         cluster.peers.remove(&3);
         let mut boot = cluster.boot(3, store);
         boot.tls = tls;
-        let refused = raft::join(boot, &token, Instant::now() + Duration::from_millis(1_500)).await.unwrap_err();
+        let refused =
+            raft::join(boot, &token, Instant::now() + Duration::from_millis(1_500)).await.unwrap_err();
         assert!(refused.retryable(), "{number}: {refused}");
         assert_eq!(cluster.any().status().learners.len(), 0, "{number}");
     }

@@ -39,17 +39,29 @@ async fn many_writes_at_once_are_all_applied_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn independent_writes_share_entries_across_a_failover() {
-    // A first snapshot within `keep_entries` of the step purges nothing, so the writes must suffice for a second.
-    let compacting = Settings { purge_step: 650, keep_entries: 100, purge_interval: Duration::from_millis(50), ..settings() };
+    // A first snapshot within `keep_entries` of the step purges nothing, so the writes must suffice for a
+    // second.
+    let compacting = Settings {
+        purge_step: 650,
+        keep_entries: 100,
+        purge_interval: Duration::from_millis(50),
+        ..settings()
+    };
     let mut cluster = Cluster::of(3, compacting).await;
     let leader = cluster.leader().await;
     let mut writes = JoinSet::new();
     for number in 1..=1_500_u64 {
         let handle = cluster.handle((leader + number / 100 % 2) % 3 + 1);
-        let command = Command::TemplateCreate(TemplateCreate { id: uuid::Uuid::from_u128(number.into()).into(), ..Default::default() });
+        let command = Command::TemplateCreate(TemplateCreate {
+            id: uuid::Uuid::from_u128(number.into()).into(),
+            ..Default::default()
+        });
         // Each tenth repeats the one before it.
-        let key = IdempotencyKey { key: (number - u64::from(number % 10 == 0)).to_string(), digest: Vec::new() };
-        writes.spawn(async move { handle.write(Write { key: Some(key), ..Write::system(command) }, soon()).await.unwrap() });
+        let key =
+            IdempotencyKey { key: (number - u64::from(number % 10 == 0)).to_string(), digest: Vec::new() };
+        writes.spawn(async move {
+            handle.write(Write { key: Some(key), ..Write::system(command) }, soon()).await.unwrap()
+        });
     }
     let mut all = vec![writes.join_next().await.unwrap().unwrap()];
     cluster.kill(leader).await;
@@ -80,7 +92,8 @@ async fn a_killed_leader_loses_and_doubles_nothing() {
                 let mut acknowledged = Vec::new();
                 while Instant::now() < end {
                     let name = fresh_name();
-                    // No error at all: the handle waits for the next leader and proposes again; applied twice, it would be refused.
+                    // No error at all: the handle waits for the next leader and proposes again; applied
+                    // twice, it would be refused.
                     done(handle.write(create(&name, 3), soon()).await.unwrap());
                     acknowledged.push(name);
                 }

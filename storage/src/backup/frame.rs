@@ -8,7 +8,8 @@ pub(super) const HEADER: u8 = b'H';
 pub(super) const ROWS: u8 = b'R';
 pub(super) const TRAILER: u8 = b'T';
 
-/// The most bytes in a frame, compressed or not. Far above the largest row, which the size of a log entry bounds.
+/// The most bytes in a frame, compressed or not. Far above the largest row, which the size of a log entry
+/// bounds.
 pub(super) const MAX_BYTES: u32 = 64 << 20;
 
 /// The bytes of a frame besides its payload.
@@ -27,7 +28,10 @@ fn checksum(kind: u8, length: u32, payload: &[u8]) -> u32 {
 /// Writes a frame and returns its size.
 pub(super) fn write(output: &mut impl Write, kind: u8, payload: &[u8]) -> io::Result<u64> {
     let length = length(payload)?;
-    output.write_all(&[&[kind], &length.to_be_bytes()[..], payload, &checksum(kind, length, payload).to_be_bytes()].concat())?;
+    output.write_all(
+        &[&[kind], &length.to_be_bytes()[..], payload, &checksum(kind, length, payload).to_be_bytes()]
+            .concat(),
+    )?;
     Ok(u64::from(length) + OVERHEAD)
 }
 

@@ -6,9 +6,9 @@
 //! rows   = a frame with a DEFLATE stream of (length(u32) key length(u32) value)*, in key order
 //! ```
 //!
-//! Numbers are big-endian, and the header and the trailer are prost messages. The checksums find damaged bytes. The trailer holds the
-//! number of rows and their [digest](crate::StateView::digest), which find lost, repeated and reordered frames. Writing and reading hold one
-//! frame in memory.
+//! Numbers are big-endian, and the header and the trailer are prost messages. The checksums find damaged
+//! bytes. The trailer holds the number of rows and their [digest](crate::StateView::digest), which find lost,
+//! repeated and reordered frames. Writing and reading hold one frame in memory.
 
 mod frame;
 mod reader;

@@ -10,7 +10,8 @@ use super::{Header, MAGIC, Summary, Trailer, VERSION};
 use crate::digest::RowDigest;
 use crate::error::Error;
 
-/// A backup whose header has been read. Every method fails with [`Error::Backup`] for input that is not a complete, intact backup.
+/// A backup whose header has been read. Every method fails with [`Error::Backup`] for input that is not a
+/// complete, intact backup.
 pub struct Reader<R> {
     input: R,
     header: Header,
@@ -31,7 +32,9 @@ impl<R: Read> Reader<R> {
             found => return Err(newer("format version", found, VERSION)),
         }
         let mut offset = (MAGIC.len() + size_of::<u32>()) as u64;
-        let (frame::HEADER, payload) = frame::read(&mut input, &mut offset)? else { return Err(damaged("it has no header")) };
+        let (frame::HEADER, payload) = frame::read(&mut input, &mut offset)? else {
+            return Err(damaged("it has no header"));
+        };
         let header = Header::decode(payload.as_slice()).map_err(damaged)?;
         if header.cluster_version > model::VERSION {
             return Err(newer("cluster version", header.cluster_version, model::VERSION));
@@ -54,14 +57,18 @@ impl<R: Read> Reader<R> {
         self.rows(|_, _| Ok(()))
     }
 
-    /// Like [`Self::verify`], and passes each key and value to `visit`. The rows can be trusted only once this has returned `Ok`.
+    /// Like [`Self::verify`], and passes each key and value to `visit`. The rows can be trusted only once
+    /// this has returned `Ok`.
     pub fn rows(self, mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), Error>) -> Result<Summary, Error> {
         let mut digest = RowDigest::default();
         let mut rows = 0;
         let mut unpacked = Vec::new();
         let summary = self.frames(|payload| {
             unpacked.clear();
-            DeflateDecoder::new(payload).take(frame::MAX_BYTES.into()).read_to_end(&mut unpacked).map_err(damaged)?;
+            DeflateDecoder::new(payload)
+                .take(frame::MAX_BYTES.into())
+                .read_to_end(&mut unpacked)
+                .map_err(damaged)?;
             let mut rest = unpacked.as_slice();
             while !rest.is_empty() {
                 let key = take_part(&mut rest)?;
@@ -97,12 +104,17 @@ impl<R: Read> Reader<R> {
 
 /// Splits a length-prefixed key or value off `rest`.
 fn take_part<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], Error> {
-    let split = rest.split_first_chunk().and_then(|(length, tail)| tail.split_at_checked(u32::from_be_bytes(*length).try_into().ok()?));
+    let split = rest
+        .split_first_chunk()
+        .and_then(|(length, tail)| tail.split_at_checked(u32::from_be_bytes(*length).try_into().ok()?));
     let (part, tail) = split.ok_or_else(|| damaged("a row is incomplete"))?;
     *rest = tail;
     Ok(part)
 }
 
 fn newer(what: &str, found: u32, newest: u32) -> Error {
-    Error::Backup(format!("the backup has {what} {found}, and this program reads up to {newest}; use a newer program").into())
+    Error::Backup(
+        format!("the backup has {what} {found}, and this program reads up to {newest}; use a newer program")
+            .into(),
+    )
 }

@@ -1,14 +1,17 @@
-//! The Raft log: entries by index, the vote, the committed mark and the purge mark, in an engine of their own.
+//! The Raft log: entries by index, the vote, the committed mark and the purge mark, in an engine of their
+//! own.
 //!
 //! Entries are opaque bytes. Invariants:
-//! * The log holds exactly the entries after the purge mark up to the last index. An append that would leave a hole is rejected, and a hole
-//!   found on open or in a read is corruption.
+//! * The log holds exactly the entries after the purge mark up to the last index. An append that would leave
+//!   a hole is rejected, and a hole found on open or in a read is corruption.
 //! * Votes, appends, truncations and purges reach the disk in call order, through one engine and one queue.
-//! * The committed mark is buffered and reaches the disk after the entries that it covers. A log shorter than its committed mark has
-//!   therefore lost acknowledged entries; [`crate::Store`] checks this against the state.
-//! * The purge mark is durable before an entry is deleted. Entries are deleted in large steps, by one range deletion. The start of the log
-//!   is read from the mark, never found by iterating.
-//! * A truncation removes the suffix from memory and from the engine before anything can be appended in its place.
+//! * The committed mark is buffered and reaches the disk after the entries that it covers. A log shorter than
+//!   its committed mark has therefore lost acknowledged entries; [`crate::Store`] checks this against the
+//!   state.
+//! * The purge mark is durable before an entry is deleted. Entries are deleted in large steps, by one range
+//!   deletion. The start of the log is read from the mark, never found by iterating.
+//! * A truncation removes the suffix from memory and from the engine before anything can be appended in its
+//!   place.
 //!
 //! The log does not know the state. The caller checks [`crate::State::flushed_applied`] before a purge.
 
@@ -56,7 +59,8 @@ struct State {
     purged: Option<Mark>,
     /// Index of the first entry.
     first: u64,
-    /// Index of the last entry, or of the purge mark when there is none; 0 also when nothing was ever written.
+    /// Index of the last entry, or of the purge mark when there is none; 0 also when nothing was ever
+    /// written.
     last: u64,
     /// Whether the log has any entry. Otherwise `first` is meaningless.
     has_entries: bool,
@@ -113,8 +117,8 @@ impl Log {
         Ok(Self { engine, state: Arc::new(Mutex::new(state)) })
     }
 
-    /// Appends consecutive entries after the last one. They are readable on return, and durable when the future resolves. The bytes are
-    /// cached, so they must own their buffer rather than slice a larger one.
+    /// Appends consecutive entries after the last one. They are readable on return, and durable when the
+    /// future resolves. The bytes are cached, so they must own their buffer rather than slice a larger one.
     pub fn append(&self, entries: Vec<(u64, Bytes)>) -> Flushed {
         let size: usize = entries.iter().map(|(_, entry)| entry.len() + 8).sum();
         let mut batch = Batch::with_capacity(entries.len(), size);
@@ -135,7 +139,8 @@ impl Log {
             state.has_entries = true;
             state.tail.push(index, entry);
         }
-        // Under the lock, so that the engine sees appends, truncations and purges in the order in which memory does.
+        // Under the lock, so that the engine sees appends, truncations and purges in the order in which
+        // memory does.
         self.engine.submit(batch, Durability::Synced)
     }
 
@@ -157,8 +162,9 @@ impl Log {
         self.engine.submit(batch, Durability::Synced)
     }
 
-    /// Purges all entries up to and including `mark`. If `mark` is past the last entry, the log becomes empty and continues from there.
-    /// Purge only entries that a flushed state or a snapshot covers. A mark older than the current one is ignored.
+    /// Purges all entries up to and including `mark`. If `mark` is past the last entry, the log becomes empty
+    /// and continues from there. Purge only entries that a flushed state or a snapshot covers. A mark older
+    /// than the current one is ignored.
     pub fn purge_to(&self, mark: Mark) -> Flushed {
         let mut state = lock(&self.state);
         if state.purged_index().is_some_and(|upto| mark.index <= upto) {
@@ -188,8 +194,8 @@ impl Log {
         flushed
     }
 
-    /// Returns the entries in `range`, up to about `max_bytes` but at least one. The result ends early if the log does, and is empty only
-    /// if the range is empty or begins after the last entry.
+    /// Returns the entries in `range`, up to about `max_bytes` but at least one. The result ends early if the
+    /// log does, and is empty only if the range is empty or begins after the last entry.
     ///
     /// # Errors
     /// [`Error::Purged`] if the range begins at or before the purge mark.
@@ -202,12 +208,20 @@ impl Log {
         self.collect(range, max_bytes, true)
     }
 
-    fn collect(&self, range: std::ops::Range<u64>, max_bytes: usize, clip: bool) -> Result<Vec<(u64, Bytes)>, Error> {
+    fn collect(
+        &self,
+        range: std::ops::Range<u64>,
+        max_bytes: usize,
+        clip: bool,
+    ) -> Result<Vec<(u64, Bytes)>, Error> {
         let mut tries = READ_TRIES;
         loop {
             let (kept, newer, cuts) = {
                 let state = lock(&self.state);
-                if let Some(upto) = state.purged_index().filter(|upto| !clip && range.start <= *upto && range.start < range.end) {
+                if let Some(upto) = state
+                    .purged_index()
+                    .filter(|upto| !clip && range.start <= *upto && range.start < range.end)
+                {
                     return Err(Error::Purged { upto });
                 }
                 if !state.has_entries {
@@ -220,7 +234,8 @@ impl Log {
                 (start..middle, newer, state.cuts)
             };
             let missing = match self.gather(kept, newer, max_bytes)? {
-                // A suffix that was truncated and rewritten meanwhile must not be combined with older entries.
+                // A suffix that was truncated and rewritten meanwhile must not be combined with older
+                // entries.
                 Ok(entries) if lock(&self.state).cuts == cuts => return Ok(entries),
                 Ok(_) => range.start,
                 Err(missing) => missing,
@@ -232,7 +247,8 @@ impl Log {
         }
     }
 
-    /// Reads `kept` from the engine and appends `newer`, up to `max_bytes`. The inner error is the index of a missing entry.
+    /// Reads `kept` from the engine and appends `newer`, up to `max_bytes`. The inner error is the index of a
+    /// missing entry.
     fn gather(
         &self,
         kept: std::ops::Range<u64>,
@@ -286,7 +302,8 @@ impl Log {
         lock(&self.state).vote.clone()
     }
 
-    /// Saves the committed mark. Visible immediately and durable with the next synced write; losing it costs only time.
+    /// Saves the committed mark. Visible immediately and durable with the next synced write; losing it costs
+    /// only time.
     pub fn save_committed(&self, mark: Mark) -> Flushed {
         let mut batch = Batch::default();
         batch.put(Family::Meta, COMMITTED, &mark.encode());
@@ -309,7 +326,11 @@ impl Log {
 
     /// Returns the last saved log time, or 0.
     pub fn clock(&self) -> Result<u64, Error> {
-        Ok(self.engine.get(Family::Meta, CLOCK)?.and_then(|bytes| bytes.first_chunk().copied()).map_or(0, u64::from_be_bytes))
+        Ok(self
+            .engine
+            .get(Family::Meta, CLOCK)?
+            .and_then(|bytes| bytes.first_chunk().copied())
+            .map_or(0, u64::from_be_bytes))
     }
 
     /// Returns the purge mark. The log begins after it.
@@ -329,7 +350,8 @@ impl Log {
             }
             state.last
         };
-        let entry = self.engine.get(Family::Rows, &index.to_be_bytes())?.ok_or(Error::Hole { missing: index })?;
+        let entry =
+            self.engine.get(Family::Rows, &index.to_be_bytes())?.ok_or(Error::Hole { missing: index })?;
         Ok(Some((index, entry)))
     }
 
@@ -368,7 +390,8 @@ pub(crate) fn create(engine: &dyn Engine) -> Flushed {
     engine.submit(batch, Durability::Synced)
 }
 
-/// Returns cached entries. They are capped at `max_bytes` only if `limited`; otherwise the caller caps them after the older entries.
+/// Returns cached entries. They are capped at `max_bytes` only if `limited`; otherwise the caller caps them
+/// after the older entries.
 fn recent(tail: &Tail, range: std::ops::Range<u64>, max_bytes: usize, limited: bool) -> Vec<(u64, Bytes)> {
     let mut bytes = 0;
     let mut found = Vec::new();
@@ -393,7 +416,9 @@ fn check_format(engine: &dyn Engine) -> Result<(), Error> {
 fn read_mark(engine: &dyn Engine, key: &[u8]) -> Result<Option<Mark>, Error> {
     let Some(stored) = engine.get(Family::Meta, key)? else { return Ok(None) };
     let mark = Mark::decode(&stored);
-    mark.map(Some).ok_or_else(|| Error::corrupt("the log", format!("its {} mark cannot be decoded", String::from_utf8_lossy(key))))
+    mark.map(Some).ok_or_else(|| {
+        Error::corrupt("the log", format!("its {} mark cannot be decoded", String::from_utf8_lossy(key)))
+    })
 }
 
 /// Returns the span of indexes from `first` on. Reads every key to detect holes.

@@ -1,7 +1,8 @@
 //! A cache of the newest entries, so that replication does not read fresh entries back from the engine.
 //!
-//! The cache is bounded in bytes and evicts the oldest first. It is always empty or a contiguous run that ends at the log's last entry.
-//! Entries may be evicted before they are durable, because the engine serves submitted writes.
+//! The cache is bounded in bytes and evicts the oldest first. It is always empty or a contiguous run that
+//! ends at the log's last entry. Entries may be evicted before they are durable, because the engine serves
+//! submitted writes.
 
 use std::collections::VecDeque;
 

@@ -30,7 +30,13 @@ pub(crate) struct Core {
 }
 
 impl Core {
-    pub(crate) fn new(database: Database, kind: Kind, io_thread: Arc<IoThread>, root: PathBuf, directory: Arc<DirectoryLock>) -> Self {
+    pub(crate) fn new(
+        database: Database,
+        kind: Kind,
+        io_thread: Arc<IoThread>,
+        root: PathBuf,
+        directory: Arc<DirectoryLock>,
+    ) -> Self {
         Self {
             database,
             kind,

@@ -1,6 +1,7 @@
 //! The first checksum mismatch in any database of a data directory.
 //!
-//! Most reads serve one request, and their errors reach only its client. The mismatch is recorded here, so that the member stops.
+//! Most reads serve one request, and their errors reach only its client. The mismatch is recorded here, so
+//! that the member stops.
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -20,7 +21,8 @@ impl Corruption {
         Self { first: OnceLock::new(), marker: root.join(paths::VERIFY) }
     }
 
-    /// Records a mismatch, and makes the next start verify the whole state: a start reads too little to meet it again.
+    /// Records a mismatch, and makes the next start verify the whole state: a start reads too little to meet
+    /// it again.
     pub(crate) fn report(&self, error: &Error) {
         self.first.get_or_init(|| {
             if let Err(error) = files::replace(&self.marker, format!("{error}\n").as_bytes()) {

@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::Visit;
-use rocksdb::{Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBRawIterator, ErrorKind, FlushOptions, ReadOptions, WriteBatch};
+use rocksdb::{
+    Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBRawIterator, ErrorKind, FlushOptions, ReadOptions,
+    WriteBatch,
+};
 
 use crate::batch::{Batch, Change};
 use crate::disk::Open;
@@ -27,11 +30,21 @@ pub(crate) struct Database {
 
 impl Database {
     /// Opens or creates the database in `path`.
-    pub(crate) fn open(path: &Path, kind: Kind, open: Open, cache: &Cache, corruption: &Arc<Corruption>) -> Result<Self, Error> {
+    pub(crate) fn open(
+        path: &Path,
+        kind: Kind,
+        open: Open,
+        cache: &Cache,
+        corruption: &Arc<Corruption>,
+    ) -> Result<Self, Error> {
         let name: Arc<str> = format!("the database {}", path.display()).into();
         let options = options::database(kind, open == Open::Create);
-        let families = Family::ALL.iter().map(|family| Ok(ColumnFamilyDescriptor::new(family.name(), options::family(kind, cache)?)));
-        let families = families.collect::<Result<Vec<_>, _>>().map_err(|error| translate(&name, "configuring", &error))?;
+        let families = Family::ALL
+            .iter()
+            .map(|family| Ok(ColumnFamilyDescriptor::new(family.name(), options::family(kind, cache)?)));
+        let families = families
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(|error| translate(&name, "configuring", &error))?;
         let db = match open {
             Open::ReadOnly => DB::open_cf_descriptors_read_only(&options, path, families, false),
             Open::Create | Open::Existing => DB::open_cf_descriptors(&options, path, families),
@@ -67,9 +80,15 @@ impl Database {
     }
 
     /// Writes batches as one.
-    pub(crate) fn write<'a>(&self, batches: impl Iterator<Item = &'a Batch> + Clone, how: &rocksdb::WriteOptions) -> Result<(), Error> {
+    pub(crate) fn write<'a>(
+        &self,
+        batches: impl Iterator<Item = &'a Batch> + Clone,
+        how: &rocksdb::WriteOptions,
+    ) -> Result<(), Error> {
         // RocksDB adds a tag and two lengths to each change.
-        let mut all = WriteBatch::with_capacity_bytes(batches.clone().map(|batch| batch.size() + 8 * batch.len() + 16).sum());
+        let mut all = WriteBatch::with_capacity_bytes(
+            batches.clone().map(|batch| batch.size() + 8 * batch.len() + 16).sum(),
+        );
         let meta = self.family(Family::Meta)?;
         let rows = self.family(Family::Rows)?;
         let pick = |family| if family == Family::Meta { meta } else { rows };
@@ -84,20 +103,33 @@ impl Database {
     }
 
     /// The value of a key, copied out of the cache.
-    pub(crate) fn get(&self, family: Family, key: &[u8], options: &ReadOptions) -> Result<Option<Bytes>, Error> {
-        let found = self.db.get_pinned_cf_opt(self.family(family)?, key, options).map_err(|error| self.error("reading", &error))?;
+    pub(crate) fn get(
+        &self,
+        family: Family,
+        key: &[u8],
+        options: &ReadOptions,
+    ) -> Result<Option<Bytes>, Error> {
+        let found = self
+            .db
+            .get_pinned_cf_opt(self.family(family)?, key, options)
+            .map_err(|error| self.error("reading", &error))?;
         Ok(found.map(|value| Bytes::copy_from_slice(&value)))
     }
 
     /// Returns the values of `keys` in order. A batched lookup is cheaper than single ones.
-    pub(crate) fn get_many(&self, family: Family, keys: &[Vec<u8>], options: &ReadOptions) -> Result<Vec<Option<Bytes>>, Error> {
+    pub(crate) fn get_many(
+        &self,
+        family: Family,
+        keys: &[Vec<u8>],
+        options: &ReadOptions,
+    ) -> Result<Vec<Option<Bytes>>, Error> {
         let found = self.db.batched_multi_get_cf_opt(self.family(family)?, keys, false, options).into_iter();
         let copied = found.map(|value| value.map(|value| value.map(|value| Bytes::copy_from_slice(&value))));
         copied.collect::<Result<_, _>>().map_err(|error| self.error("reading", &error))
     }
 
-    /// Visits the rows that begin with each prefix. Reuses one iterator, because creating one costs more than a short scan. Ascending
-    /// prefixes that are close together need no seek.
+    /// Visits the rows that begin with each prefix. Reuses one iterator, because creating one costs more than
+    /// a short scan. Ascending prefixes that are close together need no seek.
     pub(crate) fn scan_each(
         &self,
         family: Family,
@@ -108,8 +140,11 @@ impl Database {
         let mut rows: DBRawIterator<'_> = self.db.raw_iterator_cf_opt(self.family(family)?, options);
         let mut previous: Option<&[u8]> = None;
         for (number, prefix) in prefixes.iter().enumerate() {
-            // The iterator has not passed any row of this prefix if all rows of the previous one sort before it.
-            let ahead = previous.replace(prefix).is_some_and(|previous| previous < prefix.as_slice() && !prefix.starts_with(previous));
+            // The iterator has not passed any row of this prefix if all rows of the previous one sort before
+            // it.
+            let ahead = previous
+                .replace(prefix)
+                .is_some_and(|previous| previous < prefix.as_slice() && !prefix.starts_with(previous));
             if !(ahead && step_to(&mut rows, prefix)) {
                 rows.status().map_err(|error| self.error("reading", &error))?;
                 rows.seek(prefix);
@@ -126,11 +161,18 @@ impl Database {
     }
 
     /// Visits the rows of a range; `options` may hold a snapshot.
-    pub(crate) fn scan(&self, family: Family, range: Range<'_>, mut options: ReadOptions, visit: &mut Visitor<'_>) -> Result<(), Error> {
+    pub(crate) fn scan(
+        &self,
+        family: Family,
+        range: Range<'_>,
+        mut options: ReadOptions,
+        visit: &mut Visitor<'_>,
+    ) -> Result<(), Error> {
         if range.is_empty() {
             return Ok(());
         }
-        // A backup or a digest reads every block once, and would only push the blocks that requests need out of the cache.
+        // A backup or a digest reads every block once, and would only push the blocks that requests need out
+        // of the cache.
         options.fill_cache(!range.start.is_empty() || range.end.is_some());
         options.set_iterate_lower_bound(range.start);
         if let Some(end) = range.end {
@@ -160,7 +202,9 @@ impl Database {
         let mut options = FlushOptions::default();
         options.set_wait(wait);
         let families = [self.family(Family::Meta)?, self.family(Family::Rows)?];
-        self.db.flush_cfs_opt(&[&families[0], &families[1]], &options).map_err(|error| self.error("flushing", &error))
+        self.db
+            .flush_cfs_opt(&[&families[0], &families[1]], &options)
+            .map_err(|error| self.error("flushing", &error))
     }
 
     /// Syncs the write-ahead log.
@@ -169,7 +213,9 @@ impl Database {
     }
 
     fn family(&self, family: Family) -> Result<&ColumnFamily, Error> {
-        self.db.cf_handle(family.name()).ok_or_else(|| Error::corrupt(self.name.clone(), format!("family {} is missing", family.name())))
+        self.db
+            .cf_handle(family.name())
+            .ok_or_else(|| Error::corrupt(self.name.clone(), format!("family {} is missing", family.name())))
     }
 }
 

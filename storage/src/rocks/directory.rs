@@ -1,7 +1,7 @@
 //! A data directory on the file system, used by one process at a time.
 //!
-//! The directory stays locked (`flock` on `LOCK`) while the disk or any of its engines lives, so a second process cannot enter while a
-//! database is open. The lock is released however the process ends.
+//! The directory stays locked (`flock` on `LOCK`) while the disk or any of its engines lives, so a second
+//! process cannot enter while a database is open. The lock is released however the process ends.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -35,7 +35,8 @@ impl RocksDisk {
     /// Opens a directory, creating it if necessary, and locks it against other processes.
     ///
     /// # Errors
-    /// [`Error::Locked`] if another process holds the lock; [`Error::Io`] if the directory cannot be created or locked.
+    /// [`Error::Locked`] if another process holds the lock; [`Error::Io`] if the directory cannot be created
+    /// or locked.
     pub fn open(root: impl Into<PathBuf>) -> Result<Arc<Self>, Error> {
         let root = root.into();
         files::make_directory(&root)?;
@@ -53,7 +54,8 @@ impl RocksDisk {
         self.root.join(location)
     }
 
-    /// Opens the log for writing, and marks the directory for repair if the log may have lost acknowledged writes.
+    /// Opens the log for writing, and marks the directory for repair if the log may have lost acknowledged
+    /// writes.
     fn open_log(&self, path: &Path, open: Open) -> Result<(Database, Watermark), Error> {
         if let Some(damage) = wal::check(path)? {
             repair::mark(self, &damage)?;
@@ -130,7 +132,10 @@ impl Disk for RocksDisk {
 
     fn space(&self) -> Option<Space> {
         let stats = rustix::fs::fstatvfs(self.lock.file()).ok().filter(|stats| stats.f_blocks > 0)?;
-        Some(Space { available: stats.f_bavail.saturating_mul(stats.f_frsize), total: stats.f_blocks.saturating_mul(stats.f_frsize) })
+        Some(Space {
+            available: stats.f_bavail.saturating_mul(stats.f_frsize),
+            total: stats.f_blocks.saturating_mul(stats.f_frsize),
+        })
     }
 
     fn name(&self) -> Arc<str> {

@@ -18,17 +18,27 @@ impl DirectoryLock {
     /// Takes the lock without waiting, and writes this process's ID into the file.
     pub(crate) fn acquire(root: &Path) -> Result<Self, Error> {
         let path = root.join(LOCK);
-        let mut file =
-            OpenOptions::new().create(true).truncate(false).read(true).write(true).open(&path).map_err(files::failed("opening", &path))?;
+        let mut file = OpenOptions::new()
+            .create(true)
+            .truncate(false)
+            .read(true)
+            .write(true)
+            .open(&path)
+            .map_err(files::failed("opening", &path))?;
         match flock(&file, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => {}
             Err(rustix::io::Errno::WOULDBLOCK) => {
                 let holder = fs::read_to_string(&path).unwrap_or_default();
-                return Err(Error::Locked { directory: root.display().to_string().into(), holder: holder.trim().into() });
+                return Err(Error::Locked {
+                    directory: root.display().to_string().into(),
+                    holder: holder.trim().into(),
+                });
             }
             Err(error) => return Err(Error::io(format!("locking {}", path.display()), &error.into())),
         }
-        file.set_len(0).and_then(|()| writeln!(file, "process {}", std::process::id())).map_err(files::failed("writing", &path))?;
+        file.set_len(0)
+            .and_then(|()| writeln!(file, "process {}", std::process::id()))
+            .map_err(files::failed("writing", &path))?;
         Ok(Self(file))
     }
 
@@ -39,7 +49,8 @@ impl DirectoryLock {
 
 impl Drop for DirectoryLock {
     fn drop(&mut self) {
-        // Closing the file is not enough: a child process that is being spawned shares the descriptor until it calls exec.
+        // Closing the file is not enough: a child process that is being spawned shares the descriptor until
+        // it calls exec.
         if let Err(error) = flock(&self.0, FlockOperation::Unlock) {
             tracing::warn!(%error, "failed to unlock the data directory");
         }

@@ -15,9 +15,14 @@ pub(crate) fn failed<'a>(doing: &'static str, path: &'a Path) -> impl Fn(std::io
     move |error| Error::io(format!("{doing} {}", path.display()), &error)
 }
 
-/// Creates a directory and its parents, private to this user: the state holds tenants' manifests and environments unencrypted.
+/// Creates a directory and its parents, private to this user: the state holds tenants' manifests and
+/// environments unencrypted.
 pub(crate) fn make_directory(path: &Path) -> Result<(), Error> {
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed("creating the directory", path))
+    fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(path)
+        .map_err(failed("creating the directory", path))
 }
 
 /// Syncs a directory's entries.
@@ -55,7 +60,9 @@ pub(crate) fn read(path: &Path, offset: u64, max: usize) -> Result<Option<Bytes>
     };
     let mut bytes = Vec::new();
     let limit = u64::try_from(max).unwrap_or(u64::MAX);
-    file.seek(SeekFrom::Start(offset)).and_then(|_| file.take(limit).read_to_end(&mut bytes)).map_err(failed("reading", path))?;
+    file.seek(SeekFrom::Start(offset))
+        .and_then(|_| file.take(limit).read_to_end(&mut bytes))
+        .map_err(failed("reading", path))?;
     Ok(Some(bytes.into()))
 }
 
@@ -64,7 +71,8 @@ pub(crate) fn append(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     if let Some(parent) = path.parent() {
         make_directory(parent)?;
     }
-    let mut file = OpenOptions::new().create(true).append(true).open(path).map_err(failed("writing", path))?;
+    let mut file =
+        OpenOptions::new().create(true).append(true).open(path).map_err(failed("writing", path))?;
     file.write_all(bytes).map_err(failed("writing", path))
 }
 

@@ -1,7 +1,8 @@
-//! A data directory's thread for slow file I/O: memtable flushes, checkpoints, checksums, snapshot files and opening databases.
+//! A data directory's thread for slow file I/O: memtable flushes, checkpoints, checksums, snapshot files and
+//! opening databases.
 //!
-//! Raft's runtime must never wait for a disk. Jobs run sequentially, and submitters block while the bounded queue is full. When the
-//! [`IoThread`] is dropped, the thread finishes the queued jobs and exits.
+//! Raft's runtime must never wait for a disk. Jobs run sequentially, and submitters block while the bounded
+//! queue is full. When the [`IoThread`] is dropped, the thread finishes the queued jobs and exits.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -26,7 +27,8 @@ impl IoThread {
             .name("storage-files".into())
             .spawn(move || {
                 while let Ok(job) = queue.recv() {
-                    // A job that panics drops its promise, which yields `Error::Closed`. Later jobs still run.
+                    // A job that panics drops its promise, which yields `Error::Closed`. Later jobs still
+                    // run.
                     if catch_unwind(AssertUnwindSafe(job)).is_err() {
                         tracing::error!("a job on the storage thread panicked");
                     }
@@ -36,8 +38,8 @@ impl IoThread {
         Ok(Self { jobs: Some(jobs), thread: Some(thread) })
     }
 
-    /// Queues a job. A job that cannot be queued is dropped, so its promise yields [`Error::Closed`]. A job submitted from the I/O thread
-    /// runs inline, to avoid a deadlock.
+    /// Queues a job. A job that cannot be queued is dropped, so its promise yields [`Error::Closed`]. A job
+    /// submitted from the I/O thread runs inline, to avoid a deadlock.
     pub(crate) fn run(&self, job: Job) {
         if self.thread.as_ref().is_some_and(|thread| thread.thread().id() == std::thread::current().id()) {
             job();

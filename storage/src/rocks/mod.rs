@@ -1,9 +1,9 @@
 //! The engine on RocksDB.
 //!
-//! A log engine has a write-ahead log, which one thread writes by group commit (`queue`). A state engine has none: a batch goes into the
-//! memtable on the caller's thread, and `flush` writes the memtables of all families atomically. Slow work (flushes, checkpoints,
-//! checksums) runs on the data directory's I/O thread, never on an async runtime. The crate has no other threads, and each is joined when
-//! its owner is dropped.
+//! A log engine has a write-ahead log, which one thread writes by group commit (`queue`). A state engine has
+//! none: a batch goes into the memtable on the caller's thread, and `flush` writes the memtables of all
+//! families atomically. Slow work (flushes, checkpoints, checksums) runs on the data directory's I/O thread,
+//! never on an async runtime. The crate has no other threads, and each is joined when its owner is dropped.
 
 mod core;
 mod corruption;
@@ -81,7 +81,10 @@ impl Rocks {
     }
 
     /// Runs `work` on the I/O thread.
-    fn on_io_thread<T: Send + 'static>(&self, work: impl FnOnce(&Core) -> Result<T, Error> + Send + 'static) -> Pending<T> {
+    fn on_io_thread<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Core) -> Result<T, Error> + Send + 'static,
+    ) -> Pending<T> {
         let (promise, pending) = Pending::promise();
         let core = self.core.clone();
         self.core.io_thread.run(Box::new(move || {
@@ -118,7 +121,8 @@ impl Engine for Rocks {
 
     fn scan(&self, family: Family, range: Range<'_>, visit: &mut Visitor<'_>) -> Result<(), Error> {
         let overlay = if self.core.kind == Kind::Log { self.unwritten(family) } else { Overlay::default() };
-        let below = |visit: &mut Visitor<'_>| self.core.database.scan(family, range, ReadOptions::default(), visit);
+        let below =
+            |visit: &mut Visitor<'_>| self.core.database.scan(family, range, ReadOptions::default(), visit);
         if overlay.is_empty() { below(visit) } else { overlay.scan(range, visit, below) }
     }
 

@@ -1,5 +1,8 @@
 //! A RocksDB snapshot tied to the database it borrows.
-#![expect(clippy::mem_forget, reason = "self_cell's own code: it disarms the guard that frees a half-built cell")]
+#![expect(
+    clippy::mem_forget,
+    reason = "self_cell's own code: it disarms the guard that frees a half-built cell"
+)]
 
 use std::sync::Arc;
 

@@ -1,11 +1,12 @@
 //! Group commit: many submitters, one writer thread.
 //!
-//! Batches queue in submission order. The thread writes all queued batches with one sync and resolves them together. The next group
-//! accumulates during the sync, so the group size adapts to the load without a timer. Buffered batches do not wake the thread; they are
-//! written with the next synced one.
+//! Batches queue in submission order. The thread writes all queued batches with one sync and resolves them
+//! together. The next group accumulates during the sync, so the group size adapts to the load without a
+//! timer. Buffered batches do not wake the thread; they are written with the next synced one.
 //!
-//! Queued batches are already visible, because readers overlay them on the database (`Overlay`). A batch leaves the queue only after the
-//! database has it, so a reader that checks the queue first and the database second misses nothing.
+//! Queued batches are already visible, because readers overlay them on the database (`Overlay`). A batch
+//! leaves the queue only after the database has it, so a reader that checks the queue first and the database
+//! second misses nothing.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -19,7 +20,8 @@ use crate::pending::{Flushed, Pending, Promise};
 use crate::rocks::database::Database;
 use crate::rocks::watermark::Watermark;
 
-/// Queued bytes above which submitters block. Only a stalled disk gets there, because callers limit admission.
+/// Queued bytes above which submitters block. Only a stalled disk gets there, because callers limit
+/// admission.
 const QUEUE_BYTES: usize = 64 << 20;
 /// Buffered bytes that wake the thread even without a synced batch.
 const LAZY_BYTES: usize = 1 << 20;
@@ -146,9 +148,14 @@ impl Queue {
             let result = if group.sync && group.batches.iter().all(|batch| batch.is_empty()) {
                 database.sync()
             } else {
-                database.write(group.batches.iter().map(|batch| &**batch), if group.sync { &synced } else { &plain })
+                database.write(
+                    group.batches.iter().map(|batch| &**batch),
+                    if group.sync { &synced } else { &plain },
+                )
             };
-            let result = result.and_then(|()| watermark.filter(|_| group.sync).map_or(Ok(()), |mark| mark.advance(database.sequence())));
+            let result = result.and_then(|()| {
+                watermark.filter(|_| group.sync).map_or(Ok(()), |mark| mark.advance(database.sequence()))
+            });
             if let Err(error) = &result {
                 tracing::error!(%error, "the log cannot be written");
             }

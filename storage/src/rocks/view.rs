@@ -1,6 +1,7 @@
 //! An owned point-in-time view of a RocksDB database.
 //!
-//! A RocksDB snapshot borrows its database, but a view must outlive the call that created it. `self_cell` ties the two together.
+//! A RocksDB snapshot borrows its database, but a view must outlive the call that created it. `self_cell`
+//! ties the two together.
 
 use std::sync::Arc;
 
@@ -49,7 +50,12 @@ impl EngineView for View {
         self.snapshot.borrow_owner().database.get_many(family, keys, &self.reading)
     }
 
-    fn scan_each(&self, family: Family, prefixes: &[Vec<u8>], visit: &mut VisitEach<'_>) -> Result<(), Error> {
+    fn scan_each(
+        &self,
+        family: Family,
+        prefixes: &[Vec<u8>],
+        visit: &mut VisitEach<'_>,
+    ) -> Result<(), Error> {
         self.snapshot.borrow_owner().database.scan_each(family, prefixes, options(&self.snapshot), visit)
     }
 }

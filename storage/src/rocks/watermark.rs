@@ -1,11 +1,12 @@
 //! A record of how far the log was synced, kept outside the log's database.
 //!
-//! RocksDB cannot tell a write-ahead log that lost its end from one that was never longer. This file can: it holds the sequence number of
-//! the last synced write. It is written before that write is acknowledged, but not synced itself, which would double the cost of a write.
-//! It is therefore exact after a crash of the process, and may be lower (never higher) after a power loss.
+//! RocksDB cannot tell a write-ahead log that lost its end from one that was never longer. This file can: it
+//! holds the sequence number of the last synced write. It is written before that write is acknowledged, but
+//! not synced itself, which would double the cost of a write. It is therefore exact after a crash of the
+//! process, and may be lower (never higher) after a power loss.
 //!
-//! The file also holds its own inode and creation time. They change when the directory is copied, and a copy may be older than the
-//! original.
+//! The file also holds its own inode and creation time. They change when the directory is copied, and a copy
+//! may be older than the original.
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
@@ -19,7 +20,8 @@ use crate::paths;
 use crate::repair::Repair;
 use crate::rocks::files;
 
-/// The file's length: the record, padded so that every write replaces the previous one whole, and its CRC-32C.
+/// The file's length: the record, padded so that every write replaces the previous one whole, and its
+/// CRC-32C.
 const LENGTH: usize = 48;
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -43,7 +45,8 @@ impl Record {
 
     fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (body, crc) = bytes.split_last_chunk::<4>()?;
-        (crc32c::crc32c(body) == u32::from_le_bytes(*crc)).then(|| Self::decode_length_delimited(body).ok())?
+        (crc32c::crc32c(body) == u32::from_le_bytes(*crc))
+            .then(|| Self::decode_length_delimited(body).ok())?
     }
 }
 
@@ -58,10 +61,22 @@ impl Watermark {
     /// Opens the file in a data directory, or creates it empty.
     pub(crate) fn open(root: &Path) -> Result<Self, Error> {
         let path = root.join(paths::WATERMARK);
-        let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path).map_err(files::failed("opening", &path))?;
+        let file = OpenOptions::new()
+            .create(true)
+            .truncate(false)
+            .write(true)
+            .open(&path)
+            .map_err(files::failed("opening", &path))?;
         let metadata = file.metadata().map_err(files::failed("reading", &path))?;
-        let created = metadata.created().ok().and_then(|time| u64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok());
-        Ok(Self { file, path, own: Record { sequence: 0, inode: metadata.ino(), created: created.unwrap_or(0) } })
+        let created = metadata
+            .created()
+            .ok()
+            .and_then(|time| u64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok());
+        Ok(Self {
+            file,
+            path,
+            own: Record { sequence: 0, inode: metadata.ino(), created: created.unwrap_or(0) },
+        })
     }
 
     /// Compares the file with a log that has recovered up to `sequence`.
@@ -74,7 +89,11 @@ impl Watermark {
         let (reason, certain) = match Record::from_bytes(&bytes) {
             None => (format!("the file {} is damaged", paths::WATERMARK), false),
             Some(record) if record.sequence > sequence => (
-                format!("the log lost acknowledged writes: it was synced up to sequence {}, and ends at {sequence}", record.sequence),
+                format!(
+                    "the log lost acknowledged writes: it was synced up to sequence {}, and ends at \
+                     {sequence}",
+                    record.sequence
+                ),
                 true,
             ),
             Some(record) if (record.inode, record.created) != (self.own.inode, self.own.created) => {
@@ -87,7 +106,9 @@ impl Watermark {
 
     /// Records that the log is synced up to `sequence`.
     pub(crate) fn advance(&self, sequence: u64) -> Result<(), Error> {
-        self.file.write_all_at(&Record { sequence, ..self.own }.to_bytes(), 0).map_err(files::failed("writing", &self.path))
+        self.file
+            .write_all_at(&Record { sequence, ..self.own }.to_bytes(), 0)
+            .map_err(files::failed("writing", &self.path))
     }
 
     /// Like [`Self::advance`], but durable: `sequence` may be lower than before.

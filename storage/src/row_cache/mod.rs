@@ -1,10 +1,12 @@
 //! The rows with the highest keys of each table that apply and owners read.
 //!
-//! IDs begin with their creation time, so these are the newest objects, which have most of the open operations. Small tables fit whole. The
-//! cache holds *every* row from some key on, so it also answers scans and lookups of absent keys, which cost most in RocksDB.
+//! IDs begin with their creation time, so these are the newest objects, which have most of the open
+//! operations. Small tables fit whole. The cache holds *every* row from some key on, so it also answers scans
+//! and lookups of absent keys, which cost most in RocksDB.
 //!
-//! A commit updates the cache *before* it writes to the engine. So a cached table is the newest version that any view can hold, and it is
-//! right for every reader that includes the table's last commit. Older readers ask the engine.
+//! A commit updates the cache *before* it writes to the engine. So a cached table is the newest version that
+//! any view can hold, and it is right for every reader that includes the table's last commit. Older readers
+//! ask the engine.
 
 mod suffix;
 #[cfg(test)]
@@ -53,7 +55,8 @@ const INDEXES: [Index; 6] = [
     Index::WorkloadByCluster,
 ];
 
-/// The cache of one engine. It stays empty until the first commit, so that a state that is only inspected pays nothing.
+/// The cache of one engine. It stays empty until the first commit, so that a state that is only inspected
+/// pays nothing.
 #[derive(Default)]
 pub(crate) struct RowCache {
     /// [`TABLES`], then [`INDEXES`].
@@ -67,7 +70,8 @@ struct Table {
 }
 
 impl RowCache {
-    /// Returns a row's value for a reader that includes at least `commits` commits; `None` if only the engine can tell.
+    /// Returns a row's value for a reader that includes at least `commits` commits; `None` if only the engine
+    /// can tell.
     pub(crate) fn get(&self, key: &[u8], commits: u64) -> Option<Option<Bytes>> {
         self.table(key).filter(|table| table.commit <= commits).map(|table| table.rows.get(key))
     }
@@ -75,7 +79,10 @@ impl RowCache {
     /// Visits a range for such a reader. Returns false, and visits nothing, if only the engine can.
     pub(crate) fn scan(&self, range: Range<'_>, commits: u64, visit: &mut Visitor<'_>) -> bool {
         // A copy, because the visitor may be slow or read this table again.
-        let rows = self.table(range.start).filter(|table| table.commit <= commits).and_then(|table| table.rows.copy(range));
+        let rows = self
+            .table(range.start)
+            .filter(|table| table.commit <= commits)
+            .and_then(|table| table.rows.copy(range));
         for (key, value) in rows.iter().flatten() {
             if visit(key, value) == Visit::Stop {
                 break;
@@ -84,7 +91,8 @@ impl RowCache {
         rows.is_some()
     }
 
-    /// Records the changes that the commit with this number is about to write to `engine`. Only the state's one writer may call it.
+    /// Records the changes that the commit with this number is about to write to `engine`. Only the state's
+    /// one writer may call it.
     pub(crate) fn update(
         &self,
         engine: &dyn Engine,
@@ -92,8 +100,12 @@ impl RowCache {
         commit: u64,
     ) -> Result<(), Error> {
         if self.tables.get().is_none() {
-            let prefixes = TABLES.iter().map(|table| vec![*table]).chain(INDEXES.iter().map(|index| index_prefix(*index, &[])));
-            let load = |prefix: Vec<u8>| Ok(Mutex::new(Table { commit: 0, rows: Suffix::load(engine, &prefix)? }));
+            let prefixes = TABLES
+                .iter()
+                .map(|table| vec![*table])
+                .chain(INDEXES.iter().map(|index| index_prefix(*index, &[])));
+            let load =
+                |prefix: Vec<u8>| Ok(Mutex::new(Table { commit: 0, rows: Suffix::load(engine, &prefix)? }));
             let tables = prefixes.map(load).collect::<Result<_, Error>>()?;
             self.tables.get_or_init(|| tables);
         }
@@ -109,7 +121,9 @@ impl RowCache {
     /// Locks the table whose cached part covers `key`.
     fn table(&self, key: &[u8]) -> Option<MutexGuard<'_, Table>> {
         let position = match key {
-            [table::INDEX, index, ..] => TABLES.len() + INDEXES.iter().position(|cached| *cached as u8 == *index)?,
+            [table::INDEX, index, ..] => {
+                TABLES.len() + INDEXES.iter().position(|cached| *cached as u8 == *index)?
+            }
             _ => TABLES.iter().position(|cached| key.first() == Some(cached))?,
         };
         self.tables.get()?.get(position).map(lock).filter(|table| table.rows.covers(key))

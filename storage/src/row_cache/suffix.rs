@@ -9,7 +9,8 @@ use crate::engine::{Engine, Family, Range};
 use crate::error::Error;
 use crate::overlay::head;
 
-/// The most rows that one scan copies. A longer scan may stop early, and pays for the engine's seek only once.
+/// The most rows that one scan copies. A longer scan may stop early, and pays for the engine's seek only
+/// once.
 pub(super) const SCAN_ROWS: usize = 64;
 
 pub(super) struct Suffix {
@@ -47,12 +48,16 @@ impl Suffix {
         let mut rows = VecDeque::new();
         let mut bytes = 0;
         let limit = engine.cached_table_bytes();
-        engine.scan(Family::Rows, Range { start: &start, end: Some(&end), reverse: true }, &mut |key, value| {
-            let row = Row::new(key.to_vec(), Bytes::copy_from_slice(value));
-            bytes += row.size();
-            rows.push_front(row);
-            if bytes > limit { Visit::Stop } else { Visit::Continue }
-        })?;
+        engine.scan(
+            Family::Rows,
+            Range { start: &start, end: Some(&end), reverse: true },
+            &mut |key, value| {
+                let row = Row::new(key.to_vec(), Bytes::copy_from_slice(value));
+                bytes += row.size();
+                rows.push_front(row);
+                if bytes > limit { Visit::Stop } else { Visit::Continue }
+            },
+        )?;
         let mut suffix = Self { start, end, rows, bytes, limit };
         // A scan that stopped has read one row too many, whose eviction sets the start.
         suffix.evict();
@@ -69,11 +74,15 @@ impl Suffix {
         self.rows.get(self.position(key)).filter(|row| row.key == key).map(|row| row.value.clone())
     }
 
-    /// Returns the rows of a range whose start is covered; `None` if it leaves the table or has more than [`SCAN_ROWS`].
+    /// Returns the rows of a range whose start is covered; `None` if it leaves the table or has more than
+    /// [`SCAN_ROWS`].
     pub(super) fn copy(&self, range: Range<'_>) -> Option<Vec<(Vec<u8>, Bytes)>> {
         let end = range.end.filter(|end| *end <= self.end.as_slice())?;
         let first = self.position(range.start);
-        let rows = self.rows.range(first..self.position(end).max(first)).map(|row| (row.key.clone(), row.value.clone()));
+        let rows = self
+            .rows
+            .range(first..self.position(end).max(first))
+            .map(|row| (row.key.clone(), row.value.clone()));
         (rows.len() <= SCAN_ROWS).then(|| if range.reverse { rows.rev().collect() } else { rows.collect() })
     }
 

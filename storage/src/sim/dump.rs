@@ -24,7 +24,11 @@ pub(crate) fn files(rows: &Rows) -> Result<Vec<(String, Vec<u8>)>, Error> {
             }
         }
     }
-    Ok(stream.chunks(FILE_BYTES).enumerate().map(|(number, bytes)| (format!("{FILE}{number:06}"), bytes.to_vec())).collect())
+    Ok(stream
+        .chunks(FILE_BYTES)
+        .enumerate()
+        .map(|(number, bytes)| (format!("{FILE}{number:06}"), bytes.to_vec()))
+        .collect())
 }
 
 /// Parses the concatenated files of a checkpoint.
@@ -38,7 +42,8 @@ pub(crate) fn rows(stream: Vec<u8>) -> Result<Rows, Error> {
     while stream.has_remaining() {
         let family = if stream.get_u8() == 0 { Family::Meta } else { Family::Rows };
         let mut part = || {
-            let length = stream.try_get_u64().ok().and_then(|length| usize::try_from(length).ok()).ok_or_else(torn)?;
+            let length =
+                stream.try_get_u64().ok().and_then(|length| usize::try_from(length).ok()).ok_or_else(torn)?;
             if length > stream.len() { Err(torn()) } else { Ok(stream.split_to(length)) }
         };
         let key = part()?;

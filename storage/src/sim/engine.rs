@@ -34,7 +34,11 @@ impl SimEngine {
 
     fn write(&self, batch: Batch) -> Result<(), Error> {
         let mut world = self.enter()?;
-        let fault = if self.writable { world.write_fault() } else { Err(Error::Refused("the database is open for reading only".into())) };
+        let fault = if self.writable {
+            world.write_fault()
+        } else {
+            Err(Error::Refused("the database is open for reading only".into()))
+        };
         let table = world.tables.get_mut(&self.location).ok_or(Error::Closed)?;
         if let Some(error) = &table.broken {
             return Err(error.clone());
@@ -103,7 +107,9 @@ impl SimEngine {
         for (name, bytes) in files {
             let length = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
             entries.push(FileEntry { name: name.clone(), length, crc32c: crc32c::crc32c(&bytes) });
-            world.files.insert(format!("{location}/{name}"), File { now: bytes.clone(), durable: Some(bytes) });
+            world
+                .files
+                .insert(format!("{location}/{name}"), File { now: bytes.clone(), durable: Some(bytes) });
         }
         Ok(entries)
     }
@@ -186,6 +192,11 @@ impl EngineView for SimView {
         world.read_fault()?;
         drop(world);
         // Lock for each row and unlock before the visitor runs, because the visitor may read too.
-        self.rows.scan(family, range, &mut || self.engine.enter().ok().and_then(|mut world| world.rot()), visit)
+        self.rows.scan(
+            family,
+            range,
+            &mut || self.engine.enter().ok().and_then(|mut world| world.rot()),
+            visit,
+        )
     }
 }

@@ -20,7 +20,8 @@ pub enum CrashKeeps {
 /// The faults in force. Probabilities are per call, from 0 to 1.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Faults {
-    /// The duration of a flush or another file job. An empty range means no delay, and then no clock is needed.
+    /// The duration of a flush or another file job. An empty range means no delay, and then no clock is
+    /// needed.
     pub delay: Range<Duration>,
     /// A submit or file write fails with an I/O error; sticky for the engine.
     pub write_error: f64,

@@ -34,13 +34,18 @@ fn within(path: &str, directory: &str) -> bool {
 }
 
 fn problem(what: &str, location: &str) -> Error {
-    Error::Io { what: format!("{what} {location} on the simulated disk").into(), reason: "it does not exist, or already exists".into() }
+    Error::Io {
+        what: format!("{what} {location} on the simulated disk").into(),
+        reason: "it does not exist, or already exists".into(),
+    }
 }
 
-/// Loads a checkpoint's files as an engine. Rejects unsynced files, because opening them would hide a missing sync.
+/// Loads a checkpoint's files as an engine. Rejects unsynced files, because opening them would hide a missing
+/// sync.
 fn ingest(world: &World, location: &str) -> Result<Table, Error> {
     let first = format!("{location}/{}", dump::FILE);
-    let files: Vec<&File> = world.files.iter().filter(|(path, _)| path.starts_with(&first)).map(|(_, file)| file).collect();
+    let files: Vec<&File> =
+        world.files.iter().filter(|(path, _)| path.starts_with(&first)).map(|(_, file)| file).collect();
     if files.is_empty() || files.iter().any(|file| file.durable.as_ref() != Some(&file.now)) {
         return Err(problem("opening", location));
     }
@@ -64,7 +69,12 @@ impl Disk for Handle {
             }
         }
         let writable = open != Open::ReadOnly;
-        Ok(Arc::new(SimEngine { world: self.world.clone(), generation: self.generation, location: location.to_owned(), writable }))
+        Ok(Arc::new(SimEngine {
+            world: self.world.clone(),
+            generation: self.generation,
+            location: location.to_owned(),
+            writable,
+        }))
     }
 
     fn read(&self, path: &str, offset: u64, max: usize) -> Result<Option<Bytes>, Error> {
@@ -105,7 +115,8 @@ impl Disk for Handle {
         let world = self.enter()?;
         let prefix = if directory.is_empty() { String::new() } else { format!("{directory}/") };
         let inside = |path: &String| Some(path.strip_prefix(&prefix)?.split('/').next()?.to_owned());
-        let mut names: Vec<String> = world.files.keys().chain(world.tables.keys()).filter_map(inside).collect();
+        let mut names: Vec<String> =
+            world.files.keys().chain(world.tables.keys()).filter_map(inside).collect();
         if world.tables.contains_key(directory) {
             // Stands in for the engine's own files.
             names.push("CURRENT".to_owned());

@@ -1,11 +1,12 @@
 //! An in-memory disk with deterministic crashes, I/O errors and bit rot.
 //!
-//! Every engine and file has a visible and a durable copy. A submitted batch is visible immediately, and durable once its flush completes.
-//! A crash discards the rest, or keeps a random prefix of it. The same seed and calls always give the same behavior, so failures can be
-//! replayed. There are no threads or tasks: a flush is a future that sleeps on `tokio::time` and then marks the batches as durable.
+//! Every engine and file has a visible and a durable copy. A submitted batch is visible immediately, and
+//! durable once its flush completes. A crash discards the rest, or keeps a random prefix of it. The same seed
+//! and calls always give the same behavior, so failures can be replayed. There are no threads or tasks: a
+//! flush is a future that sleeps on `tokio::time` and then marks the batches as durable.
 //!
-//! A handle ([`SimDisk::attach`]) represents one run of a process. After a crash or the next attach, calls on older handles return
-//! [`Error::Closed`].
+//! A handle ([`SimDisk::attach`]) represents one run of a process. After a crash or the next attach, calls on
+//! older handles return [`Error::Closed`].
 //!
 //! Not simulated: torn batches (RocksDB's own tests cover atomicity) and wrong data with a valid checksum.
 
@@ -89,7 +90,8 @@ impl SimDisk {
         lock(&self.world).faults.clone()
     }
 
-    /// Sets the size of each table in the row cache of states that are opened later, so that a small state can overflow it.
+    /// Sets the size of each table in the row cache of states that are opened later, so that a small state
+    /// can overflow it.
     pub fn set_cached_table_bytes(&self, bytes: usize) {
         lock(&self.world).cached_table_bytes = bytes;
     }
@@ -112,7 +114,8 @@ impl SimDisk {
         Arc::new(Handle::new(self.world.clone(), generation))
     }
 
-    /// Simulates a power loss: drops unflushed data according to [`Faults::crash`], and invalidates all handles.
+    /// Simulates a power loss: drops unflushed data according to [`Faults::crash`], and invalidates all
+    /// handles.
     pub fn crash(&self) {
         let mut world = lock(&self.world);
         world.generation += 1;
@@ -136,7 +139,8 @@ impl SimDisk {
     /// Copies the durable content.
     pub fn image(&self) -> Image {
         let world = lock(&self.world);
-        let tables = world.tables.iter().map(|(location, table)| (location.clone(), Table::of(table.durable.clone())));
+        let tables =
+            world.tables.iter().map(|(location, table)| (location.clone(), Table::of(table.durable.clone())));
         let files = world.files.iter().filter_map(|(path, file)| {
             let durable = file.durable.clone()?;
             Some((path.clone(), File { now: durable.clone(), durable: Some(durable) }))
@@ -233,5 +237,8 @@ impl World {
 }
 
 fn broken(doing: &str) -> Error {
-    Error::Io { what: format!("{doing} the simulated disk").into(), reason: "Input/output error (simulated)".into() }
+    Error::Io {
+        what: format!("{doing} the simulated disk").into(),
+        reason: "Input/output error (simulated)".into(),
+    }
 }

@@ -89,7 +89,8 @@ impl Rows {
                 Change::DeleteRange { family, start, end } => {
                     let range = Range { start, end: Some(end), reverse: false };
                     let rows = self.family_mut(family);
-                    let gone: Vec<Bytes> = rows.range::<[u8], _>(range.bounds()).map(|(key, _)| key.clone()).collect();
+                    let gone: Vec<Bytes> =
+                        rows.range::<[u8], _>(range.bounds()).map(|(key, _)| key.clone()).collect();
                     for key in gone {
                         rows.remove_mut(&key);
                     }

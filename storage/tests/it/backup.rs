@@ -16,7 +16,10 @@ async fn saved(rows: u32, bytes: usize, header: Header) -> (Vec<u8>, Summary) {
     crate::fixture::apply(&state, 2);
     let mut file = Vec::new();
     let summary = backup::write(&view, header, &mut file).unwrap();
-    assert_eq!((summary.rows, summary.bytes, summary.digest), (rows.into(), file.len() as u64, view.digest(&[]).unwrap()));
+    assert_eq!(
+        (summary.rows, summary.bytes, summary.digest),
+        (rows.into(), file.len() as u64, view.digest(&[]).unwrap())
+    );
     (file, summary)
 }
 
@@ -44,11 +47,17 @@ async fn every_changed_bit_and_every_truncation_is_refused() {
     let (file, _) = saved(5, 20, Header { group: "g".into(), ..Header::default() }).await;
     for position in 0..file.len() {
         let cut = complaint(&file[..position]);
-        assert_eq!(cut, if position < 16 { "this is not a Jeroboam backup" } else { "the backup is truncated" });
+        assert_eq!(
+            cut,
+            if position < 16 { "this is not a Jeroboam backup" } else { "the backup is truncated" }
+        );
         for bit in 0..8 {
             let mut changed = file.clone();
             changed[position] ^= 1 << bit;
-            assert!(Reader::open(changed.as_slice()).and_then(Reader::check_frames).is_err(), "bit {bit} of byte {position}");
+            assert!(
+                Reader::open(changed.as_slice()).and_then(Reader::check_frames).is_err(),
+                "bit {bit} of byte {position}"
+            );
         }
     }
     assert!(complaint(&[file.as_slice(), b"\n"].concat()).contains("other data follows its end"));
@@ -71,16 +80,23 @@ async fn lost_repeated_and_reordered_frames_are_refused() {
     let (file, _) = saved(12, 100_000, Header::default()).await;
     let [start, header, first, second, trailer] = parts(&file).try_into().unwrap();
     for rows in [vec![first], vec![second, first], vec![first, first, second]] {
-        assert!(complaint(&[start, header, &rows.concat(), trailer].concat()).ends_with("its rows do not match its digest"));
+        assert!(
+            complaint(&[start, header, &rows.concat(), trailer].concat())
+                .ends_with("its rows do not match its digest")
+        );
     }
 }
 
 #[tokio::test]
 async fn newer_format_and_newer_cluster_version_are_refused() {
-    let (mut file, _) = saved(1, 1, Header { cluster_version: model::VERSION + 1, ..Header::default() }).await;
+    let (mut file, _) =
+        saved(1, 1, Header { cluster_version: model::VERSION + 1, ..Header::default() }).await;
     assert!(complaint(&file).starts_with(&format!("the backup has cluster version {}", model::VERSION + 1)));
     file[19] = 2;
-    assert_eq!(complaint(&file), "the backup has format version 2, and this program reads up to 1; use a newer program");
+    assert_eq!(
+        complaint(&file),
+        "the backup has format version 2, and this program reads up to 1; use a newer program"
+    );
 }
 
 #[tokio::test]
@@ -99,7 +115,8 @@ async fn failed_restore_leaves_no_files_and_a_running_one_is_no_member() {
     assert_eq!(DataDirectory::peek(&*disk).unwrap().member, 3);
 }
 
-/// The file was saved from the compatibility fixture of cluster version 4. Never record it again: a new format gets a new file.
+/// The file was saved from the compatibility fixture of cluster version 4. Never record it again: a new
+/// format gets a new file.
 #[test]
 fn format_version_1_stays_readable() {
     let file = std::fs::File::open("tests/format-1.backup").unwrap();

@@ -1,7 +1,7 @@
 //! The conformance suite for `Disk` and `Engine` implementations.
 //!
-//! RocksDB and the simulated disk both pass it. Crash behavior is tested elsewhere: on the simulated disk, and on the real one by killing
-//! processes. A [`Failure`] names the violated rule.
+//! RocksDB and the simulated disk both pass it. Crash behavior is tested elsewhere: on the simulated disk,
+//! and on the real one by killing processes. A [`Failure`] names the violated rule.
 
 use std::sync::Arc;
 
@@ -99,33 +99,54 @@ async fn clear(engine: &dyn Engine) -> Outcome {
 }
 
 async fn opening(disk: &dyn Disk, location: &str, kind: Kind) -> Outcome {
-    ensure(disk.engine(location, kind, Open::Existing).is_err(), "an engine that does not exist cannot be opened")?;
-    ensure(disk.engine(location, kind, Open::ReadOnly).is_err(), "an engine that does not exist cannot be looked into")?;
+    ensure(
+        disk.engine(location, kind, Open::Existing).is_err(),
+        "an engine that does not exist cannot be opened",
+    )?;
+    ensure(
+        disk.engine(location, kind, Open::ReadOnly).is_err(),
+        "an engine that does not exist cannot be looked into",
+    )?;
     let engine = disk.engine(location, kind, Open::Create)?;
     engine.submit(put(&[("a", "1")]), Durability::Synced).await?;
     drop(engine);
     ensure(disk.engine(location, kind, Open::Create).is_err(), "an engine is created once")?;
     let engine = disk.engine(location, kind, Open::Existing)?;
-    ensure(all(&*engine, Range::ALL)? == text(&[("a", "1")]), "an engine can be opened again without a restart")
+    ensure(
+        all(&*engine, Range::ALL)? == text(&[("a", "1")]),
+        "an engine can be opened again without a restart",
+    )
 }
 
 async fn visible(engine: &dyn Engine) -> Outcome {
     clear(engine).await?;
     let first = engine.submit(put(&[("a", "1"), ("b", "")]), Durability::Synced);
-    ensure(engine.get(Family::Rows, b"a")?.as_deref() == Some(b"1"), "a submitted row is visible before it is durable")?;
+    ensure(
+        engine.get(Family::Rows, b"a")?.as_deref() == Some(b"1"),
+        "a submitted row is visible before it is durable",
+    )?;
     ensure(engine.get(Family::Rows, b"b")?.as_deref() == Some(b""), "an empty value is a value")?;
     let second = engine.submit(put(&[("c", "3")]), Durability::Buffered);
-    ensure(all(engine, Range::ALL)? == text(&[("a", "1"), ("b", ""), ("c", "3")]), "submitted rows are seen by scans")?;
+    ensure(
+        all(engine, Range::ALL)? == text(&[("a", "1"), ("b", ""), ("c", "3")]),
+        "submitted rows are seen by scans",
+    )?;
     first.await?;
     second.await?;
-    ensure(all(engine, Range::ALL)? == text(&[("a", "1"), ("b", ""), ("c", "3")]), "written rows are seen by scans")?;
+    ensure(
+        all(engine, Range::ALL)? == text(&[("a", "1"), ("b", ""), ("c", "3")]),
+        "written rows are seen by scans",
+    )?;
     ensure(engine.get(Family::Meta, b"a")?.is_none(), "families are apart")?;
     ensure(engine.get(Family::Rows, b"x")?.is_none(), "what was never put is not there")?;
     let large = vec![7; 3 << 20];
     let mut batch = Batch::default();
     batch.put(Family::Meta, b"large", &large);
     engine.submit(batch, Durability::Synced).await?;
-    ensure(engine.get(Family::Meta, b"large")?.as_deref() == Some(large.as_slice()), "large values are kept whole")
+    ensure(
+        engine.get(Family::Meta, b"large")?.as_deref() == Some(large.as_slice()),
+        "large values are kept whole",
+    )
 }
 
 async fn order(engine: &dyn Engine) -> Outcome {
@@ -137,17 +158,26 @@ async fn order(engine: &dyn Engine) -> Outcome {
     batch.delete(Family::Rows, b"never");
     batch.delete_range(Family::Rows, b"z", b"y");
     let first = engine.submit(batch, Durability::Synced);
-    ensure(all(engine, Range::ALL)? == text(&[("b", "2"), ("c", "1")]), "a batch takes effect in its own order, at once")?;
+    ensure(
+        all(engine, Range::ALL)? == text(&[("b", "2"), ("c", "1")]),
+        "a batch takes effect in its own order, at once",
+    )?;
     let second = engine.submit(put(&[("b", "3")]), Durability::Synced);
     let mut batch = Batch::default();
     batch.delete_range(Family::Rows, b"c", b"d");
     let third = engine.submit(batch, Durability::Buffered);
-    ensure(all(engine, Range::ALL)? == text(&[("b", "3")]), "batches take effect in the order of their submits, at once")?;
+    ensure(
+        all(engine, Range::ALL)? == text(&[("b", "3")]),
+        "batches take effect in the order of their submits, at once",
+    )?;
     for flushed in [first, second, third] {
         flushed.await?;
     }
     engine.flush().await?;
-    ensure(all(engine, Range::ALL)? == text(&[("b", "3")]), "batches take effect in the order of their submits")
+    ensure(
+        all(engine, Range::ALL)? == text(&[("b", "3")]),
+        "batches take effect in the order of their submits",
+    )
 }
 
 async fn scans(engine: &dyn Engine) -> Outcome {
@@ -155,10 +185,20 @@ async fn scans(engine: &dyn Engine) -> Outcome {
     engine.submit(put(&[("a", "1"), ("c", "3"), ("e", "5")]), Durability::Synced).await?;
     let flushed = engine.submit(put(&[("b", "2"), ("d", "4"), ("e", "6")]), Durability::Synced);
     for round in ["fresh", "written"] {
-        let span = |start: &'static str, end: &'static str, reverse| Range { start: start.as_bytes(), end: Some(end.as_bytes()), reverse };
+        let span = |start: &'static str, end: &'static str, reverse| Range {
+            start: start.as_bytes(),
+            end: Some(end.as_bytes()),
+            reverse,
+        };
         let rule = |what: &str| format!("{what} ({round} rows)");
-        ensure(all(engine, span("b", "d", false))? == text(&[("b", "2"), ("c", "3")]), &rule("a scan takes its start and not its end"))?;
-        ensure(all(engine, span("b", "d", true))? == text(&[("c", "3"), ("b", "2")]), &rule("a reverse scan is the same backwards"))?;
+        ensure(
+            all(engine, span("b", "d", false))? == text(&[("b", "2"), ("c", "3")]),
+            &rule("a scan takes its start and not its end"),
+        )?;
+        ensure(
+            all(engine, span("b", "d", true))? == text(&[("c", "3"), ("b", "2")]),
+            &rule("a reverse scan is the same backwards"),
+        )?;
         ensure(all(engine, span("bb", "cc", false))? == text(&[("c", "3")]), &rule("bounds need not exist"))?;
         ensure(all(engine, span("d", "b", false))?.is_empty(), &rule("an inverted range is empty"))?;
         ensure(all(engine, span("d", "d", true))?.is_empty(), &rule("an empty range is empty"))?;
@@ -188,7 +228,10 @@ async fn views(engine: &dyn Engine) -> Outcome {
     batch.delete_range(Family::Rows, b"b", b"c");
     engine.submit(batch, Durability::Synced).await?;
     first.await?;
-    ensure(all_of(&*view)? == text(&[("a", "1"), ("b", "1")]), "a view has what was submitted before it and nothing after")?;
+    ensure(
+        all_of(&*view)? == text(&[("a", "1"), ("b", "1")]),
+        "a view has what was submitted before it and nothing after",
+    )?;
     ensure(view.get(Family::Rows, b"a")?.as_deref() == Some(b"1"), "a view does not change")?;
     ensure(view.get(Family::Rows, b"c")?.is_none(), "a view does not grow")?;
     ensure(all_of(&*engine.view()?)? == text(&[("a", "2"), ("c", "2")]), "a later view is later")?;
@@ -210,11 +253,14 @@ async fn together(engine: &dyn Engine) -> Outcome {
         found.push((number, key.to_vec()));
         if key == b"ab" { Visit::Stop } else { Visit::Continue }
     })?;
-    let each = [(0, "c"), (0, "ca"), (2, "a"), (2, "ab"), (3, "b")].map(|(number, key)| (number, key.as_bytes().to_vec()));
+    let each = [(0, "c"), (0, "ca"), (2, "a"), (2, "ab"), (3, "b")]
+        .map(|(number, key)| (number, key.as_bytes().to_vec()));
     ensure(found == each, "prefixes are walked in their order, and a stop ends one of them")?;
     // Every pair: repeated, nested, absent, adjacent and distant, in both orders.
     let prefixes = keys(&["", "a", "aa", "ab", "ac", "b", "bb", "c", "ca", "d", "x"]);
-    for pair in prefixes.iter().flat_map(|first| prefixes.iter().map(move |second| [first.clone(), second.clone()])) {
+    for pair in
+        prefixes.iter().flat_map(|first| prefixes.iter().map(move |second| [first.clone(), second.clone()]))
+    {
         for after_first in [Visit::Continue, Visit::Stop] {
             let mut found = Vec::new();
             view.scan_each(Family::Rows, &pair, &mut |number, key, _| {
@@ -222,7 +268,10 @@ async fn together(engine: &dyn Engine) -> Outcome {
                 if number == 0 { after_first } else { Visit::Continue }
             })?;
             let expected = rows.iter().map(|(key, _)| key.as_bytes()).filter(|key| key.starts_with(&pair[1]));
-            ensure(found.iter().map(Vec::as_slice).eq(expected), "the rows of a prefix do not depend on the prefix before it")?;
+            ensure(
+                found.iter().map(Vec::as_slice).eq(expected),
+                "the rows of a prefix do not depend on the prefix before it",
+            )?;
         }
     }
     Ok(())
@@ -232,7 +281,9 @@ async fn callbacks(engine: &dyn Engine) -> Outcome {
     let (sender, mut receiver) = tokio::sync::mpsc::channel(16);
     for number in 0..8_u8 {
         let sender = sender.clone();
-        engine.submit(put(&[("called", "1")]), Durability::Synced).then(move |result| drop(sender.try_send((number, result))));
+        engine
+            .submit(put(&[("called", "1")]), Durability::Synced)
+            .then(move |result| drop(sender.try_send((number, result))));
     }
     drop(sender);
     let mut called = Vec::new();
@@ -265,7 +316,10 @@ async fn durable(rig: &mut dyn Fixture, location: &str, kind: Kind) -> Outcome {
         engine.flush().await?;
     }
     let engine = rig.live()?.engine(location, kind, Open::Existing)?;
-    ensure(all(&*engine, Range::ALL)? == text(&[("a", "1"), ("c", "1")]), "flushed rows are there after a restart")?;
+    ensure(
+        all(&*engine, Range::ALL)? == text(&[("a", "1"), ("c", "1")]),
+        "flushed rows are there after a restart",
+    )?;
     ensure(engine.get(Family::Meta, b"m")?.as_deref() == Some(b"1"), "all families are there after a restart")
 }
 
@@ -301,8 +355,14 @@ async fn checkpoints(disk: &dyn Disk) -> Outcome {
     disk.sync("arriving")?;
     disk.rename("arriving", "arrived")?;
     let looked = disk.engine("points/one", Kind::State, Open::ReadOnly)?;
-    ensure(all(&*looked, Range::ALL)? == before, "a checkpoint has what was submitted before it and nothing after")?;
-    ensure(looked.submit(put(&[("no", "")]), Durability::Buffered).await.is_err(), "nothing is written to what is open for reading")?;
+    ensure(
+        all(&*looked, Range::ALL)? == before,
+        "a checkpoint has what was submitted before it and nothing after",
+    )?;
+    ensure(
+        looked.submit(put(&[("no", "")]), Durability::Buffered).await.is_err(),
+        "nothing is written to what is open for reading",
+    )?;
     let copy = disk.engine("arrived", Kind::State, Open::Existing)?;
     ensure(all(&*copy, Range::ALL)? == before, "the files of a checkpoint are an engine wherever they are")?;
     ensure(copy.get(Family::Meta, b"mark")?.as_deref() == Some(b"2000"), "a checkpoint has all families")?;
@@ -315,7 +375,10 @@ fn files(disk: &dyn Disk) -> Outcome {
     ensure(disk.list("nowhere")?.is_empty(), "a directory that is not there is empty")?;
     disk.replace("plain", b"first")?;
     disk.replace("plain", b"second")?;
-    ensure(disk.read("plain", 0, 100)? == Some(Bytes::from_static(b"second")), "a replaced file has the new bytes")?;
+    ensure(
+        disk.read("plain", 0, 100)? == Some(Bytes::from_static(b"second")),
+        "a replaced file has the new bytes",
+    )?;
     ensure(disk.read("plain", 2, 3)? == Some(Bytes::from_static(b"con")), "a part of a file can be read")?;
     ensure(disk.read("plain", 60, 3)? == Some(Bytes::new()), "behind the end of a file is nothing")?;
     disk.append("folder/a", b"12")?;
@@ -324,10 +387,16 @@ fn files(disk: &dyn Disk) -> Outcome {
     disk.append("folder/inner/c", b"5")?;
     disk.sync("folder")?;
     ensure(disk.read("folder/a", 0, 10)? == Some(Bytes::from_static(b"1234")), "appends follow each other")?;
-    ensure(disk.list("folder")? == ["a", "b", "inner"], "a directory lists its files and directories once, in order")?;
+    ensure(
+        disk.list("folder")? == ["a", "b", "inner"],
+        "a directory lists its files and directories once, in order",
+    )?;
     disk.rename("folder", "deep/other")?;
     ensure(disk.list("folder")?.is_empty(), "a renamed directory is gone")?;
-    ensure(disk.read("deep/other/inner/c", 0, 10)? == Some(Bytes::from_static(b"5")), "a renamed directory keeps its content")?;
+    ensure(
+        disk.read("deep/other/inner/c", 0, 10)? == Some(Bytes::from_static(b"5")),
+        "a renamed directory keeps its content",
+    )?;
     disk.remove("deep/other/a")?;
     ensure(disk.list("deep/other")? == ["b", "inner"], "a file can be removed")?;
     disk.remove("deep")?;

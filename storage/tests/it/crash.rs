@@ -14,7 +14,10 @@ use crate::fixture::{CLUSTER, apply, create, entries, entry, mark, open};
 async fn an_append_that_was_not_acknowledged_is_lost() {
     let disk = SimDisk::new(1);
     let store = create(disk.attach()).await;
-    disk.set_faults(Faults { delay: Duration::from_millis(5)..Duration::from_millis(6), ..Faults::default() });
+    disk.set_faults(Faults {
+        delay: Duration::from_millis(5)..Duration::from_millis(6),
+        ..Faults::default()
+    });
     store.log.append(entries(1..=5)).await.unwrap();
     let lost = store.log.append(entries(6..=9));
     assert_eq!(store.log.last_index(), 9);
@@ -55,7 +58,8 @@ struct Acknowledged {
     incarnation: u64,
 }
 
-/// One run between two crashes: appends, votes, applies, flushes, snapshots, purges and truncations in a random order.
+/// One run between two crashes: appends, votes, applies, flushes, snapshots, purges and truncations in a
+/// random order.
 async fn live(store: &Store, rng: &mut ChaCha8Rng, told: &mut Acknowledged, keep_from: &mut u64) {
     for _ in 0..rng.random_range(5..60) {
         let log = &store.log;
@@ -112,7 +116,8 @@ async fn live(store: &Store, rng: &mut ChaCha8Rng, told: &mut Acknowledged, keep
     }
 }
 
-/// After a crash everything acknowledged is there, the state is the exact state of its index, and the parts fit together.
+/// After a crash everything acknowledged is there, the state is the exact state of its index, and the parts
+/// fit together.
 fn check(store: &Store, told: &Acknowledged) {
     let applied = store.state.applied().map_or(0, |mark| mark.index);
     let purged = store.log.purged().map_or(0, |mark| mark.index);
@@ -126,7 +131,10 @@ fn check(store: &Store, told: &Acknowledged) {
     let view = store.state.view().unwrap();
     for row in 0..100 {
         let newest = (0..=applied).rev().find(|index| *index > 0 && index % 100 == row);
-        assert_eq!(view.get(format!("row {row:04}").as_bytes()).unwrap(), newest.map(|index| Bytes::from(format!("of {index}"))));
+        assert_eq!(
+            view.get(format!("row {row:04}").as_bytes()).unwrap(),
+            newest.map(|index| Bytes::from(format!("of {index}")))
+        );
     }
     if let Some(snapshot) = store.snapshots.latest() {
         assert!(snapshot.applied().index <= applied);
@@ -210,5 +218,8 @@ async fn interrupted_install_is_atomic() {
         assert!(!done || found == wanted, "seed {seed}: an installed state is lost");
         *(if found == wanted { &mut after } else { &mut before }) += 1;
     }
-    assert!(before > 20 && after > 20, "the crashes were not where they should be: {before} before, {after} after");
+    assert!(
+        before > 20 && after > 20,
+        "the crashes were not where they should be: {before} before, {after} after"
+    );
 }

@@ -9,7 +9,10 @@ use crate::fixture::{CLUSTER, Real, create, on_both, open, refused};
 async fn every_open_increments_the_incarnation() {
     on_both(async |live| {
         let store = create(live()).await;
-        assert_eq!((store.identity().cluster, store.identity().member, store.identity().incarnation), (CLUSTER, 3, 1));
+        assert_eq!(
+            (store.identity().cluster, store.identity().member, store.identity().incarnation),
+            (CLUSTER, 3, 1)
+        );
         drop(store);
         assert_eq!(open(live()).identity().incarnation, 2);
         assert_eq!(open(live()).identity().incarnation, 3);
@@ -23,10 +26,16 @@ async fn foreign_directory_is_refused() {
     on_both(async |live| {
         drop(create(live()).await);
         let other = Uuid::from_u128(8);
-        for expect in [Expect { cluster: Some(other), member: Some(3) }, Expect { cluster: Some(CLUSTER), member: Some(4) }] {
+        for expect in [
+            Expect { cluster: Some(other), member: Some(3) },
+            Expect { cluster: Some(CLUSTER), member: Some(4) },
+        ] {
             let error = Store::open(live(), expect).err().unwrap();
             assert!(matches!(error, Error::Foreign { .. }));
-            assert!(error.to_string().contains(&format!("belongs to member 3 of Raft group {CLUSTER}")), "{error}");
+            assert!(
+                error.to_string().contains(&format!("belongs to member 3 of Raft group {CLUSTER}")),
+                "{error}"
+            );
         }
         assert!(Store::open(live(), Expect { cluster: Some(CLUSTER), member: Some(3) }).is_ok());
         assert!(matches!(Store::create(live(), CLUSTER, 3).await.err().unwrap(), Error::Occupied { .. }));
@@ -119,7 +128,10 @@ async fn missing_parts_are_damage() {
             live().remove(lost).unwrap();
             let error = refused(live());
             assert!(matches!(error, Error::Damaged { .. }), "{lost}: {error}");
-            assert!(error.to_string().contains(lost) && error.to_string().contains("under a new member id"), "{error}");
+            assert!(
+                error.to_string().contains(lost) && error.to_string().contains("under a new member id"),
+                "{error}"
+            );
         })
         .await;
     }

@@ -26,7 +26,10 @@ async fn the_simulated_disk_conforms() {
 #[tokio::test(start_paused = true)]
 async fn the_simulated_disk_conforms_when_it_is_slow() {
     let disk = SimDisk::new(2);
-    disk.set_faults(Faults { delay: Duration::from_micros(50)..Duration::from_millis(30), ..Faults::default() });
+    disk.set_faults(Faults {
+        delay: Duration::from_micros(50)..Duration::from_millis(30),
+        ..Faults::default()
+    });
     conformance::run(&mut Simulated(disk)).await.unwrap();
 }
 
@@ -96,8 +99,9 @@ fn seen(engine: &dyn Engine, family: Family, span: &Span<Vec<u8>>, reverse: bool
 async fn compare(kind: Kind, acts: Vec<Act>, spans: Vec<Span<Vec<u8>>>) {
     let real = Real::new();
     let sim = SimDisk::new(1);
-    let open =
-        |how| -> [Arc<dyn Engine>; 2] { [real.disk(), sim.attach()].map(|disk: Arc<dyn Disk>| disk.engine("e", kind, how).unwrap()) };
+    let open = |how| -> [Arc<dyn Engine>; 2] {
+        [real.disk(), sim.attach()].map(|disk: Arc<dyn Disk>| disk.engine("e", kind, how).unwrap())
+    };
     let mut engines = open(Open::Create);
     for act in acts {
         match act {
@@ -164,7 +168,8 @@ fn one(key: &[u8]) -> Batch {
 async fn many_writers_share_syncs() {
     let real = Real::new();
     let engine = real.disk().engine("e", Kind::Log, Open::Create).unwrap();
-    let waiting: Vec<_> = (0..500_u32).map(|number| engine.submit(one(&number.to_be_bytes()), Durability::Synced)).collect();
+    let waiting: Vec<_> =
+        (0..500_u32).map(|number| engine.submit(one(&number.to_be_bytes()), Durability::Synced)).collect();
     for flushed in waiting {
         flushed.await.unwrap();
     }
@@ -195,11 +200,16 @@ async fn a_flipped_bit_in_a_table_file_is_found() {
         let engine = real.disk().engine("e", Kind::State, Open::Create).unwrap();
         let mut batch = Batch::default();
         for number in 0..rows {
-            batch.put(Family::Rows, &number.to_be_bytes(), format!("value number {number} {}", number * 7_919).as_bytes());
+            batch.put(
+                Family::Rows,
+                &number.to_be_bytes(),
+                format!("value number {number} {}", number * 7_919).as_bytes(),
+            );
         }
         engine.submit(batch, Durability::Synced).await.unwrap();
     }
-    let table = files_below(&real.path()).into_iter().filter(|path| path.extension().is_some_and(|end| end == "sst"));
+    let table =
+        files_below(&real.path()).into_iter().filter(|path| path.extension().is_some_and(|end| end == "sst"));
     let table = table.max_by_key(|path| path.metadata().unwrap().len()).unwrap();
     let mut bytes = std::fs::read(&table).unwrap();
     bytes[2_000] ^= 4;
@@ -222,7 +232,8 @@ async fn a_flipped_bit_in_the_log_is_found_unless_it_is_the_torn_end() {
         }
     }
     // A clean close keeps the write-ahead log; the rows are only there.
-    let wal = files_below(&real.path()).into_iter().filter(|path| path.extension().is_some_and(|end| end == "log"));
+    let wal =
+        files_below(&real.path()).into_iter().filter(|path| path.extension().is_some_and(|end| end == "log"));
     let wal = wal.max_by_key(|path| path.metadata().unwrap().len()).unwrap();
     let whole = std::fs::read(&wal).unwrap();
     let used = whole.iter().rposition(|byte| *byte != 0).unwrap() + 1;
@@ -233,7 +244,10 @@ async fn a_flipped_bit_in_the_log_is_found_unless_it_is_the_torn_end() {
     assert!(matches!(error, Error::Corrupt { .. }), "{error}");
     std::fs::write(&wal, &whole[..used - 3]).unwrap();
     let engine = real.disk().engine("e", Kind::Log, Open::Existing).unwrap();
-    assert!(engine.get(Family::Rows, &198_u32.to_be_bytes()).unwrap().is_some(), "only the torn record may go");
+    assert!(
+        engine.get(Family::Rows, &198_u32.to_be_bytes()).unwrap().is_some(),
+        "only the torn record may go"
+    );
     assert!(engine.get(Family::Rows, &199_u32.to_be_bytes()).unwrap().is_none());
 }
 
@@ -250,7 +264,10 @@ async fn simulated_disk_applies_its_faults() {
     disk.set_faults(Faults { full: true, ..Faults::default() });
     assert!(matches!(log.submit(one(b"b"), Durability::Synced).await.unwrap_err(), Error::NoSpace { .. }));
     disk.set_faults(Faults::default());
-    assert!(matches!(log.submit(one(b"b"), Durability::Synced).await.unwrap_err(), Error::NoSpace { .. }), "the first error sticks");
+    assert!(
+        matches!(log.submit(one(b"b"), Durability::Synced).await.unwrap_err(), Error::NoSpace { .. }),
+        "the first error sticks"
+    );
     assert!(disk.rot("a", Family::Rows, b"a"));
     assert!(matches!(log.get(Family::Rows, b"a").unwrap_err(), Error::Corrupt { .. }));
 

@@ -13,7 +13,10 @@ async fn log_keeps_entries_votes_and_marks() {
         {
             let store = create(live()).await;
             let log = &store.log;
-            assert_eq!((log.vote(), log.committed(), log.purged(), log.last().unwrap()), (None, None, None, None));
+            assert_eq!(
+                (log.vote(), log.committed(), log.purged(), log.last().unwrap()),
+                (None, None, None, None)
+            );
             log.save_vote(Bytes::from_static(b"vote 1")).await.unwrap();
             log.append(entries(0..=99)).await.unwrap();
             log.save_committed(mark(50)).await.unwrap();
@@ -31,7 +34,11 @@ async fn log_keeps_entries_votes_and_marks() {
         assert_eq!(log.entries(100..120, usize::MAX).unwrap(), vec![]);
         assert_eq!(log.entries(7..7, usize::MAX).unwrap(), vec![]);
         log.append(entries(100..=109)).await.unwrap();
-        assert_eq!(log.entries(95..105, usize::MAX).unwrap(), entries(95..=104), "from the engine and from memory");
+        assert_eq!(
+            log.entries(95..105, usize::MAX).unwrap(),
+            entries(95..=104),
+            "from the engine and from memory"
+        );
         assert_eq!(log.entries(95..105, 6 * 8).unwrap(), entries(95..=100));
     })
     .await;
@@ -44,7 +51,9 @@ async fn after_a_panic_on_its_thread_every_write_fails() {
     let store = create(real.disk()).await;
     store.log.append(entries(1..=1)).then(|_| panic!("a callback that panics"));
     let late = tokio::time::timeout(std::time::Duration::from_secs(30), async {
-        while store.log.append(entries(store.log.last_index() + 1..=store.log.last_index() + 1)).await.is_ok() {}
+        while store.log.append(entries(store.log.last_index() + 1..=store.log.last_index() + 1)).await.is_ok()
+        {
+        }
     });
     late.await.unwrap();
 }
@@ -69,7 +78,10 @@ async fn log_refuses_a_gap() {
         log.append(entries(1..=10)).await.unwrap();
         assert_eq!(log.append(entries(12..=13)).await, Err(Error::OutOfOrder { expected: 11, got: 12 }));
         assert_eq!(log.append(entries(10..=13)).await, Err(Error::OutOfOrder { expected: 11, got: 10 }));
-        assert_eq!(log.append(vec![entry(11), entry(13)]).await, Err(Error::OutOfOrder { expected: 12, got: 13 }));
+        assert_eq!(
+            log.append(vec![entry(11), entry(13)]).await,
+            Err(Error::OutOfOrder { expected: 12, got: 13 })
+        );
         assert_eq!(log.last_index(), 10, "nothing of a refused append is there");
         assert_eq!(log.entries(1..99, usize::MAX).unwrap(), entries(1..=10));
         log.append(entries(11..=11)).await.unwrap();
@@ -87,14 +99,20 @@ async fn a_truncated_suffix_is_gone_from_memory_and_disk() {
             let cut = log.truncate_from(11);
             let again = log.append(vec![(11, Bytes::from_static(b"another"))]);
             assert_eq!(log.last().unwrap().unwrap().1, "another");
-            assert_eq!(log.entries(10..99, usize::MAX).unwrap(), vec![entry(10), (11, Bytes::from_static(b"another"))]);
+            assert_eq!(
+                log.entries(10..99, usize::MAX).unwrap(),
+                vec![entry(10), (11, Bytes::from_static(b"another"))]
+            );
             cut.await.unwrap();
             again.await.unwrap();
             log.truncate_from(50).await.unwrap();
         }
         let store = open(live());
         let log = &store.log;
-        assert_eq!(log.entries(10..99, usize::MAX).unwrap(), vec![entry(10), (11, Bytes::from_static(b"another"))]);
+        assert_eq!(
+            log.entries(10..99, usize::MAX).unwrap(),
+            vec![entry(10), (11, Bytes::from_static(b"another"))]
+        );
         log.truncate_from(1).await.unwrap();
         assert_eq!((log.last().unwrap(), log.last_index()), (None, 0));
         drop(store);
@@ -126,7 +144,10 @@ async fn a_purge_keeps_its_mark_and_the_log_goes_on_behind_it() {
         assert_eq!(log.present(0..9_999, usize::MAX).unwrap(), entries(5_501..=6_000));
         log.purge_to(mark(7_000)).await.unwrap();
         assert_eq!((log.last().unwrap(), log.last_index()), (None, 7_000));
-        assert_eq!(log.append(entries(6_001..=6_002)).await, Err(Error::OutOfOrder { expected: 7_001, got: 6_001 }));
+        assert_eq!(
+            log.append(entries(6_001..=6_002)).await,
+            Err(Error::OutOfOrder { expected: 7_001, got: 6_001 })
+        );
         log.append(entries(7_001..=7_002)).await.unwrap();
         log.truncate_from(7_001).await.unwrap();
         assert_eq!((log.last().unwrap(), log.last_index()), (None, 7_000));
@@ -161,7 +182,10 @@ async fn recent_entries_are_read_from_memory() {
     store.log.append((1..=40).map(|index| (index, large.clone())).collect()).await.unwrap();
     disk.set_faults(storage::Faults { read_error: 1.0, ..storage::Faults::default() });
     assert_eq!(store.log.entries(34..41, usize::MAX).unwrap().len(), 7, "from memory");
-    assert!(store.log.entries(1..41, usize::MAX).is_err(), "memory is bounded: the first ones are on the disk only");
+    assert!(
+        store.log.entries(1..41, usize::MAX).is_err(),
+        "memory is bounded: the first ones are on the disk only"
+    );
     disk.set_faults(storage::Faults::default());
     assert_eq!(store.log.entries(1..41, usize::MAX).unwrap().len(), 40);
     assert_eq!(store.log.entries(1..41, 3 << 20).unwrap().len(), 3);
@@ -244,8 +268,9 @@ async fn follow(acts: Vec<Act>) {
         turn += 1;
         match act {
             Act::Append(count) => {
-                let fresh: Vec<(u64, Bytes)> =
-                    (next..next + count).map(|index| (index, Bytes::from(format!("{index} in {turn}")))).collect();
+                let fresh: Vec<(u64, Bytes)> = (next..next + count)
+                    .map(|index| (index, Bytes::from(format!("{index} in {turn}"))))
+                    .collect();
                 list.extend(fresh.iter().cloned());
                 next += count;
                 log.append(fresh).await.unwrap();
@@ -269,13 +294,18 @@ async fn follow(acts: Vec<Act>) {
                 list.retain(|(index, _)| *index > upto);
                 next = next.max(upto + 1);
             }
-            Act::Reopen => log = Log::open(disk.attach().engine("log", Kind::Log, Open::Existing).unwrap()).unwrap(),
+            Act::Reopen => {
+                log = Log::open(disk.attach().engine("log", Kind::Log, Open::Existing).unwrap()).unwrap()
+            }
         }
         assert_eq!(log.present(0..u64::MAX, usize::MAX).unwrap(), list);
         assert_eq!(log.last().unwrap(), list.last().cloned());
         assert_eq!(log.purged(), purged.map(mark));
         assert_eq!(log.last_index(), list.last().map_or(purged.unwrap_or(0), |(index, _)| *index));
         let start = list.first().map_or(next, |(index, _)| *index);
-        assert_eq!(log.entries(start..start + 7, usize::MAX).unwrap(), list.iter().take(7).cloned().collect::<Vec<_>>());
+        assert_eq!(
+            log.entries(start..start + 7, usize::MAX).unwrap(),
+            list.iter().take(7).cloned().collect::<Vec<_>>()
+        );
     }
 }

@@ -9,7 +9,9 @@ use storage::{Error, Repair};
 use crate::fixture::{Real, create, entries, files_below, mark, open, refused};
 
 fn file_ending(directory: &Path, extension: &str) -> PathBuf {
-    let files = files_below(directory).into_iter().filter(|path| path.extension().is_some_and(|found| found == extension));
+    let files = files_below(directory)
+        .into_iter()
+        .filter(|path| path.extension().is_some_and(|found| found == extension));
     files.max_by_key(|path| path.metadata().unwrap().len()).unwrap()
 }
 
@@ -19,7 +21,8 @@ fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
     fs::write(path, bytes).unwrap();
 }
 
-/// A directory with ten entries, each in its own record of the write-ahead log. Returns that file and the records' offsets.
+/// A directory with ten entries, each in its own record of the write-ahead log. Returns that file and the
+/// records' offsets.
 async fn logged() -> (Real, PathBuf, Vec<usize>) {
     let real = Real::new();
     let store = create(real.disk()).await;
@@ -68,7 +71,12 @@ async fn a_shortened_log_stays_marked_until_it_is_repaired() {
     edit(&wal, |bytes| bytes.truncate(offsets[7]));
     for _start in 0..2 {
         let (last, repair) = reopened(&real);
-        assert!(last == 7 && repair.is_some_and(|repair| repair.certain && repair.reason.contains("lost acknowledged writes")));
+        assert!(
+            last == 7
+                && repair.is_some_and(
+                    |repair| repair.certain && repair.reason.contains("lost acknowledged writes")
+                )
+        );
     }
     open(real.disk()).directory.finish_repair().unwrap();
     assert_eq!(reopened(&real), (7, None));
@@ -78,7 +86,15 @@ async fn a_shortened_log_stays_marked_until_it_is_repaired() {
 async fn a_copy_is_suspect_and_the_original_is_not() {
     let (real, ..) = logged().await;
     let copy = Real::new();
-    assert!(std::process::Command::new("cp").arg("-a").arg(real.path()).arg(copy.path()).status().unwrap().success());
+    assert!(
+        std::process::Command::new("cp")
+            .arg("-a")
+            .arg(real.path())
+            .arg(copy.path())
+            .status()
+            .unwrap()
+            .success()
+    );
     assert_eq!(reopened(&real), (10, None));
     assert!(reopened(&copy).1.is_some_and(|repair| !repair.certain && repair.reason.contains("a copy")));
 }

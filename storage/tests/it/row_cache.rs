@@ -1,4 +1,5 @@
-//! Reads through the row cache equal those of tables in memory: after evictions and restarts, and in old views.
+//! Reads through the row cache equal those of tables in memory: after evictions and restarts, and in old
+//! views.
 
 use model::{KeyRange, MemoryTables, Tables, View, Visit};
 use rand::{RngExt, SeedableRng};
@@ -6,7 +7,8 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::fixture::{create, mark, on_both, open};
 
-/// Two adjacent cached tables and an uncached one, a cached index between uncached ones, and keys that differ only after eight bytes.
+/// Two adjacent cached tables and an uncached one, a cached index between uncached ones, and keys that differ
+/// only after eight bytes.
 const PREFIXES: [&[u8]; 8] = [b"c", b"d", b"e", b"x", b"x\x07", b"x\x08", b"x\x09", b"c\x01\0\0\0\0\0\0"];
 /// A table holds a few rows of the third size, and none of the last.
 const SIZES: [usize; 4] = [0, 9, 60_000, 300_000];
@@ -64,7 +66,12 @@ async fn every_read_equals_that_of_the_model() {
                 store.state.commit(transaction, mark(index.into()), None).unwrap();
                 views.push((store.state.view().unwrap(), model.clone()));
                 for (view, then) in views.iter().rev().take(4) {
-                    assert_eq!(read(&**view, reads()), read(then, reads()), "view {} after {index}", view.index());
+                    assert_eq!(
+                        read(&**view, reads()),
+                        read(then, reads()),
+                        "view {} after {index}",
+                        view.index()
+                    );
                 }
             }
             store.state.flush().await.unwrap();

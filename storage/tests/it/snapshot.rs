@@ -21,7 +21,9 @@ async fn carry(from: &Store, snapshot: &Snapshot, to: &Store) -> Received {
 }
 
 /// Two stores on disks of the same kind, twice: simulated and real.
-async fn on_pairs<F: Future<Output = ()>>(test: impl Fn(Box<dyn Fn() -> Arc<dyn Disk>>, Box<dyn Fn() -> Arc<dyn Disk>>) -> F) {
+async fn on_pairs<F: Future<Output = ()>>(
+    test: impl Fn(Box<dyn Fn() -> Arc<dyn Disk>>, Box<dyn Fn() -> Arc<dyn Disk>>) -> F,
+) {
     let one = SimDisk::new(1);
     let two = SimDisk::new(2);
     test(Box::new(move || one.attach()), Box::new(move || two.attach())).await;
@@ -115,7 +117,10 @@ async fn the_newest_snapshot_is_kept_and_found_again() {
     on_both(async |live| {
         let disk = live();
         let store = create(disk.clone()).await;
-        assert!(matches!(store.snapshots.build().await, Err(Error::Refused(_))), "of nothing there is no snapshot");
+        assert!(
+            matches!(store.snapshots.build().await, Err(Error::Refused(_))),
+            "of nothing there is no snapshot"
+        );
         apply(&store.state, 1);
         let first = store.snapshots.build().await.unwrap();
         apply(&store.state, 2);
@@ -134,7 +139,10 @@ async fn the_newest_snapshot_is_kept_and_found_again() {
         drop(first);
         apply(&store.state, 3);
         let third = store.snapshots.build().await.unwrap();
-        assert!(disk.list(&format!("snapshots/{name}")).unwrap().is_empty(), "nobody holds the first one any more");
+        assert!(
+            disk.list(&format!("snapshots/{name}")).unwrap().is_empty(),
+            "nobody holds the first one any more"
+        );
         whole(&second).await;
         whole(&third).await;
         drop((store, second, disk));
@@ -145,7 +153,10 @@ async fn the_newest_snapshot_is_kept_and_found_again() {
         disk.append("incoming/5-1/000001.sst", b"x").unwrap();
         let store = open(disk.clone());
         assert_eq!(store.snapshots.latest().unwrap().name(), third.name());
-        assert_eq!(disk.list("snapshots").unwrap(), [third.name().to_owned(), format!("{}.listing", third.name())]);
+        assert_eq!(
+            disk.list("snapshots").unwrap(),
+            [third.name().to_owned(), format!("{}.listing", third.name())]
+        );
         assert!(disk.list("incoming").unwrap().is_empty());
         assert_eq!(store.state.applied(), Some(mark(3)));
     })
@@ -183,7 +194,11 @@ async fn wrong_chunks_are_refused() {
     let mut incoming = target.snapshots.receive(snapshot.listing().clone()).unwrap();
     incoming.write(&first.name, 0, good).await.unwrap();
     assert!(matches!(incoming.finish().await, Err(Error::Snapshot { .. })), "something is missing");
-    assert!(!disk.paths().iter().any(|path| path.starts_with("incoming")), "unfinished ones are removed: {:?}", disk.paths());
+    assert!(
+        !disk.paths().iter().any(|path| path.starts_with("incoming")),
+        "unfinished ones are removed: {:?}",
+        disk.paths()
+    );
     assert_eq!(target.state.applied(), None);
 }
 
@@ -226,9 +241,16 @@ async fn an_older_snapshot_is_refused() {
 #[test]
 fn received_listings_are_validated() {
     let file = |name: &str| FileEntry { name: name.to_owned(), length: 3, crc32c: 1 };
-    let listing = |files: Vec<FileEntry>| Listing { format: storage::Format::NEWEST, applied: mark(1), membership: None, files };
+    let listing = |files: Vec<FileEntry>| Listing {
+        format: storage::Format::NEWEST,
+        applied: mark(1),
+        membership: None,
+        files,
+    };
     assert!(Listing::decode(&listing(vec![file("a.sst"), file("b")]).encode()).is_ok());
-    for names in [vec!["../a"], vec!["a/b"], vec![""], vec!["."], vec![".."], vec!["a", "a"], vec!["a\0"], vec![]] {
+    for names in
+        [vec!["../a"], vec!["a/b"], vec![""], vec!["."], vec![".."], vec!["a", "a"], vec!["a\0"], vec![]]
+    {
         let bytes = listing(names.iter().map(|name| file(name)).collect()).encode();
         assert!(Listing::decode(&bytes).is_err(), "{names:?}");
     }
@@ -272,7 +294,10 @@ async fn a_state_behind_the_purged_log_is_refused() {
         store.log.purge_to(mark(5)).await.unwrap();
         drop(store);
         let error = Store::open(live(), Expect::default()).err().unwrap();
-        assert!(error.to_string().contains("the state ends at entry 0, but the log begins after entry 5"), "{error}");
+        assert!(
+            error.to_string().contains("the state ends at entry 0, but the log begins after entry 5"),
+            "{error}"
+        );
     })
     .await;
 }

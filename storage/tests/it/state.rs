@@ -60,9 +60,14 @@ async fn deleted_rows_are_compacted_on_request_if_they_are_many() {
     let real = Real::new();
     let store = create(real.disk()).await;
     let tables = || {
-        let is_table =
-            |path: &&std::path::PathBuf| path.to_string_lossy().contains("/state-") && path.extension().is_some_and(|end| end == "sst");
-        files_below(&real.path()).iter().filter(is_table).filter_map(|path| Some(path.metadata().ok()?.len())).sum::<u64>()
+        let is_table = |path: &&std::path::PathBuf| {
+            path.to_string_lossy().contains("/state-") && path.extension().is_some_and(|end| end == "sst")
+        };
+        files_below(&real.path())
+            .iter()
+            .filter(is_table)
+            .filter_map(|path| Some(path.metadata().ok()?.len()))
+            .sum::<u64>()
     };
     let change = |index: u64, puts: std::ops::Range<u32>, deletes: std::ops::Range<u32>| {
         let mut transaction = store.state.begin();
@@ -99,7 +104,8 @@ async fn readers_share_a_view_until_the_next_commit() {
     assert_eq!((first.index(), second.index()), (1, 2));
 }
 
-/// The race that a single thread cannot show: a view made between the write of a commit and its announcement must not be shared later.
+/// The race that a single thread cannot show: a view made between the write of a commit and its announcement
+/// must not be shared later.
 #[tokio::test]
 async fn a_view_is_never_older_than_the_last_commit() {
     let directory = Real::new();

@@ -19,10 +19,13 @@ pub(crate) async fn save(mut group: Group, file: &Path) -> Result<()> {
     group.command(1, &["backup", "save", &file.display().to_string()]).await.map(drop)
 }
 
-/// Replaces the group's data by a backup, keeping only its encryption key. Returns the stored objects as the API shows them.
+/// Replaces the group's data by a backup, keeping only its encryption key. Returns the stored objects as the
+/// API shows them.
 pub(crate) async fn restore(group: &mut Group, file: &Path) -> Result<Value> {
     fs::remove_dir_all(group.path("member-1"))?;
-    group.command(1, &["backup", "restore", &file.display().to_string(), "--peer", &group.peer_address(1)]).await?;
+    group
+        .command(1, &["backup", "restore", &file.display().to_string(), "--peer", &group.peer_address(1)])
+        .await?;
     group.start(1, &[])?;
     let responses = observe::stored(group).await?.bodies.into();
     observe::sign(group).await?;

@@ -1,7 +1,7 @@
 //! The command line: commands, flags, config keys and exit codes.
 //!
-//! Flags and keys are recorded from the help and the defaults. One that is no longer shown there is checked by use, so that a hidden alias
-//! satisfies the gate.
+//! Flags and keys are recorded from the help and the defaults. One that is no longer shown there is checked
+//! by use, so that a hidden alias satisfies the gate.
 
 use std::{
     path::Path,
@@ -26,13 +26,22 @@ const FAILURES: [&str; 7] = [
 fn run(binary: &Path, arguments: &[&str]) -> Result<Output> {
     let directory = tempfile::tempdir()?;
     let mut command = Command::new(binary);
-    command.args(arguments).current_dir(&directory).env_clear().env("JEROBOAM_CONFIG", "/dev/null").stdin(Stdio::null());
+    command
+        .args(arguments)
+        .current_dir(&directory)
+        .env_clear()
+        .env("JEROBOAM_CONFIG", "/dev/null")
+        .stdin(Stdio::null());
     Ok(command.output()?)
 }
 
 fn stdout(binary: &Path, arguments: &[&str]) -> Result<String> {
     let output = run(binary, arguments)?;
-    ensure!(output.status.success(), "jeroboam {arguments:?} failed: {}", String::from_utf8_lossy(&output.stderr));
+    ensure!(
+        output.status.success(),
+        "jeroboam {arguments:?} failed: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     Ok(String::from_utf8(output.stdout)?)
 }
 
@@ -42,9 +51,12 @@ pub(crate) fn flags(binary: &Path) -> Result<Lines> {
     let mut pending = vec![String::from("jeroboam")];
     while let Some(command) = pending.pop() {
         let help = stdout(binary, &command.split(' ').skip(1).chain(["-h"]).collect::<Vec<_>>())?;
-        let subcommands = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+        let subcommands =
+            help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
         let names = subcommands.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-        pending.extend(names.filter(|name| !["", "help"].contains(name)).map(|name| format!("{command} {name}")));
+        pending.extend(
+            names.filter(|name| !["", "help"].contains(name)).map(|name| format!("{command} {name}")),
+        );
         lines.extend(options(&help).map(|flag| format!("{command} {flag}")));
         lines.insert(command);
     }
@@ -55,7 +67,8 @@ fn options(help: &str) -> impl Iterator<Item = String> {
     let definitions = help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --"));
     definitions.filter_map(|line| line.trim_start().split("  ").next()).flat_map(|usage| {
         let suffix = if usage.contains('<') { "=" } else { "" };
-        let names = usage.split([',', ' ']).filter(|word| word.starts_with('-') && !["-h", "--help"].contains(word));
+        let names =
+            usage.split([',', ' ']).filter(|word| word.starts_with('-') && !["-h", "--help"].contains(word));
         names.map(move |name| format!("{name}{suffix}"))
     })
 }
@@ -91,11 +104,12 @@ pub(crate) fn config_keys(binary: &Path) -> Result<Lines> {
     Ok(lines)
 }
 
-/// The lines of [`config_keys`] that `binary` does not accept. Today's lines are tried in one file. Every other has a file of its own,
-/// because the list holds a key's former names and defaults too.
+/// The lines of [`config_keys`] that `binary` does not accept. Today's lines are tried in one file. Every
+/// other has a file of its own, because the list holds a key's former names and defaults too.
 pub(crate) fn rejected_config_keys(binary: &Path, keys: &Lines) -> Result<Vec<String>> {
     let file = tempfile::NamedTempFile::new()?;
-    let arguments = ["config", "show", "--config", &file.path().display().to_string(), "--set", "peer.insecure=true"];
+    let arguments =
+        ["config", "show", "--config", &file.path().display().to_string(), "--set", "peer.insecure=true"];
     let mut rejected = Vec::new();
     let today = config_keys(binary)?;
     let together = Vec::from_iter(keys.intersection(&today).map(String::as_str)).join("\n");
@@ -110,7 +124,9 @@ pub(crate) fn rejected_config_keys(binary: &Path, keys: &Lines) -> Result<Vec<St
 }
 
 pub(crate) fn exit_codes(binary: &Path) -> Result<Lines> {
-    let status = |line: &&str| Ok(format!("jeroboam {line}: {}", run(binary, &line.split(' ').collect::<Vec<_>>())?.status));
+    let status = |line: &&str| {
+        Ok(format!("jeroboam {line}: {}", run(binary, &line.split(' ').collect::<Vec<_>>())?.status))
+    };
     FAILURES.iter().map(status).collect()
 }
 

@@ -47,13 +47,19 @@ impl Group {
             .set("secrets.key_file", &directory.path().join("secrets.key").display().to_string())
             .set("drivers.docker.endpoint", "")
             .set("conductor.unseen", "1h")
-            // A member then flushes its state only when asked to, and one that is killed replays its whole log.
+            // A member then flushes its state only when asked to, and one that is killed replays its whole
+            // log.
             .set("raft.purge_interval", "1h");
         for role in ["admin", "member"] {
             builder = builder.token(Token::new(role, "compat", role, role));
         }
-        let members = MEMBERS.iter().fold(builder, |builder, member| builder.member_at(&host(subnet, *member), API_PORT)).build().await?;
-        let client = reqwest::Client::builder().no_proxy().timeout(LIMIT).pool_max_idle_per_host(0).build()?;
+        let members = MEMBERS
+            .iter()
+            .fold(builder, |builder, member| builder.member_at(&host(subnet, *member), API_PORT))
+            .build()
+            .await?;
+        let client =
+            reqwest::Client::builder().no_proxy().timeout(LIMIT).pool_max_idle_per_host(0).build()?;
         Ok(Self { members, drivers: Settings::new(), subnet, client, directory, _lock: lock })
     }
 
@@ -84,13 +90,16 @@ impl Group {
 
     /// Starts a scripted backend. Members that start afterwards have all four drivers on it.
     pub(crate) async fn backend(&mut self) -> Result<Backend> {
-        let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await?;
+        let backend =
+            Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default())
+                .await?;
         self.drivers = backend.member_settings(self.directory.path())?;
         self.drivers.insert("audit.file".to_owned(), self.path("audit.jsonl"));
         Ok(backend)
     }
 
-    /// Starts a further cloud, after [`Self::backend`]. Members that start afterwards have the driver `openstack` on it.
+    /// Starts a further cloud, after [`Self::backend`]. Members that start afterwards have the driver
+    /// `openstack` on it.
     pub(crate) async fn cloud(&mut self) -> Result<BootingCloud> {
         let cloud = BootingCloud::start(host(self.subnet, 100).parse()?).await?;
         self.drivers.extend(cloud.member_settings("compat", self.directory.path())?);
@@ -136,20 +145,34 @@ impl Group {
         loop {
             match self.get(member, path).await {
                 Ok(body) if done(&body) => return Ok(body),
-                last if Instant::now() > deadline => bail!("timed out polling {path} on member {member}; last result: {last:?}"),
+                last if Instant::now() > deadline => {
+                    bail!("timed out polling {path} on member {member}; last result: {last:?}")
+                }
                 _ => sleep(Duration::from_millis(50)).await,
             }
         }
     }
 
-    /// Packs the data directories, the cloud and the encryption key. RocksDB's text logs and the control socket are no data.
+    /// Packs the data directories, the cloud and the encryption key. RocksDB's text logs and the control
+    /// socket are no data.
     pub(crate) async fn archive(&self, to: &Path) -> Result<()> {
         let to = to.display().to_string();
         let from = self.path("");
-        let options = ["-czf", &to, "-C", &from, "--sort=name", "--owner=0", "--group=0", "--exclude=LOG*", "--exclude=control.sock"];
+        let options = [
+            "-czf",
+            &to,
+            "-C",
+            &from,
+            "--sort=name",
+            "--owner=0",
+            "--group=0",
+            "--exclude=LOG*",
+            "--exclude=control.sock",
+        ];
         run(
             Path::new("tar"),
-            &[&options[..], &["secrets.key", crate::openstack::CLOUD, "member-1", "member-2", "member-3"]].concat(),
+            &[&options[..], &["secrets.key", crate::openstack::CLOUD, "member-1", "member-2", "member-3"]]
+                .concat(),
             LIMIT,
         )
         .await?;
@@ -157,17 +180,25 @@ impl Group {
     }
 
     pub(crate) async fn unpack(&self, from: &Path) -> Result<()> {
-        run(Path::new("tar"), &["-xzf", &from.display().to_string(), "-C", &self.path(""), "--no-same-owner"], LIMIT).await?;
+        run(
+            Path::new("tar"),
+            &["-xzf", &from.display().to_string(), "-C", &self.path(""), "--no-same-owner"],
+            LIMIT,
+        )
+        .await?;
         Ok(())
     }
 
     pub(crate) fn log_tails(&self) -> String {
         let programs = self.members.members().iter().map(|member| &member.program);
-        programs.map(|member| format!("last log line of {}: {}\n", member.name(), member.last_line())).collect()
+        programs
+            .map(|member| format!("last log line of {}: {}\n", member.name(), member.last_line()))
+            .collect()
     }
 }
 
-/// Peer addresses are stored in the data, so they are fixed. Each fixture has its own, so that checks can run side by side.
+/// Peer addresses are stored in the data, so they are fixed. Each fixture has its own, so that checks can run
+/// side by side.
 fn host(subnet: u32, member: usize) -> String {
     format!("127.95.{subnet}.{member}")
 }
@@ -179,5 +210,9 @@ pub(crate) async fn json(request: RequestBuilder) -> Result<Value> {
     let url = response.url().clone();
     let body = response.text().await?;
     ensure!(status.is_success(), "{url} returned {status}: {body}");
-    if body.is_empty() { Ok(Value::Null) } else { serde_json::from_str(&body).with_context(|| format!("{url} returned no JSON")) }
+    if body.is_empty() {
+        Ok(Value::Null)
+    } else {
+        serde_json::from_str(&body).with_context(|| format!("{url} returned no JSON"))
+    }
 }

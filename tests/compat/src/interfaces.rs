@@ -1,4 +1,5 @@
-//! The interfaces of all releases, as one cumulative list per kind in `interfaces/`. Recording a fixture only adds lines to them.
+//! The interfaces of all releases, as one cumulative list per kind in `interfaces/`. Recording a fixture only
+//! adds lines to them.
 
 use std::{
     collections::BTreeMap,
@@ -60,7 +61,12 @@ pub struct Interfaces(BTreeMap<Kind, Lines>);
 impl Interfaces {
     /// Reads the lists in the source tree.
     pub fn released() -> Result<Self> {
-        Kind::SERVED.into_iter().chain(Kind::OFFLINE).map(|kind| Ok((kind, read_lines(&kind.path())?))).collect::<Result<_>>().map(Self)
+        Kind::SERVED
+            .into_iter()
+            .chain(Kind::OFFLINE)
+            .map(|kind| Ok((kind, read_lines(&kind.path())?)))
+            .collect::<Result<_>>()
+            .map(Self)
     }
 
     /// Returns the list of one kind.
@@ -70,7 +76,10 @@ impl Interfaces {
 
     /// Returns each route, field and metric that `served` lacks.
     pub fn lost_by_server(&self, served: &Self) -> Vec<String> {
-        Kind::SERVED.into_iter().flat_map(|kind| lost(kind.file(), self.list(kind), served.list(kind))).collect()
+        Kind::SERVED
+            .into_iter()
+            .flat_map(|kind| lost(kind.file(), self.list(kind), served.list(kind)))
+            .collect()
     }
 
     /// Returns each command and flag that `binary` rejects.
@@ -90,7 +99,8 @@ impl Interfaces {
         lost(Kind::MakeTargets.file(), self.list(Kind::MakeTargets), &make_targets(makefile))
     }
 
-    /// Adds these lists, and the command line of `binary` and the targets of its Makefile, to those in the source tree.
+    /// Adds these lists, and the command line of `binary` and the targets of its Makefile, to those in the
+    /// source tree.
     pub(crate) fn record(mut self, binary: &Path, makefile: &Path) -> Result<()> {
         let makefile = read(makefile)?;
         self.0.extend([
@@ -99,7 +109,10 @@ impl Interfaces {
             (Kind::ExitCodes, cli::exit_codes(binary)?),
             (Kind::MakeTargets, make_targets(&makefile)),
         ]);
-        Self::released()?.0.iter().try_for_each(|(kind, released)| write_lines(&kind.path(), &(released | self.list(*kind))))
+        Self::released()?
+            .0
+            .iter()
+            .try_for_each(|(kind, released)| write_lines(&kind.path(), &(released | self.list(*kind))))
     }
 
     fn list(&self, kind: Kind) -> &Lines {
@@ -116,5 +129,8 @@ impl<const N: usize> From<[(Kind, Lines); N]> for Interfaces {
 
 fn make_targets(makefile: &str) -> Lines {
     let names = makefile.lines().filter_map(|line| Some(line.split_once(':')?.0));
-    names.filter(|name| name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-')).map(str::to_owned).collect()
+    names
+        .filter(|name| name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-'))
+        .map(str::to_owned)
+        .collect()
 }

@@ -14,9 +14,12 @@ pub(crate) fn differences(path: &str, old: &Value, new: &Value) -> Vec<String> {
             };
             old.iter().flat_map(compare).collect()
         }
-        (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
-            old.iter().zip(new).enumerate().flat_map(|(at, (old, new))| differences(&format!("{path}[{at}]"), old, new)).collect()
-        }
+        (Value::Array(old), Value::Array(new)) if old.len() == new.len() => old
+            .iter()
+            .zip(new)
+            .enumerate()
+            .flat_map(|(at, (old, new))| differences(&format!("{path}[{at}]"), old, new))
+            .collect(),
         _ if old == new => Vec::new(),
         _ => vec![format!("{path} was {old} and is {new}")],
     }
@@ -47,7 +50,10 @@ mod tests {
     fn only_additions_are_allowed() {
         let old = json!({"a": [{"b": 1, "c": null}]});
         assert_eq!(differences("", &old, &json!({"a": [{"b": 1, "c": null, "d": 2}], "e": 3})), [""; 0]);
-        assert_eq!(differences("", &old, &json!({"a": [{"b": "1"}]})), [".a[0].b was 1 and is \"1\"", ".a[0].c is missing"]);
+        assert_eq!(
+            differences("", &old, &json!({"a": [{"b": "1"}]})),
+            [".a[0].b was 1 and is \"1\"", ".a[0].c is missing"]
+        );
         assert_eq!(differences("", &old, &json!({"a": []})).len(), 1);
     }
 }

@@ -1,8 +1,10 @@
-//! The compatibility gate: records the data and the interfaces of a release, and checks a later build against the record.
+//! The compatibility gate: records the data and the interfaces of a release, and checks a later build against
+//! the record.
 //!
-//! Both sides run the same code against a `jeroboam` binary, from outside. A fixture is the directory `fixtures/vN` of one cluster version, or
-//! `fixtures/COMMIT` of a later release with that version; docs/internals/compatibility.md describes its files. The golden logs in it
-//! are replayed by the tests of `model`.
+//! Both sides run the same code against a `jeroboam` binary, from outside. A fixture is the directory
+//! `fixtures/vN` of one cluster version, or `fixtures/COMMIT` of a later release with that version;
+//! docs/internals/compatibility.md describes its files. The golden logs in it are replayed by the tests of
+//! `model`.
 
 mod backup;
 mod cli;
@@ -58,7 +60,11 @@ impl Fixture {
 
     /// The fixture of a release that has one of its own.
     pub fn release(commit: &str) -> Option<Self> {
-        RELEASES.into_iter().zip(RELEASE_SUBNET..).find(|(release, _)| *release == commit).map(|(_, subnet)| Self::named(commit, subnet))
+        RELEASES
+            .into_iter()
+            .zip(RELEASE_SUBNET..)
+            .find(|(release, _)| *release == commit)
+            .map(|(_, subnet)| Self::named(commit, subnet))
     }
 
     /// The fixtures of all such releases.
@@ -75,7 +81,8 @@ impl Fixture {
         self.directory.join(BACKUP).exists()
     }
 
-    /// Writes the fixture from the behaviour of `binary`, and adds its interfaces and the targets of `makefile` to the released ones.
+    /// Writes the fixture from the behaviour of `binary`, and adds its interfaces and the targets of
+    /// `makefile` to the released ones.
     pub async fn record(&self, binary: &Path, makefile: &Path) -> Result<()> {
         fs::create_dir_all(&self.directory)?;
         let mut group = Group::new(binary, self.subnet).await?;
@@ -90,8 +97,8 @@ impl Fixture {
         observed.interfaces.record(binary, makefile)
     }
 
-    /// Runs `binary` on the recorded data directories. Returns each digest, response and header that it has lost, and the interfaces that
-    /// it serves.
+    /// Runs `binary` on the recorded data directories. Returns each digest, response and header that it has
+    /// lost, and the interfaces that it serves.
     pub async fn check_server(&self, binary: &Path) -> Result<(Vec<String>, Interfaces)> {
         let observed = self.observe(binary).await?;
         let mut broken = json::differences(RESPONSES, &self.responses()?, &observed.responses);
@@ -101,10 +108,13 @@ impl Fixture {
         Ok((broken, observed.interfaces))
     }
 
-    /// Restores the recorded backup with `binary`. Returns each stored object that the API then shows differently.
+    /// Restores the recorded backup with `binary`. Returns each stored object that the API then shows
+    /// differently.
     pub async fn check_backup(&self, binary: &Path) -> Result<Vec<String>> {
         let mut group = self.restore(binary).await?;
-        let restored = backup::restore(&mut group, &self.directory.join(BACKUP)).await.with_context(|| group.log_tails())?;
+        let restored = backup::restore(&mut group, &self.directory.join(BACKUP))
+            .await
+            .with_context(|| group.log_tails())?;
         Ok(json::differences(BACKUP, &self.responses()?, &restored))
     }
 

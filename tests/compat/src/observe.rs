@@ -15,8 +15,19 @@ use crate::{
 };
 
 /// Collections whose objects are read one by one, too.
-const COLLECTIONS: [&str; 11] =
-    ["baymodels", "bays", "clusters", "clustertemplates", "containers", "federations", "nodes", "pods", "rcs", "services", "x509keypairs"];
+const COLLECTIONS: [&str; 11] = [
+    "baymodels",
+    "bays",
+    "clusters",
+    "clustertemplates",
+    "containers",
+    "federations",
+    "nodes",
+    "pods",
+    "rcs",
+    "services",
+    "x509keypairs",
+];
 
 /// Other paths whose bodies depend on the stored data alone.
 const STORED: [&str; 7] = [
@@ -30,8 +41,15 @@ const STORED: [&str; 7] = [
 ];
 
 /// Commands that print JSON.
-const JSON_COMMANDS: [&str; 7] =
-    ["status", "member list", "ownership map", "operation list stack", "operation orphans", "secrets status", "events stack"];
+const JSON_COMMANDS: [&str; 7] = [
+    "status",
+    "member list",
+    "ownership map",
+    "operation list stack",
+    "operation orphans",
+    "secrets status",
+    "events stack",
+];
 
 /// Series that need a periodic pass of the leader, or a refused request.
 const LATE_SERIES: [&str; 4] = ["bays", "audit_lag_events", "http_limited_total", "operation_seconds_count"];
@@ -74,12 +92,14 @@ pub(crate) async fn observe(group: &mut Group) -> Result<Observed> {
     Ok(Observed { responses: transcript.bodies.into(), digests, headers: transcript.headers, interfaces })
 }
 
-/// Starts each member alone. Without a quorum it replays its log as far as it knows it to be committed, and adds nothing.
+/// Starts each member alone. Without a quorum it replays its log as far as it knows it to be committed, and
+/// adds nothing.
 async fn digests(group: &mut Group) -> Result<Lines> {
     let mut lines = Lines::new();
     for member in MEMBERS {
         group.start(member, &[])?;
-        let replayed = |status: &Value| status["applied"].as_u64() > Some(0) && status["applied"] == status["committed"];
+        let replayed =
+            |status: &Value| status["applied"].as_u64() > Some(0) && status["applied"] == status["committed"];
         group.wait_for(member, "/v1/jeroboam/status", replayed).await?;
         let state = group.get(member, "/v1/jeroboam/digest").await?;
         lines.insert(format!("member {member} at index {}: {}", state["applied"], state["digest"]));
@@ -106,10 +126,13 @@ impl Transcript {
     async fn read_everything(&mut self, group: &Group) -> Result<()> {
         for collection in COLLECTIONS {
             let list = self.get(group, &format!("/v1/{collection}/detail")).await?;
-            let first = list[collection][0]["uuid"].as_str().with_context(|| format!("no {collection} are stored: {list}"))?;
+            let first = list[collection][0]["uuid"]
+                .as_str()
+                .with_context(|| format!("no {collection} are stored: {list}"))?;
             self.get(group, &format!("/v1/{collection}/{first}")).await?;
             let path = format!("/v1/{collection}");
-            self.send(format!("GET {path} without a version"), group.unversioned(1, Method::GET, &path)).await?;
+            self.send(format!("GET {path} without a version"), group.unversioned(1, Method::GET, &path))
+                .await?;
         }
         for path in STORED {
             self.get(group, path).await?;
@@ -124,7 +147,8 @@ impl Transcript {
     async fn send(&mut self, name: String, request: RequestBuilder) -> Result<Value> {
         let response = request.send().await?;
         let status = response.status();
-        let headers: Vec<String> = response.headers().keys().map(|header| format!("{name}: {status} {header}")).collect();
+        let headers: Vec<String> =
+            response.headers().keys().map(|header| format!("{name}: {status} {header}")).collect();
         let body: Value = response.json().await?;
         ensure!(status.is_success(), "{name} returned {status}: {body}");
         self.headers.extend(headers);
@@ -135,16 +159,22 @@ impl Transcript {
 
 async fn finish_open_operations(group: &Group) -> Result<()> {
     for cluster in ["open-docker", "open-stack"] {
-        group.wait_for(1, &format!("/v1/clusters/{cluster}"), |body| body["status"] == "CREATE_COMPLETE").await?;
+        group
+            .wait_for(1, &format!("/v1/clusters/{cluster}"), |body| body["status"] == "CREATE_COMPLETE")
+            .await?;
     }
-    let deleted = |body: &Value| body["clusters"].as_array().is_some_and(|all| all.iter().all(|cluster| cluster["name"] != "doomed"));
+    let deleted = |body: &Value| {
+        body["clusters"].as_array().is_some_and(|all| all.iter().all(|cluster| cluster["name"] != "doomed"))
+    };
     group.wait_for(1, "/v1/clusters", deleted).await?;
     sign(group).await
 }
 
 /// Signs a certificate. That needs the cluster's CA key, which the release has encrypted.
 pub(crate) async fn sign(group: &Group) -> Result<()> {
-    json(group.request(1, Method::POST, "/v1/certificates").json(&signing_request(group).await?)).await.map(drop)
+    json(group.request(1, Method::POST, "/v1/certificates").json(&signing_request(group).await?))
+        .await
+        .map(drop)
 }
 
 async fn signing_request(group: &Group) -> Result<Value> {
@@ -181,14 +211,19 @@ async fn metrics(group: &Group) -> Result<Lines> {
 async fn scrape(group: &Group) -> Result<Lines> {
     let mut lines = Lines::new();
     for member in MEMBERS {
-        let text = group.request(member, Method::GET, "/metrics").send().await?.error_for_status()?.text().await?;
+        let text =
+            group.request(member, Method::GET, "/metrics").send().await?.error_for_status()?.text().await?;
         for line in text.lines() {
             if let Some(family) = line.strip_prefix("# TYPE ") {
                 lines.insert(family.to_owned());
             } else if let Some((series, _)) = line.rsplit_once(' ').filter(|_| !line.starts_with('#')) {
                 let (name, labels) = series.split_once('{').unwrap_or((series, ""));
                 lines.insert(name.to_owned());
-                lines.extend(labels.split("\",").filter_map(|pair| Some(format!("{name}{{{}}}", pair.split_once('=')?.0))));
+                lines.extend(
+                    labels
+                        .split("\",")
+                        .filter_map(|pair| Some(format!("{name}{{{}}}", pair.split_once('=')?.0))),
+                );
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Flattens an OpenAPI document into lines that a compatible change can only add to.
 //!
-//! The tests of `api` compare every response with this document, so it stands for the behaviour. Schema names are left out: clients do not see
-//! them.
+//! The tests of `api` compare every response with this document, so it stands for the behaviour. Schema names
+//! are left out: clients do not see them.
 
 use serde_json::Value;
 
@@ -21,7 +21,9 @@ pub(crate) fn routes(document: &Value) -> Lines {
         }
         for (status, response) in successes(document, operation) {
             lines.insert(format!("{route} {status}"));
-            lines.extend(entries(&response["headers"]).map(|(name, _)| format!("{route} {status} header {name}")));
+            lines.extend(
+                entries(&response["headers"]).map(|(name, _)| format!("{route} {status} header {name}")),
+            );
         }
         lines.insert(route);
     }
@@ -80,7 +82,11 @@ impl<'a> Flattener<'a> {
 /// The operations by method and path, without the names of path parameters.
 fn operations(document: &Value) -> impl Iterator<Item = (String, &Value)> {
     entries(&document["paths"]).flat_map(|(path, item)| {
-        let path = path.split('/').map(|part| if part.starts_with('{') { "{}" } else { part }).collect::<Vec<_>>().join("/");
+        let path = path
+            .split('/')
+            .map(|part| if part.starts_with('{') { "{}" } else { part })
+            .collect::<Vec<_>>()
+            .join("/");
         let methods = entries(item).filter(|(_, operation)| operation["responses"].is_object());
         methods.map(move |(method, operation)| (format!("{} {path}", method.to_uppercase()), operation))
     })
@@ -92,7 +98,10 @@ fn successes<'a>(document: &'a Value, operation: &'a Value) -> impl Iterator<Ite
 }
 
 fn resolve<'a>(document: &'a Value, value: &'a Value) -> &'a Value {
-    value["$ref"].as_str().and_then(|reference| document.pointer(reference.strip_prefix('#')?)).unwrap_or(value)
+    value["$ref"]
+        .as_str()
+        .and_then(|reference| document.pointer(reference.strip_prefix('#')?))
+        .unwrap_or(value)
 }
 
 fn entries(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
@@ -114,15 +123,26 @@ mod tests {
     use super::*;
 
     fn document(schema_name: &str, schema: &Value) -> Value {
-        let body = json!({"content": {"application/json": {"schema": {"$ref": format!("#/components/schemas/{schema_name}")}}}});
-        json!({"paths": {"/v1/things/{id}": {"put": {"requestBody": body, "responses": {"200": body}}}}, "components": {"schemas": {schema_name: schema}}})
+        let body = json!({
+            "content": {
+                "application/json": {"schema": {"$ref": format!("#/components/schemas/{schema_name}")}},
+            },
+        });
+        json!({
+            "paths": {"/v1/things/{id}": {"put": {"requestBody": body, "responses": {"200": body}}}},
+            "components": {"schemas": {schema_name: schema}},
+        })
     }
 
     #[test]
     fn breaking_changes_lose_a_line_and_compatible_ones_do_not() {
         let old = fields(&document("Thing", &json!({"properties": {"a": {"type": "string"}}})));
-        let lost = |name, schema| old.difference(&fields(&document(name, &schema))).cloned().collect::<Vec<_>>();
-        assert_eq!(lost("Renamed", json!({"properties": {"a": {"type": ["string", "null"]}, "b": {}}})), [""; 0]);
+        let lost =
+            |name, schema| old.difference(&fields(&document(name, &schema))).cloned().collect::<Vec<_>>();
+        assert_eq!(
+            lost("Renamed", json!({"properties": {"a": {"type": ["string", "null"]}, "b": {}}})),
+            [""; 0]
+        );
         assert_eq!(
             lost("Thing", json!({"properties": {"a": {"type": "string"}}, "required": ["a"]})),
             ["PUT /v1/things/{} request .a: optional"]

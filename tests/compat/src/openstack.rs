@@ -1,5 +1,5 @@
-//! Clusters of the driver `openstack` in the middle of a creation, a resize and a change of flavor. Their new servers exist, with the user
-//! data of the recorded program, and have not booted.
+//! Clusters of the driver `openstack` in the middle of a creation, a resize and a change of flavor. Their new
+//! servers exist, with the user data of the recorded program, and have not booted.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -21,7 +21,9 @@ const PAUSE: Duration = Duration::from_millis(200);
 const SERVERS: usize = 8;
 
 pub(crate) async fn begin(group: &Group, cloud: &mut BootingCloud) -> Result<()> {
-    let create = async |name| post(group, "/v1/clusters", json!({"name": name, "cluster_template_id": "openstack"})).await;
+    let create = async |name| {
+        post(group, "/v1/clusters", json!({"name": name, "cluster_template_id": "openstack"})).await
+    };
     post(group, "/v1/clustertemplates", BootingCloud::template()).await?;
     for name in ["growing", "changing"] {
         create(name).await?;
@@ -31,7 +33,11 @@ pub(crate) async fn begin(group: &Group, cloud: &mut BootingCloud) -> Result<()>
     post(group, "/v1/clusters/growing/actions/resize", json!({"node_count": 2})).await?;
     change(group, "changing", "replace", "/flavor_id", "m1.large").await?;
     for name in ["booting", "growing", "changing"] {
-        group.wait_for(1, &format!("/v1/clusters/{name}"), |body| body["status_reason"].to_string().contains("nodes to boot")).await?;
+        group
+            .wait_for(1, &format!("/v1/clusters/{name}"), |body| {
+                body["status_reason"].to_string().contains("nodes to boot")
+            })
+            .await?;
     }
     ensure!(cloud.servers().len() == SERVERS, "the cloud has the servers {:?}", cloud.servers());
     Ok(())
@@ -48,7 +54,8 @@ pub(crate) async fn load(group: &mut Group) -> Result<Option<BootingCloud>> {
     Ok(Some(cloud))
 }
 
-/// Completes the operations, and a further change that concerns no node. Only the worker with the former flavor may go.
+/// Completes the operations, and a further change that concerns no node. Only the worker with the former
+/// flavor may go.
 pub(crate) async fn finish(group: &Group, cloud: &mut BootingCloud) -> Result<()> {
     let mut expected = cloud.servers();
     for name in ["booting", "growing", "changing"] {
@@ -57,9 +64,14 @@ pub(crate) async fn finish(group: &Group, cloud: &mut BootingCloud) -> Result<()
     change(group, "growing", "add", "/labels/node_drain_timeout", "90").await?;
     complete(group, cloud, "growing").await?;
     let changed = group.get(1, "/v1/clusters/changing").await?;
-    let replaced = format!("jeroboam-{}-minion-0", changed["uuid"].as_str().context("the cluster has no uuid")?);
+    let replaced =
+        format!("jeroboam-{}-minion-0", changed["uuid"].as_str().context("the cluster has no uuid")?);
     expected.retain(|_, name| *name != replaced);
-    ensure!(expected.len() == SERVERS - 1 && cloud.servers() == expected, "the servers are {:?} instead of {expected:?}", cloud.servers());
+    ensure!(
+        expected.len() == SERVERS - 1 && cloud.servers() == expected,
+        "the servers are {:?} instead of {expected:?}",
+        cloud.servers()
+    );
     Ok(())
 }
 
@@ -78,7 +90,11 @@ async fn complete(group: &Group, cloud: &mut BootingCloud, cluster: &str) -> Res
         if status.ends_with("_COMPLETE") {
             return Ok(());
         }
-        ensure!(status.ends_with("_IN_PROGRESS") && Instant::now() < deadline, "{cluster} is {status}: {}", shown["status_reason"]);
+        ensure!(
+            status.ends_with("_IN_PROGRESS") && Instant::now() < deadline,
+            "{cluster} is {status}: {}",
+            shown["status_reason"]
+        );
         sleep(PAUSE).await;
     }
 }

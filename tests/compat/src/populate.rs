@@ -1,4 +1,5 @@
-//! Fills three members with every kind of object, and leaves their data directories in three different conditions.
+//! Fills three members with every kind of object, and leaves their data directories in three different
+//! conditions.
 //!
 //! * Member 1 is killed with its whole history in the log and nothing flushed.
 //! * Member 2 takes a snapshot, purges its log, and is killed.
@@ -36,7 +37,8 @@ pub(crate) async fn populate(group: &mut Group) -> Result<()> {
     workloads(group).await?;
     records(group).await?;
 
-    // Enough entries for member 2 to purge its log, so that it can bring member 3 up to date by a snapshot only.
+    // Enough entries for member 2 to purge its log, so that it can bring member 3 up to date by a snapshot
+    // only.
     for _ in 0..120 {
         group.command(1, &["member", "undrain", "1"]).await?;
     }
@@ -52,7 +54,8 @@ pub(crate) async fn populate(group: &mut Group) -> Result<()> {
         post(group, "/v1/clusters", json!({"name": name, "cluster_template_id": template})).await?;
     }
     json(group.request(1, Method::DELETE, "/v1/clusters/doomed")).await?;
-    let begun = |body: &Value| body["operations"][0]["steps"].as_array().is_some_and(|steps| !steps.is_empty());
+    let begun =
+        |body: &Value| body["operations"][0]["steps"].as_array().is_some_and(|steps| !steps.is_empty());
     group.wait_for(1, "/v1/clusters/open-docker/operations", begun).await?;
     group.member(3)?.ask_to_stop()?;
     group.member(3)?.wait(Duration::from_secs(60)).await?;
@@ -63,7 +66,12 @@ pub(crate) async fn populate(group: &mut Group) -> Result<()> {
 async fn join(group: &mut Group, member: usize, settings: &[(&str, &str)]) -> Result<()> {
     let token = group.command(1, &["member", "add", "--quiet"]).await?;
     group.start(member, &[settings, &[("cluster.token", token.trim())]].concat())?;
-    group.wait_for(member, "/v1/jeroboam/status", |status| status["voters"].as_array().map(Vec::len) == Some(member)).await.map(drop)
+    group
+        .wait_for(member, "/v1/jeroboam/status", |status| {
+            status["voters"].as_array().map(Vec::len) == Some(member)
+        })
+        .await
+        .map(drop)
 }
 
 pub(crate) async fn post(group: &Group, path: &str, body: Value) -> Result<Value> {
@@ -78,8 +86,14 @@ async fn complete(group: &Group, cluster: &str) -> Result<()> {
 async fn clusters(group: &Group) -> Result<()> {
     for (name, driver, coe) in CLUSTERS {
         let template = json!({
-            "name": name, "driver": driver, "coe": coe, "image_id": "image", "keypair_id": "key", "external_network_id": "public",
-            "labels": {"team": "größe"}, "public": driver == "heat",
+            "name": name,
+            "driver": driver,
+            "coe": coe,
+            "image_id": "image",
+            "keypair_id": "key",
+            "external_network_id": "public",
+            "labels": {"team": "größe"},
+            "public": driver == "heat",
         });
         post(group, "/v1/clustertemplates", template).await?;
         post(group, "/v1/clusters", json!({"name": name, "cluster_template_id": name})).await?;
@@ -93,7 +107,13 @@ async fn clusters(group: &Group) -> Result<()> {
 }
 
 async fn workloads(group: &Group) -> Result<()> {
-    let container = json!({"name": "web", "image": "image", "bay_uuid": "docker", "command": "sleep 1", "environment": {"A": "b"}});
+    let container = json!({
+        "name": "web",
+        "image": "image",
+        "bay_uuid": "docker",
+        "command": "sleep 1",
+        "environment": {"A": "b"},
+    });
     post(group, "/v1/containers", container).await?;
     json(group.request(1, Method::PUT, "/v1/containers/web/start")).await?;
     let pod = json!({"containers": [{"name": "web", "image": "image"}]});
@@ -104,12 +124,26 @@ async fn workloads(group: &Group) -> Result<()> {
         (
             "rcs",
             "ReplicationController",
-            json!({"replicas": 2, "selector": labels, "template": {"metadata": {"labels": labels}, "spec": pod}}),
+            json!({
+                "replicas": 2,
+                "selector": labels,
+                "template": {"metadata": {"labels": labels}, "spec": pod},
+            }),
         ),
     ];
     for (collection, kind, spec) in manifests {
-        let manifest = json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": "web", "labels": labels}, "spec": spec});
-        post(group, &format!("/v1/{collection}"), json!({"bay_uuid": "namespace", "manifest": manifest.to_string()})).await?;
+        let manifest = json!({
+            "apiVersion": "v1",
+            "kind": kind,
+            "metadata": {"name": "web", "labels": labels},
+            "spec": spec,
+        });
+        post(
+            group,
+            &format!("/v1/{collection}"),
+            json!({"bay_uuid": "namespace", "manifest": manifest.to_string()}),
+        )
+        .await?;
     }
     Ok(())
 }
@@ -118,12 +152,21 @@ async fn workloads(group: &Group) -> Result<()> {
 async fn records(group: &Group) -> Result<()> {
     let cluster = group.get(1, "/v1/clusters/stack").await?;
     let uuid = cluster["uuid"].as_str().context("the cluster has no uuid")?;
-    post(group, "/v1/federations", json!({"name": "federation", "hostcluster_id": uuid, "properties": {"dns-zone": "example.org."}}))
-        .await?;
-    post(group, "/v1/x509keypairs", json!({"name": "keypair", "bay_uuid": uuid, "certificate": "public", "private_key": "private"}))
-        .await?;
+    post(
+        group,
+        "/v1/federations",
+        json!({"name": "federation", "hostcluster_id": uuid, "properties": {"dns-zone": "example.org."}}),
+    )
+    .await?;
+    post(
+        group,
+        "/v1/x509keypairs",
+        json!({"name": "keypair", "bay_uuid": uuid, "certificate": "public", "private_key": "private"}),
+    )
+    .await?;
     post(group, "/v1/nodes", json!({"type": "virt", "image_id": "image"})).await?;
-    post(group, "/v1/quotas", json!({"project_id": "compat", "resource": "Cluster", "hard_limit": 30})).await?;
+    post(group, "/v1/quotas", json!({"project_id": "compat", "resource": "Cluster", "hard_limit": 30}))
+        .await?;
     json(keyed_create(group)).await.map(drop)
 }
 

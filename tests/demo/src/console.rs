@@ -36,7 +36,11 @@ pub(crate) fn moment(at: Duration, text: &str) {
 
 /// Formats a duration.
 pub(crate) fn span(time: Duration) -> String {
-    if time < Duration::from_secs(2) { format!("{} ms", time.as_millis()) } else { format!("{:.1} s", time.as_secs_f64()) }
+    if time < Duration::from_secs(2) {
+        format!("{} ms", time.as_millis())
+    } else {
+        format!("{:.1} s", time.as_secs_f64())
+    }
 }
 
 fn styled(text: &str, code: &str) -> String {

@@ -15,7 +15,8 @@ pub(crate) async fn docker(arguments: &[&str]) -> Result<String> {
 
 /// Containers of one bay, running or not: one line each.
 pub(crate) async fn containers(cluster: &str) -> Result<Vec<String>> {
-    lines(&["ps", "-a", "--no-trunc", "--filter", &format!("label={LABEL}={cluster}"), "--format", "{{.ID}}"]).await
+    lines(&["ps", "-a", "--no-trunc", "--filter", &format!("label={LABEL}={cluster}"), "--format", "{{.ID}}"])
+        .await
 }
 
 /// Networks of one bay.
@@ -32,7 +33,8 @@ async fn lines(arguments: &[&str]) -> Result<Vec<String>> {
     Ok(docker(arguments).await?.lines().map(str::to_owned).collect())
 }
 
-/// Removes the resources of a failed demo's bay. Errors are ignored, so that the original failure is reported.
+/// Removes the resources of a failed demo's bay. Errors are ignored, so that the original failure is
+/// reported.
 pub(crate) async fn sweep(cluster: &str) {
     for container in containers(cluster).await.unwrap_or_default() {
         if let Err(error) = docker(&["rm", "-f", &container]).await {

@@ -1,10 +1,12 @@
 //! `make demo`: a narrated failover.
 //!
-//! Starts three members on this machine, creates a bay with one container on the local Docker Engine, and kills the leader during a stream
-//! of creates. It uses only processes, REST, the `jeroboam` commands and the Docker CLI. The last line is `demo: PASS …` (exit status 0),
-//! or `demo: FAIL …` with the failure and the location of the members' logs.
+//! Starts three members on this machine, creates a bay with one container on the local Docker Engine, and
+//! kills the leader during a stream of creates. It uses only processes, REST, the `jeroboam` commands and the
+//! Docker CLI. The last line is `demo: PASS …` (exit status 0), or `demo: FAIL …` with the failure and the
+//! location of the members' logs.
 //!
-//! Start reading at `chapters`, which uses `console` (output), `rest` (requests), `stream` (the creates) and `docker`.
+//! Start reading at `chapters`, which uses `console` (output), `rest` (requests), `stream` (the creates) and
+//! `docker`.
 
 mod chapters;
 mod console;

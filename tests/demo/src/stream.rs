@@ -1,4 +1,5 @@
-//! A stream of creates through all members. Each create has an idempotency key and is retried on the next member if it gets no response.
+//! A stream of creates through all members. Each create has an idempotency key and is retried on the next
+//! member if it gets no response.
 
 use std::{
     sync::{
@@ -55,7 +56,13 @@ struct Shared {
 impl Stream {
     /// Starts all clients.
     pub(crate) fn start(rest: &Rest, members: Vec<String>) -> Self {
-        let shared = Shared { rest: rest.clone(), members, stop: AtomicBool::new(false), next: AtomicU64::new(0), made: Mutex::default() };
+        let shared = Shared {
+            rest: rest.clone(),
+            members,
+            stop: AtomicBool::new(false),
+            next: AtomicU64::new(0),
+            made: Mutex::default(),
+        };
         let shared = Arc::new(shared);
         let mut clients = JoinSet::new();
         for client in 0..CLIENTS {
@@ -96,7 +103,13 @@ async fn run(shared: Arc<Shared>, client: u64) -> Result<()> {
 async fn spec(shared: &Shared, client: u64, number: u64) -> Result<Created> {
     let name = format!("stream-{number}");
     let key = format!("demo-{}-{number}", std::process::id());
-    let body = json!({"name": name, "coe": "swarm", "image_id": "jeroboam/busybox:1", "keypair_id": "demo", "labels": {"number": number.to_string()}});
+    let body = json!({
+        "name": name,
+        "coe": "swarm",
+        "image_id": "jeroboam/busybox:1",
+        "keypair_id": "demo",
+        "labels": {"number": number.to_string()},
+    });
     let asked = Instant::now();
     let mut attempts = 0;
     let mut member = usize::try_from((client + number) % 3).unwrap_or(0);
@@ -115,7 +128,10 @@ async fn spec(shared: &Shared, client: u64, number: u64) -> Result<Created> {
             Ok(answer) => answer.body.to_string(),
             Err(error) => error.to_string(),
         };
-        ensure!(asked.elapsed() <= DEADLINE, "no member accepted a create within {DEADLINE:?}; last response: {why}");
+        ensure!(
+            asked.elapsed() <= DEADLINE,
+            "no member accepted a create within {DEADLINE:?}; last response: {why}"
+        );
         member += 1;
         sleep(Duration::from_millis(10)).await;
     }

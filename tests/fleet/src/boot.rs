@@ -1,4 +1,5 @@
-//! Does the part of a node's boot that members see: it redeems its token, registers its Node, and reports its success.
+//! Does the part of a node's boot that members see: it redeems its token, registers its Node, and reports its
+//! success.
 
 use std::{
     net::Ipv4Addr,
@@ -39,28 +40,42 @@ impl Booter {
     }
 
     /// Boots the server of a request to Nova. `api_address` finds the floating IP of a cluster.
-    pub(crate) async fn boot(&self, server: &Value, api_address: impl Fn(&str) -> Option<Ipv4Addr>) -> Result<()> {
+    pub(crate) async fn boot(
+        &self,
+        server: &Value,
+        api_address: impl Fn(&str) -> Option<Ipv4Addr>,
+    ) -> Result<()> {
         let token = join_token(server).ok_or("its user data has no token")?;
-        let script = self.join(&json!({"token": token, "claim": "bench", "kubeadm_version": "v1.34.1"}), StatusCode::OK).await?;
-        let setting = |name| between(&script, &format!("\n{name}="), "\n").ok_or(format!("its script lacks {name}"));
+        let script = self
+            .join(&json!({"token": token, "claim": "bench", "kubeadm_version": "v1.34.1"}), StatusCode::OK)
+            .await?;
+        let setting =
+            |name| between(&script, &format!("\n{name}="), "\n").ok_or(format!("its script lacks {name}"));
         let file = |name| between(&script, &format!("\nhold {name} <<'END'\n"), "END\n");
         let cluster = setting("CLUSTER")?;
         if let (Some(certificate), Some(key)) = (file("ca.crt"), file("ca.key")) {
-            let address = until(async || api_address(cluster)).await.ok_or("its cluster has no floating IP")?;
-            let etcd = Etcd::new(file("etcd.key").ok_or("its script lacks etcd's key")?, setting("ADDRESS")?)?;
+            let address =
+                until(async || api_address(cluster)).await.ok_or("its cluster has no floating IP")?;
+            let etcd =
+                Etcd::new(file("etcd.key").ok_or("its script lacks etcd's key")?, setting("ADDRESS")?)?;
             self.apis.start(cluster, address, &Tls::issue(certificate, key, address.into())?, etcd)?;
         }
         let name = format!("{}-{:0>6}", setting("PREFIX")?, setting("NUMBER")?);
         let node = Node { address: Some(setting("ADDRESS")?.to_owned()), ..Node::new(&name) };
-        until(async || self.apis.change(cluster, |kubernetes| kubernetes.add_node(&node)).ok()).await.ok_or("its cluster has no API")?;
-        self.join(&json!({"token": token, "claim": "bench", "succeeded": true}), StatusCode::NO_CONTENT).await.map(drop)
+        until(async || self.apis.change(cluster, |kubernetes| kubernetes.add_node(&node)).ok())
+            .await
+            .ok_or("its cluster has no API")?;
+        self.join(&json!({"token": token, "claim": "bench", "succeeded": true}), StatusCode::NO_CONTENT)
+            .await
+            .map(drop)
     }
 
     /// Repeats a request until it gets the `expected` status, and returns that response's body.
     async fn join(&self, request: &Value, expected: StatusCode) -> Result<String> {
         let attempt = async || {
             let member = self.members.get(self.turn.fetch_add(1, Ordering::Relaxed) % self.members.len())?;
-            let response = self.http.post(format!("http://{member}/v1/join")).json(request).send().await.ok()?;
+            let response =
+                self.http.post(format!("http://{member}/v1/join")).json(request).send().await.ok()?;
             Some(response).filter(|response| response.status() == expected)?.text().await.ok()
         };
         // Nothing boots before Nova has responded.
@@ -84,7 +99,8 @@ async fn until<T, F: Future<Output = Option<T>>>(attempt: impl Fn() -> F) -> Opt
 fn join_token(server: &Value) -> Option<String> {
     let user_data = STANDARD.decode(server["user_data"].as_str()?).ok()?;
     let document: Value = serde_json::from_slice(user_data.strip_prefix(b"#cloud-config")?).ok()?;
-    let file = document["write_files"].as_array()?.iter().find(|file| file["path"] == "/etc/jeroboam/join.token")?;
+    let file =
+        document["write_files"].as_array()?.iter().find(|file| file["path"] == "/etc/jeroboam/join.token")?;
     file["content"].as_str().map(str::to_owned)
 }
 

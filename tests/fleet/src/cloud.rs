@@ -1,6 +1,7 @@
 //! An OpenStack cloud for any number of projects, whose servers boot.
 //!
-//! The kit's fake cloud searches all its resources for each list, so each project gets one of its own. A token starts with its project.
+//! The kit's fake cloud searches all its resources for each list, so each project gets one of its own. A
+//! token starts with its project.
 
 use std::{
     collections::HashMap,
@@ -52,8 +53,8 @@ struct State {
 }
 
 impl Cloud {
-    /// Starts the cloud. Its servers join at the `host:port` of these members, and its masters serve `api_port`. Each node reports its
-    /// unchanged status once per `heartbeat`.
+    /// Starts the cloud. Its servers join at the `host:port` of these members, and its masters serve
+    /// `api_port`. Each node reports its unchanged status once per `heartbeat`.
     pub fn start(members: Vec<String>, api_port: u16, heartbeat: Duration) -> Result<Self> {
         // Each cluster takes a connection.
         testkit::process::raise_file_limit()?;
@@ -61,11 +62,18 @@ impl Cloud {
         let polls = Arc::<Polls>::default();
         let hosts = runtime.block_on(async { VirtualHosts::start(api_port) })?;
         let booter = Arc::new(Booter::new(members, Apis::new(Arc::clone(&polls), hosts, heartbeat))?);
-        let state = Arc::new(State { projects: Mutex::default(), calls: AtomicU64::new(0), began: Instant::now(), booter });
+        let state = Arc::new(State {
+            projects: Mutex::default(),
+            calls: AtomicU64::new(0),
+            began: Instant::now(),
+            booter,
+        });
         let served = Arc::clone(&state);
         let steps = Arc::clone(&polls);
         let serve = move |head: Parts, body: Bytes| {
-            steps.record_step(|name| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default());
+            steps.record_step(|name| {
+                head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+            });
             std::future::ready(served.respond(head, &body).ok_or(Lost))
         };
         let listener = runtime.block_on(async { Listener::start((Ipv4Addr::LOCALHOST, 0).into(), serve) })?;
@@ -87,7 +95,8 @@ impl Cloud {
         self.state.booter.apis.change(cluster, |kubernetes| {
             let nodes = kubernetes.list("/api/v1/nodes");
             let last = nodes.last().and_then(|node| node["metadata"]["name"].as_str());
-            last.into_iter().for_each(|name| kubernetes.set_ready(name, if is_ready { "True" } else { "False" }));
+            last.into_iter()
+                .for_each(|name| kubernetes.set_ready(name, if is_ready { "True" } else { "False" }));
         })
     }
 }
@@ -119,7 +128,9 @@ impl State {
             let state = Arc::clone(self);
             let server = serde_json::from_slice::<Value>(body).ok()?;
             tokio::spawn(async move {
-                if let Err(error) = state.booter.boot(&server["server"], |cluster| state.floating_ip(&project, cluster)).await {
+                if let Err(error) =
+                    state.booter.boot(&server["server"], |cluster| state.floating_ip(&project, cluster)).await
+                {
                     eprintln!("bench: the server {} failed to boot: {error}", server["server"]["name"]);
                 }
             });
@@ -130,8 +141,12 @@ impl State {
     /// Returns the address of a cluster's API.
     fn floating_ip(&self, project: &str, cluster: &str) -> Option<Ipv4Addr> {
         let projects = lock(&self.projects);
-        let is_own = |address: &&Value| address["description"].as_str().is_some_and(|mark| mark.contains(cluster));
-        projects.get(project)?.resources.list("floatingips").iter().find(is_own)?["floating_ip_address"].as_str()?.parse().ok()
+        let is_own =
+            |address: &&Value| address["description"].as_str().is_some_and(|mark| mark.contains(cluster));
+        projects.get(project)?.resources.list("floatingips").iter().find(is_own)?["floating_ip_address"]
+            .as_str()?
+            .parse()
+            .ok()
     }
 }
 

@@ -40,7 +40,8 @@ pub struct Engine {
 impl Engine {
     /// Listens on a free port of 127.0.0.1.
     pub fn start() -> Result<Self> {
-        let runtime = Builder::new_multi_thread().worker_threads(1).thread_name("engine").enable_all().build()?;
+        let runtime =
+            Builder::new_multi_thread().worker_threads(1).thread_name("engine").enable_all().build()?;
         let listener = runtime.block_on(async {
             let socket = TcpSocket::new_v4()?;
             socket.bind(([127, 0, 0, 1], 0).into())?;
@@ -77,7 +78,8 @@ impl State {
                 (200, "[]".to_owned())
             }
             "/networks" => {
-                let network = |epoch| format!(r#"{{"Id":"{cluster}","Labels":{{"jeroboam.epoch":"{epoch}"}}}}"#);
+                let network =
+                    |epoch| format!(r#"{{"Id":"{cluster}","Labels":{{"jeroboam.epoch":"{epoch}"}}}}"#);
                 (200, format!("[{}]", self.networks.get(cluster).map(network).unwrap_or_default()))
             }
             "/networks/create" => {
@@ -101,13 +103,19 @@ async fn serve(mut stream: TcpStream, state: Arc<Mutex<State>>) -> io::Result<()
     while buffer.len() < REQUEST_MAX && stream.read_buf(&mut buffer).await? > 0 {
         let mut headers = [httparse::EMPTY_HEADER; 24];
         let mut request = httparse::Request::new(&mut headers);
-        let httparse::Status::Complete(head) = request.parse(&buffer).map_err(io::Error::other)? else { continue };
+        let httparse::Status::Complete(head) = request.parse(&buffer).map_err(io::Error::other)? else {
+            continue;
+        };
         if buffer.len() < head + header(&request, "content-length").parse().unwrap_or(0) {
             continue;
         }
         let response = match lock(&state).respond(&request) {
             Some((status, body)) => {
-                format!("HTTP/1.1 {status} \r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n{body}", body.len())
+                format!(
+                    "HTTP/1.1 {status} \r\ncontent-type: application/json\r\ncontent-length: \
+                     {}\r\n\r\n{body}",
+                    body.len()
+                )
             }
             None => "HTTP/1.1 200 \r\ntransfer-encoding: chunked\r\n\r\n".to_owned(),
         };

@@ -1,6 +1,8 @@
-//! The clusters' Kubernetes APIs: the kit's fake, with client certificates and HTTP/2, each on a loopback address of its own.
+//! The clusters' Kubernetes APIs: the kit's fake, with client certificates and HTTP/2, each on a loopback
+//! address of its own.
 //!
-//! Responses are cached until the next change. Nodes get the fields of `node.json`, so that they are as large as real ones.
+//! Responses are cached until the next change. Nodes get the fields of `node.json`, so that they are as large
+//! as real ones.
 
 use std::{
     collections::HashMap,
@@ -24,7 +26,8 @@ use crate::{Polls, Result, lock};
 
 const NODES: &str = "/api/v1/nodes";
 
-static NODE: LazyLock<Value> = LazyLock::new(|| serde_json::from_str(include_str!("node.json")).unwrap_or_default());
+static NODE: LazyLock<Value> =
+    LazyLock::new(|| serde_json::from_str(include_str!("node.json")).unwrap_or_default());
 
 /// The APIs by the ID of their cluster.
 #[derive(Debug)]
@@ -80,7 +83,9 @@ impl Apis {
                 return future::ready(etcd.forward_port(head).ok_or(Lost));
             }
             if head.uri.path() == "/readyz" {
-                polls.record(|name| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default());
+                polls.record(|name| {
+                    head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+                });
             }
             future::ready(respond(&served, &head, &body, heartbeat).ok_or(Lost))
         };
@@ -91,13 +96,20 @@ impl Apis {
 
     /// Changes a cluster's objects.
     pub(crate) fn change(&self, cluster: &str, change: impl FnOnce(&mut Kubernetes)) -> Result<()> {
-        let api = Arc::clone(lock(&self.running).get(cluster).ok_or_else(|| format!("the cluster {cluster} has no API"))?);
+        let api = Arc::clone(
+            lock(&self.running).get(cluster).ok_or_else(|| format!("the cluster {cluster} has no API"))?,
+        );
         change(lock(&api).changing());
         Ok(())
     }
 }
 
-fn respond(shared: &Arc<Mutex<Api>>, head: &Parts, body: &[u8], heartbeat: Duration) -> Option<Response<Body>> {
+fn respond(
+    shared: &Arc<Mutex<Api>>,
+    head: &Parts,
+    body: &[u8],
+    heartbeat: Duration,
+) -> Option<Response<Body>> {
     let target = head.uri.path_and_query()?.as_str();
     let mut api = lock(shared);
     let (status, body) = match api.responses.get(target).filter(|_| head.method.is_safe()) {
@@ -105,7 +117,9 @@ fn respond(shared: &Arc<Mutex<Api>>, head: &Parts, body: &[u8], heartbeat: Durat
         None => {
             let request = KubernetesRequest::read("", head, body)?;
             match api.kubernetes.watch(&request) {
-                Some(lines) if head.uri.path() == NODES => return Some(listener::streamed(with_heartbeats(lines, shared, heartbeat))),
+                Some(lines) if head.uri.path() == NODES => {
+                    return Some(listener::streamed(with_heartbeats(lines, shared, heartbeat)));
+                }
                 Some(lines) => return Some(listener::streamed(lines)),
                 None => api.execute(target, &request)?,
             }
@@ -117,7 +131,11 @@ fn respond(shared: &Arc<Mutex<Api>>, head: &Parts, body: &[u8], heartbeat: Durat
 }
 
 /// Adds each node's heartbeat to a watch, until that ends.
-fn with_heartbeats<S: Stream<Item = Bytes>>(lines: S, api: &Arc<Mutex<Api>>, every: Duration) -> impl Stream<Item = Bytes> + use<S> {
+fn with_heartbeats<S: Stream<Item = Bytes>>(
+    lines: S,
+    api: &Arc<Mutex<Api>>,
+    every: Duration,
+) -> impl Stream<Item = Bytes> + use<S> {
     let heartbeats = stream::unfold(Arc::clone(api), move |api| async move {
         let nodes = lock(&api).heartbeat()?.1;
         sleep(every / nodes).await;
@@ -133,7 +151,10 @@ impl Api {
         let mut kubernetes = Kubernetes::default();
         kubernetes.page_size = usize::MAX;
         kubernetes.set_nodes(&[]);
-        kubernetes.set("/api/v1/namespaces/kube-system/configmaps/jeroboam-addons", json!({"data": {"flannel": "ok"}}));
+        kubernetes.set(
+            "/api/v1/namespaces/kube-system/configmaps/jeroboam-addons",
+            json!({"data": {"flannel": "ok"}}),
+        );
         kubernetes.set("/api/v1/namespaces/kube-system/configmaps/kubelet-config", json!({}));
         kubernetes.compact();
         Self { kubernetes, responses: HashMap::new(), heartbeat: None }
@@ -151,8 +172,10 @@ impl Api {
         if response.body["kind"] == "NodeList" {
             response.body["items"].as_array_mut()?.iter_mut().for_each(|node| complete(node, &NODE));
         }
-        let response =
-            (StatusCode::from_u16(response.status).ok()?, Bytes::from(response.body.to_string().into_bytes().into_boxed_slice()));
+        let response = (
+            StatusCode::from_u16(response.status).ok()?,
+            Bytes::from(response.body.to_string().into_bytes().into_boxed_slice()),
+        );
         if !request.changes() {
             self.responses.insert(target.to_owned(), response.clone());
         }
@@ -167,7 +190,8 @@ impl Api {
             complete(&mut node, &NODE);
             // The watch resumes from this version.
             node["metadata"]["resourceVersion"] = self.kubernetes.version().to_string().into();
-            self.heartbeat = Some((format!("{}\n", json!({"type": "MODIFIED", "object": node})).into(), count));
+            self.heartbeat =
+                Some((format!("{}\n", json!({"type": "MODIFIED", "object": node})).into(), count));
         }
         self.heartbeat.clone()
     }
@@ -204,6 +228,9 @@ mod tests {
         assert!((60_000..90_000).contains(&listed().len()), "{}", listed().len());
         lock(&api).changing().set_ready("n0", "False");
         let nodes = serde_json::from_slice::<Value>(&listed()).unwrap()["items"].take();
-        assert_eq!((nodes.as_array().unwrap().len(), &nodes[0]["status"]["conditions"][0]["status"]), (10, &json!("False")));
+        assert_eq!(
+            (nodes.as_array().unwrap().len(), &nodes[0]["status"]["conditions"][0]["status"]),
+            (10, &json!("False"))
+        );
     }
 }

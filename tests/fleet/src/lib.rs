@@ -1,7 +1,8 @@
-//! The backends of thousands of clusters: a Docker [`Engine`], and a [`Cloud`] whose servers become Kubernetes nodes.
+//! The backends of thousands of clusters: a Docker [`Engine`], and a [`Cloud`] whose servers become
+//! Kubernetes nodes.
 //!
-//! They share the cores with the members that a benchmark measures, so they keep no journal, and a poll costs them little. Both note each
-//! poll in [`Polls`].
+//! They share the cores with the members that a benchmark measures, so they keep no journal, and a poll costs
+//! them little. Both note each poll in [`Polls`].
 
 mod boot;
 mod cloud;

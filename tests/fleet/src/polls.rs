@@ -41,17 +41,25 @@ pub struct Window {
 }
 
 impl Polls {
-    /// Notes a request that every poll makes once, unless its headers show that it belongs to an operation or comes from no owner.
+    /// Notes a request that every poll makes once, unless its headers show that it belongs to an operation or
+    /// comes from no owner.
     pub(crate) fn record<'a>(&self, header: impl Fn(&str) -> &'a str) {
         if header("jeroboam-operation").is_empty() && header("jeroboam-epoch") != "0" {
-            lock(&self.0).poll(header("jeroboam-cluster"), header("jeroboam-member").parse().unwrap_or(0), Instant::now());
+            lock(&self.0).poll(
+                header("jeroboam-cluster"),
+                header("jeroboam-member").parse().unwrap_or(0),
+                Instant::now(),
+            );
         }
     }
 
     /// Notes a call to the cloud, if it belongs to an operation.
     pub(crate) fn record_step<'a>(&self, header: impl Fn(&str) -> &'a str) {
         if !header("jeroboam-operation").is_empty() {
-            lock(&self.0).first_steps.entry(header("jeroboam-cluster").to_owned()).or_insert_with(Instant::now);
+            lock(&self.0)
+                .first_steps
+                .entry(header("jeroboam-cluster").to_owned())
+                .or_insert_with(Instant::now);
         }
     }
 
@@ -98,12 +106,16 @@ impl State {
                 self.moves += u64::from(last.member != member);
                 *last = Polled { at: now, member, longest_gap: last.longest_gap.max(now - last.at) };
             }
-            None => drop(self.polled.insert(cluster.to_owned(), Polled { at: now, member, longest_gap: Duration::ZERO })),
+            None => drop(
+                self.polled
+                    .insert(cluster.to_owned(), Polled { at: now, member, longest_gap: Duration::ZERO }),
+            ),
         }
     }
 
     fn window(&self, now: Instant, limit: Duration) -> Window {
-        let on_time = self.polled.values().filter(|polled| polled.longest_gap.max(now - polled.at) <= limit).count();
+        let on_time =
+            self.polled.values().filter(|polled| polled.longest_gap.max(now - polled.at) <= limit).count();
         Window { polls: self.polls, on_time, moves: self.moves }
     }
 }
@@ -117,7 +129,9 @@ mod tests {
         let mut state = State::default();
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
-        for (cluster, member, second) in [("punctual", 1, 0), ("gap", 1, 0), ("forgotten", 1, 0), ("punctual", 1, 2), ("gap", 2, 3)] {
+        for (cluster, member, second) in
+            [("punctual", 1, 0), ("gap", 1, 0), ("forgotten", 1, 0), ("punctual", 1, 2), ("gap", 2, 3)]
+        {
             state.poll(cluster, member, at(second));
         }
         assert_eq!(state.window(at(4), Duration::from_secs(2)), Window { polls: 5, on_time: 1, moves: 1 });

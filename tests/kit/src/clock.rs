@@ -1,6 +1,7 @@
 //! The monotonic clock of a run.
 //!
-//! Clients, fault injectors and samplers share it, so that their records can be ordered. Histories contain no wall-clock time.
+//! Clients, fault injectors and samplers share it, so that their records can be ordered. Histories contain no
+//! wall-clock time.
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
 //! The errors of the harness.
 //!
-//! An error makes the verdict *unknown*, except for [`Error::Late`] and [`Error::Ended`], which are liveness violations of the product.
+//! An error makes the verdict *unknown*, except for [`Error::Late`] and [`Error::Ended`], which are liveness
+//! violations of the product.
 
 use std::path::PathBuf;
 

@@ -4,8 +4,8 @@
 //! tokens.toml   pki/member-1/   member-1/   member-1.log
 //! ```
 //!
-//! Members use mutual TLS and free ports on loopback unless their settings say otherwise. A group whose addresses are fixed can be opened
-//! again on the same directory, with another binary too.
+//! Members use mutual TLS and free ports on loopback unless their settings say otherwise. A group whose
+//! addresses are fixed can be opened again on the same directory, with another binary too.
 
 use std::{
     fs,
@@ -35,13 +35,19 @@ pub struct Token {
 impl Token {
     /// Creates the token of a user with one role.
     pub fn new(token: &str, project: &str, user: &str, role: &str) -> Self {
-        Self { token: token.to_owned(), project: project.to_owned(), user: user.to_owned(), role: role.to_owned() }
+        Self {
+            token: token.to_owned(),
+            project: project.to_owned(),
+            user: user.to_owned(),
+            role: role.to_owned(),
+        }
     }
 
     /// Returns the entry for a token file.
     pub fn toml(&self) -> String {
         // A JSON string is a TOML string too.
-        let [token, project, user, role] = [&self.token, &self.project, &self.user, &self.role].map(|text| json!(text));
+        let [token, project, user, role] =
+            [&self.token, &self.project, &self.user, &self.role].map(|text| json!(text));
         format!("[[token]]\ntoken = {token}\nproject_id = {project}\nuser_id = {user}\nroles = [{role}]\n")
     }
 }
@@ -97,11 +103,18 @@ impl Builder {
             common.insert("api.tokens".to_owned(), file.display().to_string());
         }
         common.extend(self.settings.clone());
-        let client = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(5)).pool_max_idle_per_host(0).build();
-        let client = client.map_err(|error| Error::Setup(format!("failed to build the HTTP client: {error}")))?;
+        let client = reqwest::Client::builder()
+            .no_proxy()
+            .timeout(Duration::from_secs(5))
+            .pool_max_idle_per_host(0)
+            .build();
+        let client =
+            client.map_err(|error| Error::Setup(format!("failed to build the HTTP client: {error}")))?;
         let mut members = Vec::new();
         for (number, own) in (1..).zip(&self.members) {
-            members.push(self.member(number, &config, common.clone().into_iter().chain(own.clone()).collect()).await?);
+            members.push(
+                self.member(number, &config, common.clone().into_iter().chain(own.clone()).collect()).await?,
+            );
         }
         Ok(Group { members, client })
     }
@@ -114,7 +127,8 @@ impl Builder {
 
     async fn member(&self, number: u64, config: &Path, mut settings: Settings) -> Result<Member, Error> {
         let name = format!("member-{number}");
-        let data = settings.remove("member.data_dir").map_or_else(|| self.directory.join(&name), PathBuf::from);
+        let data =
+            settings.remove("member.data_dir").map_or_else(|| self.directory.join(&name), PathBuf::from);
         let mut member = Member::new(&name, &self.binary, data, self.directory.join(format!("{name}.log")))?;
         member.address = settings.remove("api.listen").unwrap_or(member.address);
         member.peer = settings.remove("peer.listen").unwrap_or(member.peer);
@@ -168,7 +182,8 @@ impl Group {
 
     /// Starts every member that does not run, and waits until all are ready and new ones vote.
     pub async fn start(&mut self) -> Result<(), Error> {
-        let has_data = |number: &usize| self.member(*number).is_ok_and(|member| member.data.join("IDENTITY").exists());
+        let has_data =
+            |number: &usize| self.member(*number).is_ok_and(|member| member.data.join("IDENTITY").exists());
         let (old, new): (Vec<_>, Vec<_>) = (1..=self.members.len()).partition(has_data);
         // All at once, because one alone has no quorum.
         for &number in &old {
@@ -185,7 +200,8 @@ impl Group {
         if new.iter().any(|number| *number > 1) { self.voting().await } else { Ok(()) }
     }
 
-    /// Starts a member for the first time, and waits until it is ready. Member 1 bootstraps the group, and the others join through it.
+    /// Starts a member for the first time, and waits until it is ready. Member 1 bootstraps the group, and
+    /// the others join through it.
     pub async fn add(&mut self, number: usize) -> Result<(), Error> {
         let (key, value) = match number {
             1 => ("cluster.bootstrap", "true".to_owned()),
@@ -207,13 +223,23 @@ impl Group {
         let member = self.member_mut(number)?;
         let address = member.address.clone();
         let what = format!("member {number} to be ready; its log is {}", member.program.log().display());
-        member.until(&what, Wait::every_ms(25, LIMIT), async || responds(&client, &address, "/readyz").await).await
+        member
+            .until(&what, Wait::every_ms(25, LIMIT), async || responds(&client, &address, "/readyz").await)
+            .await
     }
 
     async fn voting(&self) -> Result<(), Error> {
         let all_vote = async || {
-            let status: Value = serde_json::from_str(&self.command(1, &["status", "--json"]).await.unwrap_or_default()).unwrap_or_default();
-            Ok(status["members"].as_array().into_iter().flatten().filter(|member| member["voter"] == true).count() == self.members.len())
+            let status: Value =
+                serde_json::from_str(&self.command(1, &["status", "--json"]).await.unwrap_or_default())
+                    .unwrap_or_default();
+            Ok(status["members"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter(|member| member["voter"] == true)
+                .count()
+                == self.members.len())
         };
         Wait::every_ms(100, LIMIT).until("all members to vote", all_vote).await
     }
@@ -226,7 +252,8 @@ impl Group {
     /// Stops the running members with SIGTERM. Fails unless each exits with status 0.
     pub async fn stop(&mut self) -> Result<(), Error> {
         let programs = self.members.iter_mut().map(|member| &mut member.program);
-        let mut running: Vec<_> = programs.filter_map(|program| program.is_running().then_some(program)).collect();
+        let mut running: Vec<_> =
+            programs.filter_map(|program| program.is_running().then_some(program)).collect();
         running.iter_mut().try_for_each(|program| program.ask_to_stop())?;
         for program in running {
             let status = program.wait(LIMIT).await?;
@@ -239,7 +266,11 @@ impl Group {
 }
 
 async fn responds(client: &reqwest::Client, address: &str, path: &str) -> bool {
-    client.get(format!("http://{address}{path}")).send().await.is_ok_and(|response| response.status().is_success())
+    client
+        .get(format!("http://{address}{path}"))
+        .send()
+        .await
+        .is_ok_and(|response| response.status().is_success())
 }
 
 fn unknown(number: usize) -> Error {

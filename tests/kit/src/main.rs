@@ -1,7 +1,7 @@
 //! `testkit`: the test kit as a process, for tests that are not written in Rust.
 //!
-//! Each line of standard input is a [`Request`] in JSON, and gets one line of JSON in response: the result, or `{"error": …}`. The members
-//! and the mock backends end with standard input, or at SIGTERM.
+//! Each line of standard input is a [`Request`] in JSON, and gets one line of JSON in response: the result,
+//! or `{"error": …}`. The members and the mock backends end with standard input, or at SIGTERM.
 
 use std::{collections::BTreeMap, path::PathBuf, process::ExitCode, time::Duration};
 
@@ -25,9 +25,11 @@ use tokio::{
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Request {
-    /// `{"mock": DIRECTORY}` starts the mock backends. Returns their addresses, and the `settings` that point all drivers at them.
+    /// `{"mock": DIRECTORY}` starts the mock backends. Returns their addresses, and the `settings` that point
+    /// all drivers at them.
     Mock(PathBuf),
-    /// `{"cloud": {"flavors": [{"name": …}]}}` gives the cloud all services and only these resources. Returns the users' `password`.
+    /// `{"cloud": {"flavors": [{"name": …}]}}` gives the cloud all services and only these resources. Returns
+    /// the users' `password`.
     Cloud(BTreeMap<String, Vec<Value>>),
     /// `"fail-glance"` makes the next request to Glance fail.
     FailGlance,
@@ -39,12 +41,14 @@ enum Request {
     Kubernetes,
     /// `{"kubernetes-tls": {"certificate": …, "key": …, "client_cas": …}}` turns on its TLS.
     KubernetesTls(Tls),
-    /// `"boot-stacks"` reduces the cloud to Heat, for members that use a real cloud otherwise. Until SIGTERM, each action takes two seconds,
-    /// and each Kubernetes stack has an API.
+    /// `"boot-stacks"` reduces the cloud to Heat, for members that use a real cloud otherwise. Until SIGTERM,
+    /// each action takes two seconds, and each Kubernetes stack has an API.
     BootStacks,
-    /// `{"group": {"binary": …, "directory": …, "members": [{}, {}, {}]}}` describes the members; [`Builder`] has all fields.
+    /// `{"group": {"binary": …, "directory": …, "members": [{}, {}, {}]}}` describes the members; [`Builder`]
+    /// has all fields.
     Group(Builder),
-    /// `"start"` starts those that do not run, and returns each member's `url`, and its `pid` if this process has started it.
+    /// `"start"` starts those that do not run, and returns each member's `url`, and its `pid` if this process
+    /// has started it.
     Start,
     /// `"start-detached"` does the same. If all are ready, they outlive this process.
     StartDetached,
@@ -79,7 +83,13 @@ impl Kit {
     async fn serve(&mut self, line: &str) -> Result<Value, Error> {
         match serde_json::from_str(line).map_err(|error| Error::Setup(format!("invalid request: {error}")))? {
             Request::Mock(directory) => {
-                let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::of_changes()).await?;
+                let backend = Backend::start(
+                    Clock::start(),
+                    RandomSource::seeded(1),
+                    Script::default(),
+                    Journal::of_changes(),
+                )
+                .await?;
                 let backend = self.backend.insert(backend);
                 return Ok(json!({
                     "docker": backend.endpoint(),
@@ -99,28 +109,44 @@ impl Kit {
                 self.backend()?.cloud(|cloud| *cloud = new);
                 return Ok(json!({"password": PASSWORD}));
             }
-            Request::FailGlance => {
-                self.backend()?.cloud(|cloud| cloud.faults.inject(Service::Glance, Fault::ErrorOnce(500, "no database")))
+            Request::FailGlance => self
+                .backend()?
+                .cloud(|cloud| cloud.faults.inject(Service::Glance, Fault::ErrorOnce(500, "no database"))),
+            Request::FailStacks(fail) => {
+                self.backend()?.play(Script { stack_failed: if fail { 100 } else { 0 }, ..Script::default() })
             }
-            Request::FailStacks(fail) => self.backend()?.play(Script { stack_failed: if fail { 100 } else { 0 }, ..Script::default() }),
             Request::StackApi(url) => self.backend()?.meddle(|world| world.api_address = url),
-            Request::Kubernetes => return Ok(json!({"address": self.kubernetes.insert(FakeKubernetes::start()?).listener.address()})),
+            Request::Kubernetes => {
+                return Ok(
+                    json!({"address": self.kubernetes.insert(FakeKubernetes::start()?).listener.address()}),
+                );
+            }
             Request::KubernetesTls(tls) => self.kubernetes()?.listener.set_tls(&tls)?,
             Request::BootStacks => boot_stacks(self.backend()?).await?,
             Request::Group(builder) => self.group = Some(builder.build().await?),
             request @ (Request::Start | Request::StartDetached) => {
                 let group = self.group()?;
                 group.start().await?;
-                let describe = |member: &Member| json!({"url": format!("http://{}", member.address), "pid": member.program.id()});
+                let describe = |member: &Member| {
+                    json!({
+                        "url": format!("http://{}", member.address),
+                        "pid": member.program.id(),
+                    })
+                };
                 let members = group.members().iter().map(describe).collect();
                 if matches!(request, Request::StartDetached) {
-                    (1..=group.members().len()).try_for_each(|number| group.program(number).map(Program::detach))?;
+                    (1..=group.members().len())
+                        .try_for_each(|number| group.program(number).map(Program::detach))?;
                 }
                 return Ok(members);
             }
             Request::Kill(number) => self.group()?.program(number)?.kill().await?,
             Request::Command(words) => {
-                return Ok(self.group()?.command(1, &words.iter().map(String::as_str).collect::<Vec<_>>()).await?.into());
+                return Ok(self
+                    .group()?
+                    .command(1, &words.iter().map(String::as_str).collect::<Vec<_>>())
+                    .await?
+                    .into());
             }
             Request::Stop => self.group()?.stop().await?,
         }
@@ -147,7 +173,10 @@ async fn serve() -> std::io::Result<()> {
     let mut lines = BufReader::new(stdin()).lines();
     let requests = async {
         while let Some(line) = lines.next_line().await? {
-            println!("{}", kit.serve(&line).await.unwrap_or_else(|error| json!({"error": error.to_string()})));
+            println!(
+                "{}",
+                kit.serve(&line).await.unwrap_or_else(|error| json!({"error": error.to_string()}))
+            );
         }
         Ok(())
     };
@@ -168,5 +197,7 @@ fn main() -> ExitCode {
         runtime.shutdown_background();
         served
     });
-    served.inspect_err(|error| eprintln!("testkit: {error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+    served
+        .inspect_err(|error| eprintln!("testkit: {error}"))
+        .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }

@@ -1,4 +1,5 @@
-//! One `jeroboam server` process, and the operator's commands against it. Every test starts its members with [`Member`].
+//! One `jeroboam server` process, and the operator's commands against it. Every test starts its members with
+//! [`Member`].
 
 use std::{
     collections::BTreeMap,
@@ -26,7 +27,8 @@ pub enum Config {
     File(PathBuf),
 }
 
-/// A member, running or not. Changes to its fields apply from the next [`Member::spawn`] on. Dropping it kills the process.
+/// A member, running or not. Changes to its fields apply from the next [`Member::spawn`] on. Dropping it
+/// kills the process.
 #[derive(Debug)]
 pub struct Member {
     /// The process, with its environment, signals and log. [`Program::start`] repeats the last command line.
@@ -68,8 +70,15 @@ impl Member {
     pub fn arguments(&self, flags: &[&str]) -> Vec<String> {
         let mut arguments = [self.cli().options, vec!["server".to_owned()]].concat();
         if !matches!(self.config, Config::File(_)) {
-            let security = self.tls.as_ref().map_or_else(|| "--insecure".to_owned(), |tls| format!("--tls-dir={}", tls.display()));
-            arguments.extend([format!("--listen={}", self.address), format!("--peer-listen={}", self.peer), security]);
+            let security = self
+                .tls
+                .as_ref()
+                .map_or_else(|| "--insecure".to_owned(), |tls| format!("--tls-dir={}", tls.display()));
+            arguments.extend([
+                format!("--listen={}", self.address),
+                format!("--peer-listen={}", self.peer),
+                security,
+            ]);
         }
         arguments.extend(self.settings.iter().map(|(key, value)| format!("--set={key}={value}")));
         arguments.extend(flags.iter().map(|flag| (*flag).to_owned()));
@@ -83,7 +92,12 @@ impl Member {
     }
 
     /// Waits for a condition. Fails at once if the process exits.
-    pub async fn until(&mut self, what: &str, wait: Wait, mut condition: impl AsyncFnMut() -> bool) -> Result<(), Error> {
+    pub async fn until(
+        &mut self,
+        what: &str,
+        wait: Wait,
+        mut condition: impl AsyncFnMut() -> bool,
+    ) -> Result<(), Error> {
         wait.until(what, async || match self.program.unexpected_exit() {
             Some(status) => Err(self.program.ended(status)),
             None => Ok(condition().await),
@@ -135,7 +149,13 @@ impl Cli {
     }
 
     /// Issues a member's certificate and returns its directory. `group` overrides the CA's Raft group ID.
-    pub async fn certify(&self, pki: &Path, number: u64, group: Option<&str>, limit: Duration) -> Result<PathBuf, Error> {
+    pub async fn certify(
+        &self,
+        pki: &Path,
+        number: u64,
+        group: Option<&str>,
+        limit: Duration,
+    ) -> Result<PathBuf, Error> {
         let number = number.to_string();
         let pki = pki.display().to_string();
         let mut arguments = vec!["pki", "member", &number, "--dir", &pki];

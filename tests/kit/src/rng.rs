@@ -31,9 +31,9 @@ impl RandomSource {
     /// Returns an independent source that depends only on the seed and the label, not on earlier draws.
     pub fn fork(&self, label: &str) -> Self {
         // FNV-1a; only has to be stable.
-        let hash = label
-            .bytes()
-            .fold(0xcbf2_9ce4_8422_2325_u64 ^ self.seed, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3));
+        let hash = label.bytes().fold(0xcbf2_9ce4_8422_2325_u64 ^ self.seed, |hash, byte| {
+            (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
+        });
         Self { seed: hash, stream: ChaCha8Rng::seed_from_u64(hash) }
     }
 

@@ -1,4 +1,5 @@
-//! Serializes an `Arc<str>` as a plain string. Serde's own feature for this would change how the whole workspace is built.
+//! Serializes an `Arc<str>` as a plain string. Serde's own feature for this would change how the whole
+//! workspace is built.
 
 use std::sync::Arc;
 

@@ -23,7 +23,11 @@ impl Wait {
     }
 
     /// Returns the first value that is `done`, or the last one at the limit.
-    pub async fn last<T>(self, mut poll: impl AsyncFnMut() -> Result<T, Error>, done: impl Fn(&T) -> bool) -> Result<T, Error> {
+    pub async fn last<T>(
+        self,
+        mut poll: impl AsyncFnMut() -> Result<T, Error>,
+        done: impl Fn(&T) -> bool,
+    ) -> Result<T, Error> {
         loop {
             let value = poll().await?;
             if done(&value) || self.started.elapsed() >= self.limit {
@@ -39,12 +43,20 @@ impl Wait {
     }
 
     /// Waits for a condition, or fails with [`Error::Late`].
-    pub async fn until(self, what: &str, condition: impl AsyncFnMut() -> Result<bool, Error>) -> Result<(), Error> {
+    pub async fn until(
+        self,
+        what: &str,
+        condition: impl AsyncFnMut() -> Result<bool, Error>,
+    ) -> Result<(), Error> {
         if self.holds(condition).await? { Ok(()) } else { Err(Error::late(what, self.limit)) }
     }
 
     /// Waits for a value, or fails with [`Error::Late`].
-    pub async fn find<T>(self, what: &str, poll: impl AsyncFnMut() -> Result<Option<T>, Error>) -> Result<T, Error> {
+    pub async fn find<T>(
+        self,
+        what: &str,
+        poll: impl AsyncFnMut() -> Result<Option<T>, Error>,
+    ) -> Result<T, Error> {
         self.last(poll, Option::is_some).await?.ok_or_else(|| Error::late(what, self.limit))
     }
 }

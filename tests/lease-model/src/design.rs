@@ -26,7 +26,8 @@ pub(crate) enum Bug {
     GrantWithoutReadIndex,
     /// The leader grants a lease to a member whose clusters it is reassigning.
     GrantToSuspect,
-    /// An old epoch's call is waited for only if its step is still open, not if the step was taken up again and ended since.
+    /// An old epoch's call is waited for only if its step is still open, not if the step was taken up again
+    /// and ended since.
     WaitForOpenStepsOnly,
     /// Only the newest unanswered call is remembered: one of this epoch then hides one of an earlier epoch.
     NewestUnansweredOnly,
@@ -46,14 +47,17 @@ pub(crate) enum Bug {
     AnyIncarnation,
     /// Earlier calls are waited for as long as they may act, not strictly longer.
     ShortQuiesce,
-    /// The wait for earlier calls starts at the intent instead of at the waiter's epoch, although the call may have been sent much later.
+    /// The wait for earlier calls starts at the intent instead of at the waiter's epoch, although the call
+    /// may have been sent much later.
     QuiesceFromIntent,
 }
 
-/// The safeguards of a design. With all off, it is Magnum's 2015 lock, which a member loses by missing a ping.
+/// The safeguards of a design. With all off, it is Magnum's 2015 lock, which a member loses by missing a
+/// ping.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Design {
-    /// Leases are granted, checked before each call and waited out before a reassignment. The log rejects old epochs.
+    /// Leases are granted, checked before each call and waited out before a reassignment. The log rejects old
+    /// epochs.
     pub(crate) lease: bool,
     /// The intent is in the log before the call.
     pub(crate) intent: bool,
@@ -69,7 +73,8 @@ pub(crate) struct Design {
     pub(crate) pause_before_send: bool,
     /// The workload.
     pub(crate) jobs: &'static [Job],
-    /// The fault budgets: restarts or losses of the cluster by timeout; lost calls or responses; leader changes.
+    /// The fault budgets: restarts or losses of the cluster by timeout; lost calls or responses; leader
+    /// changes.
     pub(crate) troubles: [u8; 3],
     /// The number of requested handovers.
     pub(crate) handovers: u8,

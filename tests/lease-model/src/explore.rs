@@ -1,5 +1,5 @@
-//! Breadth-first search of the state space. Finds the shortest trace to a violation, or proves that there is none and that the work can
-//! finish from every state.
+//! Breadth-first search of the state space. Finds the shortest trace to a violation, or proves that there is
+//! none and that the work can finish from every state.
 
 use std::hash::BuildHasher as _;
 
@@ -26,7 +26,8 @@ pub(crate) struct Found {
 struct Graph {
     states: Vec<State>,
     from: Vec<(u32, Event)>,
-    /// The position of each state, by its hash. Memory accesses dominate the search, and a table of whole states is four times as large.
+    /// The position of each state, by its hash. Memory accesses dominate the search, and a table of whole
+    /// states is four times as large.
     positions: FxHashMap<u64, u32>,
     /// The edges as (from, to), in search order.
     edges: Vec<(u32, u32)>,
@@ -61,8 +62,16 @@ pub(crate) fn explore(design: &Design, property: Option<Property>) -> Found {
     while at < graph.states.len() {
         let state = graph.states[at];
         let here = u32::try_from(at).unwrap();
-        if let Some(broken) = state.broken(design).into_iter().find(|broken| property.is_none_or(|property| property == *broken)) {
-            return Found { states: graph.states.len(), broken: Some((broken, way(&graph, here))), stuck: None };
+        if let Some(broken) = state
+            .broken(design)
+            .into_iter()
+            .find(|broken| property.is_none_or(|property| property == *broken))
+        {
+            return Found {
+                states: graph.states.len(),
+                broken: Some((broken, way(&graph, here))),
+                stuck: None,
+            };
         }
         for (event, next) in state.next(design).into_iter().filter(|(_, next)| *next != state) {
             let there = graph.position(next, (here, event));
@@ -86,8 +95,8 @@ fn way(graph: &Graph, mut at: u32) -> Vec<(Event, State)> {
     way
 }
 
-/// Marks the states that can reach a finished one and returns a trace to one that cannot. Most edges point forward, so a few backward
-/// passes suffice.
+/// Marks the states that can reach a finished one and returns a trace to one that cannot. Most edges point
+/// forward, so a few backward passes suffice.
 fn stuck(design: &Design, graph: &Graph) -> Option<Vec<(Event, State)>> {
     let mut can: Vec<bool> = graph.states.iter().map(|state| state.finished(design)).collect();
     let mut changed = true;
@@ -107,7 +116,8 @@ fn stuck(design: &Design, graph: &Graph) -> Option<Vec<(Event, State)>> {
 pub(crate) fn tell(way: &[(Event, State)]) -> String {
     let mut text = String::new();
     for (event, state) in way {
-        let calls: Vec<_> = state.calls.iter().flatten().map(|call| format!("e{}:job{}", call.epoch, call.job)).collect();
+        let calls: Vec<_> =
+            state.calls.iter().flatten().map(|call| format!("e{}:job{}", call.epoch, call.job)).collect();
         text += &format!(
             "  {:<22} owner {} epoch {} done {} | leases {}/{} | objects {:?} | in flight {}\n",
             format!("{event:?}"),

@@ -1,18 +1,19 @@
 //! An exhaustively explored model of the ownership protocol: owner, incarnation, epoch, lease and step.
 //!
-//! Every design that is known to be unsafe must fail here, with its shortest counterexample (`cargo xtask cargo test -p lease-model --
-//! --nocapture`). Every bug planted in the actual design must be found. The actual design must hold in every state and be able to finish
-//! from every state.
+//! Every design that is known to be unsafe must fail here, with its shortest counterexample
+//! (`cargo xtask cargo test -p lease-model -- --nocapture`). Every bug planted in the actual design must be
+//! found. The actual design must hold in every state and be able to finish from every state.
 //!
 //! The model also shows:
 //!
-//! * Without fencing at the target, no lease protects against a member that pauses between its lease check and its call. Keep the two
-//!   adjacent, and sweep for orphans.
-//! * Create-or-adopt is not enough: a *later* delete must wait until no earlier create can still arrive, whether that step is open or was
-//!   ended by a successor.
-//! * A handover need not wait for the lease, even with a call in flight, if the step stays open in the log. The next owner waits, from the
-//!   start of its own epoch, strictly longer than that call can take effect.
-//! * Fencing does not protect against a member's own calls: after a lost response, the same member must wait too.
+//! * Without fencing at the target, no lease protects against a member that pauses between its lease check
+//!   and its call. Keep the two adjacent, and sweep for orphans.
+//! * Create-or-adopt is not enough: a *later* delete must wait until no earlier create can still arrive,
+//!   whether that step is open or was ended by a successor.
+//! * A handover need not wait for the lease, even with a call in flight, if the step stays open in the log.
+//!   The next owner waits, from the start of its own epoch, strictly longer than that call can take effect.
+//! * Fencing does not protect against a member's own calls: after a lost response, the same member must wait
+//!   too.
 
 #![cfg(test)]
 
@@ -51,19 +52,24 @@ const BOTH: Design = Design { fence: true, adopt: true, ..INTENT };
 /// The actual design with a fencing target. A member may even pause between check and call.
 const OURS_FENCED: Design = Design { wait_own: true, jobs: CREATE_DELETE, troubles: [2, 1, 0], ..BOTH };
 /// Ours, where it cannot (a plain Docker Engine): check and call are one.
-const OURS_UNFENCED: Design = Design { wait_earlier: true, fence: false, pause_before_send: false, troubles: [2, 1, 1], ..OURS_FENCED };
+const OURS_UNFENCED: Design =
+    Design { wait_earlier: true, fence: false, pause_before_send: false, troubles: [2, 1, 1], ..OURS_FENCED };
 
 /// Adds handovers: the owner may be asked to release at any time, and its successor starts at once.
 const HANDING_FENCED: Design = Design { handovers: 1, troubles: [1, 1, 0], ..OURS_FENCED };
 const HANDING_UNFENCED: Design = Design { handovers: 1, troubles: [1, 1, 1], ..OURS_UNFENCED };
 
-/// Searches with few troubles first: a way to the failure under a smaller budget is one under the design's own, and far cheaper to find.
+/// Searches with few troubles first: a way to the failure under a smaller budget is one under the design's
+/// own, and far cheaper to find.
 fn fails(name: &str, design: &Design, property: Property) {
     let [disturbances, losses, elections] = design.troubles;
-    let mut budgets: Vec<[u8; 3]> =
-        (0..=disturbances).flat_map(|one| (0..=losses).flat_map(move |two| (0..=elections).map(move |three| [one, two, three]))).collect();
+    let mut budgets: Vec<[u8; 3]> = (0..=disturbances)
+        .flat_map(|one| (0..=losses).flat_map(move |two| (0..=elections).map(move |three| [one, two, three])))
+        .collect();
     budgets.sort_by_key(|budget| budget.iter().sum::<u8>());
-    let found = budgets.into_iter().find_map(|troubles| explore(&Design { troubles, ..*design }, Some(property)).broken);
+    let found = budgets
+        .into_iter()
+        .find_map(|troubles| explore(&Design { troubles, ..*design }, Some(property)).broken);
     let (broken, way) = found.unwrap_or_else(|| panic!("{name}: no {property:?} in any state"));
     println!("{name}: {broken:?} after {} events\n{}", way.len(), tell(&way));
 }
@@ -143,7 +149,11 @@ fn not_waiting_for_calls_of_earlier_epochs_is_found() {
 
 #[test]
 fn waiting_only_while_a_step_is_open_is_found() {
-    fails("wait for open steps only", &Design { bug: Bug::WaitForOpenStepsOnly, ..OURS_UNFENCED }, Property::Orphan);
+    fails(
+        "wait for open steps only",
+        &Design { bug: Bug::WaitForOpenStepsOnly, ..OURS_UNFENCED },
+        Property::Orphan,
+    );
 }
 
 #[test]
@@ -196,12 +206,20 @@ fn protocol_is_safe_with_handovers_without_fencing() {
 fn handover_needs_intents_adoption_and_waiting() {
     fails("handing over without intents", &Design { intent: false, ..HANDING_UNFENCED }, Property::Orphan);
     fails("handing over without adoption", &Design { adopt: false, ..HANDING_UNFENCED }, Property::Doubled);
-    fails("handing over without a wait for earlier epochs", &Design { wait_earlier: false, ..HANDING_UNFENCED }, Property::Orphan);
+    fails(
+        "handing over without a wait for earlier epochs",
+        &Design { wait_earlier: false, ..HANDING_UNFENCED },
+        Property::Orphan,
+    );
 }
 
 #[test]
 fn a_move_without_a_release_is_found() {
-    fails("move without release", &Design { bug: Bug::MoveWithoutRelease, ..HANDING_UNFENCED }, Property::Orphan);
+    fails(
+        "move without release",
+        &Design { bug: Bug::MoveWithoutRelease, ..HANDING_UNFENCED },
+        Property::Orphan,
+    );
 }
 
 #[test]
@@ -211,12 +229,20 @@ fn acting_after_a_release_is_found() {
 
 #[test]
 fn a_release_that_closes_an_unknown_step_is_found() {
-    fails("release closes step", &Design { bug: Bug::ReleaseClosesStep, ..HANDING_UNFENCED }, Property::Orphan);
+    fails(
+        "release closes step",
+        &Design { bug: Bug::ReleaseClosesStep, ..HANDING_UNFENCED },
+        Property::Orphan,
+    );
 }
 
 #[test]
 fn own_call_hiding_an_earlier_one_is_found() {
-    fails("newest unanswered only", &Design { bug: Bug::NewestUnansweredOnly, ..HANDING_UNFENCED }, Property::Orphan);
+    fails(
+        "newest unanswered only",
+        &Design { bug: Bug::NewestUnansweredOnly, ..HANDING_UNFENCED },
+        Property::Orphan,
+    );
 }
 
 #[test]
@@ -241,16 +267,24 @@ fn a_quiesce_time_that_is_not_strictly_longer_is_found() {
 
 #[test]
 fn a_quiesce_time_counted_from_the_intent_is_found() {
-    fails("quiesce from intent", &Design { bug: Bug::QuiesceFromIntent, ..HANDING_UNFENCED }, Property::Orphan);
+    fails(
+        "quiesce from intent",
+        &Design { bug: Bug::QuiesceFromIntent, ..HANDING_UNFENCED },
+        Property::Orphan,
+    );
 }
 
 /// Fails if a bug in the list is not planted by any test.
 #[test]
 fn every_mistake_is_planted_somewhere() {
     let text = include_str!("lib.rs");
-    let list = include_str!("design.rs").split("pub(crate) enum Bug {").nth(1).unwrap().split("\n}").next().unwrap();
-    let bugs =
-        list.lines().map(str::trim).filter(|line| !line.starts_with("///") && !line.is_empty()).map(|line| line.trim_end_matches(','));
+    let list =
+        include_str!("design.rs").split("pub(crate) enum Bug {").nth(1).unwrap().split("\n}").next().unwrap();
+    let bugs = list
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.starts_with("///") && !line.is_empty())
+        .map(|line| line.trim_end_matches(','));
     for bug in bugs {
         assert!(text.contains(&format!("Bug::{bug}")), "{bug} is not planted in any design");
     }

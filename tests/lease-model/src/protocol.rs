@@ -1,14 +1,14 @@
 //! The ownership protocol as a small state machine: two members, one cluster and one external target.
 //!
-//! * Scheduling is arbitrary: any member may idle for any time, so a pause needs no event. Whether a member may pause *between its lease
-//!   check and its call* is a switch, because only fencing covers that.
+//! * Scheduling is arbitrary: any member may idle for any time, so a pause needs no event. Whether a member
+//!   may pause *between its lease check and its call* is a switch, because only fencing covers that.
 //! * Time is modelled as countdowns of ticks, so it has no horizon. All clocks tick together.
 //! * The log is atomic; consensus is not modelled.
 //! * A sent call may take effect at any time within [`EFFECT`] ticks, regardless of its sender's state.
-//! * The owner initiates a handover: it stops its worker, leaves the step open in the log and releases. The next owner is assigned without
-//!   waiting for a lease.
-//! * An assignment whose outcome the leader does not know may still be applied. A suspected member is forgiven if no reassignment is
-//!   pending, because it may be the only candidate.
+//! * The owner initiates a handover: it stops its worker, leaves the step open in the log and releases. The
+//!   next owner is assigned without waiting for a lease.
+//! * An assignment whose outcome the leader does not know may still be applied. A suspected member is
+//!   forgiven if no reassignment is pending, because it may be the only candidate.
 
 use crate::{
     design::{Bug, Design, Job},
@@ -58,7 +58,8 @@ impl State {
     /// Returns all possible next events and their resulting states.
     pub(crate) fn next(&self, design: &Design) -> Vec<(Event, Self)> {
         let mut all = Vec::with_capacity(16);
-        let mut add = |event: Event, state: Option<Self>| all.extend(state.map(|state| (event, state.plain(design))));
+        let mut add =
+            |event: Event, state: Option<Self>| all.extend(state.map(|state| (event, state.plain(design))));
         add(Event::Tick, self.tick(design));
         for who in 0..2 {
             add(Event::Ask(who), self.ask(who, design));
@@ -107,7 +108,8 @@ impl State {
                 request.age = (request.age + 1).min(LEASE);
             }
             // A grant as old as the lease is worth nothing, and the member asks again.
-            if design.bug != Bug::LeaseFromReply && member.request.is_some_and(|request| request.age == LEASE) {
+            if design.bug != Bug::LeaseFromReply && member.request.is_some_and(|request| request.age == LEASE)
+            {
                 member.request = None;
             }
         }
@@ -121,11 +123,15 @@ impl State {
     }
 
     fn ask(&self, who: u8, design: &Design) -> Option<Self> {
-        // Asking again while an answer is under way adds nothing but states, unless the lease has run out or the epoch was lost.
+        // Asking again while an answer is under way adds nothing but states, unless the lease has run out or
+        // the epoch was lost.
         let member = self.member(who);
-        let idle = member.request.is_none_or(|request| request.answer.is_some() && design.bug != Bug::LeaseFromReply);
+        let idle = member
+            .request
+            .is_none_or(|request| request.answer.is_some() && design.bug != Bug::LeaseFromReply);
         let worth = member.epoch == 0 || member.lease < LEASE;
-        (idle && worth && self.owner == who && !self.vacant).then(|| self.with(who, |m| m.request = Some(Request { age: 0, answer: None })))
+        (idle && worth && self.owner == who && !self.vacant)
+            .then(|| self.with(who, |m| m.request = Some(Request { age: 0, answer: None })))
     }
 
     /// Returns the member's epoch in the state at the granted index, or 0 if it is not the owner.
@@ -147,7 +153,8 @@ impl State {
     }
 
     fn grant_by_old_leader(&self, who: u8, design: &Design) -> Option<Self> {
-        let (owner, incarnation, epoch) = self.deposed.filter(|_| design.bug == Bug::GrantWithoutReadIndex)?;
+        let (owner, incarnation, epoch) =
+            self.deposed.filter(|_| design.bug == Bug::GrantWithoutReadIndex)?;
         let member = self.member(who);
         let request = member.request.filter(|request| request.answer.is_none())?;
         let answer = if owner == who && incarnation == member.incarnation { epoch } else { 0 };
@@ -182,8 +189,10 @@ impl State {
             return true;
         }
         let open = if self.begun != 0 && self.begun != member.epoch { self.begun } else { 0 };
-        let unanswered = if design.bug == Bug::WaitForOpenStepsOnly { open } else { self.unanswered.max(open) };
-        let hidden = unanswered >= member.epoch && matches!(design.bug, Bug::NewestUnansweredOnly | Bug::WaitForOpenStepsOnly);
+        let unanswered =
+            if design.bug == Bug::WaitForOpenStepsOnly { open } else { self.unanswered.max(open) };
+        let hidden = unanswered >= member.epoch
+            && matches!(design.bug, Bug::NewestUnansweredOnly | Bug::WaitForOpenStepsOnly);
         let earlier = unanswered != 0 && !hidden && design.wait_earlier;
         let waited = if design.bug == Bug::QuiesceFromIntent { self.begun_age } else { member.epoch_age };
         let quiesce = if design.bug == Bug::ShortQuiesce { EFFECT } else { WAIT };
@@ -192,7 +201,11 @@ impl State {
 
     fn begin(&self, who: u8, design: &Design) -> Option<Self> {
         let member = self.member(who);
-        if member.epoch == 0 || member.doing != WorkerState::Nothing || self.finished(design) || !self.quiet(member, design) {
+        if member.epoch == 0
+            || member.doing != WorkerState::Nothing
+            || self.finished(design)
+            || !self.quiet(member, design)
+        {
             return None;
         }
         if design.intent && design.lease && self.over(member) {
@@ -230,7 +243,8 @@ impl State {
         let WorkerState::Checked(job) = member.doing else { return None };
         let slot = self.calls.iter().position(Option::is_none)?;
         let mut next = self.with(who, |m| m.doing = WorkerState::Waits(job));
-        next.calls[slot] = Some(Call { epoch: member.epoch, tenure: member.tenure, job, left: EFFECT, from: Some(who) });
+        next.calls[slot] =
+            Some(Call { epoch: member.epoch, tenure: member.tenure, job, left: EFFECT, from: Some(who) });
         Some(next)
     }
 
@@ -314,12 +328,17 @@ impl State {
 
     fn suspect(&self, design: &Design) -> Option<Self> {
         let patience = match (design.lease, design.bug) {
-            // The next owner's wait for earlier calls compensates for one tick too early, but not for an immediate move.
+            // The next owner's wait for earlier calls compensates for one tick too early, but not for an
+            // immediate move.
             (true, Bug::EarlySuspicion) => 0,
             (true, _) => LEASE + MARGIN,
             (false, _) => 1,
         };
-        if self.vacant || self.suspect || self.disturbances == 0 || self.silent[usize::from(self.owner)] < patience {
+        if self.vacant
+            || self.suspect
+            || self.disturbances == 0
+            || self.silent[usize::from(self.owner)] < patience
+        {
             return None;
         }
         Some(Self { suspect: true, disturbances: self.disturbances - 1, ..*self })
@@ -346,7 +365,8 @@ impl State {
         (design.lease && self.suspect && !self.doubt).then_some(Self { doubt: true, ..*self })
     }
 
-    /// Applies the pending assignment. It names the epoch that it ends, so any epoch change has invalidated it.
+    /// Applies the pending assignment. It names the epoch that it ends, so any epoch change has invalidated
+    /// it.
     fn comes_after_all(&self) -> Option<Self> {
         if !self.doubt {
             return None;
@@ -389,7 +409,12 @@ impl State {
     fn release(&self, who: u8, design: &Design) -> Option<Self> {
         let member = self.member(who);
         let handovers = self.handovers.checked_sub(1)?;
-        if self.suspect || self.owner != who || member.epoch == 0 || self.over(member) || matches!(member.doing, WorkerState::Answered(_)) {
+        if self.suspect
+            || self.owner != who
+            || member.epoch == 0
+            || self.over(member)
+            || matches!(member.doing, WorkerState::Answered(_))
+        {
             return None;
         }
         let mut next = Self { handovers, vacant: true, doubt: false, ..*self };
@@ -400,7 +425,10 @@ impl State {
         if design.bug == Bug::ActAfterRelease {
             return Some(next);
         }
-        Some(next.with(who, |m| *m = Member { request: m.request, ..Member::fresh(m.incarnation) }).without_calls_of_idle(who))
+        Some(
+            next.with(who, |m| *m = Member { request: m.request, ..Member::fresh(m.incarnation) })
+                .without_calls_of_idle(who),
+        )
     }
 
     /// Assigns a released cluster at once, possibly to the same member.
@@ -437,7 +465,11 @@ impl State {
     fn new_leader(&self, design: &Design) -> Option<Self> {
         let elections = self.elections.checked_sub(1)?;
         let silent = if design.bug == Bug::HastyLeader { LEASE + MARGIN } else { 0 };
-        let deposed = (design.bug == Bug::GrantWithoutReadIndex).then_some((self.owner, self.owner_incarnation, self.epoch));
+        let deposed = (design.bug == Bug::GrantWithoutReadIndex).then_some((
+            self.owner,
+            self.owner_incarnation,
+            self.epoch,
+        ));
         Some(Self {
             elections,
             silent: [silent; 2],

@@ -1,8 +1,10 @@
-//! The model's state, in a few bytes: the log, the leader, two members, the target and the remaining fault budget.
+//! The model's state, in a few bytes: the log, the leader, two members, the target and the remaining fault
+//! budget.
 //!
 //! * Every safety property is a predicate on a single state.
 //! * Indistinguishable states are normalized ([`State::plain`]), which keeps the search small.
-//! * `tenure` is a ghost variable that the protocol never reads. It identifies the holder that actually made a call.
+//! * `tenure` is a ghost variable that the protocol never reads. It identifies the holder that actually made
+//!   a call.
 
 use crate::design::{Design, Job};
 
@@ -76,8 +78,8 @@ pub(crate) struct State {
     pub(crate) begun: u8,
     /// The newest epoch that may have an unanswered call, or 0.
     pub(crate) unanswered: u8,
-    /// Ticks since the first intent of the present or the last step, up to [`WAIT`](crate::protocol::WAIT); counted only for
-    /// [`Bug::QuiesceFromIntent`](crate::design::Bug::QuiesceFromIntent).
+    /// Ticks since the first intent of the present or the last step, up to [`WAIT`](crate::protocol::WAIT);
+    /// counted only for [`Bug::QuiesceFromIntent`](crate::design::Bug::QuiesceFromIntent).
     pub(crate) begun_age: u8,
     // the leader
     pub(crate) silent: [u8; 2],
@@ -105,7 +107,16 @@ pub(crate) struct State {
 
 impl Member {
     pub(crate) const fn fresh(incarnation: u8) -> Self {
-        Self { incarnation, epoch: 0, tenure: 0, lease: 0, epoch_age: 0, hazard: 0, request: None, doing: WorkerState::Nothing }
+        Self {
+            incarnation,
+            epoch: 0,
+            tenure: 0,
+            lease: 0,
+            epoch_age: 0,
+            hazard: 0,
+            request: None,
+            doing: WorkerState::Nothing,
+        }
     }
 }
 
@@ -146,11 +157,18 @@ impl State {
     /// Returns the violated properties.
     pub(crate) fn broken(&self, design: &Design) -> Vec<Property> {
         let orphan = |number: usize| {
-            let deleted = design.jobs.iter().rposition(|job| matches!(job, Job::Delete(deleted) if usize::from(*deleted) == number));
+            let deleted = design
+                .jobs
+                .iter()
+                .rposition(|job| matches!(job, Job::Delete(deleted) if usize::from(*deleted) == number));
             deleted.is_some_and(|at| usize::from(self.done) > at) && self.objects[number] > 0
         };
         let doubled = self.objects.iter().any(|count| *count > 1);
-        let all = [(doubled, Property::Doubled), (self.stale, Property::Stale), (orphan(0) || orphan(1), Property::Orphan)];
+        let all = [
+            (doubled, Property::Doubled),
+            (self.stale, Property::Stale),
+            (orphan(0) || orphan(1), Property::Orphan),
+        ];
         all.into_iter().filter_map(|(broken, property)| broken.then_some(property)).collect()
     }
 

@@ -61,11 +61,19 @@ impl Call {
     }
 
     /// Builds the request with this number.
-    pub(crate) fn request(&self, endpoint: &str, prefix: &str, number: u64) -> Result<Request<Full<Bytes>>, Error> {
+    pub(crate) fn request(
+        &self,
+        endpoint: &str,
+        prefix: &str,
+        number: u64,
+    ) -> Result<Request<Full<Bytes>>, Error> {
         let name = || format!("{prefix}{number}");
         let grpc = |method: &str, message: KeyValue| {
             let request = Request::post(format!("http://{endpoint}/etcdserverpb.KV/{method}"));
-            Ok(request.header(header::CONTENT_TYPE, "application/grpc").header(header::TE, "trailers").body(frame(&message)?.into())?)
+            Ok(request
+                .header(header::CONTENT_TYPE, "application/grpc")
+                .header(header::TE, "trailers")
+                .body(frame(&message)?.into())?)
         };
         match self {
             Self::Rest(Rest { paths, headers, body, keyed }) => {
@@ -82,8 +90,12 @@ impl Call {
                     .header(header::CONTENT_TYPE, "application/json")
                     .body(body.replace(NAME, &name()).into())?)
             }
-            Self::EtcdPut(value) => grpc("Put", KeyValue { value: value.replace(NAME, &name()).into(), key: name().into() }),
-            Self::EtcdRange(keys) => grpc("Range", KeyValue { key: in_turn(keys, number)?.clone(), value: Vec::new() }),
+            Self::EtcdPut(value) => {
+                grpc("Put", KeyValue { value: value.replace(NAME, &name()).into(), key: name().into() })
+            }
+            Self::EtcdRange(keys) => {
+                grpc("Range", KeyValue { key: in_turn(keys, number)?.clone(), value: Vec::new() })
+            }
         }
     }
 
@@ -97,14 +109,17 @@ impl Call {
             // A response without a message has its status in the headers.
             check_status(body.trailers().unwrap_or(&head.headers))?;
         }
-        if matches!(self, Self::EtcdRange(_)) && Found::decode(body.to_bytes().get(FRAME_HEADER..).unwrap_or_default())?.count == 0 {
+        if matches!(self, Self::EtcdRange(_))
+            && Found::decode(body.to_bytes().get(FRAME_HEADER..).unwrap_or_default())?.count == 0
+        {
             return Err("the key was not found".into());
         }
         Ok(())
     }
 }
 
-/// Returns a key with the length of HAProxy's UUIDs, and like them in no order. Ascending keys would be cheaper to store.
+/// Returns a key with the length of HAProxy's UUIDs, and like them in no order. Ascending keys would be
+/// cheaper to store.
 pub(crate) fn scattered(name: &str) -> String {
     let hash = |half: u8| BuildHasherDefault::<DefaultHasher>::new().hash_one((half, name));
     format!("{:016x}----{:016x}", hash(0), hash(1))
@@ -124,5 +139,9 @@ pub(crate) fn frame(message: &impl Message) -> Result<Vec<u8>, Error> {
 
 fn check_status(headers: &HeaderMap) -> Result<(), Error> {
     let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or("none");
-    if text("grpc-status") == "0" { Ok(()) } else { Err(format!("gRPC status {}: {}", text("grpc-status"), text("grpc-message")).into()) }
+    if text("grpc-status") == "0" {
+        Ok(())
+    } else {
+        Err(format!("gRPC status {}: {}", text("grpc-status"), text("grpc-message")).into())
+    }
 }

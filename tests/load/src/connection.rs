@@ -49,8 +49,12 @@ impl Connection {
         Some(Self { endpoint: self.endpoint.clone(), sender: Sender::Http2(sender.clone()) })
     }
 
-    /// Sends a request and reads the whole response. Connects again first if the server has closed the connection.
-    pub(crate) async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<Response<Collected<Bytes>>, Error> {
+    /// Sends a request and reads the whole response. Connects again first if the server has closed the
+    /// connection.
+    pub(crate) async fn send(
+        &mut self,
+        request: Request<Full<Bytes>>,
+    ) -> Result<Response<Collected<Bytes>>, Error> {
         let ready = match &mut self.sender {
             Sender::Http1(sender) => sender.ready().await,
             Sender::Http2(sender) => sender.ready().await,
@@ -63,6 +67,9 @@ impl Connection {
             Sender::Http2(sender) => sender.send_request(request).await?,
         };
         let (head, body) = response.into_parts();
-        Ok(Response::from_parts(head, Limited::new(body, BODY_MAX).collect().await.map_err(|error| error as Error)?))
+        Ok(Response::from_parts(
+            head,
+            Limited::new(body, BODY_MAX).collect().await.map_err(|error| error as Error)?,
+        ))
     }
 }

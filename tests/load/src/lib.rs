@@ -1,7 +1,9 @@
-//! A closed-loop load generator for REST APIs and for etcd's gRPC API, so that one program measures both sides of a comparison.
+//! A closed-loop load generator for REST APIs and for etcd's gRPC API, so that one program measures both
+//! sides of a comparison.
 //!
-//! Each client sends its next request when it has the whole response to the last. Connections are used as each side's usual clients use
-//! them: a REST client has an HTTP/1.1 connection of its own, and all gRPC clients of an endpoint share one HTTP/2 connection.
+//! Each client sends its next request when it has the whole response to the last. Connections are used as
+//! each side's usual clients use them: a REST client has an HTTP/1.1 connection of its own, and all gRPC
+//! clients of an endpoint share one HTTP/2 connection.
 
 mod call;
 mod connection;
@@ -62,7 +64,8 @@ impl Report {
         self.latencies.len() as u64
     }
 
-    /// Returns the time that this percentage of the successful requests did not exceed; `None` if there were none.
+    /// Returns the time that this percentage of the successful requests did not exceed; `None` if there were
+    /// none.
     pub fn percentile(&self, percent: usize) -> Option<Duration> {
         self.latencies.get((self.latencies.len() * percent).div_ceil(100).checked_sub(1)?).copied()
     }
@@ -85,7 +88,10 @@ impl Load {
             let report = RefCell::new(Report::default());
             let numbers = RefCell::new(0..requests);
             let began = Instant::now();
-            try_join_all(connections.into_iter().map(|connection| self.client(connection, began, &numbers, &report))).await?;
+            try_join_all(
+                connections.into_iter().map(|connection| self.client(connection, began, &numbers, &report)),
+            )
+            .await?;
             let mut report = Report { elapsed: began.elapsed(), ..report.into_inner() };
             report.latencies.sort_unstable();
             Ok(report)
@@ -101,7 +107,9 @@ impl Load {
             let shared = connections.get(client % self.endpoints.len()).and_then(Connection::share);
             connections.push(match shared {
                 Some(connection) => connection,
-                None => Connection::open(endpoint, self.call.is_grpc()).await.map_err(|error| format!("{endpoint}: {error}"))?,
+                None => Connection::open(endpoint, self.call.is_grpc())
+                    .await
+                    .map_err(|error| format!("{endpoint}: {error}"))?,
             });
         }
         Ok(connections)
@@ -118,7 +126,9 @@ impl Load {
             let Some(number) = numbers.borrow_mut().next() else { break };
             let request = self.call.request(connection.endpoint(), &self.prefix, number)?;
             let start = Instant::now();
-            let response = timeout(TIMEOUT, connection.send(request)).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
+            let response = timeout(TIMEOUT, connection.send(request))
+                .await
+                .unwrap_or_else(|elapsed| Err(elapsed.into()));
             match response.and_then(|response| self.call.check(response)) {
                 Ok(()) => report.borrow_mut().latencies.push(start.elapsed()),
                 Err(error) => {

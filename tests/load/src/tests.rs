@@ -41,10 +41,15 @@ fn run(call: Call, reply: fn() -> Reply) -> (Report, Vec<(u16, Request<Bytes>)>)
                     Ok::<_, hyper::Error>(reply())
                 }
             });
-            tokio::spawn(async move { auto::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await });
+            tokio::spawn(async move {
+                auto::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await
+            });
         }
     });
-    let report = Load { endpoints, call, prefix: "run-".to_owned(), clients: 6, duration: Duration::from_millis(300) }.run().unwrap();
+    let report =
+        Load { endpoints, call, prefix: "run-".to_owned(), clients: 6, duration: Duration::from_millis(300) }
+            .run()
+            .unwrap();
     let seen = std::mem::take(&mut *seen.lock().unwrap());
     assert!(!seen.is_empty());
     (report, seen)
@@ -55,12 +60,18 @@ fn connections(seen: &[(u16, Request<Bytes>)]) -> usize {
 }
 
 fn rest(status: u16, connection: &str) -> Reply {
-    Response::builder().status(status).header("connection", connection).body(Full::from("text").boxed()).unwrap()
+    Response::builder()
+        .status(status)
+        .header("connection", connection)
+        .body(Full::from("text").boxed())
+        .unwrap()
 }
 
 fn grpc(status: u16, count: i64) -> Reply {
     let trailers = HeaderMap::from_iter([("grpc-status".parse().unwrap(), status.into())]);
-    Response::new(Full::from(frame(&Found { count }).unwrap()).with_trailers(async { Some(Ok(trailers)) }).boxed())
+    Response::new(
+        Full::from(frame(&Found { count }).unwrap()).with_trailers(async { Some(Ok(trailers)) }).boxed(),
+    )
 }
 
 fn get() -> Call {
@@ -69,9 +80,13 @@ fn get() -> Call {
 
 #[test]
 fn each_create_has_its_own_name_and_is_counted_once() {
-    let create = Rest { paths: vec!["/a".to_owned()], body: Some(NAME.to_owned()), keyed: true, ..Rest::default() };
+    let create =
+        Rest { paths: vec!["/a".to_owned()], body: Some(NAME.to_owned()), keyed: true, ..Rest::default() };
     let (report, seen) = run(Call::Rest(create), || rest(201, "keep-alive"));
-    assert_eq!((report.successes(), report.errors, connections(&seen)), (seen.len() as u64, 0, seen.len().min(6)));
+    assert_eq!(
+        (report.successes(), report.errors, connections(&seen)),
+        (seen.len() as u64, 0, seen.len().min(6))
+    );
     assert!(seen.iter().all(|(_, request)| request.method() == "POST"
         && request.headers()["idempotency-key"] == scattered(str::from_utf8(request.body()).unwrap())));
     assert_eq!(seen.iter().map(|(_, request)| request.body()).collect::<BTreeSet<_>>().len(), seen.len());
@@ -82,7 +97,11 @@ fn puts_share_one_connection() {
     let (report, seen) = run(Call::EtcdPut(NAME.to_owned()), || grpc(0, 0));
     assert_eq!((report.successes(), report.errors, connections(&seen)), (seen.len() as u64, 0, 1));
     let put = KeyValue::decode(&seen[0].1.body()[5..]).unwrap();
-    assert!(put.key.starts_with(b"run-") && put.key == put.value && seen[0].1.uri().path() == "/etcdserverpb.KV/Put");
+    assert!(
+        put.key.starts_with(b"run-")
+            && put.key == put.value
+            && seen[0].1.uri().path() == "/etcdserverpb.KV/Put"
+    );
 }
 
 #[test]
@@ -102,7 +121,10 @@ fn failures_are_not_counted_as_work() {
     ];
     for (call, reply, cause) in cases {
         let (report, seen) = run(call, reply);
-        assert_eq!((report.percentile(50), report.errors, report.first_error.as_deref()), (None, seen.len() as u64, Some(cause)));
+        assert_eq!(
+            (report.percentile(50), report.errors, report.first_error.as_deref()),
+            (None, seen.len() as u64, Some(cause))
+        );
     }
     assert_eq!(run(range(), || grpc(0, 1)).0.errors, 0);
 }

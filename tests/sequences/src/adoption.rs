@@ -1,7 +1,9 @@
-//! The operator's steps of an adoption, as the members see them. The tests of `node` cover the command's other side.
+//! The operator's steps of an adoption, as the members see them. The tests of `node` cover the command's
+//! other side.
 //!
-//! A step is a list of parts. The choices 1 and 2 leave out so many parts at its end, as if the command had been killed. The choices 3 to 5
-//! do the same as 0 to 2, and then kill the member. With an odd choice, the controllers resume in the middle of the next pass.
+//! A step is a list of parts. The choices 1 and 2 leave out so many parts at its end, as if the command had
+//! been killed. The choices 3 to 5 do the same as 0 to 2, and then kill the member. With an odd choice, the
+//! controllers resume in the middle of the next pass.
 
 use anyhow::{Result, bail, ensure};
 use serde_json::{Value, json};
@@ -40,10 +42,18 @@ impl Run {
         let shown = response.json();
         if response.status == 404 {
             let is_new = site.adoption.as_ref().is_some_and(|adoption| adoption.moves == 0);
-            ensure!(is_new || site.stage() == Some(Stage::Returned), "invariant 6, the members have lost the cluster");
-            return site.left_by_return().map_or(Ok(None), |left| bail!("invariant 6, the return left {left}"));
+            ensure!(
+                is_new || site.stage() == Some(Stage::Returned),
+                "invariant 6, the members have lost the cluster"
+            );
+            return site
+                .left_by_return()
+                .map_or(Ok(None), |left| bail!("invariant 6, the return left {left}"));
         }
-        ensure!(site.stage().is_some_and(|stage| shown["stage"] == word(stage)), "invariant 6, the stage has changed unasked: {shown}");
+        ensure!(
+            site.stage().is_some_and(|stage| shown["stage"] == word(stage)),
+            "invariant 6, the stage has changed unasked: {shown}"
+        );
         Ok(site.stage())
     }
 
@@ -92,16 +102,25 @@ impl Run {
 
     async fn perform(&mut self, part: Part) -> Result<String> {
         match part {
-            Part::Import if !self.site.lock().is_adoptable() => return Ok("the inspection refuses it".to_owned()),
+            Part::Import if !self.site.lock().is_adoptable() => {
+                return Ok("the inspection refuses it".to_owned());
+            }
             Part::Import => return self.import().await,
             Part::Pause if !self.site.lock().api_works() => return Ok("its API is down".to_owned()),
             Part::Pause => {
                 self.site.lock().set_paused(true);
                 self.wait(TICK).await?;
             }
-            Part::Advance(stage) => return self.request_stage(stage, &format!("POST {}", route()), &json!({"stage": word(stage)})).await,
+            Part::Advance(stage) => {
+                return self
+                    .request_stage(stage, &format!("POST {}", route()), &json!({"stage": word(stage)}))
+                    .await;
+            }
             Part::Return => {
-                let size = self.member.get(&route()).await?["node_counts"]["default-worker"].as_u64().unwrap_or_default().try_into()?;
+                let size = self.member.get(&route()).await?["node_counts"]["default-worker"]
+                    .as_u64()
+                    .unwrap_or_default()
+                    .try_into()?;
                 let mut site = self.site.lock();
                 site.set_paused(false);
                 site.return_workers(size);
@@ -114,7 +133,12 @@ impl Run {
     async fn import(&mut self) -> Result<String> {
         let template = self.member.get("/v1/clustertemplates/old").await?;
         let is_new = self.stage().await?.is_none();
-        let request = self.site.lock().adoption.as_ref().map(|adoption| adoption.cluster.import_request(text(&template["uuid"])));
+        let request = self
+            .site
+            .lock()
+            .adoption
+            .as_ref()
+            .map(|adoption| adoption.cluster.import_request(text(&template["uuid"])));
         let mut request = request.unwrap_or_default();
         request["labels"] = requests::labels();
         request["create_timeout"] = 5.into();
@@ -139,7 +163,11 @@ impl Run {
             self.site.lock().edit_adoption(|adoption| adoption.stage = stage);
         }
         let response = self.member.send(line, body, false).await?;
-        ensure!(response.status < 500 || response.status == 503, "a request failed: {line} gave {}", response.json());
+        ensure!(
+            response.status < 500 || response.status == 503,
+            "a request failed: {line} gave {}",
+            response.json()
+        );
         self.site.lock().edit_adoption(|adoption| match response.status {
             200 => (adoption.stage, adoption.moves) = (stage, adoption.moves + 1),
             _ => adoption.stage = before,
@@ -147,8 +175,8 @@ impl Run {
         Ok(format!("{} {}", response.status, text(&response.json()["errors"][0]["detail"])))
     }
 
-    /// Ends the faults, and repeats the operator's steps until the adoption is committed or, if the cluster is unfit, undone. Returns
-    /// whether the members have the cluster.
+    /// Ends the faults, and repeats the operator's steps until the adoption is committed or, if the cluster
+    /// is unfit, undone. Returns whether the members have the cluster.
     pub(crate) async fn end_adoption(&mut self) -> Result<bool> {
         if self.site.lock().adoption.is_none() {
             return Ok(true);
@@ -163,7 +191,9 @@ impl Run {
                 None => return Ok(false),
                 Some(Stage::Committed) => return Ok(true),
                 Some(Stage::Held) if site.lock().is_adoptable() => Action::Manage,
-                Some(Stage::Managed) if site.lock().api_works() && !site.lock().is_controlled() => Action::Manage,
+                Some(Stage::Managed) if site.lock().api_works() && !site.lock().is_controlled() => {
+                    Action::Manage
+                }
                 Some(Stage::Managed) if site.lock().api_works() => Action::Commit,
                 Some(Stage::Committing) => Action::Commit,
                 Some(_) => Action::GoBack,
@@ -181,9 +211,22 @@ impl Run {
         if !self.site.lock().has_inherited_nodes() || self.site.lock().masters().count() == 1 {
             return Ok(());
         }
-        self.take(&Step { action: Action::Upgrade, choice: 1, interrupt_s: None, expected: Some("202".to_owned()) }).await?;
-        ensure!(!self.site.lock().has_inherited_nodes(), "invariant 6, an upgrade left a node of Cluster API: {}", self.summary());
-        ensure!(!self.site.lock().has_stale_member(), "invariant 6, an upgrade left a master of Cluster API in the pool");
+        self.take(&Step {
+            action: Action::Upgrade,
+            choice: 1,
+            interrupt_s: None,
+            expected: Some("202".to_owned()),
+        })
+        .await?;
+        ensure!(
+            !self.site.lock().has_inherited_nodes(),
+            "invariant 6, an upgrade left a node of Cluster API: {}",
+            self.summary()
+        );
+        ensure!(
+            !self.site.lock().has_stale_member(),
+            "invariant 6, an upgrade left a master of Cluster API in the pool"
+        );
         Ok(())
     }
 }

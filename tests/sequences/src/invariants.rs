@@ -7,8 +7,14 @@ use anyhow::{Result, bail, ensure};
 use crate::{member::POLL, requests, run::Run, sequence::Action, site::text};
 
 /// The faults that concern only the masters.
-const OF_MASTERS: [Action; 6] =
-    [Action::OctaviaDown, Action::BalancerError, Action::BalancerPending, Action::MembersFail, Action::ComputeDown, Action::LockMaster];
+const OF_MASTERS: [Action; 6] = [
+    Action::OctaviaDown,
+    Action::BalancerError,
+    Action::BalancerPending,
+    Action::MembersFail,
+    Action::ComputeDown,
+    Action::LockMaster,
+];
 
 impl Run {
     /// Whether nothing is wrong that this action's operation needs.
@@ -17,13 +23,20 @@ impl Run {
         let is_irrelevant = |fault: &Action| match fault {
             Action::DnsDown | Action::ProxyDown | Action::Webhook => true,
             Action::BlockTraffic | Action::ZoneFull => false,
-            Action::Budget => matches!(action, Action::Grow | Action::AddGroup | Action::ReplaceMaster | Action::MasterFlavor),
+            Action::Budget => matches!(
+                action,
+                Action::Grow | Action::AddGroup | Action::ReplaceMaster | Action::MasterFlavor
+            ),
             Action::NoHost => {
-                !matches!(action, Action::WorkerFlavor | Action::MasterFlavor) && site.nodes().count() > site.masters().count()
+                !matches!(action, Action::WorkerFlavor | Action::MasterFlavor)
+                    && site.nodes().count() > site.masters().count()
             }
             _ => action == Action::RotateCa || (action.changes_only_workers() && OF_MASTERS.contains(fault)),
         };
-        let is_sound = self.is_idle() && !self.has_failed && site.nodes_work() && Some(site.nodes().count() as u64) == self.shown_size();
+        let is_sound = self.is_idle()
+            && !self.has_failed
+            && site.nodes_work()
+            && Some(site.nodes().count() as u64) == self.shown_size();
         let has_balancer = action.changes_only_workers() || site.balancer_is_sound();
         // The API accepts this while no owner responds, and the owner then refuses it.
         let is_impossible = action == Action::RotateCa && site.has_inherited_nodes();
@@ -44,16 +57,24 @@ impl Run {
     pub(crate) async fn check_operation(&self, must_succeed: bool) -> Result<()> {
         let operation = requests::last_operation(&self.member).await?;
         // An adopted cluster starts without an operation, and a request that changes nothing opens none.
-        let must_succeed = must_succeed && !(operation.is_null() && self.cluster["status"] == "CREATE_COMPLETE");
+        let must_succeed =
+            must_succeed && !(operation.is_null() && self.cluster["status"] == "CREATE_COMPLETE");
         let kind = text(&operation["kind"]);
         let reason = text(&operation["reason"]);
-        ensure!(!must_succeed || operation["state"] == "SUCCEEDED", "invariant 3, an operation failed without need: {kind}: {reason}");
+        ensure!(
+            !must_succeed || operation["state"] == "SUCCEEDED",
+            "invariant 3, an operation failed without need: {kind}: {reason}"
+        );
         let is_bare = reason.is_empty() || (reason.starts_with("timed out") && !reason.contains(':'));
-        ensure!(operation["state"] != "FAILED" || !is_bare, "invariant 3, a failure has no cause: {kind}: {reason}");
+        ensure!(
+            operation["state"] != "FAILED" || !is_bare,
+            "invariant 3, a failure has no cause: {kind}: {reason}"
+        );
         Ok(())
     }
 
-    /// Invariant 1: a planned pause ends by itself, however its operation ends, unless a new fault has intervened.
+    /// Invariant 1: a planned pause ends by itself, however its operation ends, unless a new fault has
+    /// intervened.
     pub(crate) async fn check_pause(&mut self) -> Result<()> {
         for _ in 0..20 {
             if self.is_disturbed || !self.site.lock().is_paused {
@@ -84,36 +105,73 @@ impl Run {
         if self.cluster["health_status"] != "HEALTHY" || !self.is_idle() {
             return Ok(None);
         }
-        let template = self.member.get(&format!("/v1/clustertemplates/{}", text(&self.cluster["cluster_template_id"]))).await?;
+        let template = self
+            .member
+            .get(&format!("/v1/clustertemplates/{}", text(&self.cluster["cluster_template_id"])))
+            .await?;
         let site = self.site.lock();
         let cluster = &self.cluster;
-        let is_complete = text(&cluster["status"]).ends_with("COMPLETE") && !self.summary().contains("[warning.nodes");
+        let is_complete =
+            text(&cluster["status"]).ends_with("COMPLETE") && !self.summary().contains("[warning.nodes");
         // Cluster API changes the workers of a cluster that it is taking back.
         let is_complete = is_complete && !site.is_returning();
         // The cloud is read once an hour.
         let has_read_cloud = after == Action::HourPasses
             && site.is_controlled()
             && !site.faults.iter().any(|fault| (Action::NovaDown..=Action::OctaviaDown).contains(fault));
-        let shares_host = site.masters().map(|master| &master.host).collect::<BTreeSet<_>>().len() < site.masters().count();
+        let shares_host =
+            site.masters().map(|master| &master.host).collect::<BTreeSet<_>>().len() < site.masters().count();
         let label = |name: &str| text(&cluster["labels"][name]);
-        let zones = ["control_plane_availability_zones", "availability_zones"].map(label).into_iter().find(|list| !list.is_empty());
+        let zones = ["control_plane_availability_zones", "availability_zones"]
+            .map(label)
+            .into_iter()
+            .find(|list| !list.is_empty());
         let is_uneven = |list: &str| {
-            let counts = || list.split(' ').map(|zone| site.masters().filter(|master| master.zone == zone).count());
-            counts().sum::<usize>() != site.masters().count() || counts().max() > counts().min().map(|min| min + 1)
+            let counts =
+                || list.split(' ').map(|zone| site.masters().filter(|master| master.zone == zone).count());
+            counts().sum::<usize>() != site.masters().count()
+                || counts().max() > counts().min().map(|min| min + 1)
         };
         let claims = [
-            (is_complete && site.masters().count() > 1 && zones.is_some_and(is_uneven), "the masters are not spread over their zones"),
-            (has_read_cloud && site.admits_other_than(22, label("ssh_allowed_cidrs")), "the ranges for SSH are wrong"),
-            (has_read_cloud && site.admits_other_than(6443, label("master_lb_allowed_cidrs")), "the ranges for the API are wrong"),
+            (
+                is_complete && site.masters().count() > 1 && zones.is_some_and(is_uneven),
+                "the masters are not spread over their zones",
+            ),
+            (
+                has_read_cloud && site.admits_other_than(22, label("ssh_allowed_cidrs")),
+                "the ranges for SSH are wrong",
+            ),
+            (
+                has_read_cloud && site.admits_other_than(6443, label("master_lb_allowed_cidrs")),
+                "the ranges for the API are wrong",
+            ),
             (has_read_cloud && !site.balancer_is_sound(), "the load balancer is broken"),
-            (has_read_cloud && site.masters().any(|master| master.renewal_has_failed), "a master's certificate is about to expire"),
+            (
+                has_read_cloud && site.masters().any(|master| master.renewal_has_failed),
+                "a master's certificate is about to expire",
+            ),
             (has_read_cloud && site.webhook_is_changed(), "the user's webhook is still changed"),
-            (has_read_cloud && shares_host && !self.summary().contains("host"), "masters share a host without a warning"),
-            (site.masters().all(|master| cluster["coe_version"] != master.version), "no master has the version"),
+            (
+                has_read_cloud && shares_host && !self.summary().contains("host"),
+                "masters share a host without a warning",
+            ),
+            (
+                site.masters().all(|master| cluster["coe_version"] != master.version),
+                "no master has the version",
+            ),
             (is_complete && Some(site.nodes().count() as u64) != self.shown_size(), "the size is wrong"),
-            (is_complete && site.masters().any(|master| cluster["master_flavor_id"] != master.flavor), "the masters' flavor is wrong"),
-            (is_complete && site.masters().any(|master| template["image_id"] != master.image), "the template is wrong"),
+            (
+                is_complete && site.masters().any(|master| cluster["master_flavor_id"] != master.flavor),
+                "the masters' flavor is wrong",
+            ),
+            (
+                is_complete && site.masters().any(|master| template["image_id"] != master.image),
+                "the template is wrong",
+            ),
         ];
-        Ok(site.defect().or(claims.into_iter().find_map(|(applies, claim)| applies.then_some(claim))).map(str::to_owned))
+        Ok(site
+            .defect()
+            .or(claims.into_iter().find_map(|(applies, claim)| applies.then_some(claim)))
+            .map(str::to_owned))
     }
 }

@@ -1,9 +1,11 @@
-//! Searches for sequences of operations, faults and users' edits that harm a cluster of the driver `openstack`.
+//! Searches for sequences of operations, faults and users' edits that harm a cluster of the driver
+//! `openstack`.
 //!
-//! A whole `member` runs in one thread on a simulated clock. A `run` drives it through REST (`requests`), against a `site` with the test
-//! kit's cloud and a model of nodes and etcd. The site judges each call as it arrives, `invariants` the state after each step, and
-//! `remedies` the way back to a healthy cluster. Some sequences start with the `adoption` of a cluster of Magnum.
-//! `docs/internals/testing.md` has the rules and the notation.
+//! A whole `member` runs in one thread on a simulated clock. A `run` drives it through REST (`requests`),
+//! against a `site` with the test kit's cloud and a model of nodes and etcd. The site judges each call as it
+//! arrives, `invariants` the state after each step, and `remedies` the way back to a healthy cluster. Some
+//! sequences start with the `adoption` of a cluster of Magnum. `docs/internals/testing.md` has the rules and
+//! the notation.
 
 mod adoption;
 mod invariants;
@@ -86,16 +88,22 @@ fn main() -> Result<ExitCode> {
             campaign(&Vec::from_iter(drawn), seconds.map_or(Duration::MAX, Duration::from_secs), shrink)
         }
         Command::Regressions => {
-            let lines = include_str!("../regressions.txt").lines().zip(1..).filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
+            let lines = include_str!("../regressions.txt")
+                .lines()
+                .zip(1..)
+                .filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
             campaign(
-                &lines.map(|(line, number)| Ok((format!("line {number}"), line.parse()?))).collect::<Result<Vec<_>>>()?,
+                &lines
+                    .map(|(line, number)| Ok((format!("line {number}"), line.parse()?)))
+                    .collect::<Result<Vec<_>>>()?,
                 Duration::MAX,
                 0,
             )
         }
         Command::Shrink { sequence } => campaign(&[("sequence".to_owned(), sequence)], Duration::MAX, 1),
         Command::Replay { sequence } => {
-            let result = run::execute(&sequence, true).inspect_err(|failure| println!("FAILED: {}", failure.message));
+            let result =
+                run::execute(&sequence, true).inspect_err(|failure| println!("FAILED: {}", failure.message));
             Ok(ExitCode::from(u8::from(result.is_err())))
         }
     }
@@ -106,26 +114,38 @@ fn campaign(all: &[(String, Sequence)], limit: Duration, shrink: usize) -> Resul
     let began = Instant::now();
     let [next, failed, operations] = [0; 3].map(AtomicUsize::new);
     let work = || {
-        while let Some((name, sequence)) = (began.elapsed() < limit).then(|| all.get(next.fetch_add(1, Ordering::Relaxed))).flatten() {
+        while let Some((name, sequence)) =
+            (began.elapsed() < limit).then(|| all.get(next.fetch_add(1, Ordering::Relaxed))).flatten()
+        {
             match run::execute(sequence, false) {
                 Ok(accepted) => drop(operations.fetch_add(accepted, Ordering::Relaxed)),
-                Err(failure) => report(name, sequence.clone(), &failure, failed.fetch_add(1, Ordering::Relaxed) < shrink),
+                Err(failure) => {
+                    report(name, sequence.clone(), &failure, failed.fetch_add(1, Ordering::Relaxed) < shrink)
+                }
             }
         }
     };
     std::thread::scope(|scope| {
         // Unoptimized futures are large.
         let spawn = |_| std::thread::Builder::new().stack_size(32 << 20).spawn_scoped(scope, work);
-        let threads = (0..std::thread::available_parallelism()?.get()).map(spawn).collect::<Result<Vec<_>, _>>()?;
+        let threads =
+            (0..std::thread::available_parallelism()?.get()).map(spawn).collect::<Result<Vec<_>, _>>()?;
         threads.into_iter().try_for_each(|thread| thread.join().map_err(|_| anyhow!("a sequence panicked")))
     })?;
     let ran = &all[..next.into_inner().min(all.len())];
     let failed = failed.into_inner();
-    let pairs = ran.iter().flat_map(|(_, sequence)| sequence.steps.windows(2)).map(|pair| [pair[0].action, pair[1].action]);
+    let pairs = ran
+        .iter()
+        .flat_map(|(_, sequence)| sequence.steps.windows(2))
+        .map(|pair| [pair[0].action, pair[1].action]);
     let pairs = BTreeSet::from_iter(pairs.filter(|pair| pair.iter().all(|action| !action.is_of_adoption())));
     let possible = Action::ordinary().len().pow(2);
     let operations = operations.into_inner();
-    println!("{} of {possible} ordered pairs, {operations} accepted operations, {} s", pairs.len(), began.elapsed().as_secs());
+    println!(
+        "{} of {possible} ordered pairs, {operations} accepted operations, {} s",
+        pairs.len(),
+        began.elapsed().as_secs()
+    );
     println!("sequences: {} passed, {failed} failed", ran.len() - failed);
     Ok(ExitCode::from(u8::from(failed > 0 || ran.is_empty())))
 }
@@ -133,7 +153,9 @@ fn campaign(all: &[(String, Sequence)], limit: Duration, shrink: usize) -> Resul
 fn report(name: &str, mut sequence: Sequence, failure: &run::Failure, shrinks: bool) {
     sequence.steps.truncate(failure.steps);
     if shrinks {
-        sequence = sequence.shrink(|simpler| run::execute(simpler, false).is_err_and(|other| other.rule() == failure.rule()));
+        sequence = sequence.shrink(|simpler| {
+            run::execute(simpler, false).is_err_and(|other| other.rule() == failure.rule())
+        });
     }
     println!("{name} FAILED: {}\n  sequences replay '{sequence}'", failure.message);
 }

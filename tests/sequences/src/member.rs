@@ -102,7 +102,11 @@ impl Listener for NoPeers {
 }
 
 fn addresses() -> Addresses {
-    Addresses { peer: "member.test:9512".to_owned(), api: "http://member.test:9511".to_owned(), name: "member".to_owned() }
+    Addresses {
+        peer: "member.test:9512".to_owned(),
+        api: "http://member.test:9511".to_owned(),
+        name: "member".to_owned(),
+    }
 }
 
 fn credentials(name: &str) -> Credentials {
@@ -117,8 +121,13 @@ impl Installation {
     pub(crate) async fn bootstrap(site: SharedSite) -> Result<(Self, Member)> {
         let executor = Executor::current()?;
         let rng = Arc::new(Seeded(Mutex::new(testkit::RandomSource::seeded(0))));
-        let platform =
-            Platform { rng, wall: site.lock().clock.clone(), network: Arc::new(NoPeers), raft: executor.clone(), rest: executor };
+        let platform = Platform {
+            rng,
+            wall: site.lock().clock.clone(),
+            network: Arc::new(NoPeers),
+            raft: executor.clone(),
+            rest: executor,
+        };
         // The store flushes each file, which costs nothing in memory.
         let snapshots = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir())?;
         let keyring = Keyring::read(Keyring::generate()?.text().unwrap_or_default())?;
@@ -133,25 +142,36 @@ impl Installation {
         member.kill().await;
         if let Some(backup) = backup {
             self.disk = SimDisk::new(0);
-            let group =
-                backup::NewGroup { id: self.platform.id(), member: None, addresses: addresses(), now_ms: self.platform.wall.now_ms() };
+            let group = backup::NewGroup {
+                id: self.platform.id(),
+                member: None,
+                addresses: addresses(),
+                now_ms: self.platform.wall.now_ms(),
+            };
             backup::restore(self.disk.attach(), storage::backup::Reader::open(backup)?, group).await?;
         }
-        *member = self.serve(raft::restart(self.boot(Store::open(self.disk.attach(), Expect::default())?)).await?).await?;
+        *member = self
+            .serve(raft::restart(self.boot(Store::open(self.disk.attach(), Expect::default())?)).await?)
+            .await?;
         Ok(())
     }
 
     /// Kills the member, and makes its disk the only one of a new Raft group.
     pub(crate) async fn recover(&mut self, member: &mut Member) -> Result<()> {
         member.kill().await;
-        raft::recover(Store::open(self.disk.attach(), Expect::default())?, addresses(), self.platform.id()).await?;
+        raft::recover(Store::open(self.disk.attach(), Expect::default())?, addresses(), self.platform.id())
+            .await?;
         self.restart(member, None).await
     }
 
     fn trusts(&self) -> trust::Keystone {
         let domain = DomainRef::Id("trustees".to_owned());
         let user = User::Name { name: "trustee-admin".to_owned(), domain: domain.clone() };
-        let administrator = Credentials::Password { user, password: openstack_client::Secret::new(PASSWORD), scope: Scope::Domain(domain) };
+        let administrator = Credentials::Password {
+            user,
+            password: openstack_client::Secret::new(PASSWORD),
+            scope: Scope::Domain(domain),
+        };
         let auth_url = AUTH_URL.to_owned();
         let roles = vec!["member".to_owned()];
         trust::Keystone::with_transport(
@@ -196,10 +216,13 @@ impl Installation {
             requests_per_second: NonZeroU32::MAX,
             concurrent_requests: 1000.try_into()?,
         };
-        let registry = Registry::new(drivers::CATALOG)
-            .with_trusts(Arc::new(self.trusts()))
-            .with_provisioner(drivers_openstack::NAME, drivers_openstack::with_transport(settings, self.site.clone())?);
-        Ok(registry.with_connector("kubernetes", Arc::new(KubernetesConnector::default())).with_dialer(Arc::new(self.site.clone())))
+        let registry = Registry::new(drivers::CATALOG).with_trusts(Arc::new(self.trusts())).with_provisioner(
+            drivers_openstack::NAME,
+            drivers_openstack::with_transport(settings, self.site.clone())?,
+        );
+        Ok(registry
+            .with_connector("kubernetes", Arc::new(KubernetesConnector::default()))
+            .with_dialer(Arc::new(self.site.clone())))
     }
 
     async fn serve(&self, raft: raft::Member) -> Result<Member> {
@@ -220,22 +243,40 @@ impl Installation {
             let written = handle.write(raft::Write::system(command), Instant::now() + TIMEOUT).await?;
             written.outcome.into_result().map_err(|refusal| anyhow!(refusal.message))?;
         }
-        let settings =
-            conductor::Settings { lease: POLL, write: TIMEOUT, looks: (POLL / 2, POLL), keyring: keyring.clone(), ..Default::default() };
+        let settings = conductor::Settings {
+            lease: POLL,
+            write: TIMEOUT,
+            looks: (POLL / 2, POLL),
+            keyring: keyring.clone(),
+            ..Default::default()
+        };
         let conductor = Conductor::new(handle.clone(), registry, settings, self.platform.rng.clone());
         let mut tasks = JoinSet::new();
         handle.serve(conductor.answers());
         tasks.spawn(conductor.run(CancellationToken::new()));
 
-        let lookups =
-            Lookups::new(Session::new(AUTH_URL, credentials("admin"), Arc::new(self.site.clone())), api::LookupSettings::default());
+        let lookups = Lookups::new(
+            Session::new(AUTH_URL, credentials("admin"), Arc::new(self.site.clone())),
+            api::LookupSettings::default(),
+        );
         let catalog = drivers::CATALOG;
         let lookups = Some(Arc::new(lookups));
-        let settings = api::Settings { catalog, keyring, lookups, snapshots: true, trusts: true, ..Default::default() };
-        let token =
-            |name, role| format!("[[token]]\ntoken = '{name}'\nproject_id = '{name}'\nuser_id = '{name}'\nroles = ['{role}', 'reader']\n");
-        let identity = Identity::Tokens(Arc::new(Tokens::parse(&(token("demo", "member") + &token("admin", "admin")))?));
-        Ok(Member { router: api::router(App::new(handle.clone(), identity, Policy::default(), settings)), raft: Some(raft), handle, tasks })
+        let settings =
+            api::Settings { catalog, keyring, lookups, snapshots: true, trusts: true, ..Default::default() };
+        let token = |name, role| {
+            format!(
+                "[[token]]\ntoken = '{name}'\nproject_id = '{name}'\nuser_id = '{name}'\nroles = ['{role}', \
+                 'reader']\n"
+            )
+        };
+        let identity =
+            Identity::Tokens(Arc::new(Tokens::parse(&(token("demo", "member") + &token("admin", "admin")))?));
+        Ok(Member {
+            router: api::router(App::new(handle.clone(), identity, Policy::default(), settings)),
+            raft: Some(raft),
+            handle,
+            tasks,
+        })
     }
 }
 
@@ -253,16 +294,30 @@ impl Member {
         Ok(file)
     }
 
-    /// Sends a request such as `GET /v1/clusters`, as the tenant or, to the operators' routes, as an administrator.
+    /// Sends a request such as `GET /v1/clusters`, as the tenant or, to the operators' routes, as an
+    /// administrator.
     pub(crate) async fn send(&self, line: &str, body: &Value, is_dry_run: bool) -> Result<Response> {
         let (method, path) = line.split_once(' ').unwrap_or_default();
         let token = if path.starts_with("/v1/jeroboam") { "admin" } else { "demo" };
-        let headers = [("x-auth-token", token), ("content-type", "application/json"), ("openstack-api-version", "container-infra latest")];
+        let headers = [
+            ("x-auth-token", token),
+            ("content-type", "application/json"),
+            ("openstack-api-version", "container-infra latest"),
+        ];
         let headers = headers.into_iter().chain(is_dry_run.then_some(("jeroboam-dry-run", "true")));
-        let request = headers.fold(http::Request::builder().method(method).uri(path), |request, (name, value)| request.header(name, value));
-        let response =
-            self.router.clone().oneshot(request.body(if body.is_null() { Body::empty() } else { body.to_string().into() })?).await?;
-        Ok(Response { status: response.status().as_u16(), body: response.into_body().collect().await?.to_bytes() })
+        let request = headers
+            .fold(http::Request::builder().method(method).uri(path), |request, (name, value)| {
+                request.header(name, value)
+            });
+        let response = self
+            .router
+            .clone()
+            .oneshot(request.body(if body.is_null() { Body::empty() } else { body.to_string().into() })?)
+            .await?;
+        Ok(Response {
+            status: response.status().as_u16(),
+            body: response.into_body().collect().await?.to_bytes(),
+        })
     }
 
     pub(crate) async fn get(&self, path: &str) -> Result<Value> {

@@ -1,4 +1,5 @@
-//! Invariant 4: once the faults end, a user who follows the status and the manual gets a healthy cluster, and can delete it.
+//! Invariant 4: once the faults end, a user who follows the status and the manual gets a healthy cluster, and
+//! can delete it.
 
 use std::time::Duration;
 
@@ -15,13 +16,24 @@ use crate::{
 };
 
 const MAX_REMEDIES: usize = 14;
-pub(crate) const KINDS: [&str; 9] =
-    ["servers", "server_groups", "volumes", "ports", "floatingips", "loadbalancers", "routers", "subnets", "security_groups"];
+pub(crate) const KINDS: [&str; 9] = [
+    "servers",
+    "server_groups",
+    "volumes",
+    "ports",
+    "floatingips",
+    "loadbalancers",
+    "routers",
+    "subnets",
+    "security_groups",
+];
 
 /// Returns the name of a node that a message mentions.
 fn named_node(message: &str, choice: usize) -> Option<&str> {
     let words = message.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '-');
-    let is_node = |word: &str| ["master-", "minion-", MagnumCluster::RELEASE].iter().any(|prefix| word.starts_with(prefix));
+    let is_node = |word: &str| {
+        ["master-", "minion-", MagnumCluster::RELEASE].iter().any(|prefix| word.starts_with(prefix))
+    };
     words.filter(move |word| word.len() >= "master-000000".len() && is_node(word)).cycle().nth(choice)
 }
 
@@ -53,10 +65,15 @@ impl Run {
             let response = self.send(action, &request).await?;
             self.site.lock().log(format_args!("{} {}: {response}", request.0, request.1));
             tried.push(format!("{action:?} {response:.90}"));
-            (refusal, refusals) = if response.starts_with('2') { (String::new(), refusals) } else { (response, refusals + 1) };
+            (refusal, refusals) =
+                if response.starts_with('2') { (String::new(), refusals) } else { (response, refusals + 1) };
         }
         tried.dedup();
-        bail!("invariant 4, no remedy works: {}; the last were {:?}", self.summary(), &tried[tried.len().saturating_sub(3)..])
+        bail!(
+            "invariant 4, no remedy works: {}; the last were {:?}",
+            self.summary(),
+            &tried[tried.len().saturating_sub(3)..]
+        )
     }
 
     fn is_well(&self) -> bool {
@@ -65,11 +82,22 @@ impl Run {
             && !self.summary().contains("[warning.nodes")
     }
 
-    /// Selects a request from the health, the status and the last `refusal`. Returns `None` if the owner should manage by itself.
-    async fn remedy(&self, refusal: &str, refusals: usize, round: usize) -> Result<Option<(Action, Request)>> {
+    /// Selects a request from the health, the status and the last `refusal`. Returns `None` if the owner
+    /// should manage by itself.
+    async fn remedy(
+        &self,
+        refusal: &str,
+        refusals: usize,
+        round: usize,
+    ) -> Result<Option<(Action, Request)>> {
         let summary = self.summary();
         let operation = requests::last_operation(&self.member).await?;
-        let health = summary.split_once("HEALTHY").map_or("", |(_, parts)| parts).split("[warning").next().unwrap_or_default();
+        let health = summary
+            .split_once("HEALTHY")
+            .map_or("", |(_, parts)| parts)
+            .split("[warning")
+            .next()
+            .unwrap_or_default();
         let reason = text(&self.cluster["status_reason"]);
         let kind = text(&operation["kind"]);
         let says = |words: &str| [health, refusal].iter().any(|message| message.contains(words));
@@ -85,7 +113,13 @@ impl Run {
             .or_else(|| named_node(reason, 0).filter(|_| reason.contains("replace that node")));
         let action = match node {
             _ if says("actions/resync") => Action::Resync,
-            _ if !has_quorum && has_data && masters == 1 && !kind.contains("restore") && refusal.is_empty() && round < 4 => {
+            _ if !has_quorum
+                && has_data
+                && masters == 1
+                && !kind.contains("restore")
+                && refusal.is_empty()
+                && round < 4 =>
+            {
                 Action::ReplaceMaster
             }
             _ if !has_quorum => Action::RestoreSnapshot,
@@ -97,22 +131,38 @@ impl Run {
             }
             _ if !api_works && reason.contains("restore a snapshot") => Action::RestoreSnapshot,
             _ if !api_works || says("[load_balancer") => return Ok(None),
-            _ if (says("rotate the CA again") || reason.contains("rotate the CA again")) && !reason.contains("replace that node first") => {
+            _ if (says("rotate the CA again") || reason.contains("rotate the CA again"))
+                && !reason.contains("replace that node first") =>
+            {
                 Action::RotateCa
             }
-            _ if refusal.contains("lose its quorum") && self.has_lost_majority(health) => Action::RestoreSnapshot,
+            _ if refusal.contains("lose its quorum") && self.has_lost_majority(health) => {
+                Action::RestoreSnapshot
+            }
             _ if says("[nodes:") && masters == 1 && refusal.is_empty() => Action::ReplaceMaster,
             _ if says("[nodes:") => Action::RestoreSnapshot,
-            _ if says("the CA has expired") && kind != "cluster.rotate" && refusals > 0 && round.is_multiple_of(3) => Action::RotateCa,
+            _ if says("the CA has expired")
+                && kind != "cluster.rotate"
+                && refusals > 0
+                && round.is_multiple_of(3) =>
+            {
+                Action::RotateCa
+            }
             _ if refusal.contains("retry the deletion") => Action::DeleteGroup,
             _ if refusal.contains("first resize default-master")
                 || refusal.contains("another master is missing")
                 || (reason.contains("needs 3 masters") && masters == 2 && refusal.is_empty()) =>
             {
-                return Ok(Some((Action::MasterCount, requests::resize(&self.member, "default-master", |count| count, None).await?)));
+                return Ok(Some((
+                    Action::MasterCount,
+                    requests::resize(&self.member, "default-master", |count| count, None).await?,
+                )));
             }
             _ if refusal.contains("go to three masters first") => Action::MasterCount,
-            _ if ["unfinished upgrade", "cannot upgrade", "first upgrade the cluster"].iter().any(|words| refusal.contains(words)) => {
+            _ if ["unfinished upgrade", "cannot upgrade", "first upgrade the cluster"]
+                .iter()
+                .any(|words| refusal.contains(words)) =>
+            {
                 Action::Upgrade
             }
             Some(node) if refusal.is_empty() || round.is_multiple_of(2) => {
@@ -123,8 +173,15 @@ impl Run {
                 }
             }
             _ if says("[certificates") => Action::RotateCa,
-            _ if operation["state"] != "SUCCEEDED" && operation["retry_of"].is_null() && refusal.is_empty() => Action::Retry,
-            _ if refusal.is_empty() && summary.contains("[warning.nodes") => return Ok(Some((Action::Undo, self.align().await?))),
+            _ if operation["state"] != "SUCCEEDED"
+                && operation["retry_of"].is_null()
+                && refusal.is_empty() =>
+            {
+                Action::Retry
+            }
+            _ if refusal.is_empty() && summary.contains("[warning.nodes") => {
+                return Ok(Some((Action::Undo, self.align().await?)));
+            }
             _ => Action::Undo,
         };
         let choice = if action == Action::RestoreSnapshot { round } else { 0 };
@@ -133,14 +190,20 @@ impl Run {
 
     /// Whether the health shows at most half of the masters as working.
     fn has_lost_majority(&self, health: &str) -> bool {
-        let works = |name: &str| !health.contains(&format!("[{name}.")) && !health.contains(&format!("{name} is not ready"));
-        Some(2 * self.site.lock().masters().filter(|master| works(&master.name)).count() as u64) <= self.cluster["master_count"].as_u64()
+        let works = |name: &str| {
+            !health.contains(&format!("[{name}.")) && !health.contains(&format!("{name} is not ready"))
+        };
+        Some(2 * self.site.lock().masters().filter(|master| works(&master.name)).count() as u64)
+            <= self.cluster["master_count"].as_u64()
     }
 
-    /// Follows the warning about nodes that differ from their settings. If they are an upgrade's, the refusal says so.
+    /// Follows the warning about nodes that differ from their settings. If they are an upgrade's, the refusal
+    /// says so.
     async fn align(&self) -> Result<Request> {
         match text(&self.cluster["health_status_reason"]["warning.nodes"]).split_once(' ') {
-            Some((group, advice)) if advice.ends_with("resize it") => requests::resize(&self.member, group, |count| count, None).await,
+            Some((group, advice)) if advice.ends_with("resize it") => {
+                requests::resize(&self.member, group, |count| count, None).await
+            }
             _ => Ok(requests::patch("/master_flavor_id", self.cluster["master_flavor_id"].clone())),
         }
     }
@@ -153,9 +216,15 @@ impl Run {
         }
         self.member.send(&format!("DELETE {CLUSTER}"), &Value::Null, false).await?;
         self.await_idle().await?;
-        ensure!(self.cluster["status"].is_null(), "invariant 4, the cluster cannot be deleted: {}", self.summary());
+        ensure!(
+            self.cluster["status"].is_null(),
+            "invariant 4, the cluster cannot be deleted: {}",
+            self.summary()
+        );
         let site = self.site.lock();
-        for (kind, left) in KINDS.iter().flat_map(|kind| site.cloud.resources.list(kind).iter().map(move |left| (kind, left))) {
+        for (kind, left) in
+            KINDS.iter().flat_map(|kind| site.cloud.resources.list(kind).iter().map(move |left| (kind, left)))
+        {
             ensure!(
                 site.protected.iter().any(|(_, id)| left["id"] == *id),
                 "invariant 4, the deletion left {kind}: {} {}",

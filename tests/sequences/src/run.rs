@@ -1,4 +1,5 @@
-//! Runs one sequence: creates the cluster, takes the steps, ends the faults, applies the remedies, and deletes the cluster.
+//! Runs one sequence: creates the cluster, takes the steps, ends the faults, applies the remedies, and
+//! deletes the cluster.
 
 use std::time::Duration;
 
@@ -69,8 +70,13 @@ pub(crate) fn execute(sequence: &Sequence, is_verbose: bool) -> Result<usize, Fa
         run.member.kill().await;
         Ok(accepted)
     };
-    let runtime = Builder::new_current_thread().enable_time().start_paused(true).rng_seed(RngSeed::from_bytes(b"sequences")).build();
-    let result: Result<usize> = runtime.map_err(Into::into).and_then(|runtime| runtime.block_on(Box::pin(whole)));
+    let runtime = Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .rng_seed(RngSeed::from_bytes(b"sequences"))
+        .build();
+    let result: Result<usize> =
+        runtime.map_err(Into::into).and_then(|runtime| runtime.block_on(Box::pin(whole)));
     result.map_err(|error| Failure { message: format!("{error:#}"), steps })
 }
 
@@ -122,15 +128,20 @@ impl Run {
         }
         let result = format!("{response}; {}", self.summary());
         self.site.lock().log(&result);
-        ensure!(step.expected.as_ref().is_none_or(|text| result.contains(text)), "unexpected result: {step} gave {result}");
+        ensure!(
+            step.expected.as_ref().is_none_or(|text| result.contains(text)),
+            "unexpected result: {step} gave {result}"
+        );
         Ok(())
     }
 
     pub(crate) fn summary(&self) -> String {
-        let [status, reason, health] = ["status", "status_reason", "health_status"].map(|field| text(&self.cluster[field]));
+        let [status, reason, health] =
+            ["status", "status_reason", "health_status"].map(|field| text(&self.cluster[field]));
         let parts = self.cluster["health_status_reason"].as_object().into_iter().flatten();
-        let parts =
-            parts.filter(|(_, state)| !["ok", "True"].contains(&text(state))).map(|(part, state)| format!(" [{part}: {}]", text(state)));
+        let parts = parts
+            .filter(|(_, state)| !["ok", "True"].contains(&text(state)))
+            .map(|(part, state)| format!(" [{part}: {}]", text(state)));
         format!("{status} ({reason}), {health}{}", String::from_iter(parts))
     }
 
@@ -139,7 +150,8 @@ impl Run {
         match action {
             Action::BackUpMembers => self.back_up().await?,
             Action::RestoreMembers => {
-                // The manual asks for a backup after each CA rotation and each step of an adoption, because nothing else holds their results.
+                // The manual asks for a backup after each CA rotation and each step of an adoption, because
+                // nothing else holds their results.
                 if self.backup.2 != self.site.lock().milestones() {
                     self.back_up().await?;
                 }
@@ -163,11 +175,14 @@ impl Run {
             Action::YearsPass => {
                 self.await_idle().await?;
                 let site = self.site.lock();
-                site.clock.skip_days(site.ca_days_left().unwrap_or_default().saturating_sub([20, 400][choice % 2]));
+                site.clock
+                    .skip_days(site.ca_days_left().unwrap_or_default().saturating_sub([20, 400][choice % 2]));
             }
             _ if action.is_of_adoption() => return Box::pin(self.adopt(action, choice)).await,
             Action::EndFaults => self.site.lock().end_faults(),
-            _ if action > Action::EndFaults => self.is_disturbed |= self.site.lock().inject(action, choice).is_some(),
+            _ if action > Action::EndFaults => {
+                self.is_disturbed |= self.site.lock().inject(action, choice).is_some()
+            }
             _ => {
                 let Some(request) = requests::of(&self.member, &self.cluster, action, choice).await? else {
                     return Ok("no target".to_owned());
@@ -208,10 +223,18 @@ impl Run {
     pub(crate) async fn send(&mut self, action: Action, (line, body): &Request) -> Result<String> {
         let restores = action == Action::RestoreSnapshot;
         let may_pause = action.starts_operation() && (restores || self.site.lock().masters().count() <= 1);
-        let plan = if may_pause { self.member.send(line, body, true).await?.json()["plan"].take() } else { Value::Null };
+        let plan = if may_pause {
+            self.member.send(line, body, true).await?.json()["plan"].take()
+        } else {
+            Value::Null
+        };
         let pauses = plan["api_pause"] != false && plan["servers"].to_string().contains("default-master");
         let response = self.member.send(line, body, false).await?;
-        ensure!(response.status < 500 || response.status == 503, "a request failed: {line} gave {}", response.json());
+        ensure!(
+            response.status < 500 || response.status == 503,
+            "a request failed: {line} gave {}",
+            response.json()
+        );
         if response.status < 300 && action.starts_operation() {
             self.has_failed |= !text(&self.cluster["status"]).ends_with("COMPLETE");
             self.permit(if action == Action::Retry { self.permissions } else { (pauses, restores) });
@@ -227,7 +250,11 @@ impl Run {
         Ok(format!(
             "{} {}",
             response.status,
-            if action == Action::Resync { json.to_string() } else { text(&json["errors"][0]["detail"]).to_owned() }
+            if action == Action::Resync {
+                json.to_string()
+            } else {
+                text(&json["errors"][0]["detail"]).to_owned()
+            }
         ))
     }
 

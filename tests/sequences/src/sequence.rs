@@ -169,17 +169,22 @@ pub(crate) struct Sequence {
 }
 
 impl Sequence {
-    /// Two pairs of adjacent steps follow from the seed's number, so consecutive seeds cover all ordered pairs. The rest is random.
+    /// Two pairs of adjacent steps follow from the seed's number, so consecutive seeds cover all ordered
+    /// pairs. The rest is random.
     ///
-    /// Independent steps rarely leave an operation half done, so two in three sequences open with that, and a further request.
+    /// Independent steps rarely leave an operation half done, so two in three sequences open with that, and a
+    /// further request.
     pub(crate) fn draw(seed: usize, length: usize) -> Self {
         let mut random = RandomSource::seeded(seed as u64);
         let all = Action::ordinary();
-        let mut below = |end: usize| usize::try_from(random.between(0, 1 << 30)).unwrap_or_default() % end.max(1);
+        let mut below =
+            |end: usize| usize::try_from(random.between(0, 1 << 30)).unwrap_or_default() % end.max(1);
         // Faults pile up, and would otherwise leave few operations that get far.
-        let frequent = [Action::EndFaults, Action::Cancel, Action::RestoreMembers, Action::Resync, Action::Upgrade];
+        let frequent =
+            [Action::EndFaults, Action::Cancel, Action::RestoreMembers, Action::Resync, Action::Upgrade];
         let requests = all.iter().filter(|action| action.starts_operation());
-        let weighted: Vec<Action> = all.iter().chain(requests).chain(&frequent).chain(&frequent).copied().collect();
+        let weighted: Vec<Action> =
+            all.iter().chain(requests).chain(&frequent).chain(&frequent).copied().collect();
         let mut actions: Vec<Action> = (0..length).map(|_| weighted[below(weighted.len())]).collect();
         let kind = if length < 7 { 0 } else { below(3) };
         let mut among = |range: RangeInclusive<Action>| {
@@ -195,7 +200,9 @@ impl Sequence {
         };
         let (start, rest) = actions.split_at_mut(opening.len());
         start.copy_from_slice(opening);
-        for (half, pair) in rest.chunks_mut(rest.len().div_ceil(2).max(1)).filter(|half| half.len() > 1).zip(2 * seed..) {
+        for (half, pair) in
+            rest.chunks_mut(rest.len().div_ceil(2).max(1)).filter(|half| half.len() > 1).zip(2 * seed..)
+        {
             // The factor is a prime, and spreads the pairs of a short run over all actions.
             let at = below(half.len() - 1);
             let pair = pair.wrapping_mul(1009);
@@ -203,7 +210,8 @@ impl Sequence {
             half[at + 1] = all[pair % all.len()];
         }
         let step = |(at, action): (usize, &Action)| {
-            let next_needs_operation = matches!(actions.get(at + 1), Some(Action::Cancel | Action::Pause | Action::ResetStatus));
+            let next_needs_operation =
+                matches!(actions.get(at + 1), Some(Action::Cancel | Action::Pause | Action::ResetStatus));
             let interrupt_s = (next_needs_operation || below(4) == 0).then(|| 4 * below(20) as u64);
             Step { action: *action, choice: below(6), interrupt_s, expected: None }
         };
@@ -212,31 +220,57 @@ impl Sequence {
         Self { steps, shape: *shapes[below(shapes.len())] }
     }
 
-    /// Spreads one half of the seed's steps over an adoption, and appends the other. One in three goes back before it is adopted again.
+    /// Spreads one half of the seed's steps over an adoption, and appends the other. One in three goes back
+    /// before it is adopted again.
     ///
     /// Half of the adoption's steps are interrupted, and repeated after another step.
     pub(crate) fn draw_adopted(seed: usize, length: usize) -> Self {
-        use Action::{Commit, ControllersResume, GoBack, Grow, Hold, Manage, ReplaceWorker, RestartMember, RestoreMembers, Shrink};
+        use Action::{
+            Commit, ControllersResume, GoBack, Grow, Hold, Manage, ReplaceWorker, RestartMember,
+            RestoreMembers, Shrink,
+        };
         let mut random = RandomSource::seeded(!(seed as u64));
         let mut below = |end: usize| usize::try_from(random.between(0, 1 << 30)).unwrap_or_default() % end;
         let mut last = Self::draw(seed, length).steps;
         let mut ordinary = last.split_off(length / 2);
         let mut steps = Vec::new();
-        let managed = [Grow, Grow, Grow, Shrink, ReplaceWorker, ControllersResume, ControllersResume, RestartMember, RestoreMembers, Hold];
-        let course: &[Action] = if below(3) == 0 { &[Manage, GoBack, Manage, Commit] } else { &[Manage, Commit] };
+        let managed = [
+            Grow,
+            Grow,
+            Grow,
+            Shrink,
+            ReplaceWorker,
+            ControllersResume,
+            ControllersResume,
+            RestartMember,
+            RestoreMembers,
+            Hold,
+        ];
+        let course: &[Action] =
+            if below(3) == 0 { &[Manage, GoBack, Manage, Commit] } else { &[Manage, Commit] };
         let step = |action, choice, interrupt_s| Step { action, choice, interrupt_s, expected: None };
         for &action in course {
             steps.extend((below(2) == 0).then(|| ordinary.pop()).flatten());
             if below(2) == 0 {
                 steps.push(step(action, 1 + below(5), (below(2) == 0).then_some(0)));
-                steps.extend(if below(3) == 0 { Some(step(ControllersResume, 0, None)) } else { ordinary.pop() });
+                steps.extend(if below(3) == 0 {
+                    Some(step(ControllersResume, 0, None))
+                } else {
+                    ordinary.pop()
+                });
             }
             steps.push(step(action, 0, None));
             if action == Manage {
                 for _ in 0..=below(3) {
-                    steps.push(step(managed[below(managed.len())], below(6), (below(2) == 0).then(|| 4 * below(5) as u64)));
+                    steps.push(step(
+                        managed[below(managed.len())],
+                        below(6),
+                        (below(2) == 0).then(|| 4 * below(5) as u64),
+                    ));
                 }
-                steps.extend(steps.iter().any(|step| step.action == ControllersResume).then(|| step(Manage, 0, None)));
+                steps.extend(
+                    steps.iter().any(|step| step.action == ControllersResume).then(|| step(Manage, 0, None)),
+                );
             }
         }
         steps.append(&mut last);
@@ -245,7 +279,8 @@ impl Sequence {
 
     /// Removes and simplifies steps for as long as the sequence `fails`.
     pub(crate) fn shrink(mut self, fails: impl Fn(&Self) -> bool) -> Self {
-        let edits: [fn(&mut Vec<Step>, usize); 2] = [|steps, at| drop(steps.remove(at)), |steps, at| steps[at].interrupt_s = None];
+        let edits: [fn(&mut Vec<Step>, usize); 2] =
+            [|steps, at| drop(steps.remove(at)), |steps, at| steps[at].interrupt_s = None];
         for edit in edits {
             for at in (0..self.steps.len()).rev() {
                 let mut simpler = self.clone();
@@ -274,7 +309,12 @@ impl fmt::Display for Step {
 
 impl fmt::Display for Sequence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", name(&self.shape), Vec::from_iter(self.steps.iter().map(Step::to_string)).join("; "))
+        write!(
+            f,
+            "{}: {}",
+            name(&self.shape),
+            Vec::from_iter(self.steps.iter().map(Step::to_string)).join("; ")
+        )
     }
 }
 
@@ -293,9 +333,19 @@ impl FromStr for Sequence {
             let expected = suffix(&mut text, '=')?;
             let interrupt_s = suffix(&mut text, '+')?;
             let choice = suffix(&mut text, '/')?;
-            Ok(Step { action: Action::from_str(text, false).map_err(Error::msg)?, choice: choice.unwrap_or(0), interrupt_s, expected })
+            Ok(Step {
+                action: Action::from_str(text, false).map_err(Error::msg)?,
+                choice: choice.unwrap_or(0),
+                interrupt_s,
+                expected,
+            })
         };
-        let steps = steps.split(';').map(str::trim).filter(|step| !step.is_empty()).map(step).collect::<Result<_>>()?;
+        let steps = steps
+            .split(';')
+            .map(str::trim)
+            .filter(|step| !step.is_empty())
+            .map(step)
+            .collect::<Result<_>>()?;
         Ok(Self { shape: Shape::from_str(shape.trim(), false).map_err(Error::msg)?, steps })
     }
 }

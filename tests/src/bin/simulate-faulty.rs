@@ -1,6 +1,8 @@
-//! `simulate-faulty`: the simulation with the faults that `JEROBOAM_FAULTS` arms, such as the planted bug `planted::m7=return`.
+//! `simulate-faulty`: the simulation with the faults that `JEROBOAM_FAULTS` arms, such as the planted bug
+//! `planted::m7=return`.
 //!
-//! A seed that fails then has found the bug: `JEROBOAM_FAULTS=planted::m7=return simulate-faulty whole --seeds 0..50`.
+//! A seed that fails then has found the bug: `JEROBOAM_FAULTS=planted::m7=return simulate-faulty whole
+//! --seeds 0..50`.
 
 #[path = "simulate.rs"]
 mod simulate;

@@ -1,9 +1,11 @@
 //! `simulate`: runs seeds of the deterministic simulation, one process each.
 //!
-//! `simulate whole --seed 7` runs one seed in this process and prints its trace hash. `simulate whole --seeds 0..200` runs one process per
-//! core at a time, and every twentieth seed twice to compare the hashes. A failing seed is printed with the command that repeats it.
+//! `simulate whole --seed 7` runs one seed in this process and prints its trace hash.
+//! `simulate whole --seeds 0..200` runs one process per core at a time, and every twentieth seed twice to
+//! compare the hashes. A failing seed is printed with the command that repeats it.
 //!
-//! The scenario `whole` runs the whole product under all faults; `power` cuts the power of all members right after a log purge.
+//! The scenario `whole` runs the whole product under all faults; `power` cuts the power of all members right
+//! after a log purge.
 
 use std::{
     process::{Command, ExitCode, Stdio},
@@ -22,12 +24,15 @@ pub(crate) fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match words.as_slice() {
-        [scenario @ ("whole" | "power"), "--seed", seed] => seed.parse().map_or_else(|_| usage(), |seed| one(scenario, seed)),
-        [scenario @ ("whole" | "power"), "--seeds", range] => match range.split_once("..").map(|(first, end)| (first.parse(), end.parse()))
-        {
-            Some((Ok(first), Ok(end))) => many(scenario, first, end),
-            _ => usage(),
-        },
+        [scenario @ ("whole" | "power"), "--seed", seed] => {
+            seed.parse().map_or_else(|_| usage(), |seed| one(scenario, seed))
+        }
+        [scenario @ ("whole" | "power"), "--seeds", range] => {
+            match range.split_once("..").map(|(first, end)| (first.parse(), end.parse())) {
+                Some((Ok(first), Ok(end))) => many(scenario, first, end),
+                _ => usage(),
+            }
+        }
         _ => usage(),
     }
 }
@@ -38,18 +43,27 @@ fn usage() -> ExitCode {
 }
 
 fn one(scenario: &str, seed: u64) -> ExitCode {
-    // h2 expires reset streams by the standard library's clock, so a stalled process would send other frames. This crate replaces that
-    // clock in the whole program: it shows the simulated time inside a host, and stands still outside.
+    // h2 expires reset streams by the standard library's clock, so a stalled process would send other frames.
+    // This crate replaces that clock in the whole program: it shows the simulated time inside a host, and
+    // stands still outside.
     let _clocks = mad_turmoil::time::SimClocksGuard::init();
     if std::env::var_os("RUST_LOG").is_some() {
-        tracing_subscriber::fmt().with_env_filter(tracing_subscriber::EnvFilter::from_default_env()).with_writer(std::io::stderr).init();
+        tracing_subscriber::fmt()
+            .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
+            .with_writer(std::io::stderr)
+            .init();
     }
     let line = match scenario {
-        "power" => sim::power::run(seed)
-            .map(|summary| format!("hash {:016x}: {} acknowledged, purged to {}", summary.hash, summary.acknowledged, summary.purged)),
+        "power" => sim::power::run(seed).map(|summary| {
+            format!(
+                "hash {:016x}: {} acknowledged, purged to {}",
+                summary.hash, summary.acknowledged, summary.purged
+            )
+        }),
         _ => sim::run(&Plan::of(seed)).map(|summary| {
             format!(
-                "hash {:016x}: {} operations, {} terms, {} states and {} log entries compared, {} effects, {:?} simulated, {:?}",
+                "hash {:016x}: {} operations, {} terms, {} states and {} log entries compared, {} effects, \
+                 {:?} simulated, {:?}",
                 summary.hash,
                 summary.operations,
                 summary.terms,

@@ -1,7 +1,7 @@
 //! Simulated clients of the REST API.
 //!
-//! A request is retried on one member after another with one `Idempotency-Key`, until a response other than 503 arrives. If the client
-//! times out first, the outcome is unknown.
+//! A request is retried on one member after another with one `Idempotency-Key`, until a response other than
+//! 503 arrives. If the client times out first, the outcome is unknown.
 
 use std::{
     sync::{
@@ -73,7 +73,13 @@ impl Client {
     }
 
     /// Retries until there is a response. Returns `None` if the outcome is unknown.
-    async fn persist(&mut self, method: Method, path: &str, body: Option<&Json>, matching: Option<u64>) -> Option<Answer> {
+    async fn persist(
+        &mut self,
+        method: Method,
+        path: &str,
+        body: Option<&Json>,
+        matching: Option<u64>,
+    ) -> Option<Answer> {
         let key = self.unique();
         let end = tokio::time::Instant::now() + PATIENCE;
         let mut member = self.rng.random_range(0..self.shared.members.len());
@@ -100,7 +106,10 @@ impl Client {
             let host = self.shared.members.get(member).cloned()?;
             let answer = ask(&host, request.body(Full::new(bytes)).ok()?, ATTEMPT).await;
             match answer {
-                Some(answer) if answer.status != StatusCode::SERVICE_UNAVAILABLE && answer.status != StatusCode::GATEWAY_TIMEOUT => {
+                Some(answer)
+                    if answer.status != StatusCode::SERVICE_UNAVAILABLE
+                        && answer.status != StatusCode::GATEWAY_TIMEOUT =>
+                {
                     return Some(answer);
                 }
                 _ => {}
@@ -111,7 +120,8 @@ impl Client {
         None
     }
 
-    /// Records a completion. After an unknown outcome the client takes a new process number, because that operation may still take effect.
+    /// Records a completion. After an unknown outcome the client takes a new process number, because that
+    /// operation may still take effect.
     fn end(&mut self, verb: Verb, key: &str, result: Option<(Kind, Completion)>) {
         match result {
             Some((kind, told)) => self.shared.trace.end(kind, self.process, verb, key, told),
@@ -122,11 +132,12 @@ impl Client {
         }
     }
 
-    /// Runs creates and register reads, writes and conditional updates until the workload ends. A register is a baymodel whose name is its
-    /// value.
+    /// Runs creates and register reads, writes and conditional updates until the workload ends. A register is
+    /// a baymodel whose name is its value.
     pub async fn registers(mut self, registers: Vec<String>) {
         while !self.closing() {
-            let register = registers.get(self.rng.random_range(0..registers.len())).cloned().unwrap_or_default();
+            let register =
+                registers.get(self.rng.random_range(0..registers.len())).cloned().unwrap_or_default();
             match self.rng.random_range(0..100) {
                 0..35 => {
                     self.read(&register).await;
@@ -147,7 +158,8 @@ impl Client {
     /// Creates a register, which is its first write.
     pub async fn register(&mut self) -> Option<String> {
         let value = self.unique();
-        let answer = self.persist(Method::POST, "/v1/baymodels", Some(&baymodel(&format!("v{value}"))), None).await?;
+        let answer =
+            self.persist(Method::POST, "/v1/baymodels", Some(&baymodel(&format!("v{value}"))), None).await?;
         let uuid = answer.json()["uuid"].as_str()?.to_owned();
         self.shared.trace.invoke(self.process, Verb::Write, &uuid, Value::Number(value), None);
         self.end(Verb::Write, &uuid, Some(answer.told(Some(Value::Number(value)))));
@@ -157,7 +169,9 @@ impl Client {
     async fn read(&mut self, register: &str) -> Option<(u64, u64)> {
         self.shared.trace.invoke(self.process, Verb::Read, register, Value::Nil, None);
         let answer = self.persist(Method::GET, &format!("/v1/baymodels/{register}"), None, None).await;
-        let value = answer.as_ref().and_then(|answer| answer.json()["name"].as_str()?.strip_prefix('v')?.parse::<u64>().ok());
+        let value = answer
+            .as_ref()
+            .and_then(|answer| answer.json()["name"].as_str()?.strip_prefix('v')?.parse::<u64>().ok());
         let result = answer.map(|answer| answer.told(value.map(Value::Number)));
         let revision = result.as_ref().and_then(|(_, told)| told.revision);
         self.end(Verb::Read, register, result);
@@ -167,22 +181,32 @@ impl Client {
     async fn write(&mut self, register: &str) {
         let value = self.unique();
         self.shared.trace.invoke(self.process, Verb::Write, register, Value::Number(value), None);
-        let answer = self.persist(Method::PATCH, &format!("/v1/baymodels/{register}"), Some(&rename(value)), None).await;
+        let answer = self
+            .persist(Method::PATCH, &format!("/v1/baymodels/{register}"), Some(&rename(value)), None)
+            .await;
         self.end(Verb::Write, register, answer.map(|answer| answer.told(Some(Value::Number(value)))));
     }
 
     async fn swap(&mut self, register: &str, old: u64, revision: u64) {
         let value = self.unique();
         self.shared.trace.invoke(self.process, Verb::Cas, register, Value::Swap(old, value), Some(revision));
-        let answer = self.persist(Method::PATCH, &format!("/v1/baymodels/{register}"), Some(&rename(value)), Some(revision)).await;
+        let answer = self
+            .persist(
+                Method::PATCH,
+                &format!("/v1/baymodels/{register}"),
+                Some(&rename(value)),
+                Some(revision),
+            )
+            .await;
         let refused = answer.as_ref().is_some_and(|answer| answer.status == StatusCode::PRECONDITION_FAILED);
         let result = answer.map(|answer| answer.told(Some(Value::Swap(old, value))));
-        let result =
-            result.map(
-                |(kind, told)| {
-                    if refused { (Kind::Fail, Completion { error: None, value: Some(Value::Nil), ..told }) } else { (kind, told) }
-                },
-            );
+        let result = result.map(|(kind, told)| {
+            if refused {
+                (Kind::Fail, Completion { error: None, value: Some(Value::Nil), ..told })
+            } else {
+                (kind, told)
+            }
+        });
         self.end(Verb::Cas, register, result);
     }
 
@@ -191,7 +215,9 @@ impl Client {
         let text = Value::Text(Arc::from(name.as_str()));
         self.shared.trace.invoke(self.process, Verb::Create, &name, text, None);
         let answer = self.persist(Method::POST, "/v1/baymodels", Some(&baymodel(&name)), None).await;
-        let uuid = answer.as_ref().and_then(|answer| answer.json()["uuid"].as_str().map(|uuid| Value::Text(Arc::from(uuid))));
+        let uuid = answer
+            .as_ref()
+            .and_then(|answer| answer.json()["uuid"].as_str().map(|uuid| Value::Text(Arc::from(uuid))));
         self.end(Verb::Create, &name, answer.map(|answer| answer.told(uuid)));
     }
 
@@ -210,7 +236,12 @@ impl Client {
         let spec = json!({"name": name, "baymodel_id": baymodel, "node_count": 1});
         let bay = self.made("/v1/bays", &spec).await?;
         for _ in 0..self.rng.random_range(1..4) {
-            let container = json!({"name": format!("c{}", self.unique()), "image": "busybox", "command": "sleep 1000", "bay_uuid": bay});
+            let container = json!({
+                "name": format!("c{}", self.unique()),
+                "image": "busybox",
+                "command": "sleep 1000",
+                "bay_uuid": bay,
+            });
             let Some(container) = self.made("/v1/containers", &container).await else { continue };
             let path = format!("/v1/containers/{container}");
             for action in ["start", "pause", "unpause", "stop"] {
@@ -238,14 +269,16 @@ impl Client {
         Some(())
     }
 
-    /// Resizes a bay, resizes it again before that is done, calls the last operation off, and asks for it again.
+    /// Resizes a bay, resizes it again before that is done, calls the last operation off, and asks for it
+    /// again.
     async fn change_of_mind(&mut self, bay: &str) -> Option<()> {
         for _ in 0..self.rng.random_range(1..3) {
             let nodes = self.rng.random_range(1..5);
             let patch = json!([{"op": "replace", "path": "/node_count", "value": nodes}]);
             self.noted(Method::PATCH, &format!("/v1/bays/{bay}"), Some(&patch)).await;
         }
-        let last = self.noted(Method::GET, &format!("/v1/clusters/{bay}/operations?limit=1"), None).await?.json();
+        let last =
+            self.noted(Method::GET, &format!("/v1/clusters/{bay}/operations?limit=1"), None).await?.json();
         let operation = last["operations"][0]["operation"].as_str()?.to_owned();
         for act in ["cancel", "retry"] {
             if self.rng.random_bool(0.6) {
@@ -266,7 +299,9 @@ impl Client {
         self.shared.trace.note(&format!("{method} {path} {status}"));
         if status >= 500 {
             let words = answer.as_ref().map(|answer| String::from_utf8_lossy(&answer.body).into_owned());
-            self.shared.trace.complain(format!("{method} {path} answered {status}: {}", words.unwrap_or_default()));
+            self.shared
+                .trace
+                .complain(format!("{method} {path} answered {status}: {}", words.unwrap_or_default()));
         }
         answer
     }
@@ -298,7 +333,13 @@ impl Answer {
 
 /// Builds a baymodel that differs from others only by name.
 pub fn baymodel(name: &str) -> Json {
-    json!({"name": name, "image_id": "busybox", "keypair_id": "none", "coe": "swarm", "labels": {"made": "by simulation"}})
+    json!({
+        "name": name,
+        "image_id": "busybox",
+        "keypair_id": "none",
+        "coe": "swarm",
+        "labels": {"made": "by simulation"},
+    })
 }
 
 fn rename(value: u64) -> Json {

@@ -1,8 +1,9 @@
 //! The simulated backend that all members share: a Docker-like engine and its networks.
 //!
-//! Every call is journaled with its epoch, and the invariants about effects are checked against the journal. A call is *in flight* for a
-//! while and then takes effect, even if its caller has died; replies may be lost. Container names are unique, and a cluster has one
-//! network, as with the Docker driver, which names the bridge after the cluster. There is no fencing.
+//! Every call is journaled with its epoch, and the invariants about effects are checked against the journal.
+//! A call is *in flight* for a while and then takes effect, even if its caller has died; replies may be lost.
+//! Container names are unique, and a cluster has one network, as with the Docker driver, which names the
+//! bridge after the cluster. There is no fencing.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,8 +13,8 @@ use std::{
 
 use async_trait::async_trait;
 use drivers_core::{
-    Connector, DesiredCluster, DesiredContainer, Engine, Error, Mark, ObservedContainer, ObservedEngine, ObservedNode, Phase, Progress,
-    Provisioned, Provisioner, Registry,
+    Connector, DesiredCluster, DesiredContainer, Engine, Error, Mark, ObservedContainer, ObservedEngine,
+    ObservedNode, Phase, Progress, Provisioned, Provisioner, Registry,
     engine::{Converging, Rollout},
 };
 use model::{
@@ -94,7 +95,11 @@ pub struct Cloud {
 impl Cloud {
     /// Creates an empty backend.
     pub fn new(seed: u64, lost_per_mille: u32) -> Self {
-        Self { world: Arc::default(), rng: Arc::new(Mutex::new(StdRng::seed_from_u64(seed))), lost: lost_per_mille }
+        Self {
+            world: Arc::default(),
+            rng: Arc::new(Mutex::new(StdRng::seed_from_u64(seed))),
+            lost: lost_per_mille,
+        }
     }
 
     /// Lets everything that is due take effect.
@@ -138,7 +143,9 @@ impl Cloud {
     /// Drivers that act on this world.
     pub fn registry(&self) -> Registry {
         let this = Arc::new(self.clone());
-        Registry::new(drivers::CATALOG).with_provisioner("local", Arc::clone(&this) as Arc<dyn Provisioner>).with_connector("swarm", this)
+        Registry::new(drivers::CATALOG)
+            .with_provisioner("local", Arc::clone(&this) as Arc<dyn Provisioner>)
+            .with_connector("swarm", this)
     }
 
     fn world(&self) -> MutexGuard<'_, World> {
@@ -179,7 +186,13 @@ impl Cloud {
         self.world().containers.get(&id).map(|found| seen(id, found))
     }
 
-    async fn lead(&self, mark: &Mark, id: ContainerId, from: &[ContainerStatus], to: ContainerStatus) -> Result<ObservedContainer, Error> {
+    async fn lead(
+        &self,
+        mark: &Mark,
+        id: ContainerId,
+        from: &[ContainerStatus],
+        to: ContainerStatus,
+    ) -> Result<ObservedContainer, Error> {
         self.think().await;
         let found = self.seen(id).ok_or_else(|| Error::Gone(id.to_string()))?;
         if found.status == to {
@@ -260,7 +273,9 @@ impl World {
                 }
                 None => ("container.status", Some(*id), false, Err(Error::Gone(id.to_string()))),
             },
-            Change::Remove(id) => ("container.remove", Some(*id), self.containers.remove(id).is_some(), Ok(())),
+            Change::Remove(id) => {
+                ("container.remove", Some(*id), self.containers.remove(id).is_some(), Ok(()))
+            }
             Change::Retire(id, number) => {
                 let is_same = self.containers.get(id).is_some_and(|found| found.number == *number);
                 ("container.remove", Some(*id), is_same && self.containers.remove(id).is_some(), Ok(()))
@@ -273,7 +288,9 @@ impl World {
                 }
                 ("network.create", None, !there, Ok(()))
             }
-            Change::NetworkRemove(number) => ("network.remove", None, self.networks.remove(number).is_some(), Ok(())),
+            Change::NetworkRemove(number) => {
+                ("network.remove", None, self.networks.remove(number).is_some(), Ok(()))
+            }
         };
         let Mark { cluster, epoch, .. } = flight.mark;
         self.journal.push(Effect { at_ms: flight.due_ms, what, cluster, container, epoch, effective });
@@ -304,9 +321,16 @@ impl Engine for Cloud {
         self.think().await;
         let world = &mut *self.world();
         // Half of the updated containers vanish once, so that their owners must heal them.
-        let vanishes = |found: &Made| found.cluster == cluster && found.status == ContainerStatus::Running && found.version % 2 == 1;
+        let vanishes = |found: &Made| {
+            found.cluster == cluster && found.status == ContainerStatus::Running && found.version % 2 == 1
+        };
         world.containers.retain(|id, found| !(vanishes(found) && world.lost.insert(*id)));
-        Ok(world.containers.iter().filter(|(_, found)| found.cluster == cluster).map(|(id, found)| seen(*id, found)).collect())
+        Ok(world
+            .containers
+            .iter()
+            .filter(|(_, found)| found.cluster == cluster)
+            .map(|(id, found)| seen(*id, found))
+            .collect())
     }
 
     async fn container(&self, id: ContainerId) -> Result<Option<ObservedContainer>, Error> {
@@ -322,14 +346,23 @@ impl Engine for Cloud {
         self.seen(container.id).ok_or_else(|| Error::Broken("it is gone again".to_owned()))
     }
 
-    async fn converge(&self, mark: &Mark, container: &DesiredContainer, rollout: Rollout) -> Result<Converging, Error> {
+    async fn converge(
+        &self,
+        mark: &Mark,
+        container: &DesiredContainer,
+        rollout: Rollout,
+    ) -> Result<Converging, Error> {
         self.think().await;
         let id = container.id;
         let found = self.world().containers.get(&container.id).cloned();
         let change = match found {
             None => Change::Create(Box::new(container.clone())),
-            Some(found) if found.version != container.spec.version && !rollout.only_heals => Change::Retire(id, found.number),
-            Some(found) if found.status == ContainerStatus::Stopped && rollout.starts => Change::Status(id, ContainerStatus::Running),
+            Some(found) if found.version != container.spec.version && !rollout.only_heals => {
+                Change::Retire(id, found.number)
+            }
+            Some(found) if found.status == ContainerStatus::Stopped && rollout.starts => {
+                Change::Status(id, ContainerStatus::Running)
+            }
             Some(found) => return Ok(Converging::Done(Box::new(seen(id, &found)))),
         };
         self.act(mark, change).await.map(|()| Converging::Changed)
@@ -340,7 +373,8 @@ impl Engine for Cloud {
     }
 
     async fn stop(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
-        self.lead(mark, id, &[ContainerStatus::Running, ContainerStatus::Paused], ContainerStatus::Stopped).await
+        self.lead(mark, id, &[ContainerStatus::Running, ContainerStatus::Paused], ContainerStatus::Stopped)
+            .await
     }
 
     async fn pause(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
@@ -361,7 +395,11 @@ impl Engine for Cloud {
 }
 
 impl Connector for Cloud {
-    fn connect(&self, _cluster: &DesiredCluster, _provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+    fn connect(
+        &self,
+        _cluster: &DesiredCluster,
+        _provisioned: &Provisioned,
+    ) -> Result<Arc<dyn Engine>, Error> {
         Ok(Arc::new(self.clone()))
     }
 }
@@ -382,7 +420,9 @@ impl Provisioner for Cloud {
         if self.provisioned(cluster.id).is_none() {
             self.act(mark, Change::NetworkCreate).await?;
         }
-        self.provisioned(cluster.id).map(Progress::Done).ok_or_else(|| Error::Broken("it is gone again".to_owned()))
+        self.provisioned(cluster.id)
+            .map(Progress::Done)
+            .ok_or_else(|| Error::Broken("it is gone again".to_owned()))
     }
 
     async fn update(&self, _mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
@@ -404,6 +444,11 @@ impl Provisioner for Cloud {
 
 impl Cloud {
     fn networks_of(&self, cluster: ClusterId) -> Vec<u64> {
-        self.world().networks.iter().filter(|(_, (owner, _))| *owner == cluster).map(|(number, _)| *number).collect()
+        self.world()
+            .networks
+            .iter()
+            .filter(|(_, (owner, _))| *owner == cluster)
+            .map(|(number, _)| *number)
+            .collect()
     }
 }

@@ -1,7 +1,8 @@
 //! The simulation's faults and their timing, all derived from the seed.
 //!
-//! Members crash (keeping their flushed writes and none, some or all of the rest) and restart. Links are cut in one or both directions, or
-//! hold messages and deliver them in a burst, as after a machine pause. All faults are healed before the liveness phase.
+//! Members crash (keeping their flushed writes and none, some or all of the rest) and restart. Links are cut
+//! in one or both directions, or hold messages and deliver them in a burst, as after a machine pause. All
+//! faults are healed before the liveness phase.
 
 use std::time::Duration;
 
@@ -26,7 +27,13 @@ pub struct Nemesis {
 impl Nemesis {
     /// Creates the nemesis for a seed. It starts after `calm_ms`.
     pub fn new(seed: u64, calm_ms: u64) -> Self {
-        Self { rng: StdRng::seed_from_u64(seed), next_ms: calm_ms, down: Vec::new(), repair_ms: None, counts: Default::default() }
+        Self {
+            rng: StdRng::seed_from_u64(seed),
+            next_ms: calm_ms,
+            down: Vec::new(),
+            repair_ms: None,
+            counts: Default::default(),
+        }
     }
 
     fn count(&mut self, world: &World, what: &'static str, whom: &str) {
@@ -84,13 +91,19 @@ impl Nemesis {
         let Some(slot) = world.members.get(member) else { return };
         sim.crash(slot.name.as_str());
         slot.crashed(keeps);
-        let back = now_ms + if self.rng.random_bool(0.8) { self.rng.random_range(20..900) } else { self.rng.random_range(900..4000) };
+        let back = now_ms
+            + if self.rng.random_bool(0.8) {
+                self.rng.random_range(20..900)
+            } else {
+                self.rng.random_range(900..4000)
+            };
         self.down.push((member, back));
         self.count(world, "crash", &slot.name);
     }
 
     fn bring_back(&mut self, sim: &mut Sim<'_>, world: &World, now_ms: u64) {
-        let due: Vec<usize> = self.down.iter().filter(|(_, back)| *back <= now_ms).map(|(member, _)| *member).collect();
+        let due: Vec<usize> =
+            self.down.iter().filter(|(_, back)| *back <= now_ms).map(|(member, _)| *member).collect();
         self.down.retain(|(_, back)| *back > now_ms);
         for member in due {
             if let Some(slot) = world.members.get(member) {
@@ -128,7 +141,8 @@ impl Nemesis {
         self.plan_repair(now_ms);
     }
 
-    /// Delays all messages to and from a member without losing any. Prefers the leader, whose responses matter most.
+    /// Delays all messages to and from a member without losing any. Prefers the leader, whose responses
+    /// matter most.
     fn hold_up(&mut self, sim: &mut Sim<'_>, world: &World, now_ms: u64) {
         let member = match world.leader() {
             Some(leader) if self.rng.random_bool(0.7) => leader,

@@ -9,9 +9,9 @@ use crate::sim::world::World;
 /// Keeps earlier observations to compare with later ones.
 #[derive(Default)]
 pub struct InvariantChecker {
-    /// Observed leaders as (term, member). Votes are ordered by both, so a term may have several: a candidate can learn of its grants after
-    /// the voters have moved to a higher vote. That is harmless, because it has no followers. The log and state comparisons show that only
-    /// one of them commits.
+    /// Observed leaders as (term, member). Votes are ordered by both, so a term may have several: a candidate
+    /// can learn of its grants after the voters have moved to a higher vote. That is harmless, because it has
+    /// no followers. The log and state comparisons show that only one of them commits.
     leaders: BTreeSet<(u64, u64)>,
     /// The state digest at each applied index, and the member that had it.
     digests: BTreeMap<u64, (String, String)>,
@@ -23,8 +23,8 @@ pub struct InvariantChecker {
     pub matched: u64,
 }
 
-/// Checks log matching (Raft, section 5.3): entries with the same id are equal in both logs, as are all entries before them. Returns the
-/// number compared.
+/// Checks log matching (Raft, section 5.3): entries with the same id are equal in both logs, as are all
+/// entries before them. Returns the number compared.
 fn logs_match(one: &[LogEntry], other: &[LogEntry]) -> Result<u64, String> {
     let mut differs = None;
     let mut compared = 0;
@@ -41,9 +41,15 @@ fn logs_match(one: &[LogEntry], other: &[LogEntry]) -> Result<u64, String> {
         if mine.leader != theirs.leader {
             differs.get_or_insert(mine.index);
         } else if let Some(index) = differs {
-            return Err(format!("entry {} of {:?} follows different entries {index}", mine.index, mine.leader));
+            return Err(format!(
+                "entry {} of {:?} follows different entries {index}",
+                mine.index, mine.leader
+            ));
         } else if mine.bytes != theirs.bytes {
-            return Err(format!("two different entries have index {} and term {:?}", mine.index, mine.leader));
+            return Err(format!(
+                "two different entries have index {} and term {:?}",
+                mine.index, mine.leader
+            ));
         }
     }
     Ok(compared)
@@ -64,22 +70,36 @@ impl InvariantChecker {
             }
             self.nothing_goes_back(&slot.name, handle.incarnation(), status.term, status.applied)?;
             if deep {
-                let (index, digest) = handle.digest().map_err(|error| format!("{}: failed to compute the digest: {error}", slot.name))?;
+                let (index, digest) = handle
+                    .digest()
+                    .map_err(|error| format!("{}: failed to compute the digest: {error}", slot.name))?;
                 self.same_state(&slot.name, index, digest)?;
-                logs.push((&slot.name, handle.log().map_err(|error| format!("{}: failed to read the log: {error}", slot.name))?));
+                logs.push((
+                    &slot.name,
+                    handle
+                        .log()
+                        .map_err(|error| format!("{}: failed to read the log: {error}", slot.name))?,
+                ));
             }
         }
         for (at, (name, log)) in logs.iter().enumerate() {
             for (other, others) in logs.iter().skip(at + 1) {
-                self.matched += logs_match(log, others).map_err(|broken| format!("logs of {name} and {other}: {broken}"))?;
+                self.matched += logs_match(log, others)
+                    .map_err(|broken| format!("logs of {name} and {other}: {broken}"))?;
             }
         }
         Ok(())
     }
 
-    /// Checks that term and applied index never decrease within an incarnation. Across a crash the *reported* term may, since it is
-    /// reported before it is flushed.
-    fn nothing_goes_back(&mut self, name: &str, incarnation: u64, term: u64, applied: u64) -> Result<(), String> {
+    /// Checks that term and applied index never decrease within an incarnation. Across a crash the *reported*
+    /// term may, since it is reported before it is flushed.
+    fn nothing_goes_back(
+        &mut self,
+        name: &str,
+        incarnation: u64,
+        term: u64,
+        applied: u64,
+    ) -> Result<(), String> {
         let (life, last_term, last_applied) = self.last.get(name).copied().unwrap_or_default();
         if life == incarnation && term < last_term {
             return Err(format!("{name}: the term decreased from {last_term} to {term}"));
@@ -100,7 +120,11 @@ impl InvariantChecker {
         if first != name {
             self.compared += 1;
         }
-        if *known == digest { Ok(()) } else { Err(format!("states differ at index {index}: {first} has {known}, {name} has {digest}")) }
+        if *known == digest {
+            Ok(())
+        } else {
+            Err(format!("states differ at index {index}: {first} has {known}, {name} has {digest}"))
+        }
     }
 
     /// Returns the number of terms that had a leader.
@@ -114,7 +138,14 @@ mod tests {
     use super::*;
 
     fn log(entries: &[(u64, u64, &'static str)]) -> Vec<LogEntry> {
-        entries.iter().map(|(index, term, bytes)| LogEntry { index: *index, leader: (*term, 1), bytes: (*bytes).into() }).collect()
+        entries
+            .iter()
+            .map(|(index, term, bytes)| LogEntry {
+                index: *index,
+                leader: (*term, 1),
+                bytes: (*bytes).into(),
+            })
+            .collect()
     }
 
     #[test]

@@ -86,7 +86,11 @@ fn settings() -> Settings {
 pub async fn start(world: &World, position: usize) -> Result<Member, Failure> {
     let slot = world.members.get(position).ok_or("there is no such member")?;
     let platform = platform(slot.seed, slot.starting())?;
-    let addresses = Addresses { peer: format!("{}:{PEER}", slot.name), api: format!("http://{}:9511", slot.name), name: slot.name.clone() };
+    let addresses = Addresses {
+        peer: format!("{}:{PEER}", slot.name),
+        api: format!("http://{}:9511", slot.name),
+        name: slot.name.clone(),
+    };
     let boot = |store: Store| Boot {
         store,
         platform: platform.clone(),
@@ -136,10 +140,17 @@ pub async fn let_in(world: World, member: raft::Handle) {
         while world.token(&slot.name).is_none() {
             let deadline = Instant::now() + Duration::from_secs(5);
             if let Ok(token) = member.create_token(Duration::from_secs(3600), deadline).await {
-                world.tokens.lock().unwrap_or_else(PoisonError::into_inner).insert(slot.name.clone(), token.to_string());
+                world
+                    .tokens
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .insert(slot.name.clone(), token.to_string());
             }
         }
-        let number = world.token(&slot.name).and_then(|token| token.parse::<JoinToken>().ok()).map(|token| token.member);
+        let number = world
+            .token(&slot.name)
+            .and_then(|token| token.parse::<JoinToken>().ok())
+            .map(|token| token.member);
         while let Some(number) = number {
             let deadline = Instant::now() + Duration::from_secs(5);
             if member.promote(number, deadline).await.is_ok() {
@@ -195,7 +206,12 @@ pub async fn software(world: World, position: usize) -> turmoil::Result {
 async fn whole(world: World, handle: raft::Handle, position: usize) {
     let registry = world.cloud.registry();
     let drivers = registry.names();
-    let conductor = Conductor::new(handle.clone(), registry, conductor::Settings::default(), handle.platform().rng.clone());
+    let conductor = Conductor::new(
+        handle.clone(),
+        registry,
+        conductor::Settings::default(),
+        handle.platform().rng.clone(),
+    );
     handle.serve(conductor.answers());
     let api = api::Settings { catalog: drivers::CATALOG, ..api::Settings::default() };
     let app = App::new(handle.clone(), Identity::Tokens(Arc::new(tokens())), Policy::default(), api);
@@ -215,7 +231,9 @@ async fn whole(world: World, handle: raft::Handle, position: usize) {
 
 /// Returns the token of the simulation's single user.
 fn tokens() -> Tokens {
-    let text = format!("[[token]]\ntoken = \"{TOKEN}\"\nproject_id = \"p\"\nuser_id = \"u\"\nroles = [\"member\"]\n");
+    let text = format!(
+        "[[token]]\ntoken = \"{TOKEN}\"\nproject_id = \"p\"\nuser_id = \"u\"\nroles = [\"member\"]\n"
+    );
     Tokens::parse(&text).unwrap_or_default()
 }
 
@@ -231,7 +249,8 @@ async fn announce(handle: &raft::Handle, drivers: Vec<String>) {
     };
     let command = model::Command::MemberStarted(model::command::MemberStarted { member });
     loop {
-        let written = handle.write(raft::Write::system(command.clone()), Instant::now() + Duration::from_secs(5)).await;
+        let written =
+            handle.write(raft::Write::system(command.clone()), Instant::now() + Duration::from_secs(5)).await;
         if written.is_ok_and(|written| written.outcome.into_result().is_ok()) {
             return std::future::pending().await;
         }

@@ -1,14 +1,16 @@
 //! A deterministic simulation of three members.
 //!
-//! The product's own code (REST router, Raft, conductor, storage) runs under turmoil: one thread, a simulated network, paused time,
-//! simulated disks, scripted drivers, and one seed for all randomness. Clients speak HTTP to the members while a nemesis crashes them and
-//! cuts their power and links. Invariants are checked continuously. Then all faults are healed, and the members must converge with nothing
-//! lost, duplicated or stuck.
+//! The product's own code (REST router, Raft, conductor, storage) runs under turmoil: one thread, a simulated
+//! network, paused time, simulated disks, scripted drivers, and one seed for all randomness. Clients speak
+//! HTTP to the members while a nemesis crashes them and cuts their power and links. Invariants are checked
+//! continuously. Then all faults are healed, and the members must converge with nothing lost, duplicated or
+//! stuck.
 //!
-//! Each seed runs in its own process, so no state leaks between runs and a seed always produces the same trace hash.
+//! Each seed runs in its own process, so no state leaks between runs and a seed always produces the same
+//! trace hash.
 //!
-//! In reading order: `world`, `member`, `network` and `http` (the platform), `cloud` (the backend), `client`, `faults`, `invariants`,
-//! `rest` (the final checks), and `power` (power loss of all members).
+//! In reading order: `world`, `member`, `network` and `http` (the platform), `cloud` (the backend), `client`,
+//! `faults`, `invariants`, `rest` (the final checks), and `power` (power loss of all members).
 
 pub mod client;
 pub mod cloud;
@@ -199,7 +201,10 @@ impl Run<'_> {
         let end = self.sim.elapsed() + within;
         while !done(self) {
             if self.sim.elapsed() > end {
-                return Err(format!("timed out after {within:?} waiting for {what}\n{}", rest::describe(&self.world)));
+                return Err(format!(
+                    "timed out after {within:?} waiting for {what}\n{}",
+                    rest::describe(&self.world)
+                ));
             }
             self.step()?;
         }

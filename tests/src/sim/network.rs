@@ -1,4 +1,5 @@
-//! The product's network interface implemented on turmoil. Addresses are `host:port`, with turmoil's host names.
+//! The product's network interface implemented on turmoil. Addresses are `host:port`, with turmoil's host
+//! names.
 
 use std::{
     io,
@@ -43,7 +44,9 @@ impl Listener for SimListener {
 }
 
 fn split(address: &str) -> io::Result<(&str, u16)> {
-    let (host, port) = address.rsplit_once(':').ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "an address is host:port"))?;
+    let (host, port) = address
+        .rsplit_once(':')
+        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "an address is host:port"))?;
     let port = port.parse().map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "a port is a number"))?;
     Ok((host, port))
 }

@@ -1,8 +1,9 @@
 //! Simulates a power loss of all members, right after a log purge and a snapshot.
 //!
-//! Three members take writes with logs so short that they purge constantly. Just after a purge chosen by the seed, every disk drops its
-//! unflushed writes. After the restart, every acknowledged write must exist. The state machine's write-ahead log is off, so this fails if a
-//! purge ever passes the flushed state or an acknowledgement precedes its flush.
+//! Three members take writes with logs so short that they purge constantly. Just after a purge chosen by the
+//! seed, every disk drops its unflushed writes. After the restart, every acknowledged write must exist. The
+//! state machine's write-ahead log is off, so this fails if a purge ever passes the flushed state or an
+//! acknowledgement precedes its flush.
 
 use std::{
     collections::BTreeMap,
@@ -59,7 +60,9 @@ pub fn run(seed: u64) -> Result<Summary, String> {
         let acknowledged = Arc::clone(&acknowledged);
         sim.host(name, move || {
             let acknowledged = Arc::clone(&acknowledged);
-            member::live(world.clone(), position, move |world, handle| work(world, handle, position, acknowledged))
+            member::live(world.clone(), position, move |world, handle| {
+                work(world, handle, position, acknowledged)
+            })
         });
     }
     let mut watch = InvariantChecker::default();
@@ -82,7 +85,12 @@ pub fn run(seed: u64) -> Result<Summary, String> {
 }
 
 /// Lets them work until one has purged (again), a little longer, and takes the power from all.
-fn lose_power(sim: &mut turmoil::Sim<'_>, world: &World, watch: &mut InvariantChecker, rng: &mut StdRng) -> Result<u64, String> {
+fn lose_power(
+    sim: &mut turmoil::Sim<'_>,
+    world: &World,
+    watch: &mut InvariantChecker,
+    rng: &mut StdRng,
+) -> Result<u64, String> {
     let before = purged(world);
     let end = sim.elapsed() + Duration::from_secs(60);
     while purged(world) <= before {
@@ -119,7 +127,8 @@ fn highest(acknowledged: &Acknowledged) -> u64 {
     acknowledged.lock().unwrap_or_else(PoisonError::into_inner).values().copied().max().unwrap_or(0)
 }
 
-/// Returns whether all members run again and have applied past every write acknowledged before the power loss.
+/// Returns whether all members run again and have applied past every write acknowledged before the power
+/// loss.
 fn settled(world: &World, target: u64) -> bool {
     world.members.iter().all(|slot| slot.handle().is_some_and(|handle| handle.status().applied >= target))
 }
@@ -145,7 +154,11 @@ async fn writer(world: World, handle: Handle, acknowledged: Acknowledged) {
             ..Default::default()
         };
         let actor = Actor { project_id: "p".to_owned(), user_id: "u".to_owned(), ..Actor::default() };
-        let write = Write { command: Command::TemplateCreate(TemplateCreate { id, spec }), actor: Some(actor), key: None };
+        let write = Write {
+            command: Command::TemplateCreate(TemplateCreate { id, spec }),
+            actor: Some(actor),
+            key: None,
+        };
         let written = handle.write(write, Instant::now() + Duration::from_secs(2)).await;
         if let Ok(written) = written
             && written.outcome.into_result().is_ok()
@@ -157,12 +170,16 @@ async fn writer(world: World, handle: Handle, acknowledged: Acknowledged) {
     }
 }
 
-fn check_acknowledged_templates(world: &World, acknowledged: &BTreeMap<TemplateId, u64>) -> Result<(), String> {
+fn check_acknowledged_templates(
+    world: &World,
+    acknowledged: &BTreeMap<TemplateId, u64>,
+) -> Result<(), String> {
     for slot in world.members.iter() {
         let handle = slot.handle().ok_or("a member is not running")?;
         let view = rest::view(&handle)?;
         for (id, index) in acknowledged {
-            let found: Option<Template> = record::get(&*view, id.bytes()).map_err(|fault| fault.to_string())?;
+            let found: Option<Template> =
+                record::get(&*view, id.bytes()).map_err(|fault| fault.to_string())?;
             if found.is_none() && handle.status().applied >= *index {
                 return Err(format!("{} lost template {id}, acknowledged at index {index}", slot.name));
             }

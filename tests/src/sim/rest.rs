@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::FutureExt;
 use jepsen::check::{index, operation, search, sets};
-use model::{View, cluster::Cluster, container::Container, operation::Operation, ownership::Ownership, record, template::Template};
+use model::{
+    View, cluster::Cluster, container::Container, operation::Operation, ownership::Ownership, record,
+    template::Template,
+};
 use raft::Role;
 
 use crate::sim::world::World;
@@ -12,7 +15,8 @@ use crate::sim::world::World;
 /// An operation must end within this much log time after its deadline.
 const GRACE_MS: u64 = 60_000;
 
-/// Returns whether there is one leader, all entries are applied everywhere, no operation is open and every cluster has an owner.
+/// Returns whether there is one leader, all entries are applied everywhere, no operation is open and every
+/// cluster has an owner.
 pub fn has_converged(world: &World) -> bool {
     let handles: Vec<_> = world.members.iter().filter_map(|slot| slot.handle()).collect();
     if handles.len() < world.members.len() {
@@ -97,7 +101,11 @@ pub fn judge(world: &World) -> Result<(), String> {
 }
 
 fn same_digest(world: &World) -> Vec<String> {
-    let digests: Vec<_> = world.members.iter().filter_map(|slot| Some((slot.name.clone(), slot.handle()?.digest().ok()?))).collect();
+    let digests: Vec<_> = world
+        .members
+        .iter()
+        .filter_map(|slot| Some((slot.name.clone(), slot.handle()?.digest().ok()?)))
+        .collect();
     let distinct: BTreeSet<_> = digests.iter().map(|(_, digest)| digest.clone()).collect();
     if distinct.len() == 1 && digests.len() == world.members.len() {
         Vec::new()
@@ -124,14 +132,17 @@ fn whole_state(world: &World) -> Result<Vec<String>, String> {
 /// Checks the clients' history: linearizable by both checkers, with nothing lost or duplicated.
 fn history(world: &World) -> Result<Vec<String>, String> {
     let events = world.trace.events();
-    let mut wrong: Vec<String> = index::check(&events).findings.iter().map(|finding| format!("{finding:?}")).collect();
+    let mut wrong: Vec<String> =
+        index::check(&events).findings.iter().map(|finding| format!("{finding:?}")).collect();
     wrong.extend(search::check(&events).findings.iter().map(|finding| format!("{finding:?}")));
     let mut lists = BTreeMap::new();
     for slot in world.members.iter() {
         let handle = slot.handle().ok_or("a member is not running")?;
         lists.insert(slot.name.clone(), made(&*view(&handle)?)?);
     }
-    wrong.extend(sets::check(&operation::pair(&events), &lists).findings.iter().map(|finding| format!("{finding:?}")));
+    wrong.extend(
+        sets::check(&operation::pair(&events), &lists).findings.iter().map(|finding| format!("{finding:?}")),
+    );
     Ok(wrong)
 }
 
@@ -139,22 +150,32 @@ fn history(world: &World) -> Result<Vec<String>, String> {
 fn made(view: &dyn View) -> Result<Vec<sets::Listed>, String> {
     let templates = record::all::<Template>(view).map_err(|fault| fault.to_string())?;
     let made = templates.into_iter().filter(|template| template.spec.name.starts_with("made-"));
-    Ok(made.map(|template| sets::Listed { name: template.spec.name.clone(), uuid: template.id.to_string() }).collect())
+    Ok(made
+        .map(|template| sets::Listed { name: template.spec.name.clone(), uuid: template.id.to_string() })
+        .collect())
 }
 
-/// Checks that the backend has exactly the resources in the state, and that no epoch took effect after a newer one.
+/// Checks that the backend has exactly the resources in the state, and that no epoch took effect after a
+/// newer one.
 fn outside(world: &World) -> Result<Vec<String>, String> {
-    let handle = world.members.first().and_then(|slot| slot.handle()).ok_or("the first member is not running")?;
+    let handle =
+        world.members.first().and_then(|slot| slot.handle()).ok_or("the first member is not running")?;
     let view = view(&handle)?;
     let fault = |fault: model::Fault| fault.to_string();
-    let clusters: BTreeSet<_> = record::all::<Cluster>(&*view).map_err(fault)?.into_iter().map(|cluster| cluster.id).collect();
+    let clusters: BTreeSet<_> =
+        record::all::<Cluster>(&*view).map_err(fault)?.into_iter().map(|cluster| cluster.id).collect();
     let mut containers = BTreeSet::new();
     let mut wrong = Vec::new();
     for container in record::all::<Container>(&*view).map_err(fault)? {
         let id = container.id;
         let found = world.cloud.version(container.id);
-        if found.map_or(container.may_heal(u64::MAX), |version| container.rollout.is_none() && version != container.spec.version) {
-            wrong.push(format!("container {id} has the version {found:?} instead of {}", container.spec.version));
+        if found.map_or(container.may_heal(u64::MAX), |version| {
+            container.rollout.is_none() && version != container.spec.version
+        }) {
+            wrong.push(format!(
+                "container {id} has the version {found:?} instead of {}",
+                container.spec.version
+            ));
         }
         containers.insert(id);
     }

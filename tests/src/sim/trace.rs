@@ -1,4 +1,5 @@
-//! The record of a simulation: a history for `jepsen`'s checkers, and a running hash that two runs of one seed must share.
+//! The record of a simulation: a history for `jepsen`'s checkers, and a running hash that two runs of one
+//! seed must share.
 
 use std::{
     collections::hash_map::DefaultHasher,
@@ -56,7 +57,14 @@ impl Trace {
 
     /// Records the start of an operation.
     pub fn invoke(&self, process: u64, f: Verb, key: &str, value: Value, expect: Option<u64>) {
-        self.write(Kind::Invoke, process, f, key, Completion { value: Some(value), ..Completion::default() }, expect);
+        self.write(
+            Kind::Invoke,
+            process,
+            f,
+            key,
+            Completion { value: Some(value), ..Completion::default() },
+            expect,
+        );
     }
 
     /// Records the end of an operation.

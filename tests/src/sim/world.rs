@@ -34,7 +34,10 @@ impl Slot {
         let disk = SimDisk::new(seed);
         // From 512 bytes to 64 KiB, so that a wrong read from the cache makes the members diverge.
         disk.set_cached_table_bytes(512 << (seed % 8));
-        disk.set_faults(Faults { delay: Duration::from_micros(200)..Duration::from_millis(6), ..Faults::default() });
+        disk.set_faults(Faults {
+            delay: Duration::from_micros(200)..Duration::from_millis(6),
+            ..Faults::default()
+        });
         Self { name, disk, seed, life: Mutex::default() }
     }
 
@@ -98,9 +101,15 @@ pub struct World {
 impl World {
     /// Creates the world for a seed.
     pub fn new(seed: u64, members: usize) -> Self {
-        let slots =
-            (1..=members).map(|number| Slot::new(format!("m{number}"), seed.wrapping_mul(31).wrapping_add(number as u64))).collect();
-        Self { members: Arc::new(slots), cloud: Cloud::new(seed ^ 0xc10d, 20), trace: Trace::default(), tokens: Arc::default() }
+        let slots = (1..=members)
+            .map(|number| Slot::new(format!("m{number}"), seed.wrapping_mul(31).wrapping_add(number as u64)))
+            .collect();
+        Self {
+            members: Arc::new(slots),
+            cloud: Cloud::new(seed ^ 0xc10d, 20),
+            trace: Trace::default(),
+            tokens: Arc::default(),
+        }
     }
 
     /// Returns the member that claims leadership with the highest term, if any.

@@ -1,6 +1,8 @@
-//! A management cluster for Magnum's Cluster API drivers. It has no nodes: its controllers are processes of the test cloud.
+//! A management cluster for Magnum's Cluster API drivers. It has no nodes: its controllers are processes of
+//! the test cloud.
 //!
-//! No package has these controllers, so they come from the directory `TEST_CLOUD_CLUSTER_API`. docs/internals/testing.md lists its files.
+//! No package has these controllers, so they come from the directory `TEST_CLOUD_CLUSTER_API`.
+//! docs/internals/testing.md lists its files.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -52,9 +54,11 @@ pub(super) fn install() -> Result<()> {
 
 /// Starts the parts that do not run.
 pub(super) fn start() -> Result<()> {
-    let cluster = Kubernetes::without_nodes(CURRENT, programs::kubernetes(CURRENT)? + "/bin", state(), API_PORT);
+    let cluster =
+        Kubernetes::without_nodes(CURRENT, programs::kubernetes(CURRENT)? + "/bin", state(), API_PORT);
     cluster.start_control_plane()?;
-    // The OpenStack provider watches this kind, but needs its controller only for images that it has to upload.
+    // The OpenStack provider watches this kind, but needs its controller only for images that it has to
+    // upload.
     let images = checkout("xtask/templates/cluster-api/orc-images.yaml");
     kubectl().args(["apply", "-f", &images]).quietly()?;
     for (provider, port) in PROVIDERS.into_iter().zip(FIRST_WEBHOOK_PORT..) {
@@ -62,44 +66,64 @@ pub(super) fn start() -> Result<()> {
         if !daemon.runs() {
             daemon.start(manager(provider, port)?)?;
         }
-        daemon.wait(300, || cmd!("curl -sk --noproxy * --max-time 5").args([format!("https://127.0.0.1:{port}/")]).quietly())?;
+        daemon.wait(300, || {
+            cmd!("curl -sk --noproxy * --max-time 5").args([format!("https://127.0.0.1:{port}/")]).quietly()
+        })?;
     }
     for operator in OPERATORS {
         let program = provided(operator)?;
-        // The janitor cannot read the credentials of magnum-cluster-api's clusters, and would block their deletion.
-        cluster.daemon(operator).start(cmd!("{program} --namespace=magnum-*,!magnum-system").env("KUBECONFIG", &kubeconfig()))?;
+        // The janitor cannot read the credentials of magnum-cluster-api's clusters, and would block their
+        // deletion.
+        cluster
+            .daemon(operator)
+            .start(cmd!("{program} --namespace=magnum-*,!magnum-system").env("KUBECONFIG", &kubeconfig()))?;
     }
-    cluster
-        .daemon(OPERATORS[0])
-        .wait(300, || kubectl().args(["get", "helmreleases.addons.stackhpc.com,manifests.addons.stackhpc.com"]).quietly())
+    cluster.daemon(OPERATORS[0]).wait(300, || {
+        kubectl().args(["get", "helmreleases.addons.stackhpc.com,manifests.addons.stackhpc.com"]).quietly()
+    })
 }
 
 fn kubectl() -> Command {
     cmd!("kubectl --request-timeout=120s").env("KUBECONFIG", &kubeconfig())
 }
 
-/// Installs a provider's definitions and webhooks, and returns its manager with the arguments of its Deployment.
+/// Installs a provider's definitions and webhooks, and returns its manager with the arguments of its
+/// Deployment.
 fn manager(provider: &str, port: u16) -> Result<Command> {
     let program = provided(&format!("{provider}-manager"))?;
     let components = provided(&format!("{provider}-components.yaml"))?;
-    let text = kubectl().args(["patch", "--local", "-f", &components, "--type=merge", "-p", "{}", "-o", "json"]).read()?;
-    let objects: Vec<Value> = serde_json::Deserializer::from_str(&text).into_iter().collect::<Result<_, _>>()?;
+    let text = kubectl()
+        .args(["patch", "--local", "-f", &components, "--type=merge", "-p", "{}", "-o", "json"])
+        .read()?;
+    let objects: Vec<Value> =
+        serde_json::Deserializer::from_str(&text).into_iter().collect::<Result<_, _>>()?;
     let pki = format!("{}/pki", state());
     let certificates = format!("{}/webhooks", state());
     let ca = cmd!("base64 -w0 {pki}/ca.crt").read()?;
-    let kinds = ["CustomResourceDefinition", "MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"];
-    let mut items = Vec::from_iter(objects.iter().filter(|object| kinds.iter().any(|kind| object["kind"] == *kind)).cloned());
+    let kinds =
+        ["CustomResourceDefinition", "MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"];
+    let mut items = Vec::from_iter(
+        objects.iter().filter(|object| kinds.iter().any(|kind| object["kind"] == *kind)).cloned(),
+    );
     items.iter_mut().for_each(|item| redirect_webhooks(item, port, &ca));
     let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
-    kubectl().args(["apply", "--server-side", "--force-conflicts", "-f", "-"]).input(list.to_string()).quietly()?;
+    kubectl()
+        .args(["apply", "--server-side", "--force-conflicts", "-f", "-"])
+        .input(list.to_string())
+        .quietly()?;
     // A manager exits if its kinds are not served yet.
     kubectl().args(["wait", "--for=condition=Established", "--timeout=120s", "crd", "--all"]).quietly()?;
     // This certificate is valid for loopback.
-    ["crt", "key"].iter().try_for_each(|part| files::copy(&format!("{pki}/controller.{part}"), &format!("{certificates}/tls.{part}")))?;
+    ["crt", "key"].iter().try_for_each(|part| {
+        files::copy(&format!("{pki}/controller.{part}"), &format!("{certificates}/tls.{part}"))
+    })?;
 
-    let deployment =
-        objects.iter().find(|object| object["kind"] == "Deployment").with_context(|| format!("{components} has no Deployment"))?;
-    let arguments = deployment["spec"]["template"]["spec"]["containers"][0]["args"].as_array().into_iter().flatten();
+    let deployment = objects
+        .iter()
+        .find(|object| object["kind"] == "Deployment")
+        .with_context(|| format!("{components} has no Deployment"))?;
+    let arguments =
+        deployment["spec"]["template"]["spec"]["containers"][0]["args"].as_array().into_iter().flatten();
     let arguments: Vec<_> = arguments.filter_map(Value::as_str).map(with_defaults).collect::<Result<_>>()?;
     // The leader election reads its namespace from the file of a pod's service account.
     let as_pod = r#"mount -t tmpfs tmpfs /run; mkdir -p "$0"; printf kube-system >"$0/namespace"; exec "$@""#;
@@ -127,6 +151,12 @@ fn redirect_webhooks(value: &mut Value, port: u16, ca: &str) {
 fn with_defaults(argument: &str) -> Result<String> {
     files::render(argument, &|placeholder| {
         let (name, default) = placeholder.split_once(":=")?;
-        Some(FEATURES.iter().find(|(feature, _)| *feature == name).map_or(default, |(_, value)| value).to_owned())
+        Some(
+            FEATURES
+                .iter()
+                .find(|(feature, _)| *feature == name)
+                .map_or(default, |(_, value)| value)
+                .to_owned(),
+        )
     })
 }

@@ -13,12 +13,18 @@ use crate::{
 /// Runs `deploy/node-image/build.sh`. The extension of `output` chooses the format.
 pub(crate) fn build(output: &str) -> Result<()> {
     install::debian(&["mmdebstrap", "qemu-utils", "fdisk", "e2fsprogs", "systemd"])?;
-    let ((_directory, programs), node, containerd) = (files::temporary()?, programs::node(CURRENT)?, containerd()?);
-    ["bin", "cni"].iter().try_for_each(|name| files::link(&format!("{node}/{name}"), &format!("{programs}/{name}")))?;
+    let ((_directory, programs), node, containerd) =
+        (files::temporary()?, programs::node(CURRENT)?, containerd()?);
+    ["bin", "cni"]
+        .iter()
+        .try_for_each(|name| files::link(&format!("{node}/{name}"), &format!("{programs}/{name}")))?;
     for name in ["containerd", "containerd-shim-runc-v2", "ctr"] {
         files::link(&format!("{containerd}/usr/bin/{name}"), &format!("{programs}/runtime/{name}"))?;
     }
-    cmd!("deploy/node-image/build.sh {programs} {output}").env("DEBIAN_MIRROR", &install::debian_mirror()?).limit(2400).quietly()
+    cmd!("deploy/node-image/build.sh {programs} {output}")
+        .env("DEBIAN_MIRROR", &install::debian_mirror()?)
+        .limit(2400)
+        .quietly()
 }
 
 /// Debian 14's containerd 2 runs on Debian 12. Its runc does not.
@@ -27,9 +33,12 @@ fn containerd() -> Result<String> {
     install::once(&directory, "forky", || install::unpack(&directory, "forky", &["download", "containerd"]))
 }
 
-/// Builds the file that `testcloud/seed.py` uploads. Only container images are added to the recipe's, because the cloud has no registry.
+/// Builds the file that `testcloud/seed.py` uploads. Only container images are added to the recipe's, because
+/// the cloud has no registry.
 pub(super) fn build_preloaded() -> Result<()> {
-    let recipe = files::list("deploy/node-image").into_iter().filter(|path| path.ends_with(".sh") || path.ends_with(".txt"));
+    let recipe = files::list("deploy/node-image")
+        .into_iter()
+        .filter(|path| path.ends_with(".sh") || path.ends_with(".txt"));
     let sources = recipe.chain([cache("machines/images/kubernetes.recipe"), file!().to_owned()]);
     let directory = cache("machines/images/kubernetes-disk");
     let recipe = cmd!("sha256sum").input(cmd!("cat").args(sources).read()?).read()?;
@@ -60,6 +69,8 @@ fn add_container_images(disk: &str, root: &str) -> Result<()> {
 /// In bytes from the start of a raw disk.
 pub(crate) fn last_partition_offset(disk: &str) -> Result<u64> {
     let table: Value = serde_json::from_str(&cmd!("sfdisk --json {disk}").read()?)?;
-    let start = table["partitiontable"]["partitions"].as_array().and_then(|partitions| partitions.last()?["start"].as_u64());
+    let start = table["partitiontable"]["partitions"]
+        .as_array()
+        .and_then(|partitions| partitions.last()?["start"].as_u64());
     Ok(512 * start.with_context(|| format!("{disk} has no partition"))?)
 }

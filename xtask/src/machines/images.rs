@@ -28,7 +28,8 @@ pub(super) fn build_all() -> Result<()> {
     let sources = ["deploy/node-image/files", GUEST, "scripts/boot"].into_iter().flat_map(files::list);
     let named = ["deploy/node-image/install.sh", "deploy/node-image/packages.txt"].map(str::to_owned);
     let code = ["images", "preload", "programs"].map(|name| format!("xtask/src/machines/{name}.rs"));
-    let recipe = cmd!("sha256sum").input(cmd!("cat").args(sources.chain(named).chain(code)).read()?).read()?;
+    let recipe =
+        cmd!("sha256sum").input(cmd!("cat").args(sources.chain(named).chain(code)).read()?).read()?;
     for (name, base) in IMAGES {
         let root = cache(&format!("machines/images/{name}"));
         let marker = cache(&format!("machines/images/{name}.recipe"));
@@ -39,8 +40,10 @@ pub(super) fn build_all() -> Result<()> {
         files::write(&marker, "")?;
         files::remove(&root)?;
         if !base.is_empty() {
-            // The variants of `kubernetes` share its files through hard links, so they replace files and never write into one.
-            let (base, mode) = (cache(&format!("machines/images/{base}")), if base == "debian" { "-a" } else { "-al" });
+            // The variants of `kubernetes` share its files through hard links, so they replace files and
+            // never write into one.
+            let (base, mode) =
+                (cache(&format!("machines/images/{base}")), if base == "debian" { "-a" } else { "-al" });
             cmd!("cp {mode} {base} {root}").quietly()?;
         }
         build(name, &root)?;
@@ -52,10 +55,14 @@ pub(super) fn build_all() -> Result<()> {
 fn build(name: &str, root: &str) -> Result<()> {
     match name {
         "debian" => debian(root),
-        "kubernetes" => install_node(root, CURRENT).and_then(|()| preload::preload(root, &[PREVIOUS, CURRENT, NEXT])),
+        "kubernetes" => {
+            install_node(root, CURRENT).and_then(|()| preload::preload(root, &[PREVIOUS, CURRENT, NEXT]))
+        }
         "kubernetes-previous" => install_node(root, PREVIOUS),
         "kubernetes-next" => install_node(root, NEXT),
-        "kubernetes-broken" => files::copy(&format!("{GUEST}/kubelet-broken"), &format!("{root}/usr/bin/kubelet")),
+        "kubernetes-broken" => {
+            files::copy(&format!("{GUEST}/kubelet-broken"), &format!("{root}/usr/bin/kubelet"))
+        }
         "kubernetes-classic" => host_programs(root),
         "swarm" => swarm(root),
         _ => bail!("there is no image {name}"),
@@ -64,11 +71,16 @@ fn build(name: &str, root: &str) -> Result<()> {
 
 /// The recipe's Debian, changed to boot as a container.
 fn debian(root: &str) -> Result<()> {
-    let packages = files::read("deploy/node-image/packages.txt")?.lines().chain(["busybox"]).collect::<Vec<_>>().join(",");
+    let packages = files::read("deploy/node-image/packages.txt")?
+        .lines()
+        .chain(["busybox"])
+        .collect::<Vec<_>>()
+        .join(",");
     let source = format!("deb {} bookworm main", install::debian_mirror()?);
     cmd!(
-        "unshare --mount mmdebstrap --quiet --variant=apt --mode=root --include={packages} --dpkgopt=force-unsafe-io
-         --dpkgopt=path-exclude=/usr/share/doc/* --dpkgopt=path-exclude=/usr/share/locale/*/* bookworm {root} {source}"
+        "unshare --mount mmdebstrap --quiet --variant=apt --mode=root --include={packages}
+         --dpkgopt=force-unsafe-io --dpkgopt=path-exclude=/usr/share/doc/*
+         --dpkgopt=path-exclude=/usr/share/locale/*/* bookworm {root} {source}"
     )
     .quietly()?;
     ["container-init", "disk-added"]
@@ -78,8 +90,9 @@ fn debian(root: &str) -> Result<()> {
     // A server cannot load modules into its host's kernel.
     files::link("/bin/true", &format!("{root}/usr/local/sbin/modprobe"))?;
     cmd!(
-        "systemctl -q --root={root} mask systemd-binfmt.service systemd-pstore.service systemd-modules-load.service systemd-udevd.service
-         proc-sys-fs-binfmt_misc.automount getty.target apt-daily.timer apt-daily-upgrade.timer e2scrub_all.timer fstrim.timer e2scrub_reap.service"
+        "systemctl -q --root={root} mask systemd-binfmt.service systemd-pstore.service
+         systemd-modules-load.service systemd-udevd.service proc-sys-fs-binfmt_misc.automount getty.target
+         apt-daily.timer apt-daily-upgrade.timer e2scrub_all.timer fstrim.timer e2scrub_reap.service"
     )
     .quietly()?;
     // The hypervisor configures the interfaces, and cloud-init would wait a minute for a DHCP server.
@@ -100,19 +113,31 @@ fn install_node(root: &str, version: &str) -> Result<()> {
     }
     // Lowering a process's OOM score takes CAP_SYS_RESOURCE, which servers do not have.
     let config = format!("{root}/etc/containerd/config.toml");
-    files::write(&config, files::read(&config)?.replace("sandbox_image", "restrict_oom_score_adj = true\n  sandbox_image"))
+    files::write(
+        &config,
+        files::read(&config)?.replace("sandbox_image", "restrict_oom_score_adj = true\n  sandbox_image"),
+    )
 }
 
 /// The control plane as programs of the host, without kubeadm.
 fn host_programs(root: &str) -> Result<()> {
     cmd!("systemctl -q --root={root} disable kubelet").quietly()?;
-    for path in ["bin/kubeadm", "lib/test-cloud/kubeadm", "lib/systemd/system/kubelet.service", "lib/systemd/system/kubelet.service.d"] {
+    for path in [
+        "bin/kubeadm",
+        "lib/test-cloud/kubeadm",
+        "lib/systemd/system/kubelet.service",
+        "lib/systemd/system/kubelet.service.d",
+    ] {
         files::remove(&format!("{root}/usr/{path}"))?;
     }
     let programs = programs::kubernetes(CURRENT)?;
     let bin = format!("{root}/usr/local/bin/");
-    let control_plane = ["apiserver", "controller-manager", "scheduler"].map(|part| format!("{programs}/bin/kube-{part}"));
-    for path in control_plane.into_iter().chain([programs::etcd()? + "/usr/bin/etcd", "scripts/boot/flanneld".to_owned()]) {
+    let control_plane =
+        ["apiserver", "controller-manager", "scheduler"].map(|part| format!("{programs}/bin/kube-{part}"));
+    for path in control_plane
+        .into_iter()
+        .chain([programs::etcd()? + "/usr/bin/etcd", "scripts/boot/flanneld".to_owned()])
+    {
         files::copy(&path, &bin)?;
     }
     files::copy("scripts/boot/stand-in", &format!("{bin}kube-proxy"))?;
@@ -123,9 +148,13 @@ fn swarm(root: &str) -> Result<()> {
     files::write_program(&format!("{root}/usr/sbin/policy-rc.d"), "#!/bin/sh\nexit 101\n")?;
     files::copy("/etc/resolv.conf", &format!("{root}/etc/"))?;
     let enter = r#"mount -t proc proc "$0/proc"; exec chroot "$0" sh -ec "$1""#;
-    let script = "apt-get -qq update; apt-get -qq install --no-install-recommends docker.io; apt-get clean; rm -r /var/lib/apt/lists/*";
-    cmd!("unshare --mount --pid --fork --kill-child sh -ec {enter} {root} {script}").env("DEBIAN_FRONTEND", "noninteractive").quietly()?;
+    let script = "apt-get -qq update; apt-get -qq install --no-install-recommends docker.io; apt-get clean; \
+                  rm -r /var/lib/apt/lists/*";
+    cmd!("unshare --mount --pid --fork --kill-child sh -ec {enter} {root} {script}")
+        .env("DEBIAN_FRONTEND", "noninteractive")
+        .quietly()?;
     preload::pack(root, "busybox:1", "")?;
-    let load = "[Service]\nExecStartPost=/usr/bin/docker -H unix:///var/run/docker.sock load -q -i /images/busybox:1.tar\n";
+    let load = "[Service]\nExecStartPost=/usr/bin/docker -H unix:///var/run/docker.sock load -q -i \
+                /images/busybox:1.tar\n";
     files::write(&format!("{root}/etc/systemd/system/docker.service.d/busybox.conf"), load)
 }

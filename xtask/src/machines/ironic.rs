@@ -1,4 +1,5 @@
-//! Ironic with fake hardware, and a compute host with Nova's ironic driver. `testcloud/bare_metal.py` enrolls the machine.
+//! Ironic with fake hardware, and a compute host with Nova's ironic driver. `testcloud/bare_metal.py` enrolls
+//! the machine.
 
 use anyhow::Result;
 
@@ -57,6 +58,7 @@ pub(super) fn create_database() -> Result<()> {
     if files::exists(&database) {
         return Ok(());
     }
-    let create = cmd!("{packages}/bin/ironic-dbsync --config-file /dev/null create_schema").env("PYTHONPATH", &packages);
+    let create = cmd!("{packages}/bin/ironic-dbsync --config-file /dev/null create_schema")
+        .env("PYTHONPATH", &packages);
     create.env("OS_DATABASE__CONNECTION", &format!("sqlite:///{database}")).quietly()
 }

@@ -1,4 +1,5 @@
-//! A Docker image with the layout of kind's node images, for a machine that cannot pull one. It is made from the test cloud's Debian.
+//! A Docker image with the layout of kind's node images, for a machine that cannot pull one. It is made from
+//! the test cloud's Debian.
 
 use anyhow::Result;
 
@@ -24,16 +25,22 @@ pub(crate) fn build() -> Result<()> {
     cmd!("deploy/node-image/install.sh {root} {programs}").quietly()?;
     preload::preload(&root, &[images::CURRENT])?;
     // kind's images lack all of these.
-    let is_kept = |path: &String| ["host-local", "loopback", "portmap", "ptp"].contains(&files::base_name(path));
-    files::list(&format!("{root}/opt/cni/bin")).iter().filter(|path| !is_kept(path)).try_for_each(|path| files::remove(path))?;
+    let is_kept =
+        |path: &String| ["host-local", "loopback", "portmap", "ptp"].contains(&files::base_name(path));
+    files::list(&format!("{root}/opt/cni/bin"))
+        .iter()
+        .filter(|path| !is_kept(path))
+        .try_for_each(|path| files::remove(path))?;
     files::write(&format!("{root}/etc/cloud/cloud-init.disabled"), "")?;
     cmd!(
-        "systemctl -q --root={root} mask dbus.service dbus.socket systemd-networkd.service systemd-networkd-wait-online.service ssh.service"
+        "systemctl -q --root={root} mask dbus.service dbus.socket systemd-networkd.service
+         systemd-networkd-wait-online.service ssh.service"
     )
     .quietly()?;
 
     let config = format!("{root}/etc/containerd/config.toml");
-    let text = files::read(&config)?.replace("sandbox_image", "restrict_oom_score_adj = false\n  sandbox_image");
+    let text =
+        files::read(&config)?.replace("sandbox_image", "restrict_oom_score_adj = false\n  sandbox_image");
     files::write(&config, text)?;
     files::create_directories(&root, &["kind"])?;
     files::copy("scripts/machines/guest-kind/entrypoint", &format!("{root}/usr/local/bin/"))?;

@@ -1,6 +1,8 @@
-//! A compute host with Nova's libvirt driver. QEMU emulates its servers, because /dev/kvm can exist and not work.
+//! A compute host with Nova's libvirt driver. QEMU emulates its servers, because /dev/kvm can exist and not
+//! work.
 //!
-//! libvirtd has a root directory of its own, so that it shares no configuration, state or socket with one of the machine.
+//! libvirtd has a root directory of its own, so that it shares no configuration, state or socket with one of
+//! the machine.
 
 use std::os::unix::net::UnixStream;
 
@@ -57,8 +59,11 @@ pub(super) fn install(venv: &str) -> Result<()> {
     }
     install::debian(&["gcc", "genisoimage", "libvirt-dev", "pkg-config", "python3-dev", "qemu-utils"])?;
     let root = programs();
-    let arguments = ["install", "--download-only", "--no-install-recommends", "-oDir::State::status=/dev/null"];
-    install::once(&root, &PACKAGES.join(" "), || install::unpack(&root, "bookworm", &[&arguments, PACKAGES].concat()))?;
+    let arguments =
+        ["install", "--download-only", "--no-install-recommends", "-oDir::State::status=/dev/null"];
+    install::once(&root, &PACKAGES.join(" "), || {
+        install::unpack(&root, "bookworm", &[&arguments, PACKAGES].concat())
+    })?;
     install::python_beside(venv, &python_packages(), &["libvirt-python==12.8.0"])
 }
 
@@ -69,7 +74,9 @@ pub(super) fn start() -> Result<()> {
         create_root(&root)?;
     }
     let libvirtd = cmd!("chroot {root} /usr/sbin/libvirtd").without(&["TMPDIR"]);
-    Daemon::new(&directory(), "libvirtd").start(libvirtd)?.wait(120, || Ok(UnixStream::connect(socket()).map(drop)?))
+    Daemon::new(&directory(), "libvirtd")
+        .start(libvirtd)?
+        .wait(120, || Ok(UnixStream::connect(socket()).map(drop)?))
 }
 
 /// The mounts end with the cloud's namespaces.
@@ -83,9 +90,9 @@ fn create_root(root: &str) -> Result<()> {
     // libvirtd looks up its default user before it reads its configuration.
     files::write(&format!("{root}/etc/passwd"), "root:x:0:0::/:\nlibvirt-qemu:x:64055:64055::/:\n")?;
     files::write(&format!("{root}/etc/group"), "root:x:0:\nlibvirt-qemu:x:64055:\n")?;
-    ["libvirtd", "qemu"]
-        .iter()
-        .try_for_each(|name| files::copy(&format!("xtask/templates/libvirt/{name}.conf"), &format!("{root}/etc/libvirt/")))?;
+    ["libvirtd", "qemu"].iter().try_for_each(|name| {
+        files::copy(&format!("xtask/templates/libvirt/{name}.conf"), &format!("{root}/etc/libvirt/"))
+    })?;
     let mounts = [
         cmd!("mount --mkdir -t proc proc {root}/proc"),
         cmd!("mount --mkdir -t sysfs -o ro sysfs {root}/sys"),

@@ -1,4 +1,5 @@
-//! Magnum with both Cluster API drivers, on the [management cluster](super::cluster_api). It is in no catalog.
+//! Magnum with both Cluster API drivers, on the [management cluster](super::cluster_api). It is in no
+//! catalog.
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -63,19 +64,28 @@ pub(super) fn start(cloud: &OpenStack) -> Result<()> {
     let chart = cluster_api::provided("openstack-cloud-controller-manager.tgz")?;
     files::copy(&chart, &format!("{served}/"))?;
     let description = cmd!("helm show chart {chart}").read()?;
-    let version =
-        description.lines().find_map(|line| line.strip_prefix("version: ")).context("the cloud controller's chart has no version")?;
+    let version = description
+        .lines()
+        .find_map(|line| line.strip_prefix("version: "))
+        .context("the cloud controller's chart has no version")?;
     cmd!("helm repo index {served}").quietly()?;
-    let script = cmd!("base64 -w0").input(files::read("drivers/boot/src/kubeadm-network.sh")? + "sync_pod_routes\n").read()?;
+    let script = cmd!("base64 -w0")
+        .input(files::read("drivers/boot/src/kubeadm-network.sh")? + "sync_pod_routes\n")
+        .read()?;
     let pod_network = files::template("cluster-api/pod-network.yaml", &[("script", &script)])?;
     files::write(&format!("{state}/pod-network.yaml"), &pod_network)?;
     files::write(&format!("{state}/values.json"), chart_values(&pod_network, version).to_string())?;
     // The driver has no setting for further values.
     let helm = which("helm").unwrap_or_default();
-    let wrapper = format!("#!/bin/sh\n[ \"$1\" = upgrade ] && set -- \"$@\" --values '{state}/values.json'\nexec '{helm}' \"$@\"\n");
+    let wrapper = format!(
+        "#!/bin/sh\n[ \"$1\" = upgrade ] && set -- \"$@\" --values '{state}/values.json'\nexec '{helm}' \
+         \"$@\"\n"
+    );
     files::write_program(&format!("{state}/helm"), &wrapper)?;
     // For `jeroboam adopt`.
-    let options = cloud.command("echo --magnum-python ${bin}/python --magnum-config ${etc}/magnum/magnum.conf")?.read()?;
+    let options = cloud
+        .command("echo --magnum-python ${bin}/python --magnum-config ${etc}/magnum/magnum.conf")?
+        .read()?;
     files::write(&format!("{state}/host-options"), options)?;
     cloud.up(&["magnum", "magnum-conductor"])?.cancel();
     say!("Magnum is at http://127.0.0.1:{}/v1", cloud.port("magnum").unwrap_or_default());
@@ -87,10 +97,19 @@ fn chart_values(pod_network: &str, controller_version: &str) -> Value {
     let off = json!({"enabled": false});
     let repository = format!("http://{OUTSIDE}:8080/cluster-api");
     let mut addons = json!({
-        "openstack": {"csiCinder": off, "ccm": {"chart": {"repo": repository, "version": controller_version}}},
-        "custom": {"pod-network": {"kind": "Manifests", "spec": {"namespace": "kube-system", "manifests": {"all.yaml": pod_network}}}},
+        "openstack": {
+            "csiCinder": off,
+            "ccm": {"chart": {"repo": repository, "version": controller_version}},
+        },
+        "custom": {
+            "pod-network": {
+                "kind": "Manifests",
+                "spec": {"namespace": "kube-system", "manifests": {"all.yaml": pod_network}},
+            },
+        },
     });
-    let missing = "cni etcdDefrag kubernetesDashboard mellanoxNetworkOperator metricsServer nodeFeatureDiscovery nodeProblemDetector nvidiaGPUOperator";
+    let missing = "cni etcdDefrag kubernetesDashboard mellanoxNetworkOperator metricsServer \
+                   nodeFeatureDiscovery nodeProblemDetector nvidiaGPUOperator";
     missing.split(' ').for_each(|name| addons[name] = off.clone());
     let mirror = json!([{"url": format!("http://{OUTSIDE}:5000"), "overridePath": false}]);
     json!({"addons": addons, "registryMirrors": {"registry.k8s.io": mirror}})

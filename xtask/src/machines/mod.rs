@@ -1,6 +1,8 @@
-//! The test cloud: an [`OpenStack`] whose servers boot, as containers with systemd and cloud-init. docs/internals/testing.md describes it.
+//! The test cloud: an [`OpenStack`] whose servers boot, as containers with systemd and cloud-init.
+//! docs/internals/testing.md describes it.
 //!
-//! Process IDs are valid only inside its namespaces, so tasks that start or stop a process run themselves again there.
+//! Process IDs are valid only inside its namespaces, so tasks that start or stop a process run themselves
+//! again there.
 
 mod cluster_api;
 pub(crate) mod disk_image;
@@ -33,7 +35,8 @@ use crate::{
 const OUTSIDE: &str = "203.0.113.1";
 const API_PORTS: [u16; 3] = [9521, 9531, 9541];
 const SERVICES: &[&str] = &["neutron", "cinder", "heat", "glance", "nova", "octavia"];
-const CLIENT: &[&str] = &["python-openstackclient", "python-magnumclient==4.11.0", "python-heatclient", "python-octaviaclient"];
+const CLIENT: &[&str] =
+    &["python-openstackclient", "python-magnumclient==4.11.0", "python-heatclient", "python-octaviaclient"];
 
 #[rustfmt::skip]
 const PROCESSES: &[Process] = &[
@@ -73,7 +76,8 @@ fn variables() -> Variables {
         // `openstack coe cluster config` fails without it, as in a container.
         ("SHELL", "/bin/bash".to_owned()),
     ];
-    [own.to_vec(), options::variables(), ovn::variables(), cluster_api::variables(), members::kit_variables()].concat()
+    [own.to_vec(), options::variables(), ovn::variables(), cluster_api::variables(), members::kit_variables()]
+        .concat()
 }
 
 fn profile() -> Profile {
@@ -99,7 +103,10 @@ fn profile() -> Profile {
         profile.variables.extend(ironic::variables());
         python_path.push(ironic::python_packages());
     }
-    profile.variables.extend([("JEROBOAM_OPENSTACK_CATALOG_HOST", OUTSIDE.to_owned()), ("PYTHONPATH", python_path.join(":"))]);
+    profile.variables.extend([
+        ("JEROBOAM_OPENSTACK_CATALOG_HOST", OUTSIDE.to_owned()),
+        ("PYTHONPATH", python_path.join(":")),
+    ]);
     profile
 }
 
@@ -132,11 +139,17 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
         ["install"] => install(),
         ["up"] => install().and_then(|()| task(&["start"])),
         ["down"] => down(),
-        ["in", program, arguments @ ..] => namespace::enter(cmd!("{program} {arguments...}"), &caller)?.exec(),
-        ["exec", server, words @ ..] if !words.is_empty() => {
-            namespace::enter(cmd!("runc --root {run}/runc exec --env HOME=/root {server} {words...}"), &caller)?.exec()
+        ["in", program, arguments @ ..] => {
+            namespace::enter(cmd!("{program} {arguments...}"), &caller)?.exec()
         }
-        ["start" | "lose" | "restart" | "members" | "magnum" | "remove-servers", ..] if !namespace::is_inside() => {
+        ["exec", server, words @ ..] if !words.is_empty() => namespace::enter(
+            cmd!("runc --root {run}/runc exec --env HOME=/root {server} {words...}"),
+            &caller,
+        )?
+        .exec(),
+        ["start" | "lose" | "restart" | "members" | "magnum" | "remove-servers", ..]
+            if !namespace::is_inside() =>
+        {
             if arguments == ["magnum"] {
                 cluster_api::install().and_then(|()| magnum::install())?;
             }
@@ -170,7 +183,17 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
 
 /// Everything that needs the network, which the namespaces do not have.
 fn install() -> Result<()> {
-    install::debian(&["mmdebstrap", "runc", "iproute2", "iptables", "haproxy", "openssl", "procps", "systemd", "faketime"])?;
+    install::debian(&[
+        "mmdebstrap",
+        "runc",
+        "iproute2",
+        "iptables",
+        "haproxy",
+        "openssl",
+        "procps",
+        "systemd",
+        "faketime",
+    ])?;
     let venv = openstack::install()?;
     ovn::programs::install(&venv)?;
     if options::LIBVIRT.is_on() {
@@ -185,7 +208,9 @@ fn install() -> Result<()> {
     let provider = cache("machines/programs/oidc");
     let arguments = ["install", "--download-only", "--reinstall", "--no-install-recommends"];
     let packages = ["glewlwyd", "glewlwyd-common", "dbconfig-no-thanks"];
-    install::once(&provider, "glewlwyd", || install::unpack(&provider, "bookworm", &[&arguments[..], &packages].concat()))?;
+    install::once(&provider, "glewlwyd", || {
+        install::unpack(&provider, "bookworm", &[&arguments[..], &packages].concat())
+    })?;
     // Running servers use the images.
     if !namespace::exists() {
         images::build_all()?;
@@ -202,13 +227,21 @@ fn start() -> Result<()> {
     let run = run_directory();
     let login = |name: &str| {
         let auth = json!({
-            "auth_url": format!("http://{OUTSIDE}:15035/v3"), "username": name, "password": PASSWORD, "project_name": name,
-            "user_domain_id": "default", "project_domain_id": "default",
+            "auth_url": format!("http://{OUTSIDE}:15035/v3"),
+            "username": name,
+            "password": PASSWORD,
+            "project_name": name,
+            "user_domain_id": "default",
+            "project_domain_id": "default",
         });
         (name.to_owned(), json!({"region_name": "here", "auth": auth}))
     };
-    files::write(&format!("{run}/clouds.yaml"), json!({"clouds": Value::from_iter(["demo", "other", "admin"].map(login))}).to_string())?;
-    Daemon::new(&run, "files").start(cmd!("python3 -m http.server --bind {OUTSIDE} --directory {run}/files 8080"))?;
+    files::write(
+        &format!("{run}/clouds.yaml"),
+        json!({"clouds": Value::from_iter(["demo", "other", "admin"].map(login))}).to_string(),
+    )?;
+    Daemon::new(&run, "files")
+        .start(cmd!("python3 -m http.server --bind {OUTSIDE} --directory {run}/files 8080"))?;
     ovn::start()?;
     if options::LIBVIRT.is_on() {
         libvirt::start()?;
@@ -236,7 +269,8 @@ fn down() -> Result<()> {
     files::remove(&run_directory())
 }
 
-/// Starts the members that do not run, or restarts all with another binary. They keep their data and their configuration.
+/// Starts the members that do not run, or restarts all with another binary. They keep their data and their
+/// configuration.
 fn start_members(binary: Option<&str>) -> Result<()> {
     let directory = format!("{}/members", run_directory());
     let [copy, config, password, certificate] =
@@ -255,12 +289,26 @@ fn start_members(binary: Option<&str>) -> Result<()> {
         members::configure(&directory, &keystone, &files::template("test-cloud-heat.toml", &values)?)?;
         // Booting nodes of the driver `openstack` need TLS. HAProxy looks for the key beside the certificate.
         let names = format!("subjectAltName=IP:{OUTSIDE}");
-        let request = cmd!("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=api -addext {names}");
-        request.args(["-addext", "basicConstraints=CA:FALSE", "-out", &certificate, "-keyout", &format!("{certificate}.key")]).quietly()?;
+        let request = cmd!(
+            "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=api
+             -addext {names}"
+        );
+        request
+            .args([
+                "-addext",
+                "basicConstraints=CA:FALSE",
+                "-out",
+                &certificate,
+                "-keyout",
+                &format!("{certificate}.key"),
+            ])
+            .quietly()?;
     }
     members::start(&copy, &directory, API_PORTS, json!({ "config": config }))?;
     let mut haproxy = cmd!("haproxy -db -f deploy/haproxy.cfg").env("JEROBOAM_TLS_CERTIFICATE", &certificate);
-    for (name, port) in [("JEROBOAM_FRONT", 9511), ("JEROBOAM_TLS_FRONT", 9512), ("JEROBOAM_AUTOSCALER_FRONT", 9514)] {
+    for (name, port) in
+        [("JEROBOAM_FRONT", 9511), ("JEROBOAM_TLS_FRONT", 9512), ("JEROBOAM_AUTOSCALER_FRONT", 9514)]
+    {
         haproxy = haproxy.env(name, &format!("{OUTSIDE}:{port}"));
     }
     for (number, port) in (1..).zip(API_PORTS) {

@@ -30,23 +30,41 @@ pub(crate) fn enter(command: Command, directory: &str) -> Result<Command> {
     if is_inside() {
         return Ok(command);
     }
-    let pid = first_process().pid().context("the test cloud is not running; start it with: cargo xtask machines up")?;
-    Ok(command.through(&["nsenter", "--target", &pid.to_string(), "--net", "--mount", "--pid", &format!("--wd={directory}")]))
+    let pid = first_process()
+        .pid()
+        .context("the test cloud is not running; start it with: cargo xtask machines up")?;
+    Ok(command.through(&[
+        "nsenter",
+        "--target",
+        &pid.to_string(),
+        "--net",
+        "--mount",
+        "--pid",
+        &format!("--wd={directory}"),
+    ]))
 }
 
 pub(super) fn create() -> Result<()> {
     let run = run_directory();
     let reap = "while :; do sleep 3600; done";
     let unshare = Daemon::new(&run, "unshare");
-    let parent = unshare.start(cmd!("unshare --net --mount --pid --fork --mount-proc bash -c {reap} {run}"))?.pid().unwrap_or_default();
+    let parent = unshare
+        .start(cmd!("unshare --net --mount --pid --fork --mount-proc bash -c {reap} {run}"))?
+        .pid()
+        .unwrap_or_default();
     unshare.wait(30, || {
         let child = files::read(&format!("/proc/{parent}/task/{parent}/children"))?;
         ensure!(is_first(child.trim()), "it has no first process yet");
         first_process().adopt(child.trim().parse()?)
     })?;
-    // The backend plugs `uplink` into the external network. The APIs listen on loopback, and are forwarded from the outside address.
-    let forward =
-        |chain| cmd!("iptables -t nat -A {chain} -d {OUTSIDE} -p tcp -m multiport --dports 15035,15514:15521 -j DNAT --to 127.0.0.1");
+    // The backend plugs `uplink` into the external network. The APIs listen on loopback, and are forwarded
+    // from the outside address.
+    let forward = |chain| {
+        cmd!(
+            "iptables -t nat -A {chain} -d {OUTSIDE} -p tcp -m multiport --dports 15035,15514:15521 -j DNAT
+             --to 127.0.0.1"
+        )
+    };
     let commands = [
         cmd!("mkdir -p /run/netns"),
         cmd!("mount -t tmpfs tmpfs /run/netns"),

@@ -22,7 +22,8 @@ impl Choice {
 
     /// As the running cloud was started, or else as the environment asks.
     pub(super) fn is_on(&self) -> bool {
-        let value = if namespace::exists() { files::read(&self.file()).ok() } else { files::variable(self.variable) };
+        let value =
+            if namespace::exists() { files::read(&self.file()).ok() } else { files::variable(self.variable) };
         value.as_deref() == Some("1")
     }
 
@@ -38,7 +39,10 @@ pub(super) fn check() -> Result<()> {
         let value = choice.value();
         match files::variable(variable) {
             Some(asked) if asked != "0" && asked != "1" => bail!("{variable} must be 0 or 1"),
-            Some(asked) => ensure!(asked == value, "the test cloud runs with {variable}={value}; stop it with: cargo xtask machines down"),
+            Some(asked) => ensure!(
+                asked == value,
+                "the test cloud runs with {variable}={value}; stop it with: cargo xtask machines down"
+            ),
             None => {}
         }
     }

@@ -13,10 +13,16 @@ use crate::{
 /// Copies files of `root` into `tree`, with their libraries.
 fn add_programs(root: &str, tree: &str, paths: &[String]) -> Result<()> {
     let mut all = paths.iter().cloned().chain(libraries(root, paths)?);
-    all.try_for_each(|path| files::copy(&format!("{root}{}", cmd!("chroot {root} realpath {path}").read()?), &format!("{tree}{path}")))
+    all.try_for_each(|path| {
+        files::copy(
+            &format!("{root}{}", cmd!("chroot {root} realpath {path}").read()?),
+            &format!("{tree}{path}"),
+        )
+    })
 }
 
-/// Writes an image to `ROOT/images`. Its `PATH` has only programs that the upstream image has; the wrappers' shell is in `/opt/shell`.
+/// Writes an image to `ROOT/images`. Its `PATH` has only programs that the upstream image has; the wrappers'
+/// shell is in `/opt/shell`.
 pub(super) fn pack(root: &str, name: &str, version: &str) -> Result<()> {
     let (_directory, tree) = files::temporary()?;
     let program = base_name(name).split(':').next().unwrap_or(name);
@@ -24,7 +30,8 @@ pub(super) fn pack(root: &str, name: &str, version: &str) -> Result<()> {
     files::create_directories(&tree, &["tmp", "etc", "run", "opt", "usr/local/bin"])?;
     files::set_mode(&tree, 0o755)?;
     files::set_mode(&format!("{tree}/tmp"), 0o1777)?;
-    let runtime = ["libpthread.so.0", "libdl.so.2", "libm.so.6"].map(|name| format!("/lib/{}-linux-gnu/{name}", std::env::consts::ARCH));
+    let runtime = ["libpthread.so.0", "libdl.so.2", "libm.so.6"]
+        .map(|name| format!("/lib/{}-linux-gnu/{name}", std::env::consts::ARCH));
     add_programs(root, &tree, &[&runtime[..], &["/bin/busybox".to_owned()]].concat())?;
     let shell = if program == "busybox" { "/bin" } else { "/opt/shell" };
     if program != "busybox" {
@@ -43,7 +50,8 @@ pub(super) fn pack(root: &str, name: &str, version: &str) -> Result<()> {
         "etcd" => {
             wrap(programs::etcd()? + "/usr/bin/etcd")?;
             let tag = name.rsplit(':').next().unwrap_or_default();
-            let release = Vec::from_iter(tag.split(['.', '-']).take(3).filter_map(|number| number.parse::<u32>().ok()));
+            let release =
+                Vec::from_iter(tag.split(['.', '-']).take(3).filter_map(|number| number.parse::<u32>().ok()));
             let etcdctl = programs::etcd()? + "/usr/bin/etcdctl";
             let is_3_5 = tag.starts_with("3.5.");
             if is_3_5 { files::copy(&etcdctl, &bin) } else { wrap(etcdctl) }?;
@@ -61,10 +69,15 @@ pub(super) fn pack(root: &str, name: &str, version: &str) -> Result<()> {
             add_programs(
                 root,
                 &tree,
-                &[xtables(root), vec!["/usr/sbin/xtables-nft-multi".to_owned(), "/usr/sbin/conntrack".to_owned()]].concat(),
+                &[
+                    xtables(root),
+                    vec!["/usr/sbin/xtables-nft-multi".to_owned(), "/usr/sbin/conntrack".to_owned()],
+                ]
+                .concat(),
             )?;
-            for name in
-                ["iptables", "ip6tables"].into_iter().flat_map(|name| ["", "-save", "-restore"].map(|suffix| format!("{name}{suffix}")))
+            for name in ["iptables", "ip6tables"]
+                .into_iter()
+                .flat_map(|name| ["", "-save", "-restore"].map(|suffix| format!("{name}{suffix}")))
             {
                 files::link("xtables-nft-multi", &format!("{tree}/usr/sbin/{name}"))?;
             }
@@ -74,7 +87,8 @@ pub(super) fn pack(root: &str, name: &str, version: &str) -> Result<()> {
     oci::pack(&tree, name, config, &format!("{root}/images/{}.tar", base_name(name)))
 }
 
-/// Unpacks the images of these Kubernetes versions into containerd's store. During an upgrade a node runs pods of two versions.
+/// Unpacks the images of these Kubernetes versions into containerd's store. During an upgrade a node runs
+/// pods of two versions.
 pub(super) fn preload(root: &str, versions: &[&str]) -> Result<()> {
     for version in versions {
         let programs = programs::kubernetes(version)?;

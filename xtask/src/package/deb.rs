@@ -18,7 +18,8 @@ const COMPLETIONS: [(&str, &str); 3] = [
     ("zsh", "zsh/vendor-completions/_jeroboam"),
     ("fish", "fish/vendor_completions.d/jeroboam.fish"),
 ];
-const COPYRIGHT: &str = "Copyright The Jeroboam authors\n\nLicense: Apache-2.0, see /usr/share/common-licenses/Apache-2.0.\n";
+const COPYRIGHT: &str =
+    "Copyright The Jeroboam authors\n\nLicense: Apache-2.0, see /usr/share/common-licenses/Apache-2.0.\n";
 
 /// Returns the package's path.
 pub(super) fn build(Build { binary, version, commit, time }: &Build, output: &str) -> Result<String> {
@@ -27,16 +28,28 @@ pub(super) fn build(Build { binary, version, commit, time }: &Build, output: &st
     for (from, to, mode) in FILES.into_iter().chain([(binary.as_str(), "usr/bin/jeroboam", 0o755)]) {
         install(from, &format!("{root}/{to}"), mode)?;
     }
-    for file in cmd!("find site.yml roles -type f").directory(&files::checkout("deploy/ansible")).read()?.lines() {
-        install(&format!("deploy/ansible/{file}"), &format!("{root}/usr/share/jeroboam/ansible/{file}"), 0o644)?;
+    for file in
+        cmd!("find site.yml roles -type f").directory(&files::checkout("deploy/ansible")).read()?.lines()
+    {
+        install(
+            &format!("deploy/ansible/{file}"),
+            &format!("{root}/usr/share/jeroboam/ansible/{file}"),
+            0o644,
+        )?;
     }
     files::write(&format!("{root}/DEBIAN/conffiles"), "/etc/jeroboam/jeroboam.toml\n")?;
-    let copyright = format!("{COPYRIGHT}\nThe web console includes xterm.js, under the MIT license:\n\n{}", files::read(XTERM_LICENSE)?);
+    let copyright = format!(
+        "{COPYRIGHT}\nThe web console includes xterm.js, under the MIT license:\n\n{}",
+        files::read(XTERM_LICENSE)?
+    );
     files::write(&format!("{root}/usr/share/doc/jeroboam/copyright"), copyright)?;
     cmd!("{binary} man {root}/usr/share/man/man1").quietly()?;
     cmd!("gzip -9nr {root}/usr/share/man/man1").quietly()?;
     for (shell, path) in COMPLETIONS {
-        files::write(&format!("{root}/usr/share/{path}"), cmd!("{binary} completion {shell}").read_verbosely()?)?;
+        files::write(
+            &format!("{root}/usr/share/{path}"),
+            cmd!("{binary} completion {shell}").read_verbosely()?,
+        )?;
     }
 
     // dpkg-shlibdeps insists on a source tree.
@@ -62,9 +75,14 @@ pub(super) fn build(Build { binary, version, commit, time }: &Build, output: &st
     files::write(&format!("{root}/DEBIAN/control"), files::template("debian-control", &values)?)?;
     let paths = cmd!("find usr lib -type f").directory(&root).read()?;
     let paths: std::collections::BTreeSet<_> = paths.lines().collect();
-    files::write(&format!("{root}/DEBIAN/md5sums"), cmd!("md5sum {paths...}").directory(&root).read_verbosely()?)?;
+    files::write(
+        &format!("{root}/DEBIAN/md5sums"),
+        cmd!("md5sum {paths...}").directory(&root).read_verbosely()?,
+    )?;
 
     let package = format!("{output}/jeroboam_{version}_{architecture}.deb");
-    cmd!("dpkg-deb --root-owner-group -Zxz -z3 --build {root} {package}").env("SOURCE_DATE_EPOCH", time).quietly()?;
+    cmd!("dpkg-deb --root-owner-group -Zxz -z3 --build {root} {package}")
+        .env("SOURCE_DATE_EPOCH", time)
+        .quietly()?;
     Ok(package)
 }

@@ -28,10 +28,20 @@ impl Build {
     pub(crate) fn of(binary: &str) -> Result<Self> {
         rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
         let line = cmd!("{binary} --version").read()?;
-        let (version, commit) = line.strip_prefix("jeroboam ").and_then(|rest| rest.split_once(' ')).context("no version and commit")?;
-        let time = variable("SOURCE_DATE_EPOCH")
-            .map_or_else(|| cmd!("git log -1 --format=%ct").read().or_else(|_| cmd!("date +%s").read()), Ok)?;
-        Ok(Self { binary: binary.to_owned(), version: version.to_owned(), commit: commit.replace(['(', ')'], ""), time })
+        let (version, commit) = line
+            .strip_prefix("jeroboam ")
+            .and_then(|rest| rest.split_once(' '))
+            .context("no version and commit")?;
+        let time = variable("SOURCE_DATE_EPOCH").map_or_else(
+            || cmd!("git log -1 --format=%ct").read().or_else(|_| cmd!("date +%s").read()),
+            Ok,
+        )?;
+        Ok(Self {
+            binary: binary.to_owned(),
+            version: version.to_owned(),
+            commit: commit.replace(['(', ')'], ""),
+            time,
+        })
     }
 }
 
@@ -63,7 +73,11 @@ fn stripped(binary: &str, output: &str) -> Result<(tempfile::TempDir, Build)> {
 
 /// Runs tar with fixed times, owners and order.
 fn tar(directory: &str, time: &str, owner: &str, arguments: &[&str]) -> Result<()> {
-    cmd!("tar --sort=name --mtime=@{time} --numeric-owner --owner={owner} --group={owner} -C {directory} {arguments...}").quietly()
+    cmd!(
+        "tar --sort=name --mtime=@{time} --numeric-owner --owner={owner} --group={owner} -C {directory}
+         {arguments...}"
+    )
+    .quietly()
 }
 
 /// Copies a file with a mode that does not depend on the checkout's.

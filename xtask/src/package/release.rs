@@ -14,7 +14,10 @@ const CHART: &str = "deploy/helm/jeroboam";
 
 /// With `JEROBOAM_BINARY`, it packs that program and the client beside it, and accepts uncommitted changes.
 pub(crate) fn build(output: &str) -> Result<()> {
-    ensure!(files::list(output).is_empty(), "{output} is not empty; a release must not mix with the files of another");
+    ensure!(
+        files::list(output).is_empty(),
+        "{output} is not empty; a release must not mix with the files of another"
+    );
     let version = env!("CARGO_PKG_VERSION");
     let chart = files::read(&format!("{CHART}/Chart.yaml"))?;
     let notes = notes(&files::read("docs/reference/release-notes.md")?, version)?;
@@ -28,10 +31,17 @@ pub(crate) fn build(output: &str) -> Result<()> {
     deb::build(&build, output)?;
     oci::build(&build, output)?;
     let in_chart = |path: String| (path.replacen("deploy/helm/", "", 1), path);
-    archive(&build, sources(&[CHART])?.into_iter().map(in_chart), &format!("{output}/jeroboam-{version}.tgz"))?;
+    archive(
+        &build,
+        sources(&[CHART])?.into_iter().map(in_chart),
+        &format!("{output}/jeroboam-{version}.tgz"),
+    )?;
     tarballs(&build, &format!("{binary}-client"), output)?;
     for package in ["jeroboam", "jeroboam-client"] {
-        files::write(&format!("{output}/{package}_{version}.cdx.json"), format!("{:#}\n", sbom::of(package, &build)?))?;
+        files::write(
+            &format!("{output}/{package}_{version}.cdx.json"),
+            format!("{:#}\n", sbom::of(package, &build)?),
+        )?;
     }
     let (_manual, manual) = files::temporary()?;
     docs::book::build(&format!("{manual}/jeroboam-manual-{version}"))?;
@@ -79,12 +89,21 @@ fn tarballs(build: &Build, client: &str, output: &str) -> Result<()> {
     let architecture = architecture()?;
     cmd!("strip -o {work}/jeroboam-client {client}").run()?;
     let own = |path: &str| (path.to_owned(), path.to_owned());
-    let mut server = vec![("jeroboam".to_owned(), build.binary.clone()), ("xterm-LICENSE.txt".to_owned(), XTERM_LICENSE.to_owned())];
-    server.extend(sources(&["deploy", ":!deploy/helm", ":!deploy/fault-points.md"])?.iter().map(|path| own(path)));
-    for (name, contents) in
-        [("jeroboam", server), ("jeroboam-client", vec![("jeroboam-client".to_owned(), format!("{work}/jeroboam-client"))])]
-    {
-        let contents = contents.into_iter().chain([own("LICENSE")]).map(|(to, from)| (format!("{name}-{version}/{to}"), from));
+    let mut server = vec![
+        ("jeroboam".to_owned(), build.binary.clone()),
+        ("xterm-LICENSE.txt".to_owned(), XTERM_LICENSE.to_owned()),
+    ];
+    server.extend(
+        sources(&["deploy", ":!deploy/helm", ":!deploy/fault-points.md"])?.iter().map(|path| own(path)),
+    );
+    for (name, contents) in [
+        ("jeroboam", server),
+        ("jeroboam-client", vec![("jeroboam-client".to_owned(), format!("{work}/jeroboam-client"))]),
+    ] {
+        let contents = contents
+            .into_iter()
+            .chain([own("LICENSE")])
+            .map(|(to, from)| (format!("{name}-{version}/{to}"), from));
         archive(build, contents, &format!("{output}/{name}_{version}_{architecture}.tar.gz"))?;
     }
     Ok(())
@@ -107,7 +126,8 @@ mod tests {
 
     #[test]
     fn the_notes_are_those_of_one_version_without_links() {
-        let page = "# Notes\n\n## 1.0.1\n\nlater\n\n## 1.0\n\nSee [`[a]` b](x.md#y) (and [c](z.md)).\n\n### More\n\n## 0.9\n\nearlier\n";
+        let page = "# Notes\n\n## 1.0.1\n\nlater\n\n## 1.0\n\nSee [`[a]` b](x.md#y) (and [c](z.md)).\n\n### \
+                    More\n\n## 0.9\n\nearlier\n";
         assert_eq!(notes(page, "1.0").unwrap(), "# Jeroboam 1.0\n\nSee `[a]` b (and c).\n\n### More\n");
         assert!(notes(page, "1.1").is_err());
     }

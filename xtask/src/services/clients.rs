@@ -1,4 +1,5 @@
-//! The published clients of `jepsen/clients`, each in a virtual environment with exactly the versions listed there.
+//! The published clients of `jepsen/clients`, each in a virtual environment with exactly the versions listed
+//! there.
 
 use anyhow::{Result, ensure};
 
@@ -9,7 +10,9 @@ use crate::{
 };
 
 fn names() -> Vec<String> {
-    let directories = files::list("jepsen/clients").into_iter().filter(|path| files::exists(&format!("{path}/requirements.txt")));
+    let directories = files::list("jepsen/clients")
+        .into_iter()
+        .filter(|path| files::exists(&format!("{path}/requirements.txt")));
     directories.map(|path| files::base_name(&path).to_owned()).collect()
 }
 
@@ -17,17 +20,27 @@ fn names() -> Vec<String> {
 pub(crate) fn install(wanted: &[&str]) -> Result<()> {
     let names = names();
     for name in wanted {
-        ensure!(names.iter().any(|known| known == name), "there is no client {name}; there are: {}", names.join(" "));
+        ensure!(
+            names.iter().any(|known| known == name),
+            "there is no client {name}; there are: {}",
+            names.join(" ")
+        );
     }
     let mut missing = Vec::new();
     for name in names.iter().filter(|name| wanted.is_empty() || wanted.contains(&name.as_str())) {
-        if let Err(error) = install::python_pinned(&format!("clients/{name}"), &format!("jepsen/clients/{name}/requirements.txt")) {
+        if let Err(error) = install::python_pinned(
+            &format!("clients/{name}"),
+            &format!("jepsen/clients/{name}/requirements.txt"),
+        ) {
             say!("{error:#}");
             missing.push(name.as_str());
         }
     }
     if !missing.is_empty() {
-        skip!("clients could not be installed; to try again: cargo xtask clients install {}", missing.join(" "));
+        skip!(
+            "clients could not be installed; to try again: cargo xtask clients install {}",
+            missing.join(" ")
+        );
     }
     Ok(())
 }

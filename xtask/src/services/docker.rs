@@ -63,14 +63,21 @@ fn start() -> Result<()> {
         // sudo asks for its password on the terminal, which a daemon does not have.
         let script = "setsid dockerd \"$@\" >\"$0\" 2>&1 </dev/null & echo $!";
         let log = cache("dockerd.log");
-        let pid = cmd!("sh -c {script} {log} -H unix://{SOCKET} {flags...}").args(own.split_whitespace()).privileged().read()?;
+        let pid = cmd!("sh -c {script} {log} -H unix://{SOCKET} {flags...}")
+            .args(own.split_whitespace())
+            .privileged()
+            .read()?;
         daemon().adopt(pid.parse()?)?;
         if daemon().wait(60, responds).is_ok() {
             return Ok(());
         }
         daemon().stop()?;
     }
-    bail!("no Docker Engine could be started; {} ends:\n{}", cache("dockerd.log"), files::tail(&cache("dockerd.log"), 5))
+    bail!(
+        "no Docker Engine could be started; {} ends:\n{}",
+        cache("dockerd.log"),
+        files::tail(&cache("dockerd.log"), 5)
+    )
 }
 
 /// Stops the engine that [`up`] has started, and no other.

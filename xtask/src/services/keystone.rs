@@ -54,7 +54,10 @@ impl Keystone {
         let run = &self.run;
         let url = self.url();
         let this = self.clone();
-        ensure!(daemon::responds(&url).is_err(), "another server responds at {url}; stop it, or set JEROBOAM_KEYSTONE_PORT");
+        ensure!(
+            daemon::responds(&url).is_err(),
+            "another server responds at {url}; stop it, or set JEROBOAM_KEYSTONE_PORT"
+        );
         let cleanup = Cleanup::new(move || this.daemon().stop());
         files::clear(run)?;
         files::create_directories(run, &["tokens", "credentials"])?;
@@ -68,13 +71,20 @@ impl Keystone {
             manage().args([keys, "--keystone-user", &user, "--keystone-group", &group]).quietly()?;
         }
         // The other services look for the internal address.
-        let options = [("password", PASSWORD), ("region-id", "here"), ("public-url", &url), ("internal-url", &url)];
-        manage().args(["bootstrap"]).args(options.map(|(name, value)| format!("--bootstrap-{name}={value}"))).quietly()?;
+        let options =
+            [("password", PASSWORD), ("region-id", "here"), ("public-url", &url), ("internal-url", &url)];
+        manage()
+            .args(["bootstrap"])
+            .args(options.map(|(name, value)| format!("--bootstrap-{name}={value}")))
+            .quietly()?;
         // One request at a time, because SQLite locks out a second writer.
         let wsgi = checkout("scripts/openstack/wsgi.py");
         let port = self.port.to_string();
-        let server = cmd!("{venv}/bin/python -W ignore {wsgi} keystone.wsgi.api:application {port}").env("WSGI_THREADS", "1");
-        self.daemon().start(server.env("OS_KEYSTONE_CONFIG_DIR", run).env("OS_KEYSTONE_CONFIG_FILES", &config))?.wait_for_http(&url)?;
+        let server = cmd!("{venv}/bin/python -W ignore {wsgi} keystone.wsgi.api:application {port}")
+            .env("WSGI_THREADS", "1");
+        self.daemon()
+            .start(server.env("OS_KEYSTONE_CONFIG_DIR", run).env("OS_KEYSTONE_CONFIG_FILES", &config))?
+            .wait_for_http(&url)?;
         Ok(cleanup)
     }
 

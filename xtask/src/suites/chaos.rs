@@ -15,13 +15,25 @@ use crate::{
     wait::Cleanup,
 };
 
-/// These compare times with targets, or write at a fixed rate, which piles up retries on a busy machine. Each has it to itself.
-/// `clients` needs both cores for Python, and takes several times as long beside the lanes' many processes. `procedures` fills both cores
-/// with several groups.
-const ALONE: &[&str] =
-    &["scale", "clients", "hang", "storm", "scenarios", "churn", "rolling", "failover", "durability", "membership", "procedures"];
+/// These compare times with targets, or write at a fixed rate, which piles up retries on a busy machine. Each
+/// has it to itself. `clients` needs both cores for Python, and takes several times as long beside the lanes'
+/// many processes. `procedures` fills both cores with several groups.
+const ALONE: &[&str] = &[
+    "scale",
+    "clients",
+    "hang",
+    "storm",
+    "scenarios",
+    "churn",
+    "rolling",
+    "failover",
+    "durability",
+    "membership",
+    "procedures",
+];
 
-/// The others mostly wait for leases and timeouts, so they run side by side. Only one lane may use the Docker Engine.
+/// The others mostly wait for leases and timeouts, so they run side by side. Only one lane may use the Docker
+/// Engine.
 const LANES: [(&str, &[&str]); 3] = [
     ("docker", &["matrix", "containers", "volumes"]),
     (
@@ -41,7 +53,8 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     // Before the builds, so that it describes their sources.
     let checkpoint = arguments.is_empty().then(|| Checkpoint::of_suite("chaos")).transpose()?;
     let named = |campaign| arguments.contains(&campaign);
-    // Apart, so that the member has the features of the packaged one. The campaigns run copies, which a later build cannot replace.
+    // Apart, so that the member has the features of the packaged one. The campaigns run copies, which a later
+    // build cannot replace.
     for (package, program) in [("jeroboam", "jeroboam"), ("jepsen", "chaos")] {
         cargo::release(&["build", "--release", "--locked", "--package", package])?.run()?;
         files::copy(&target(&format!("release/{program}")), &cache("chaos/"))?;
@@ -66,14 +79,17 @@ fn campaign(arguments: &[&str]) -> Result<()> {
     let kubernetes = Kubernetes::shared()?;
     if arguments.contains(&"clients") {
         let words: Vec<_> = arguments.iter().flat_map(|word| word.split('=')).collect();
-        clients::install(&words.windows(2).filter(|pair| pair[0] == "--only").map(|pair| pair[1]).collect::<Vec<_>>())?;
+        clients::install(
+            &words.windows(2).filter(|pair| pair[0] == "--only").map(|pair| pair[1]).collect::<Vec<_>>(),
+        )?;
         services.push(Keystone::shared()?.up()?);
         variables.extend([Keystone::shared()?.variables(), clients::variables()].concat());
     }
     if arguments.contains(&"clients") || arguments.contains(&"kubernetes") {
         services.push(kubernetes.up(false)?);
     }
-    let previous = arguments.contains(&"procedures") && !arguments.iter().any(|word| word.starts_with("--previous"));
+    let previous =
+        arguments.contains(&"procedures") && !arguments.iter().any(|word| word.starts_with("--previous"));
     let previous = previous.then(previous_for_procedures).transpose()?;
     let programs = cache("chaos");
     cmd!("{programs}/chaos --jeroboam {programs}/jeroboam {arguments...}")
@@ -84,7 +100,8 @@ fn campaign(arguments: &[&str]) -> Result<()> {
         .run()
 }
 
-/// Returns the option that names a release with a lower cluster version, so that `upgrade finalize` has something to do.
+/// Returns the option that names a release with a lower cluster version, so that `upgrade finalize` has
+/// something to do.
 pub(super) fn previous_for_procedures() -> Result<String> {
     Ok(format!("--previous={}", cargo::previous("bbea2ef")?))
 }
@@ -101,13 +118,18 @@ fn all(checkpoint: &Checkpoint) -> Result<()> {
             let began = Instant::now();
             let result = campaign(&line.split(' ').collect::<Vec<_>>());
             result.as_ref().err().inspect(|error| say!("{error:#}"));
-            // Only the harness itself can find a violation. Anything else that fails leaves the verdict unknown.
+            // Only the harness itself can find a violation. Anything else that fails leaves the verdict
+            // unknown.
             let status = result
                 .as_ref()
                 .err()
                 .filter(|error| !error.is::<Failed>() && !error.is::<command::Skipped>())
                 .map_or(command::status(&result), |_| 2);
-            results.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push((status, began.elapsed().as_secs(), *line));
+            results.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push((
+                status,
+                began.elapsed().as_secs(),
+                *line,
+            ));
             crate::wait::check_interrupt()?;
             if status == 0 { checkpoint.record(line, "") } else { Ok(()) }
         })
@@ -126,9 +148,14 @@ fn all(checkpoint: &Checkpoint) -> Result<()> {
     checkpoint.clear()
 }
 
-/// A violation (1) outranks an unknown verdict (2) or a crash of the harness, and those outrank a skipped campaign.
+/// A violation (1) outranks an unknown verdict (2) or a crash of the harness, and those outrank a skipped
+/// campaign.
 fn verdict(statuses: impl Iterator<Item = u8>) -> u8 {
-    statuses.filter(|status| *status != 0).map(|status| if [1, SKIPPED].contains(&status) { status } else { 2 }).min().unwrap_or(0)
+    statuses
+        .filter(|status| *status != 0)
+        .map(|status| if [1, SKIPPED].contains(&status) { status } else { 2 })
+        .min()
+        .unwrap_or(0)
 }
 
 pub(crate) fn fuzz(arguments: &[&str]) -> Result<()> {
@@ -137,7 +164,12 @@ pub(crate) fn fuzz(arguments: &[&str]) -> Result<()> {
     cargo::build(&["jeroboam", "chaos"])?;
     let chaos = cargo::program("chaos");
     let member = cargo::program("jeroboam");
-    cmd!("{chaos} --jeroboam {member} fuzz --requests {requests} --schemathesis {venv}/bin/schemathesis {further...}").limit(6 * 3600).run()
+    cmd!(
+        "{chaos} --jeroboam {member} fuzz --requests {requests} --schemathesis {venv}/bin/schemathesis
+         {further...}"
+    )
+    .limit(6 * 3600)
+    .run()
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Magnum's tempest plugin, OpenTofu and magnum-ui against three members behind a real Keystone: tests/conformance/README.md.
+//! Magnum's tempest plugin, OpenTofu and magnum-ui against three members behind a real Keystone:
+//! tests/conformance/README.md.
 
 use std::time::Instant;
 
@@ -25,31 +26,43 @@ struct Run {
 
 pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     let record = arguments == ["--record-magnum"];
-    let suites = if record { vec!["tempest"] } else { selection(arguments, &["tempest", "opentofu", "horizon"])? };
+    let suites =
+        if record { vec!["tempest"] } else { selection(arguments, &["tempest", "opentofu", "horizon"])? };
     let venv = install::python_pinned("conformance/python", "tests/conformance/requirements.txt")?;
     let run = Run { venv, directory: cache("conformance/run"), cloud: OpenStack::shared()? };
     let stop = || Daemon::all(&run.directory).iter().try_for_each(Daemon::kill);
     stop()?;
     files::clear(&run.directory)?;
-    ensure!(!record || !run.cloud.daemon("magnum").runs(), "a Magnum is running already; to stop it: cargo xtask openstack down");
+    ensure!(
+        !record || !run.cloud.daemon("magnum").runs(),
+        "a Magnum is running already; to stop it: cargo xtask openstack down"
+    );
     let magnum: &[&str] = if record { &["magnum", "magnum-conductor"] } else { &[] };
     let _cloud = run.cloud.up(&[&["neutron", "glance", "nova"], magnum].concat())?;
     let _members = Cleanup::new(stop);
-    let port = if record { run.cloud.port("magnum").context("Magnum has no port")? } else { run.start_members()? };
+    let port =
+        if record { run.cloud.port("magnum").context("Magnum has no port")? } else { run.start_members()? };
     let _catalog = Cleanup::new(|| run.python("prepare.py").args(["unregister"]).run());
     run.python("prepare.py").args(["register", &format!("http://127.0.0.1:{port}/v1")]).run()?;
 
     // The suites mostly wait, and use different projects, so they run at the same time.
     let log = |suite: &&str| format!("{}/{suite}.log", run.directory);
-    let results = in_parallel(&suites, suites.len(), log, |suite| run.suite(suite, if record { "record" } else { "check" }));
+    let results = in_parallel(&suites, suites.len(), log, |suite| {
+        run.suite(suite, if record { "record" } else { "check" })
+    });
     let mut failed = Vec::new();
     for (suite, result) in suites.iter().zip(results) {
         let is_summary = |line: &&str| {
             let counts = line.split_once(" of ").is_some_and(|(count, _)| count.parse::<u32>().is_ok());
-            counts || ["Apply complete", "Destroy complete", "No changes", "passed in "].iter().any(|start| line.starts_with(start))
+            counts
+                || ["Apply complete", "Destroy complete", "No changes", "passed in "]
+                    .iter()
+                    .any(|start| line.starts_with(start))
         };
         match result {
-            Ok(()) => files::read(&log(suite))?.lines().filter(is_summary).for_each(|line| say!("{suite}: {line}")),
+            Ok(()) => {
+                files::read(&log(suite))?.lines().filter(is_summary).for_each(|line| say!("{suite}: {line}"))
+            }
             Err(error) => match error.downcast_ref() {
                 Some(Skipped(reason)) => say!("SKIPPED: {reason}"),
                 None => {
@@ -89,9 +102,11 @@ impl Run {
         let directory = format!("{}/{suite}", self.directory);
         files::create_directory(&directory)?;
         match suite {
-            "tempest" => {
-                self.python("run_tempest.py").args([mode, &checkout("tests/conformance/magnum-passes.txt")]).directory(&directory).run()
-            }
+            "tempest" => self
+                .python("run_tempest.py")
+                .args([mode, &checkout("tests/conformance/magnum-passes.txt")])
+                .directory(&directory)
+                .run(),
             "horizon" => self.python("run_horizon.py").directory(&directory).run(),
             _ => self.opentofu(&directory),
         }?;
@@ -100,15 +115,19 @@ impl Run {
     }
 
     fn opentofu(&self, directory: &str) -> Result<()> {
-        let prefix = install::conda("conformance/opentofu", &["opentofu=1.11.5", "terraform-provider-openstack=1.31.0"])?;
+        let prefix = install::conda(
+            "conformance/opentofu",
+            &["opentofu=1.11.5", "terraform-provider-openstack=1.31.0"],
+        )?;
         let url = self.cloud.keystone.url();
         let helper = format!("'{}/bin/python' '{}'", self.venv, checkout("tests/conformance/node_group.py"));
         let tofu = |[nodes, group, most]: [&str; 3], arguments: &[&str]| {
             let tofu = cmd!(
-                "env OS_AUTH_URL={url} OS_USERNAME=demo OS_PROJECT_NAME=demo OS_PASSWORD={PASSWORD} OS_USER_DOMAIN_NAME=Default
-                 OS_PROJECT_DOMAIN_NAME=Default OS_REGION_NAME=here TF_CLI_CONFIG_FILE=/dev/null TF_CLI_ARGS=-no-color TF_INPUT=0
-                 TF_VAR_node_group_command={helper} TF_VAR_node_count={nodes} TF_VAR_group_node_count={group} TF_VAR_group_max_node_count={most}
-                 PYTHONWARNINGS=ignore {prefix}/bin/tofu {arguments...}"
+                "env OS_AUTH_URL={url} OS_USERNAME=demo OS_PROJECT_NAME=demo OS_PASSWORD={PASSWORD}
+                 OS_USER_DOMAIN_NAME=Default OS_PROJECT_DOMAIN_NAME=Default OS_REGION_NAME=here
+                 TF_CLI_CONFIG_FILE=/dev/null TF_CLI_ARGS=-no-color TF_INPUT=0
+                 TF_VAR_node_group_command={helper} TF_VAR_node_count={nodes} TF_VAR_group_node_count={group}
+                 TF_VAR_group_max_node_count={most} PYTHONWARNINGS=ignore {prefix}/bin/tofu {arguments...}"
             );
             tofu.without(&["OS_", "TF_"]).envs(&self.cloud.variables()).directory(directory).run()
         };

@@ -10,7 +10,12 @@ pub(crate) fn check() -> Result<()> {
     if let Err(error) = cmd!("{deny} --locked fetch db").limit(120).quietly() {
         // With dropped packets, the limit ends it.
         let cause = format!("{error:#}");
-        ensure!(["IO error occurred when talking to the server", "timed out"].iter().any(|text| cause.contains(text)), error);
+        ensure!(
+            ["IO error occurred when talking to the server", "timed out"]
+                .iter()
+                .any(|text| cause.contains(text)),
+            error
+        );
         say!("{error:#}\nSKIPPED: the advisory database cannot be reached");
         return Ok(());
     }

@@ -11,13 +11,17 @@ use crate::{cargo, files, install};
 const REFERENCE: &str = "docs/reference/configuration.md";
 
 pub(crate) fn check(arguments: &[&str]) -> Result<()> {
-    selection(arguments, &["links", "contents", "config", "quickstart"])?.into_iter().try_for_each(|check| match check {
-        "links" => install::debian(&["python3"]).and_then(|()| cmd!("python3 tests/docs/check_links.py").args(sources(&["*.md"])?).run()),
-        "contents" => book::pages().map(drop),
-        "config" => {
-            cmd!("diff -u {REFERENCE} -").input(reference()?).run().context("to update the page, run: cargo xtask config-reference")
+    selection(arguments, &["links", "contents", "config", "quickstart"])?.into_iter().try_for_each(|check| {
+        match check {
+            "links" => install::debian(&["python3"])
+                .and_then(|()| cmd!("python3 tests/docs/check_links.py").args(sources(&["*.md"])?).run()),
+            "contents" => book::pages().map(drop),
+            "config" => cmd!("diff -u {REFERENCE} -")
+                .input(reference()?)
+                .run()
+                .context("to update the page, run: cargo xtask config-reference"),
+            _ => quickstart::check(),
         }
-        _ => quickstart::check(),
     })
 }
 
@@ -31,7 +35,9 @@ pub(crate) fn write_reference() -> Result<()> {
 
 /// The test that compares the page with the program's help also writes it.
 pub(crate) fn write_commands() -> Result<()> {
-    cargo::dev(&["test", "--locked", "--package", "jeroboam", "--lib", "cli::reference"])?.env("JEROBOAM_PAGES", "write").run()
+    cargo::dev(&["test", "--locked", "--package", "jeroboam", "--lib", "cli::reference"])?
+        .env("JEROBOAM_PAGES", "write")
+        .run()
 }
 
 pub(crate) fn rustdoc() -> Result<()> {

@@ -1,6 +1,8 @@
-//! The Helm chart on a one-node Kubernetes with a real kubelet, kube-proxy and CoreDNS. docs/operating/helm.md lists the checks.
+//! The Helm chart on a one-node Kubernetes with a real kubelet, kube-proxy and CoreDNS.
+//! docs/operating/helm.md lists the checks.
 //!
-//! The node is a runc container with its own namespaces and cgroups, and no route out. The scripts of `scripts/helm` run in it.
+//! The node is a runc container with its own namespaces and cgroups, and no route out. The scripts of
+//! `scripts/helm` run in it.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -16,8 +18,8 @@ use crate::{
     wait::{self, Cleanup},
 };
 
-const CAPABILITIES: &str =
-    "CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP SETFCAP NET_BIND_SERVICE NET_ADMIN NET_RAW
+const CAPABILITIES: &str = "CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP \
+                            SETFCAP NET_BIND_SERVICE NET_ADMIN NET_RAW
     SYS_CHROOT SYS_PTRACE SYS_ADMIN SYS_NICE MKNOD AUDIT_WRITE";
 
 pub(crate) fn task(arguments: &[&str]) -> Result<()> {
@@ -31,7 +33,9 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
             down(&node)?;
             let _node = Cleanup::new(|| down(&node));
             up(&node, arguments.get(1))?;
-            runc(&["exec", &node, "scripts/helm/test.sh"]).run().with_context(|| format!("the logs are in {}", cache("helm/log")))
+            runc(&["exec", &node, "scripts/helm/test.sh"])
+                .run()
+                .with_context(|| format!("the logs are in {}", cache("helm/log")))
         }
         ["up"] | ["up", _] => up(&node, arguments.get(1)),
         ["in", words @ ..] => runc(&["exec", &node]).args(words).exec(),
@@ -46,7 +50,9 @@ fn runc(arguments: &[&str]) -> Command {
 }
 
 fn runs(node: &str) -> bool {
-    runc(&["state", node]).read().is_ok_and(|state| serde_json::from_str::<Value>(&state).is_ok_and(|state| state["status"] == "running"))
+    runc(&["state", node]).read().is_ok_and(|state| {
+        serde_json::from_str::<Value>(&state).is_ok_and(|state| state["status"] == "running")
+    })
 }
 
 fn up(node: &str, binary: Option<&&str>) -> Result<()> {
@@ -54,46 +60,87 @@ fn up(node: &str, binary: Option<&&str>) -> Result<()> {
     let root = cache("helm/node/root");
     ensure!(!files::exists(&bundle), "the node exists already; to remove it: cargo xtask helm down");
     let specification = specification(node)?;
-    let binary =
-        binary.map_or_else(|| cargo::build(&["jeroboam"]).map(|()| cargo::program("jeroboam")), |path| Ok(files::argument(path)))?;
+    let binary = binary.map_or_else(
+        || cargo::build(&["jeroboam"]).map(|()| cargo::program("jeroboam")),
+        |path| Ok(files::argument(path)),
+    )?;
     files::create_directories(&root, &["etc", "images", "root", "tmp", "var/log"])?;
-    ["bin", "sbin", "lib", "lib64"].iter().try_for_each(|name| files::link(&format!("usr/{name}"), &format!("{root}/{name}")))?;
+    ["bin", "sbin", "lib", "lib64"]
+        .iter()
+        .try_for_each(|name| files::link(&format!("usr/{name}"), &format!("{root}/{name}")))?;
     pki::create(&format!("{root}/pki"), 6443, 0)?;
     // There is no registry, so BusyBox is the pods' sandbox.
     let (_directory, sandbox) = files::temporary()?;
     docker::add_busybox(&sandbox)?;
-    oci::pack(&sandbox, "localhost/sandbox:1", json!({"Entrypoint": ["/bin/sleep", "2147483647"]}), &format!("{root}/images/sandbox.tar"))?;
+    oci::pack(
+        &sandbox,
+        "localhost/sandbox:1",
+        json!({"Entrypoint": ["/bin/sleep", "2147483647"]}),
+        &format!("{root}/images/sandbox.tar"),
+    )?;
     cmd!("strip -o {sandbox}/jeroboam {binary}").run()?;
     oci::build(&Build::of(&format!("{sandbox}/jeroboam"))?, &format!("{root}/images"))?;
     files::write(&format!("{bundle}/config.json"), specification.to_string())?;
     let log = format!("{root}/var/log/node.log");
-    let started = crate::log::redirected(std::fs::File::create(&log)?, || runc(&["run", "--detach", "--bundle", &bundle, node]).run());
+    let started = crate::log::redirected(std::fs::File::create(&log)?, || {
+        runc(&["run", "--detach", "--bundle", &bundle, node]).run()
+    });
     let is_ready = || files::exists(&format!("{root}/ready"));
-    let waited = started
-        .and_then(|()| wait::until("the node is ready", 900, || (is_ready() || !runs(node)).then_some(()).context("it is starting")));
+    let waited = started.and_then(|()| {
+        wait::until("the node is ready", 900, || {
+            (is_ready() || !runs(node)).then_some(()).context("it is starting")
+        })
+    });
     ensure!(waited.is_ok() && is_ready(), "the node did not start:\n{}", files::tail(&log, 5));
     Ok(())
 }
 
 /// The node sees the host's programs and this checkout, read-only, and none of the host's sockets.
 fn specification(node: &str) -> Result<Value> {
-    let fresh = |path: &str, kind: &str, options: &[&str]| json!({"destination": path, "type": kind, "source": kind, "options": options});
-    let shared = |path: &str, source: &str| json!({"destination": path, "type": "bind", "source": source, "options": ["bind", "ro"]});
+    let fresh = |path: &str, kind: &str, options: &[&str]| {
+        json!({
+            "destination": path,
+            "type": kind,
+            "source": kind,
+            "options": options,
+        })
+    };
+    let shared = |path: &str, source: &str| {
+        json!({
+            "destination": path,
+            "type": "bind",
+            "source": source,
+            "options": ["bind", "ro"],
+        })
+    };
     let capabilities: Vec<_> = CAPABILITIES.split_whitespace().map(|name| format!("CAP_{name}")).collect();
     let namespaces = ["pid", "mount", "ipc", "uts", "cgroup", "network"].map(|kind| json!({"type": kind}));
     Ok(json!({
         "ociVersion": "1.0.2", "root": {"path": "root"}, "hostname": "node",
         "process": {
             "user": {"uid": 0, "gid": 0}, "cwd": "/clone", "args": ["scripts/helm/node.sh"],
-            "env": ["PATH=/opt/kubernetes/bin:/opt/etcd/usr/bin:/usr/sbin:/usr/bin:/opt/tools/bin", "HOME=/root", "KUBECONFIG=/pki/admin.kubeconfig"],
+            "env": [
+                "PATH=/opt/kubernetes/bin:/opt/etcd/usr/bin:/usr/sbin:/usr/bin:/opt/tools/bin",
+                "HOME=/root",
+                "KUBECONFIG=/pki/admin.kubeconfig",
+            ],
             "capabilities": {"bounding": capabilities, "effective": capabilities, "permitted": capabilities},
         },
         "mounts": [
-            fresh("/proc", "proc", &[]), fresh("/dev", "tmpfs", &["mode=755"]), fresh("/dev/pts", "devpts", &["newinstance", "ptmxmode=0666"]),
-            fresh("/dev/shm", "tmpfs", &[]), fresh("/sys", "sysfs", &["ro"]), fresh("/sys/fs/cgroup", "cgroup", &["rw"]),
-            fresh("/run", "tmpfs", &["mode=755"]), shared("/usr", "/usr"), shared("/etc/alternatives", "/etc/alternatives"),
-            shared("/etc/ssl", "/etc/ssl"), shared("/clone", &checkout("")), shared("/opt/kubernetes", &programs::kubernetes(CURRENT)?),
-            shared("/opt/tools", &programs::tools()?), shared("/opt/etcd", &programs::etcd()?),
+            fresh("/proc", "proc", &[]),
+            fresh("/dev", "tmpfs", &["mode=755"]),
+            fresh("/dev/pts", "devpts", &["newinstance", "ptmxmode=0666"]),
+            fresh("/dev/shm", "tmpfs", &[]),
+            fresh("/sys", "sysfs", &["ro"]),
+            fresh("/sys/fs/cgroup", "cgroup", &["rw"]),
+            fresh("/run", "tmpfs", &["mode=755"]),
+            shared("/usr", "/usr"),
+            shared("/etc/alternatives", "/etc/alternatives"),
+            shared("/etc/ssl", "/etc/ssl"),
+            shared("/clone", &checkout("")),
+            shared("/opt/kubernetes", &programs::kubernetes(CURRENT)?),
+            shared("/opt/tools", &programs::tools()?),
+            shared("/opt/etcd", &programs::etcd()?),
         ],
         "linux": {"cgroupsPath": node, "namespaces": namespaces},
     }))

@@ -20,8 +20,10 @@ use crate::{
 
 /// The directory of `jeroboam` and `testkit`: the one that a variable names, or else a fresh dev build.
 fn programs(name: &str) -> Result<String> {
-    variable(name)
-        .map_or_else(|| cargo::build(&["jeroboam", "testkit"]).map(|()| files::target("debug")), |path| Ok(files::argument(&path)))
+    variable(name).map_or_else(
+        || cargo::build(&["jeroboam", "testkit"]).map(|()| files::target("debug")),
+        |path| Ok(files::argument(&path)),
+    )
 }
 
 pub(crate) fn console(arguments: &[&str]) -> Result<()> {
@@ -46,7 +48,9 @@ pub(crate) fn console(arguments: &[&str]) -> Result<()> {
 pub(crate) fn monitoring() -> Result<()> {
     // Unpacked and not installed, because the package brings a system service.
     let root = cache("prometheus-bookworm");
-    let prometheus = install::once(&root, "bookworm", || install::unpack(&root, "bookworm", &["download", "prometheus"]))? + "/usr/bin";
+    let prometheus =
+        install::once(&root, "bookworm", || install::unpack(&root, "bookworm", &["download", "prometheus"]))?
+            + "/usr/bin";
     let venv = install::python("otlp-1.46.2", &["opentelemetry-proto==1.46.2"])?;
     let programs = programs("JEROBOAM_PROGRAMS")?;
     cmd!("{prometheus}/promtool check config deploy/monitoring/prometheus.yml").run()?;
@@ -59,8 +63,12 @@ pub(crate) fn monitoring() -> Result<()> {
     }
     let logs = cache("monitoring");
     files::clear(&logs)?;
-    let check = unshare().args([&format!("{venv}/bin/python"), "tests/monitoring/check.py", &logs]).envs(&members::kit_variables());
-    let check = check.env("TESTKIT", &format!("{programs}/testkit")).env("PATH", &format!("{prometheus}:{programs}:{}", search_path()));
+    let check = unshare()
+        .args([&format!("{venv}/bin/python"), "tests/monitoring/check.py", &logs])
+        .envs(&members::kit_variables());
+    let check = check
+        .env("TESTKIT", &format!("{programs}/testkit"))
+        .env("PATH", &format!("{prometheus}:{programs}:{}", search_path()));
     check.run().with_context(|| format!("the logs are in {logs}"))
 }
 
@@ -69,14 +77,20 @@ pub(crate) fn import_magnum() -> Result<()> {
     let client = "openstack-5.0.0";
     clients::install(&[client])?;
     cargo::build(&["jeroboam", "testkit"])?;
-    // The test changes the catalog, so it gets a Keystone of its own. The other servers use the three ports above it.
-    let keystone = Keystone { run: cache("import/keystone"), port: files::port_variable("JEROBOAM_IMPORT_PORT", 15590)? };
+    // The test changes the catalog, so it gets a Keystone of its own. The other servers use the three ports
+    // above it.
+    let keystone = Keystone {
+        run: cache("import/keystone"),
+        port: files::port_variable("JEROBOAM_IMPORT_PORT", 15590)?,
+    };
     keystone.down()?;
     let _keystone = keystone.up()?;
     let run = cache("import/run");
     files::clear(&run)?;
-    let arguments = [cargo::member(), cache(&format!("clients/{client}/bin/openstack")), run, keystone.port.to_string()];
-    let check = cmd!("{venv}/bin/python tests/import/check.py {arguments...}").env("PYTHONWARNINGS", "ignore");
+    let arguments =
+        [cargo::member(), cache(&format!("clients/{client}/bin/openstack")), run, keystone.port.to_string()];
+    let check =
+        cmd!("{venv}/bin/python tests/import/check.py {arguments...}").env("PYTHONWARNINGS", "ignore");
     check.envs(&keystone.variables()).envs(&members::kit_variables()).run()
 }
 
@@ -95,11 +109,21 @@ pub(crate) fn openstack_up(further: &[&str]) -> Result<Cleanup<'static>> {
 }
 
 pub(crate) fn tests_on_openstack(variables: &[(&str, String)]) -> Result<()> {
-    let tests = cargo::dev(&["test", "--workspace", "--locked", "--test", "*-it", "real_cloud", "--", "--show-output"])?;
+    let tests = cargo::dev(&[
+        "test",
+        "--workspace",
+        "--locked",
+        "--test",
+        "*-it",
+        "real_cloud",
+        "--",
+        "--show-output",
+    ])?;
     tests.envs(&OpenStack::shared()?.variables()).envs(variables).run()
 }
 
-/// The drivers' tests and `chaos cloud` with these arguments; then the test cloud's campaigns: both drivers, zones, libvirt and Ironic.
+/// The drivers' tests and `chaos cloud` with these arguments; then the test cloud's campaigns: both drivers,
+/// zones, libvirt and Ironic.
 pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
     let steps = Steps::new(crate::skips::OPENSTACK);
     let chaos = program("chaos");
@@ -119,21 +143,54 @@ pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
     let previous = cargo::previous("a3c8d5e")?;
     let mut cloud = Cleanup::default();
     steps.run("a cloud whose servers boot", || test_cloud_up(&[]).map(|started| cloud = started))?;
-    steps.run("the test cloud's own checks", || on_test_cloud(&["in", "python", "scripts/machines/check.py"]))?;
-    on_test_cloud(&["in", "env", &format!("JEROBOAM_PREVIOUS={previous}"), "python", "tests/machines/run.py"])?;
+    steps.run("the test cloud's own checks", || {
+        on_test_cloud(&["in", "python", "scripts/machines/check.py"])
+    })?;
+    on_test_cloud(&[
+        "in",
+        "env",
+        &format!("JEROBOAM_PREVIOUS={previous}"),
+        "python",
+        "tests/machines/run.py",
+    ])?;
     // A campaign leaves images and templates under names that the next one would use.
     drop(cloud);
     let cloud = test_cloud_up(&[])?;
     let released = format!("JEROBOAM_RELEASED={}", cargo::previous("728cfd8")?);
-    on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", &released, "python", "tests/machines/run.py"])?;
+    on_test_cloud(&[
+        "in",
+        "env",
+        "TEST_CLOUD_DRIVER=openstack",
+        &released,
+        "python",
+        "tests/machines/run.py",
+    ])?;
     on_test_cloud(&["in", "python", "tests/machines/e2e.py"])?;
     drop(cloud);
     let cloud = test_cloud_up(&[("TEST_CLOUD_ZONES", "1".to_owned())])?;
-    on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", "python", "tests/machines/run.py", "prepare", "topology", "leftovers"])?;
+    on_test_cloud(&[
+        "in",
+        "env",
+        "TEST_CLOUD_DRIVER=openstack",
+        "python",
+        "tests/machines/run.py",
+        "prepare",
+        "topology",
+        "leftovers",
+    ])?;
     drop(cloud);
     let hardware = [("TEST_CLOUD_LIBVIRT", "1"), ("TEST_CLOUD_IRONIC", "1")];
     let _cloud = test_cloud_up(&hardware.map(|(name, value)| (name, value.to_owned())))?;
-    on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", "python", "tests/machines/run.py", "prepare", "hardware", "leftovers"])?;
+    on_test_cloud(&[
+        "in",
+        "env",
+        "TEST_CLOUD_DRIVER=openstack",
+        "python",
+        "tests/machines/run.py",
+        "prepare",
+        "hardware",
+        "leftovers",
+    ])?;
     steps.summarize("openstack")
 }
 
@@ -142,9 +199,9 @@ pub(crate) fn kubeadm() -> Result<()> {
     cargo::build(&["jeroboam", "testkit"])?;
     let _cloud = test_cloud_up(&[])?;
     let steps = ["python", "tests/machines/run.py", "prepare", "create", "services", "delete_web"];
-    ["heat", "openstack"]
-        .iter()
-        .try_for_each(|driver| on_test_cloud(&[&["in", "env", &format!("TEST_CLOUD_DRIVER={driver}")], &steps[..]].concat()))
+    ["heat", "openstack"].iter().try_for_each(|driver| {
+        on_test_cloud(&[&["in", "env", &format!("TEST_CLOUD_DRIVER={driver}")], &steps[..]].concat())
+    })
 }
 
 /// Without `steps`, it runs all of them on a new test cloud.
@@ -154,13 +211,21 @@ pub(crate) fn setup(steps: &[&str]) -> Result<()> {
     let packages = cache("machines/packages");
     files::clear(&packages)?;
     let member = cargo::member();
-    let mut variables = vec![format!("JEROBOAM_PACKAGE={}", package::pack_deb(&member, &packages)?), format!("JEROBOAM_BINARY={member}")];
+    let mut variables = vec![
+        format!("JEROBOAM_PACKAGE={}", package::pack_deb(&member, &packages)?),
+        format!("JEROBOAM_BINARY={member}"),
+    ];
     if steps.is_empty() || steps.contains(&"upgrade") {
-        variables.push(format!("JEROBOAM_RELEASED_PACKAGE={}", package::pack_deb(&cargo::previous("728cfd8")?, &packages)?));
+        variables.push(format!(
+            "JEROBOAM_RELEASED_PACKAGE={}",
+            package::pack_deb(&cargo::previous("728cfd8")?, &packages)?
+        ));
     }
     let _cloud = if steps.is_empty() { cloud_up(&[])? } else { Cleanup::default() };
     let variables = Vec::from_iter(variables.iter().map(String::as_str));
-    on_test_cloud(&[&["in", "env"], &variables[..], &["python", "tests/machines/first_cluster.py"], steps].concat())
+    on_test_cloud(
+        &[&["in", "env"], &variables[..], &["python", "tests/machines/first_cluster.py"], steps].concat(),
+    )
 }
 
 fn on_test_cloud(arguments: &[&str]) -> Result<()> {

@@ -33,7 +33,8 @@ pub(crate) fn formatting(steps: &Steps) -> Result<()> {
     })
 }
 
-/// Builds the tests of every target, which clippy compiles (`templates/rustc-for-tests`), and fails on any warning.
+/// Builds the tests of every target, which clippy compiles (`templates/rustc-for-tests`), and fails on any
+/// warning.
 pub(crate) fn clippy(steps: &Steps) -> Result<()> {
     steps.require("building the tests, with clippy", || {
         install_component("clippy", "clippy-driver")?;
@@ -41,7 +42,9 @@ pub(crate) fn clippy(steps: &Steps) -> Result<()> {
         build()?.run()?;
         // Cargo repeats the warnings of the crates that it need not compile again.
         let messages = build()?.args(["--message-format=json"]).read()?;
-        let rendered = |line| Some(serde_json::from_str::<Value>(line).ok()?["message"]["rendered"].as_str()?.to_owned());
+        let rendered = |line| {
+            Some(serde_json::from_str::<Value>(line).ok()?["message"]["rendered"].as_str()?.to_owned())
+        };
         let warnings = BTreeSet::from_iter(messages.lines().filter_map(rendered));
         ensure!(warnings.is_empty(), "{}warnings are errors", String::from_iter(warnings));
         Ok(())
@@ -62,10 +65,14 @@ fn shellcheck() -> Result<()> {
     install::debian(&["shellcheck"])?;
     let exempt = files::read("scripts/shellcheck-exempt.txt")?;
     let has_shebang = |path: &str| {
-        files::read(path).is_ok_and(|text| text.starts_with("#!") && text.lines().next().is_some_and(|line| line.ends_with("sh")))
+        files::read(path).is_ok_and(|text| {
+            text.starts_with("#!") && text.lines().next().is_some_and(|line| line.ends_with("sh"))
+        })
     };
-    let is_script = |path: &String| path.ends_with(".sh") || (!files::base_name(path).contains('.') && has_shebang(path));
-    let scripts = sources(&[])?.into_iter().filter(|path| is_script(path) && exempt.lines().all(|line| line != path));
+    let is_script =
+        |path: &String| path.ends_with(".sh") || (!files::base_name(path).contains('.') && has_shebang(path));
+    let scripts =
+        sources(&[])?.into_iter().filter(|path| is_script(path) && exempt.lines().all(|line| line != path));
     cmd!("shellcheck --external-sources --source-path=SCRIPTDIR {scripts...}").run()
 }
 
@@ -80,7 +87,10 @@ fn ruff() -> Result<()> {
 fn mypy() -> Result<()> {
     let venv = install::python("mypy-1.18.2", &["mypy==1.18.2"])?;
     let sources = &sources(&["node/src/*.py"])?;
-    cmd!("{venv}/bin/mypy --disallow-untyped-defs --ignore-missing-imports --cache-dir /dev/null {sources...}").run()
+    cmd!(
+        "{venv}/bin/mypy --disallow-untyped-defs --ignore-missing-imports --cache-dir /dev/null {sources...}"
+    )
+    .run()
 }
 
 fn ansible() -> Result<()> {
@@ -88,7 +98,10 @@ fn ansible() -> Result<()> {
     let (_directory, work) = files::temporary()?;
     // It would leave its cache in the checkout.
     cmd!("cp -r deploy/ansible/. {work}").quietly()?;
-    let lint = cmd!("{venv}/bin/ansible-lint --offline --strict --profile production --nocolor site.yml roles/jeroboam").directory(&work);
+    let lint = cmd!(
+        "{venv}/bin/ansible-lint --offline --strict --profile production --nocolor site.yml roles/jeroboam"
+    )
+    .directory(&work);
     lint.env("PATH", &format!("{venv}/bin:{}", search_path())).env("LC_ALL", "C.UTF-8").run()
 }
 
@@ -102,7 +115,11 @@ fn workflows() -> Result<()> {
 fn javascript() -> Result<()> {
     install::npm()?;
     let bin = "tests/console/node_modules/.bin";
-    cmd!("{bin}/eslint --config tests/console/eslint.config.js --max-warnings 0 api/src/console/assets tests/console").run()?;
+    cmd!(
+        "{bin}/eslint --config tests/console/eslint.config.js --max-warnings 0 api/src/console/assets
+         tests/console"
+    )
+    .run()?;
     cmd!("{bin}/tsc --project tests/console/tsconfig.assets.json").run()?;
     cmd!("{bin}/tsc --project tests/console/tsconfig.json").run()
 }

@@ -18,7 +18,9 @@ pub(crate) fn bench(arguments: &[&str]) -> Result<()> {
     if arguments.first() == Some(&"instructions") {
         install::debian(&["valgrind"])?;
         let is_given = arguments.iter().any(|argument| argument.starts_with("--baseline"));
-        let baseline = (!is_given).then(|| cargo::previous_release(BASELINE).map(|path| format!("--baseline={path}"))).transpose()?;
+        let baseline = (!is_given)
+            .then(|| cargo::previous_release(BASELINE).map(|path| format!("--baseline={path}")))
+            .transpose()?;
         // Under valgrind the members are so slow that the load generator needs no optimization.
         cargo::build(&["bench"])?;
         return run(&member, &[arguments, baseline.as_deref().as_slice()].concat());
@@ -34,15 +36,34 @@ pub(crate) fn bench(arguments: &[&str]) -> Result<()> {
 fn run(member: &str, arguments: &[&str]) -> Result<()> {
     let bench = cargo::program("bench");
     let cloud = OpenStack::shared()?;
-    let started = (arguments.first() == Some(&"peer")).then(|| cloud.up(&["neutron", "glance", "nova", "magnum"])).transpose()?;
+    let started = (arguments.first() == Some(&"peer"))
+        .then(|| cloud.up(&["neutron", "glance", "nova", "magnum"]))
+        .transpose()?;
     let variables = started.as_ref().map(|_| cloud.variables()).unwrap_or_default();
-    let etcd = files::variable("BENCH_ETCD").map_or_else(|| programs::etcd().map(|root| format!("{root}/usr/bin/etcd")), Ok)?;
-    cmd!("{bench} {arguments...} --jeroboam {member}").env("BENCH_ETCD", &etcd).envs(&variables).limit(6 * 3600).run()
+    let etcd = files::variable("BENCH_ETCD")
+        .map_or_else(|| programs::etcd().map(|root| format!("{root}/usr/bin/etcd")), Ok)?;
+    cmd!("{bench} {arguments...} --jeroboam {member}")
+        .env("BENCH_ETCD", &etcd)
+        .envs(&variables)
+        .limit(6 * 3600)
+        .run()
 }
 
 /// These tests print times and check nothing, so the other suites leave them out.
 pub(crate) fn in_process() -> Result<()> {
-    let tests = || cargo::release(&["test", "--release", "--locked", "--package", "api", "--package", "raft", "--test", "*-it"]);
+    let tests = || {
+        cargo::release(&[
+            "test",
+            "--release",
+            "--locked",
+            "--package",
+            "api",
+            "--package",
+            "raft",
+            "--test",
+            "*-it",
+        ])
+    };
     tests()?.args(["cost", "--", "--ignored", "--nocapture"]).run()?;
     tests()?.args(["speed", "--", "--ignored", "--nocapture", "--test-threads=1"]).run()
 }

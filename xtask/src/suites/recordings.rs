@@ -17,15 +17,21 @@ pub(crate) fn policy_vectors(check: bool) -> Result<()> {
     if !check {
         return files::write(path, fresh);
     }
-    ensure!(fresh == files::read(path)?, "oslo.policy's decisions differ from {path}; to record them, run: cargo xtask vectors");
+    ensure!(
+        fresh == files::read(path)?,
+        "oslo.policy's decisions differ from {path}; to record them, run: cargo xtask vectors"
+    );
     Ok(())
 }
 
-/// Records the fixture of a commit's cluster version. If that has one, the commit is a later release, and gets one under its own name.
+/// Records the fixture of a commit's cluster version. If that has one, the commit is a later release, and
+/// gets one under its own name.
 pub(crate) fn compatibility(commit: &str) -> Result<()> {
     let version = cmd!("git show {commit}:model/src/version.rs").read()?;
-    let version =
-        version.lines().find_map(|line| line.strip_prefix("pub const VERSION: u32 = ")?.strip_suffix(';')).context("no cluster version")?;
+    let version = version
+        .lines()
+        .find_map(|line| line.strip_prefix("pub const VERSION: u32 = ")?.strip_suffix(';'))
+        .context("no cluster version")?;
     let mut name = version;
     let mut fixture = checkout(&format!("tests/compat/fixtures/v{version}"));
     if files::exists(&fixture) && commit != "HEAD" {
@@ -34,7 +40,10 @@ pub(crate) fn compatibility(commit: &str) -> Result<()> {
     }
     ensure!(!files::exists(&fixture), "{fixture} exists, and a recorded version never changes");
     let (binary, source, tests) = if commit == "HEAD" {
-        ensure!(cmd!("git diff --quiet HEAD").succeeds(), "there are uncommitted changes; a fixture must belong to a commit");
+        ensure!(
+            cmd!("git diff --quiet HEAD").succeeds(),
+            "there are uncommitted changes; a fixture must belong to a commit"
+        );
         (cargo::program("jeroboam"), checkout(""), cargo::dev(&["test", "--workspace"])?)
     } else {
         (
@@ -47,13 +56,20 @@ pub(crate) fn compatibility(commit: &str) -> Result<()> {
     let unfinished = Cleanup::new(|| cmd!("rm -rf {fixture}").privileged().run());
     // RocksDB writes the host name into its files.
     let recorder = cargo::program("record-compat");
-    cmd!("unshare --uts sh -c 'hostname fixture && exec \"$@\"' - {recorder} {binary} {source}/Makefile {name}").privileged().run()?;
+    cmd!(
+        "unshare --uts sh -c 'hostname fixture && exec \"$@\"' - {recorder} {binary} {source}/Makefile {name}"
+    )
+    .privileged()
+    .run()?;
     cmd!("chown -R --reference=Cargo.toml {fixture}").privileged().run()?;
     // A later release applies entries as its cluster version does.
     if name == version {
         let model = cargo::test_binary(tests.args(["--test", "*it"]), "model")?;
         let (_directory, histories) = files::temporary()?;
-        cmd!("{model} --quiet --skip golden::").env("JEROBOAM_GOLDEN", &histories).directory(&source).run()?;
+        cmd!("{model} --quiet --skip golden::")
+            .env("JEROBOAM_GOLDEN", &histories)
+            .directory(&source)
+            .run()?;
         let logs = files::list(&histories).into_iter().map(std::fs::read).collect::<Result<Vec<_>, _>>()?;
         files::write(&format!("{fixture}/golden.log"), logs.concat())?;
         cmd!("gzip -9n {fixture}/golden.log").run()?;

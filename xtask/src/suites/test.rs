@@ -2,7 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 
-use super::{conformance, dependencies, docs, installation, integrations, lint, nextest, recordings, virtual_machine};
+use super::{
+    conformance, dependencies, docs, installation, integrations, lint, nextest, recordings, virtual_machine,
+};
 use crate::{
     cargo::{self, program},
     checkpoint::Checkpoint,
@@ -33,8 +35,10 @@ pub(crate) fn check() -> Result<()> {
 
 pub(crate) fn test() -> Result<()> {
     let steps = Steps::new(skips::TEST);
-    let (_keystone, variables) = lint_and_build(&steps, &["jeroboam", "testkit", "sequences", "simulate", "chaos"])?;
-    let campaigns = ["kill-leader", "durability", "linearizable", "containers"].map(|name| ["--only", name]).concat();
+    let (_keystone, variables) =
+        lint_and_build(&steps, &["jeroboam", "testkit", "sequences", "simulate", "chaos"])?;
+    let campaigns =
+        ["kill-leader", "durability", "linearizable", "containers"].map(|name| ["--only", name]).concat();
     let in_real_time = || {
         steps.run("tests", || nextest::run(&[], &variables))?;
         steps.run("chaos: failover, durability, real containers", || {
@@ -60,11 +64,15 @@ pub(crate) fn full(selection: &[&str]) -> Result<()> {
 fn full_steps(steps: &Steps, mut variables: Variables) -> Result<()> {
     // First, because it is the quickest of the steps that `make test` lacks, and any comment can break it.
     steps.run("the developers' manual", docs::rustdoc)?;
-    steps.run("examples in the API docs", || cargo::dev(&["test", "--workspace", "--doc", "--locked"])?.run())?;
+    steps.run("examples in the API docs", || {
+        cargo::dev(&["test", "--workspace", "--doc", "--locked"])?.run()
+    })?;
     steps.run("licenses, duplicates and advisories", dependencies::check)?;
     steps.run("planted bugs", || planted(&[]))?;
     steps.prepare("a member with fault points", cargo::build_faulty)?;
-    steps.prepare("two clients as published", || clients::install(CLIENTS).map(|()| variables.extend(clients::variables())))?;
+    steps.prepare("two clients as published", || {
+        clients::install(CLIENTS).map(|()| variables.extend(clients::variables()))
+    })?;
     steps.run("tests", || nextest::run(&["-E", OTHERS], &variables))?;
     sequence_sample(steps, &["--count", "300"])?;
     side_by_side(|| with_real_programs(steps, &variables), || simulations(steps, 200))
@@ -80,7 +88,8 @@ fn sequence_sample(steps: &Steps, limit: &[&str]) -> Result<()> {
 pub(crate) fn sequences(arguments: &[&str]) -> Result<()> {
     cargo::build_optimized(
         "sequences",
-        "conductor drivers-core drivers-engines drivers-openstack infrastructure openstack-client testkit sequences",
+        "conductor drivers-core drivers-engines drivers-openstack infrastructure openstack-client testkit \
+         sequences",
         &[],
     )?;
     let tester = program("sequences");
@@ -95,10 +104,14 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
         let variables = vec![("JEROBOAM_TEST_NODES", "1".to_owned())];
         nextest::run(&["on_real_nodes"], &variables)
     })?;
-    steps.run("200 MB through exec", || nextest::run(&["exec::random_bytes"], &vec![("JEROBOAM_TEST_EXEC_MB", "200".to_owned())]))?;
+    steps.run("200 MB through exec", || {
+        nextest::run(&["exec::random_bytes"], &vec![("JEROBOAM_TEST_EXEC_MB", "200".to_owned())])
+    })?;
     manual(steps)?;
     steps.run("the manual as a book", || docs::book::build(&cache("manual")))?;
-    steps.run("the web console in Chromium", || integrations::console(&["pages", "cloud", "dev", "keystone"]))?;
+    steps.run("the web console in Chromium", || {
+        integrations::console(&["pages", "cloud", "dev", "keystone"])
+    })?;
     steps.run("metrics, alerts and traces", integrations::monitoring)?;
     installations(steps)?;
     for commit in ["a3c8d5e", "bbea2ef", "728cfd8"] {
@@ -107,10 +120,13 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     }
     steps.run("chaos on real members", || chaos(&release()?, variables, &["quick"]))?;
     let chaos = program("chaos");
-    let campaign = |arguments: &str| cmd!("{chaos} --jeroboam").args([release()?]).args(arguments.split(' ')).run();
+    let campaign =
+        |arguments: &str| cmd!("{chaos} --jeroboam").args([release()?]).args(arguments.split(' ')).run();
     steps.run("fault scenarios", || campaign("scenarios"))?;
     steps.run("combined faults: registers, 3 members", || campaign("faults --seeds 0..6"))?;
-    steps.run("combined faults: ownership, 5 members", || campaign("faults --seeds 0..3 --members 5 --workload ownership"))?;
+    steps.run("combined faults: ownership, 5 members", || {
+        campaign("faults --seeds 0..3 --members 5 --workload ownership")
+    })?;
     steps.run("combined faults: registers, 7 members", || campaign("faults --seeds 0..3 --members 7"))?;
     // Always the same cells, so that the result does not depend on luck; `make chaos` runs all of them.
     steps.run("crash matrix: 40 cells", || cmd!("{chaos} matrix --sample 40 --seed 40").run())?;
@@ -122,7 +138,8 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     steps.run("the node image in QEMU", virtual_machine::run)?;
     steps.run("a kubeadm cluster on the test cloud", integrations::kubeadm)?;
     steps.run("the tutorial and the Ansible role on the test cloud", || integrations::setup(&[]))?;
-    // Last, because its services stay in Keystone's catalog. The conformance suites use them too, and install OpenTofu for the import.
+    // Last, because its services stay in Keystone's catalog. The conformance suites use them too, and install
+    // OpenTofu for the import.
     let mut _openstack = Cleanup::default();
     steps.prepare("tests on OpenStack", || {
         _openstack = integrations::openstack_up(&["barbican"])?;
@@ -132,13 +149,17 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     steps.run("import from Magnum", integrations::import_magnum)
 }
 
-/// The member that the chaos steps run: `JEROBOAM_BINARY`, or the release build, which an earlier run may have left.
+/// The member that the chaos steps run: `JEROBOAM_BINARY`, or the release build, which an earlier run may
+/// have left.
 fn release() -> Result<String> {
     if variable("JEROBOAM_BINARY").is_some() {
         return Ok(cargo::member());
     }
     let release = cache(installation::RELEASE);
-    ensure!(is_of_head(&release)?, "there is no release build of this commit; select the step \"from git\" too, or set JEROBOAM_BINARY");
+    ensure!(
+        is_of_head(&release)?,
+        "there is no release build of this commit; select the step \"from git\" too, or set JEROBOAM_BINARY"
+    );
     Ok(release)
 }
 
@@ -150,10 +171,14 @@ fn is_of_head(binary: &str) -> Result<bool> {
 fn installations(steps: &Steps) -> Result<()> {
     let release = cache(installation::RELEASE);
     let dist = files::checkout("dist");
-    let install = |method| steps.run(&format!("installation from {method}"), || installation::test(method, &dist));
-    steps.run("installation from git", || files::remove(&release).and_then(|()| installation::test("git", &dist)))?;
+    let install =
+        |method| steps.run(&format!("installation from {method}"), || installation::test(method, &dist));
+    steps.run("installation from git", || {
+        files::remove(&release).and_then(|()| installation::test("git", &dist))
+    })?;
     steps.run("packages", || {
-        // Without uncommitted changes, a second build would take a quarter of an hour to give the same program.
+        // Without uncommitted changes, a second build would take a quarter of an hour to give the same
+        // program.
         if is_of_head(&release)? && cmd!("git status --porcelain").read()?.is_empty() {
             return package::pack(&release, &dist);
         }
@@ -162,7 +187,8 @@ fn installations(steps: &Steps) -> Result<()> {
     ["deb", "image"].into_iter().try_for_each(install)
 }
 
-/// Also starts Keystone, and returns its variables. Everything but Cargo runs beside the builds, which often leave a core idle.
+/// Also starts Keystone, and returns its variables. Everything but Cargo runs beside the builds, which often
+/// leave a core idle.
 fn lint_and_build(steps: &Steps, programs: &[&str]) -> Result<(Cleanup<'static>, Variables)> {
     let keystone = Keystone::shared()?;
     let mut cleanup = Cleanup::default();
@@ -179,7 +205,8 @@ fn lint_and_build(steps: &Steps, programs: &[&str]) -> Result<(Cleanup<'static>,
     Ok((cleanup, keystone.variables()))
 }
 
-/// Kubernetes runs only during the tests that use it, because it is never idle, and its load makes others time out.
+/// Kubernetes runs only during the tests that use it, because it is never idle, and its load makes others
+/// time out.
 fn tests_on_clusters(steps: &Steps, mut variables: Variables) -> Result<()> {
     let mut _kubernetes = Cleanup::default();
     steps.prepare("a Kubernetes for the tests", || {
@@ -203,14 +230,19 @@ fn manual(steps: &Steps) -> Result<()> {
 
 /// They use only the processor time that other steps leave while those wait.
 fn simulations(steps: &Steps, seeds: u32) -> Result<()> {
-    [("whole", "the whole product", seeds), ("power", "power loss", 5 * seeds)].into_iter().try_for_each(|(kind, subject, seeds)| {
-        let simulate = program("simulate");
-        let range = format!("0..{seeds}");
-        steps.run(&format!("simulation: {seeds} seeds of {subject}"), || cmd!("{simulate} {kind} --seeds {range}").in_idle_time().run())
-    })
+    [("whole", "the whole product", seeds), ("power", "power loss", 5 * seeds)].into_iter().try_for_each(
+        |(kind, subject, seeds)| {
+            let simulate = program("simulate");
+            let range = format!("0..{seeds}");
+            steps.run(&format!("simulation: {seeds} seeds of {subject}"), || {
+                cmd!("{simulate} {kind} --seeds {range}").in_idle_time().run()
+            })
+        },
+    )
 }
 
-/// A run that proved nothing (status 2), as on a busy machine, is repeated once. A run that found a violation is not.
+/// A run that proved nothing (status 2), as on a busy machine, is repeated once. A run that found a violation
+/// is not.
 fn chaos(member: &str, variables: &Variables, arguments: &[&str]) -> Result<()> {
     let chaos = program("chaos");
     let run = || cmd!("{chaos} --jeroboam {member} {arguments...}").envs(variables).run();
@@ -231,7 +263,10 @@ pub(crate) fn planted(bugs: &[&str]) -> Result<()> {
     files::clear(&copy)?;
     // With their times, so that Cargo compiles only the patched crates again.
     cmd!("cp -a --parents -t {copy}").args(super::sources(&[])?).run()?;
-    cmd!("git apply -p0 tests/planted-bugs.patch").directory(&copy).run().context("the head of the patch says how to update it")?;
+    cmd!("git apply -p0 tests/planted-bugs.patch")
+        .directory(&copy)
+        .run()
+        .context("the head of the patch says how to update it")?;
     let build = [
         "test",
         "--manifest-path",

@@ -11,7 +11,8 @@ pub(super) const DEPTH: usize = 32;
 /// The rule that stands in for undefined rules, if it is defined.
 pub(super) const FALLBACK: &str = "default";
 
-/// The checks by the names of their rules. Only the operator chooses those, so the hash need not resist collisions.
+/// The checks by the names of their rules. Only the operator chooses those, so the hash need not resist
+/// collisions.
 pub(super) type Rules = FxHashMap<String, Check>;
 
 pub(super) fn find<'a>(rules: &'a Rules, name: &str) -> Option<&'a Check> {
@@ -118,7 +119,8 @@ impl Check {
         }
     }
 
-    /// Evaluates the check. Returns `None` if the result depends on unknown target values. `depth` bounds nested rule references.
+    /// Evaluates the check. Returns `None` if the result depends on unknown target values. `depth` bounds
+    /// nested rule references.
     pub(super) fn holds(&self, context: &Context<'_>, depth: usize) -> Option<bool> {
         match self {
             Self::Always => Some(true),
@@ -166,7 +168,8 @@ impl Context<'_> {
         !self.of_admin && is_admin(self.rules, self.caller)
     }
 
-    /// Interpolates `template` and tests the result. A missing target value yields false, or unknown before the lookup.
+    /// Interpolates `template` and tests the result. A missing target value yields false, or unknown before
+    /// the lookup.
     fn with(&self, template: &Template, holds: impl FnOnce(&str) -> bool) -> Option<bool> {
         match template.fill(self.target) {
             Some(text) => Some(holds(&text)),
@@ -176,7 +179,8 @@ impl Context<'_> {
     }
 }
 
-/// Whether a caller attribute equals `wanted`. The names are those of OpenStack request contexts, old and new.
+/// Whether a caller attribute equals `wanted`. The names are those of OpenStack request contexts, old and
+/// new.
 fn caller_matches(context: &Context<'_>, path: &[String], wanted: &str) -> bool {
     let [name] = path else { return false };
     let caller = context.caller;
@@ -218,12 +222,14 @@ impl Piece {
 }
 
 impl Template {
-    /// Interpolates the target's values; `None` if one is missing. The usual single piece is borrowed, because this runs a dozen times per
-    /// request.
+    /// Interpolates the target's values; `None` if one is missing. The usual single piece is borrowed,
+    /// because this runs a dozen times per request.
     fn fill<'t>(&'t self, target: &'t Target<'_>) -> Option<Cow<'t, str>> {
         match self.0.as_slice() {
             [piece] => piece.text(target).map(Cow::Borrowed),
-            pieces => pieces.iter().map(|piece| piece.text(target)).collect::<Option<String>>().map(Cow::Owned),
+            pieces => {
+                pieces.iter().map(|piece| piece.text(target)).collect::<Option<String>>().map(Cow::Owned)
+            }
         }
     }
 }

@@ -1,7 +1,8 @@
 //! The rule names of the classic API: `bay:*` and `baymodel:*`.
 //!
-//! A policy file from 2015 must not leave open under the current names what it denies under the old ones. So an override of an old name
-//! also applies to the new name, unless the file sets that too. oslo.policy treats renamed rules the same way.
+//! A policy file from 2015 must not leave open under the current names what it denies under the old ones. So
+//! an override of an old name also applies to the new name, unless the file sets that too. oslo.policy treats
+//! renamed rules the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,12 +12,14 @@ use super::{
 };
 
 /// The path, the current rule prefix and the classic one.
-const WORDS: [(&str, &str, &str); 2] = [("/v1/bays", "cluster:", "bay:"), ("/v1/baymodels", "clustertemplate:", "baymodel:")];
+const WORDS: [(&str, &str, &str); 2] =
+    [("/v1/bays", "cluster:", "bay:"), ("/v1/baymodels", "clustertemplate:", "baymodel:")];
 
 /// Returns the rule name for the request's API. Rules without a classic equivalent keep their name.
 pub(crate) fn rule<'r>(path: &str, rule: &'r str) -> &'r str {
     let word = WORDS.iter().find(|(of, ..)| path.starts_with(of));
-    word.and_then(|(_, current, old)| defaults::of(&[old, rule.strip_prefix(current)?].concat())).map_or(rule, |old| old.name)
+    word.and_then(|(_, current, old)| defaults::of(&[old, rule.strip_prefix(current)?].concat()))
+        .map_or(rule, |old| old.name)
 }
 
 /// Returns the old name, new name and check of each rule that is overridden only under its old name.

@@ -1,7 +1,8 @@
 //! Bounds the work of one decision when the policy is loaded.
 //!
-//! Limiting the depth of references is not enough: thirty rules that each refer to the next one twice take a billion checks, and so does a
-//! rule `default` that refers twice to a missing rule, which stands for `default` again.
+//! Limiting the depth of references is not enough: thirty rules that each refer to the next one twice take a
+//! billion checks, and so does a rule `default` that refers twice to a missing rule, which stands for
+//! `default` again.
 
 use std::collections::BTreeMap;
 
@@ -16,12 +17,18 @@ pub(super) const CHECKS_MAX: u64 = 100_000;
 /// # Errors
 /// A rule can take more than [`CHECKS_MAX`] checks.
 pub(super) fn check(rules: &Rules) -> Result<(), Error> {
-    let admin = find(rules, "context_is_admin").map_or(0, |check| Counter { rules, admin: 0, known: BTreeMap::new() }.count(check, DEPTH));
+    let admin = find(rules, "context_is_admin")
+        .map_or(0, |check| Counter { rules, admin: 0, known: BTreeMap::new() }.count(check, DEPTH));
     let mut counter = Counter { rules, admin, known: BTreeMap::new() };
-    match rules.iter().filter(|(_, check)| counter.count(check, DEPTH) > CHECKS_MAX).min_by_key(|(name, _)| *name) {
-        Some((rule, _)) => {
-            Err(Error::Rule { rule: rule.clone(), reason: format!("its references expand to more than {CHECKS_MAX} checks") })
-        }
+    match rules
+        .iter()
+        .filter(|(_, check)| counter.count(check, DEPTH) > CHECKS_MAX)
+        .min_by_key(|(name, _)| *name)
+    {
+        Some((rule, _)) => Err(Error::Rule {
+            rule: rule.clone(),
+            reason: format!("its references expand to more than {CHECKS_MAX} checks"),
+        }),
         None => Ok(()),
     }
 }
@@ -38,7 +45,9 @@ struct Counter<'a> {
 impl<'a> Counter<'a> {
     fn count(&mut self, check: &'a Check, depth: usize) -> u64 {
         let below = match check {
-            Check::All(checks) | Check::Any(checks) => checks.iter().map(|check| self.count(check, depth)).fold(0, u64::saturating_add),
+            Check::All(checks) | Check::Any(checks) => {
+                checks.iter().map(|check| self.count(check, depth)).fold(0, u64::saturating_add)
+            }
             Check::Not(check) => self.count(check, depth),
             Check::Rule(name) => depth.checked_sub(1).map_or(0, |depth| self.rule(name, depth)),
             Check::Caller(path, _) if *path == ["is_admin"] => self.admin,
@@ -63,14 +72,21 @@ mod tests {
 
     /// Rules `{name}0` to `{name}{levels}`, each referring to the next one twice.
     fn doubling(name: &str, levels: usize, last: &str) -> String {
-        let link = |level| format!("{name}{level}: rule:{name}{next} or rule:{name}{next}\n", next = level + 1);
+        let link =
+            |level| format!("{name}{level}: rule:{name}{next} or rule:{name}{next}\n", next = level + 1);
         format!("{}{name}{levels}: '{last}'\n", (0..levels).map(link).collect::<String>())
     }
 
     #[test]
     fn references_that_expand_exponentially_are_rejected() {
-        let through_admin = format!("context_is_admin: rule:a0\n{}{}", doubling("a", 10, "!"), doubling("r", 10, "is_admin:True"));
-        for file in ["default: rule:missing or rule:missing".to_owned(), through_admin, doubling("r", 30, "!")] {
+        let through_admin = format!(
+            "context_is_admin: rule:a0\n{}{}",
+            doubling("a", 10, "!"),
+            doubling("r", 10, "is_admin:True")
+        );
+        for file in
+            ["default: rule:missing or rule:missing".to_owned(), through_admin, doubling("r", 30, "!")]
+        {
             let error = Policy::with_file(&file).map(drop).unwrap_err().to_string();
             assert!(error.contains("more than 100000 checks"), "{error}");
         }

@@ -31,7 +31,8 @@ impl Rule {
 
 /// Returns the default rule with this name.
 pub(super) fn of(name: &str) -> Option<&'static Rule> {
-    static BY_NAME: LazyLock<FxHashMap<&str, &Rule>> = LazyLock::new(|| DEFAULTS.iter().map(|rule| (rule.name, rule)).collect());
+    static BY_NAME: LazyLock<FxHashMap<&str, &Rule>> =
+        LazyLock::new(|| DEFAULTS.iter().map(|rule| (rule.name, rule)).collect());
     BY_NAME.get(name).copied()
 }
 

@@ -1,5 +1,5 @@
-//! Finds policy files as oslo.policy does: the main file, then the files in the adjacent `policy.d` directory, sorted by name. Hidden files
-//! and subdirectories are skipped, and `policy.d` is optional.
+//! Finds policy files as oslo.policy does: the main file, then the files in the adjacent `policy.d`
+//! directory, sorted by name. Hidden files and subdirectories are skipped, and `policy.d` is optional.
 
 use std::{fs, path::Path};
 
@@ -37,7 +37,10 @@ fn directory(path: &Path) -> Result<Vec<File>, Error> {
             paths.push(entry.path());
         }
         if paths.len() > FILES {
-            return Err(within(path, Error::Unreadable(format!("the directory has more than {FILES} files"))));
+            return Err(within(
+                path,
+                Error::Unreadable(format!("the directory has more than {FILES} files")),
+            ));
         }
     }
     paths.sort();

@@ -76,18 +76,29 @@ impl File {
     /// The file is not a map of rules, or has a remote check.
     pub fn parse(text: &str) -> Result<Self, Error> {
         let mut file = Self::default();
-        // YAML 1.1, which oslo.policy reads, also ends a line at these. Otherwise a comment would swallow the rules after it.
+        // YAML 1.1, which oslo.policy reads, also ends a line at these. Otherwise a comment would swallow the
+        // rules after it.
         let text = text.replace(['\u{85}', '\u{2028}', '\u{2029}'], "\n");
         if text.split_whitespace().take(3).eq(["RULE", "CHECK", "FROM"]) {
-            return Err(Error::Form("it is the table that `jeroboam policy list` prints; start from `jeroboam policy sample`".to_owned()));
+            return Err(Error::Form(
+                "it is the table that `jeroboam policy list` prints; start from `jeroboam policy sample`"
+                    .to_owned(),
+            ));
         }
-        let Some(root) = yaml::document(&text).map_err(|error| Error::Form(error.to_string()))? else { return Ok(file) };
-        let not_a_rule = |node: &Node| Error::Form(format!("line {}: expected a rule name, a colon, a space and a check", node.line));
+        let Some(root) = yaml::document(&text).map_err(|error| Error::Form(error.to_string()))? else {
+            return Ok(file);
+        };
+        let not_a_rule = |node: &Node| {
+            Error::Form(format!("line {}: expected a rule name, a colon, a space and a check", node.line))
+        };
         let mut lines = BTreeMap::new();
         for (key, _) in root.pairs().ok_or_else(|| not_a_rule(&root))? {
             let name = key.text().ok_or_else(|| not_a_rule(key))?;
             if let Some(earlier) = lines.insert(name, key.line) {
-                file.warnings.push(format!("rule {name} is defined on lines {earlier} and {}; the last one is used", key.line));
+                file.warnings.push(format!(
+                    "rule {name} is defined on lines {earlier} and {}; the last one is used",
+                    key.line
+                ));
             }
         }
         let written = root.entries();
@@ -104,7 +115,8 @@ impl File {
 
 impl Written {
     fn parse(rule: &str, node: &Node) -> Result<Self, Error> {
-        let invalid = |cause: &str| Error::Form(first_line(&format!("line {}: rule {rule} {cause}", node.line)));
+        let invalid =
+            |cause: &str| Error::Form(first_line(&format!("line {}: rule {rule} {cause}", node.line)));
         // An unquoted ! is a YAML tag on an empty value, which would allow everybody instead of nobody.
         if node.custom_tag().is_some() {
             return Err(invalid("starts with an unquoted !; put the check in quotes"));
@@ -112,7 +124,11 @@ impl Written {
         if node.text().is_some_and(|check| check.starts_with(['“', '”', '„', '‘'])) {
             return Err(invalid("is in typographic quotes; replace them with straight ones"));
         }
-        let hint = if node.pairs().is_some() { "; if the rules below it are indented, remove the indentation" } else { "" };
+        let hint = if node.pairs().is_some() {
+            "; if the rules below it are indented, remove the indentation"
+        } else {
+            ""
+        };
         let written = node.to_json().ok().and_then(|value| serde_json::from_value(value).ok());
         written.ok_or_else(|| invalid(&format!("is neither a string nor a list of strings{hint}")))
     }
@@ -120,25 +136,40 @@ impl Written {
     /// Parses the check. An invalid one denies all requests and adds a warning.
     fn read(self, rule: &str, warnings: &mut Vec<String>) -> Result<Check, Error> {
         let mut invalid_checks = Vec::new();
-        let invisible = |char: &char| (char.is_control() && !char.is_whitespace()) || matches!(char, '\u{200b}' | '\u{2060}' | '\u{feff}');
+        let invisible = |char: &char| {
+            (char.is_control() && !char.is_whitespace())
+                || matches!(char, '\u{200b}' | '\u{2060}' | '\u{feff}')
+        };
         if let Self::Text(text) = &self
             && let Some(char) = text.chars().find(invisible)
         {
-            warnings.push(format!("rule {rule} contains the invisible character U+{:04X}; remove it", u32::from(char)));
+            warnings.push(format!(
+                "rule {rule} contains the invisible character U+{:04X}; remove it",
+                u32::from(char)
+            ));
         }
         let read = match self {
             Self::Text(text) => parse::text(&text, &mut invalid_checks),
-            Self::List(alternatives) => {
-                parse::list(&alternatives.into_iter().map(Alternative::all).collect::<Vec<_>>(), &mut invalid_checks)
-            }
+            Self::List(alternatives) => parse::list(
+                &alternatives.into_iter().map(Alternative::all).collect::<Vec<_>>(),
+                &mut invalid_checks,
+            ),
             Self::Nothing(()) => {
-                warnings.push(format!("rule {rule} has no check, so it allows everybody; write \"@\" if that is intended"));
+                warnings.push(format!(
+                    "rule {rule} has no check, so it allows everybody; write \"@\" if that is intended"
+                ));
                 Ok(Check::Always)
             }
         };
-        warnings.extend(invalid_checks.iter().map(|error| format!("rule {rule} has an invalid check, which evaluates to false: {error}")));
+        warnings.extend(
+            invalid_checks
+                .iter()
+                .map(|error| format!("rule {rule} has an invalid check, which evaluates to false: {error}")),
+        );
         match read {
-            Err(error @ parse::ParseError::Remote(_)) => Err(Error::Rule { rule: rule.to_owned(), reason: error.to_string() }),
+            Err(error @ parse::ParseError::Remote(_)) => {
+                Err(Error::Rule { rule: rule.to_owned(), reason: error.to_string() })
+            }
             Err(error) => {
                 warnings.push(format!("rule {rule} is invalid and denies all requests: {error}"));
                 Ok(Check::Never)
@@ -154,7 +185,9 @@ pub(super) fn lint(rules: &BTreeMap<String, Check>, warnings: &mut Vec<String>) 
     let known = |name: &str| defaults::of(name).is_some() || name == FALLBACK || referred.contains(&name);
     warnings.extend(rules.keys().filter(|name| !known(name)).map(|name| format!("rule {name} is unused")));
     let missing = |name: &&&str| !rules.contains_key(**name);
-    warnings.extend(referred.iter().filter(missing).map(|name| format!("rule {name} is referenced but not defined")));
+    warnings.extend(
+        referred.iter().filter(missing).map(|name| format!("rule {name} is referenced but not defined")),
+    );
 }
 
 impl Alternative {

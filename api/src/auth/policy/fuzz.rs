@@ -9,8 +9,9 @@ use super::{Caller, Check, Context, DEPTH, File, Policy, Target, cost::CHECKS_MA
 
 const ROLES: [&str; 3] = ["a", "b", "c"];
 const WORDS: &[&str] = &[
-    " ", " ", " ", "\n", "(", ")", " and ", " or ", "not ", "@", "!", ":", ": ", "role:a", "rule:a", "http", "is_admin", "True", "%", "%(",
-    "%(id)s", "'", "\"", "\\", "[", "]", ",", "- ", "&a ", "*a", "#", ".", "é", "\u{2003}",
+    " ", " ", " ", "\n", "(", ")", " and ", " or ", "not ", "@", "!", ":", ": ", "role:a", "rule:a", "http",
+    "is_admin", "True", "%", "%(", "%(id)s", "'", "\"", "\\", "[", "]", ",", "- ", "&a ", "*a", "#", ".",
+    "é", "\u{2003}",
 ];
 
 #[derive(Clone, Debug)]
@@ -29,25 +30,53 @@ impl Expression {
 }
 
 fn expression() -> impl Strategy<Value = Expression> {
-    let leaves = vec![("@", 0xff), ("!", 0), ("role:a", 0xaa), ("role:B", 0xcc), ("roles:c", 0xf0), ("'x':x", 0xff), ("user_id:%(id)s", 0)];
-    select(leaves).prop_map(|(text, truth)| Expression { text: text.to_owned(), precedence: 2, truth }).prop_recursive(5, 16, 2, |inner| {
-        (inner.clone(), inner, 0..4).prop_map(|(left, right, operator)| {
-            let (text, precedence, truth) = match operator {
-                0 => (format!("{} or {}", left.text, right.text), 0, left.truth | right.truth),
-                1 => (format!("{}\tAND {}", left.operand(1), right.operand(1)), 1, left.truth & right.truth),
-                2 => (format!("not {}", left.operand(2)), 2, !left.truth),
-                _ => (format!("( {})", left.text), 2, left.truth),
-            };
-            Expression { text, precedence, truth }
+    let leaves = vec![
+        ("@", 0xff),
+        ("!", 0),
+        ("role:a", 0xaa),
+        ("role:B", 0xcc),
+        ("roles:c", 0xf0),
+        ("'x':x", 0xff),
+        ("user_id:%(id)s", 0),
+    ];
+    select(leaves)
+        .prop_map(|(text, truth)| Expression { text: text.to_owned(), precedence: 2, truth })
+        .prop_recursive(5, 16, 2, |inner| {
+            (inner.clone(), inner, 0..4).prop_map(|(left, right, operator)| {
+                let (text, precedence, truth) = match operator {
+                    0 => (format!("{} or {}", left.text, right.text), 0, left.truth | right.truth),
+                    1 => (
+                        format!("{}\tAND {}", left.operand(1), right.operand(1)),
+                        1,
+                        left.truth & right.truth,
+                    ),
+                    2 => (format!("not {}", left.operand(2)), 2, !left.truth),
+                    _ => (format!("( {})", left.text), 2, left.truth),
+                };
+                Expression { text, precedence, truth }
+            })
         })
-    })
 }
 
 fn evaluate(check: &Check, roles: u8) -> Option<bool> {
-    let roles = ROLES.iter().enumerate().filter(|(bit, _)| (roles >> bit) & 1 == 1).map(|(_, role)| (*role).to_owned()).collect();
+    let roles = ROLES
+        .iter()
+        .enumerate()
+        .filter(|(bit, _)| (roles >> bit) & 1 == 1)
+        .map(|(_, role)| (*role).to_owned())
+        .collect();
     let rules = Policy { rules: Default::default(), warnings: Vec::new() };
     let caller = Caller { roles, ..Caller::default() };
-    check.holds(&Context { caller: &caller, target: &Target::default(), of_admin: false, rules: &rules.rules, open: false }, DEPTH)
+    check.holds(
+        &Context {
+            caller: &caller,
+            target: &Target::default(),
+            of_admin: false,
+            rules: &rules.rules,
+            open: false,
+        },
+        DEPTH,
+    )
 }
 
 fn height(check: &Check) -> usize {
@@ -60,18 +89,26 @@ fn height(check: &Check) -> usize {
 
 /// Walks all references without short-circuiting, and returns the remaining budget; `None` if it runs out.
 fn walk(policy: &Policy, rule: &str, depth: usize, budget: u64) -> Option<u64> {
-    let references = super::check::find(&policy.rules, rule).filter(|_| depth > 0).map(Check::refers).unwrap_or_default();
-    references.into_iter().try_fold(budget, |budget, next| walk(policy, next, depth - 1, budget.checked_sub(1)?))
+    let references =
+        super::check::find(&policy.rules, rule).filter(|_| depth > 0).map(Check::refers).unwrap_or_default();
+    references
+        .into_iter()
+        .try_fold(budget, |budget, next| walk(policy, next, depth - 1, budget.checked_sub(1)?))
 }
 
-/// A policy file with a chain of rules, each referring to the next up to three times. The last one ends the chain or closes a cycle.
+/// A policy file with a chain of rules, each referring to the next up to three times. The last one ends the
+/// chain or closes a cycle.
 fn rule_graph() -> impl Strategy<Value = String> {
     let last = select(vec!["!", "rule:missing", "rule:r0"]);
     let fallback = select(vec!["!", "rule:r0", "rule:missing or rule:missing"]);
     (vec(1..4_usize, 1..DEPTH + 4), last, fallback).prop_map(|(widths, last, fallback)| {
-        let link = |(number, width): (usize, &usize)| (format!("r{number}"), vec![format!("rule:r{}", number + 1); *width].join(" or "));
-        let ends = [(format!("r{}", widths.len()), last.to_owned()), ("default".to_owned(), fallback.to_owned())];
-        let rules: Map<String, Value> = widths.iter().enumerate().map(link).chain(ends).map(|(name, rule)| (name, rule.into())).collect();
+        let link = |(number, width): (usize, &usize)| {
+            (format!("r{number}"), vec![format!("rule:r{}", number + 1); *width].join(" or "))
+        };
+        let ends =
+            [(format!("r{}", widths.len()), last.to_owned()), ("default".to_owned(), fallback.to_owned())];
+        let rules: Map<String, Value> =
+            widths.iter().enumerate().map(link).chain(ends).map(|(name, rule)| (name, rule.into())).collect();
         Value::Object(rules).to_string()
     })
 }

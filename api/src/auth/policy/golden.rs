@@ -1,5 +1,5 @@
-//! Compares our decisions with those of the real oslo.policy (recorded by `tests/policy/vectors.py`), for generated rules and for files
-//! modelled on real deployments.
+//! Compares our decisions with those of the real oslo.policy (recorded by `tests/policy/vectors.py`), for
+//! generated rules and for files modelled on real deployments.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -124,7 +124,11 @@ impl Agreed {
                     Some('-') => continue, // it stumbled over the rule
                     bit => bit == Some('1'),
                 };
-                assert_eq!(policy.allows(caller, rule, &target(values)), theirs, "rule {rule} of {of} for {caller:?} and {values:?}");
+                assert_eq!(
+                    policy.allows(caller, rule, &target(values)),
+                    theirs,
+                    "rule {rule} of {of} for {caller:?} and {values:?}"
+                );
                 self.asked += 1;
                 self.allowed += usize::from(theirs);
             }
@@ -135,7 +139,8 @@ impl Agreed {
 #[test]
 fn decisions_match_oslo_policy() {
     let vectors = vectors();
-    let context = Context { callers: vectors.callers.into_iter().map(Who::caller).collect(), targets: vectors.targets };
+    let context =
+        Context { callers: vectors.callers.into_iter().map(Who::caller).collect(), targets: vectors.targets };
     let mut agreed = Agreed::default();
     for set in &vectors.sets {
         let text = set.file.to_string();
@@ -151,10 +156,12 @@ fn decisions_match_oslo_policy() {
 #[test]
 fn decisions_match_oslo_policy_on_deployment_files() {
     let vectors = vectors();
-    let context = Context { callers: vectors.who.into_iter().map(Who::caller).collect(), targets: vectors.objects };
+    let context =
+        Context { callers: vectors.who.into_iter().map(Who::caller).collect(), targets: vectors.objects };
     let mut agreed = Agreed::default();
     for file in &vectors.files {
-        let policy = Policy::at(&directory(&file.path)).unwrap_or_else(|error| panic!("{}: {error}", file.path));
+        let policy =
+            Policy::at(&directory(&file.path)).unwrap_or_else(|error| panic!("{}: {error}", file.path));
         let mut answers: BTreeMap<&String, &String> = vectors.usual.iter().collect();
         answers.extend(&file.answers);
         for (rule, bits) in answers {
@@ -162,16 +169,22 @@ fn decisions_match_oslo_policy_on_deployment_files() {
         }
     }
     let Agreed { asked, allowed } = agreed;
-    assert!(asked >= 100_000 && allowed > asked / 10, "{allowed} of {asked} say yes: too few to say anything");
+    assert!(
+        asked >= 100_000 && allowed > asked / 10,
+        "{allowed} of {asked} say yes: too few to say anything"
+    );
 }
 
 #[test]
 fn golden_data_covers_every_default_and_file() {
     let vectors = vectors();
     let hint = "cargo xtask vectors has oslo.policy decide again";
-    let unseen: Vec<&str> = DEFAULTS.iter().map(|rule| rule.name).filter(|name| !vectors.usual.contains_key(*name)).collect();
+    let unseen: Vec<&str> =
+        DEFAULTS.iter().map(|rule| rule.name).filter(|name| !vectors.usual.contains_key(*name)).collect();
     assert!(unseen.is_empty(), "{unseen:?}: {hint}");
-    let there = std::fs::read_dir(directory("files")).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let there = std::fs::read_dir(directory("files"))
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let seen = vectors.files.iter().map(|file| file.path.split('/').nth(1).unwrap().to_owned());
     assert_eq!(there.collect::<BTreeSet<_>>(), seen.collect::<BTreeSet<_>>(), "{hint}");
 }

@@ -1,19 +1,22 @@
 //! Authorization with oslo.policy rules.
 //!
-//! A rule is a name and a check (`role:member and project_id:%(project_id)s`). `defaults` holds the built-in rules. An operator's
-//! `policy.yaml` (or `policy.json`) overrides them, followed by the files in `policy.d`. The names are Magnum's, so its policy files work
-//! unchanged. The classic names (`bay:create`) default to the current rules, and overriding only a classic name overrides both.
+//! A rule is a name and a check (`role:member and project_id:%(project_id)s`). `defaults` holds the built-in
+//! rules. An operator's `policy.yaml` (or `policy.json`) overrides them, followed by the files in `policy.d`.
+//! The names are Magnum's, so its policy files work unchanged. The classic names (`bay:create`) default to
+//! the current rules, and overriding only a classic name overrides both.
 //!
 //! # Invariants
-//! * Errors deny, as with oslo.policy: an invalid check, an undefined rule (unless there is a rule `default`), a missing target value.
-//! * A project rule denies tokens without a project. A domain-scoped token is denied every request, because a domain administrator must not
-//!   act on the whole cloud.
+//! * Errors deny, as with oslo.policy: an invalid check, an undefined rule (unless there is a rule
+//!   `default`), a missing target value.
+//! * A project rule denies tokens without a project. A domain-scoped token is denied every request, because a
+//!   domain administrator must not act on the whole cloud.
 //! * Cycles between rules are detected at load time, never during a request.
 //!
 //! # Not supported
 //! * Remote checks (`http:`): a decision must not wait for another server. A file that has one is rejected.
 //! * Reloading: files are read when the member starts.
-//! * Magnum's defaults from before the reader role (`enforce_new_defaults = False`). A policy file can restore them.
+//! * Magnum's defaults from before the reader role (`enforce_new_defaults = False`). A policy file can
+//!   restore them.
 //!
 //! Read in this order: `check`, `parse`, `file`, `directory`, `cost`, `defaults`, `classic`.
 
@@ -44,8 +47,12 @@ pub struct Policy {
 
 impl Default for Policy {
     fn default() -> Self {
-        let rules =
-            DEFAULTS.iter().map(|rule| (rule.name.to_owned(), parse::text(rule.check, &mut Vec::new()).unwrap_or(Check::Never))).collect();
+        let rules = DEFAULTS
+            .iter()
+            .map(|rule| {
+                (rule.name.to_owned(), parse::text(rule.check, &mut Vec::new()).unwrap_or(Check::Never))
+            })
+            .collect();
         Self { rules, warnings: Vec::new() }
     }
 }
@@ -71,7 +78,11 @@ impl Policy {
             policy.warnings.extend(file.warnings);
         }
         let renamed = classic::renamed(&written, &policy.rules);
-        policy.warnings.extend(renamed.iter().map(|(old, new, _)| format!("rule {old} was renamed to {new}; its check applies to both")));
+        policy.warnings.extend(
+            renamed
+                .iter()
+                .map(|(old, new, _)| format!("rule {old} was renamed to {new}; its check applies to both")),
+        );
         policy.rules.extend(renamed.into_iter().map(|(_, new, check)| (new, check)));
         policy.rules.extend(written);
         file::lint(&BTreeMap::from_iter(policy.rules.clone()), &mut policy.warnings);
@@ -87,7 +98,8 @@ impl Policy {
         Self::with_files(directory::read(path)?)
     }
 
-    /// Returns the non-fatal problems in the policy files, such as invalid checks (which deny) and unused rules.
+    /// Returns the non-fatal problems in the policy files, such as invalid checks (which deny) and unused
+    /// rules.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }
@@ -134,9 +146,17 @@ impl Policy {
         cost::check(&self.rules)
     }
 
-    /// `verified` holds the greatest depth at which each rule has passed, so that a shared rule is not walked once for every path to it.
-    fn follow<'a>(&'a self, name: &'a str, path: &mut Vec<&'a str>, verified: &mut BTreeMap<&'a str, usize>) -> Result<(), Error> {
-        let Some(check) = self.rules.get(name).filter(|_| verified.get(name) < Some(&path.len())) else { return Ok(()) };
+    /// `verified` holds the greatest depth at which each rule has passed, so that a shared rule is not walked
+    /// once for every path to it.
+    fn follow<'a>(
+        &'a self,
+        name: &'a str,
+        path: &mut Vec<&'a str>,
+        verified: &mut BTreeMap<&'a str, usize>,
+    ) -> Result<(), Error> {
+        let Some(check) = self.rules.get(name).filter(|_| verified.get(name) < Some(&path.len())) else {
+            return Ok(());
+        };
         for next in check.refers() {
             if path.contains(&next) || path.len() >= DEPTH {
                 path.push(next);

@@ -6,11 +6,11 @@
 //! unary = "not" unary | "(" or ")" | check
 //! check = "@" | "!" | kind ":" match
 //! ```
-//! Tokens are separated by whitespace. Parentheses count only at the start or end of a token, because inside one they belong to
-//! `%(name)s`. `and` binds tighter than `or`. The empty string allows everything.
+//! Tokens are separated by whitespace. Parentheses count only at the start or end of a token, because inside
+//! one they belong to `%(name)s`. `and` binds tighter than `or`. The empty string allows everything.
 //!
-//! As with oslo.policy, a single invalid check evaluates to false (so `not` before it yields true!) and produces a warning. A syntax error
-//! invalidates the whole expression.
+//! As with oslo.policy, a single invalid check evaluates to false (so `not` before it yields true!) and
+//! produces a warning. A syntax error invalidates the whole expression.
 
 use super::check::{Check, Piece, Template};
 use crate::rest::decode::literal;
@@ -57,13 +57,17 @@ pub(super) fn text(text: &str, invalid_checks: &mut Vec<ParseError>) -> Result<C
 }
 
 /// Parses the legacy form: a list of alternatives, each a list of checks that must all hold.
-pub(super) fn list(alternatives: &[Vec<String>], invalid_checks: &mut Vec<ParseError>) -> Result<Check, ParseError> {
+pub(super) fn list(
+    alternatives: &[Vec<String>],
+    invalid_checks: &mut Vec<ParseError>,
+) -> Result<Check, ParseError> {
     if alternatives.is_empty() {
         return Ok(Check::Always);
     }
     let mut any = Vec::new();
     for all in alternatives.iter().filter(|all| !all.is_empty()) {
-        let checks = all.iter().map(|check| single_or_never(check, invalid_checks)).collect::<Result<Vec<_>, _>>()?;
+        let checks =
+            all.iter().map(|check| single_or_never(check, invalid_checks)).collect::<Result<Vec<_>, _>>()?;
         any.push(joined(checks, Check::All));
     }
     Ok(if any.is_empty() { Check::Never } else { joined(any, Check::Any) })
@@ -161,7 +165,8 @@ fn joined(mut checks: Vec<Check>, join: impl FnOnce(Vec<Check>) -> Check) -> Che
 
 /// Parses a single check. A token without a colon evaluates to false.
 fn single_or_never(text: &str, invalid_checks: &mut Vec<ParseError>) -> Result<Check, ParseError> {
-    let quoted = text.len() >= 2 && ["'", "\""].iter().any(|quote| text.starts_with(quote) && text.ends_with(quote));
+    let quoted =
+        text.len() >= 2 && ["'", "\""].iter().any(|quote| text.starts_with(quote) && text.ends_with(quote));
     let unread = || ParseError::Near(text.to_owned());
     match (text, text.split_once(':')) {
         ("@", _) => Ok(Check::Always),
@@ -189,7 +194,8 @@ fn single(kind: &str, right: &str) -> Result<Option<Check>, ParseError> {
     }))
 }
 
-/// Formats a Python literal as `str()` would. JSON's constants, which the literal parser accepts, are not literals here.
+/// Formats a Python literal as `str()` would. JSON's constants, which the literal parser accepts, are not
+/// literals here.
 fn literally(kind: &str) -> Option<String> {
     if matches!(kind, "true" | "false" | "null") {
         return None;
@@ -250,11 +256,20 @@ mod tests {
 
     #[test]
     fn literals_are_written_as_python_writes_them() {
-        assert_eq!(text("True:%(name)s", &mut Vec::new()).unwrap(), Check::Literal("True".to_owned(), template("%(name)s").unwrap()));
-        assert_eq!(text("'Member':%(name)s", &mut Vec::new()).unwrap(), Check::Literal("Member".to_owned(), template("%(name)s").unwrap()));
+        assert_eq!(
+            text("True:%(name)s", &mut Vec::new()).unwrap(),
+            Check::Literal("True".to_owned(), template("%(name)s").unwrap())
+        );
+        assert_eq!(
+            text("'Member':%(name)s", &mut Vec::new()).unwrap(),
+            Check::Literal("Member".to_owned(), template("%(name)s").unwrap())
+        );
         for name in ["is_admin", "true", "null"] {
             let rule = format!("{name}:True");
-            assert_eq!(text(&rule, &mut Vec::new()).unwrap(), Check::Caller(vec![name.to_owned()], template("True").unwrap()));
+            assert_eq!(
+                text(&rule, &mut Vec::new()).unwrap(),
+                Check::Caller(vec![name.to_owned()], template("True").unwrap())
+            );
         }
     }
 
@@ -273,20 +288,29 @@ mod tests {
             let told = text(rule, &mut Vec::new()).unwrap_err().to_string();
             assert!(told.contains(word), "{rule}: {told}");
         }
-        assert!(text(&"(".repeat(10_000), &mut Vec::new()).is_err() && text(&"not ".repeat(10_000), &mut Vec::new()).is_err());
+        assert!(
+            text(&"(".repeat(10_000), &mut Vec::new()).is_err()
+                && text(&"not ".repeat(10_000), &mut Vec::new()).is_err()
+        );
     }
 
     #[test]
     fn invalid_check_denies_and_is_reported() {
         let mut invalid_checks = Vec::new();
-        assert_eq!(text("not admin or role:a", &mut invalid_checks).unwrap().to_string(), "(not ! or role:a)");
+        assert_eq!(
+            text("not admin or role:a", &mut invalid_checks).unwrap().to_string(),
+            "(not ! or role:a)"
+        );
         assert_eq!(invalid_checks, [ParseError::Near("admin".to_owned())]);
     }
 
     #[test]
     fn legacy_lists_are_alternatives_of_conjunctions() {
         let rule = |alternatives: &[&[&str]]| {
-            let owned: Vec<Vec<String>> = alternatives.iter().map(|all| all.iter().map(|check| (*check).to_owned()).collect()).collect();
+            let owned: Vec<Vec<String>> = alternatives
+                .iter()
+                .map(|all| all.iter().map(|check| (*check).to_owned()).collect())
+                .collect();
             list(&owned, &mut Vec::new()).unwrap().to_string()
         };
         assert_eq!(rule(&[]), "@");

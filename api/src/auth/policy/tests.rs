@@ -2,7 +2,8 @@ use super::*;
 
 fn caller(project: &str, user: &str, roles: &[&str]) -> Caller {
     let roles = roles.iter().map(|role| (*role).to_owned()).collect();
-    Caller { project_id: project.to_owned(), user_id: user.to_owned(), roles, ..Caller::default() }.with_implied_roles()
+    Caller { project_id: project.to_owned(), user_id: user.to_owned(), roles, ..Caller::default() }
+        .with_implied_roles()
 }
 
 fn of<'a>(project_id: &'a str, user_id: &'a str) -> Target<'a> {
@@ -14,7 +15,11 @@ fn defaults_are_sorted_and_parse() {
     assert!(DEFAULTS.is_sorted_by(|a, b| a.name < b.name));
     for rule in DEFAULTS {
         let mut invalid_checks = Vec::new();
-        assert!(parse::text(rule.check, &mut invalid_checks).is_ok() && invalid_checks.is_empty(), "{}", rule.name);
+        assert!(
+            parse::text(rule.check, &mut invalid_checks).is_ok() && invalid_checks.is_empty(),
+            "{}",
+            rule.name
+        );
     }
     let policy = Policy::with_file("").unwrap();
     assert_eq!(policy.warnings(), [] as [&str; 0]);
@@ -24,17 +29,25 @@ fn defaults_are_sorted_and_parse() {
 #[test]
 fn rules_name_existing_routes() {
     fn shape(path: &str) -> String {
-        path.split('/').map(|part| if part.starts_with('{') { "{}" } else { part }).collect::<Vec<_>>().join("/")
+        path.split('/')
+            .map(|part| if part.starts_with('{') { "{}" } else { part })
+            .collect::<Vec<_>>()
+            .join("/")
     }
     let routes: Vec<String> = crate::routes().into_iter().map(|(_, path)| shape(path)).collect();
     for rule in DEFAULTS {
         for path in rule.asked.split([' ', ',', '?']).filter(|word| word.starts_with('/')) {
-            assert!(routes.iter().any(|route| route.starts_with(&shape(path))), "{}: there is no {path}", rule.name);
+            assert!(
+                routes.iter().any(|route| route.starts_with(&shape(path))),
+                "{}: there is no {path}",
+                rule.name
+            );
         }
     }
 }
 
-/// The persona table of the default rules: (rule, admin, member that made it, another member, reader, member of another project, nobody).
+/// The persona table of the default rules: (rule, admin, member that made it, another member, reader, member
+/// of another project, nobody).
 #[test]
 fn defaults_decide_by_role_project_and_user() {
     let policy = Policy::default();
@@ -63,7 +76,10 @@ fn defaults_decide_by_role_project_and_user() {
         ("container:logs", "yyyy.."),
         ("no:such", "......"),
     ] {
-        let found: String = personas.iter().map(|who| if policy.allows(who, rule, &of("p", "maker")) { 'y' } else { '.' }).collect();
+        let found: String = personas
+            .iter()
+            .map(|who| if policy.allows(who, rule, &of("p", "maker")) { 'y' } else { '.' })
+            .collect();
         assert_eq!(found, allowed, "{rule}");
     }
 }
@@ -75,7 +91,10 @@ fn unscoped_token_has_no_project_access() {
     assert!(policy.allows(&system, "quota:create", &Target::default()));
     assert!(!policy.allows(&system, "cluster:create", &of("p", "u")));
     let lost = caller("", "u", &["member"]);
-    assert!(!policy.allows(&lost, "cluster:get", &Target::default()), "nobody's token and nobody's object are not the same project");
+    assert!(
+        !policy.allows(&lost, "cluster:get", &Target::default()),
+        "nobody's token and nobody's object are not the same project"
+    );
 }
 
 #[test]
@@ -103,13 +122,21 @@ baymodel:publish: '@'
     let member = caller("p", "u", &["member"]);
     let builder = caller("p", "u", &["builder"]);
     let may = |who: &Caller, rule: &str| policy.allows(who, rule, &of("p", "v"));
-    assert!(may(&builder, "bay:create") && may(&builder, "cluster:create") && !may(&member, "cluster:create"));
+    assert!(
+        may(&builder, "bay:create") && may(&builder, "cluster:create") && !may(&member, "cluster:create")
+    );
     assert!(may(&member, "cluster:get") && may(&member, "bay:get"));
-    assert!(may(&member, "cluster:delete") && !may(&member, "bay:delete"), "what the old name says goes back to the new one");
+    assert!(
+        may(&member, "cluster:delete") && !may(&member, "bay:delete"),
+        "what the old name says goes back to the new one"
+    );
     assert!(may(&member, "cluster:update") && !may(&member, "bay:update"), "the file names both");
     assert!(may(&builder, "clustertemplate:publish"));
     let told = policy.warnings().join("\n");
-    assert!(told.contains("rule bay:create was renamed to cluster:create") && !told.contains("bay:delete"), "{told}");
+    assert!(
+        told.contains("rule bay:create was renamed to cluster:create") && !told.contains("bay:delete"),
+        "{told}"
+    );
 }
 
 #[test]
@@ -170,8 +197,11 @@ fn files_are_read_as_oslo_policy_reads_them() {
     for nothing in ["", "# all is commented out\n", "---\n# and here\n", "{}", "---\n...\n"] {
         assert_eq!(Policy::with_file(nothing).unwrap().warnings(), [] as [&str; 0], "{nothing:?}");
     }
-    let folded = Policy::with_file("cluster:create: >\n  role:one\n  or\n  (role:two and user_id:%(user_id)s)\n").unwrap();
-    assert!(folded.rules().any(|(name, check)| name == "cluster:create" && check == "(role:one or (role:two and user_id:%(user_id)s))"));
+    let folded =
+        Policy::with_file("cluster:create: >\n  role:one\n  or\n  (role:two and user_id:%(user_id)s)\n")
+            .unwrap();
+    assert!(folded.rules().any(|(name, check)| name == "cluster:create"
+        && check == "(role:one or (role:two and user_id:%(user_id)s))"));
     let anchored = Policy::with_file("cluster:create: &one role:one\ncluster:delete: *one").unwrap();
     assert!(anchored.rules().any(|(name, check)| name == "cluster:delete" && check == "role:one"));
 }
@@ -189,9 +219,14 @@ context_is_admin: \"role:cloud_admin\"
     let builder = caller("p", "u", &["builder"]);
     assert!(policy.allows(&builder, "cluster:create", &of("p", "u")));
     assert!(policy.allows(&builder, "bay:create", &of("p", "u")), "the name of 2015 means today's");
-    assert!(policy.allows(&builder, "cluster:delete", &of("p", "u")) && !policy.allows(&builder, "cluster:delete", &of("p", "v")));
+    assert!(
+        policy.allows(&builder, "cluster:delete", &of("p", "u"))
+            && !policy.allows(&builder, "cluster:delete", &of("p", "v"))
+    );
     assert!(!policy.allows(&caller("p", "u", &["member"]), "cluster:create", &of("p", "u")));
-    assert!(policy.admin(&caller("p", "u", &["cloud_admin"])) && !policy.admin(&caller("p", "u", &["admin"])));
+    assert!(
+        policy.admin(&caller("p", "u", &["cloud_admin"])) && !policy.admin(&caller("p", "u", &["admin"]))
+    );
 }
 
 #[test]
@@ -200,7 +235,10 @@ fn a_json_file_of_2015_is_read() {
         "default": "rule:admin_or_owner", "bay:create": "rule:default", "bay:delete": [["rule:admin_or_owner"]]}"#;
     let policy = Policy::with_file(file).unwrap();
     let plain = caller("p", "u", &[]);
-    assert!(policy.allows(&plain, "bay:create", &of("p", "u")) && !policy.allows(&plain, "bay:create", &of("q", "u")));
+    assert!(
+        policy.allows(&plain, "bay:create", &of("p", "u"))
+            && !policy.allows(&plain, "bay:create", &of("q", "u"))
+    );
     assert!(policy.allows(&caller("q", "u", &["admin"]), "bay:delete", &of("p", "u")));
     assert!(policy.allows(&plain, "no:such", &of("p", "u")), "what does not exist is the default's matter");
 }
@@ -220,20 +258,28 @@ fn unusable_file_reports_the_cause() {
         let told = Policy::with_file(file).unwrap_err().to_string();
         assert!(told.contains(word), "{told}");
     }
-    let invalid_checks = Policy::with_file("cluster:create: \"admin and\"\ncluster:crate: \"role:x\"\ncluster:get: \"rule:gone\"").unwrap();
+    let invalid_checks = Policy::with_file(
+        "cluster:create: \"admin and\"\ncluster:crate: \"role:x\"\ncluster:get: \"rule:gone\"",
+    )
+    .unwrap();
     let told = invalid_checks.warnings().join("\n");
     assert!(
-        told.contains("rule cluster:create is invalid and denies all requests") && told.contains("rule cluster:crate is unused"),
+        told.contains("rule cluster:create is invalid and denies all requests")
+            && told.contains("rule cluster:crate is unused"),
         "{told}"
     );
     assert!(told.contains("rule gone is referenced but not defined"), "{told}");
-    assert!(!invalid_checks.allows(&caller("p", "u", &["admin"]), "cluster:create", &of("p", "u")), "what is not understood allows nobody");
+    assert!(
+        !invalid_checks.allows(&caller("p", "u", &["admin"]), "cluster:create", &of("p", "u")),
+        "what is not understood allows nobody"
+    );
 }
 
 #[test]
 fn a_resaved_policy_file_keeps_every_rule() {
     let plain = "# site rules\ncluster:create: role:one\n# and\n\"cluster:delete\": \"!\"\n";
-    let expected: Vec<_> = Policy::with_file(plain).unwrap().rules().map(|(name, check)| (name.to_owned(), check)).collect();
+    let expected: Vec<_> =
+        Policy::with_file(plain).unwrap().rules().map(|(name, check)| (name.to_owned(), check)).collect();
     for text in [
         format!("\u{feff}{plain}"),
         plain.replace("# site rules\n", "\u{feff}"),
@@ -246,7 +292,10 @@ fn a_resaved_policy_file_keeps_every_rule() {
         "\u{feff}{\n\t\"cluster:create\":\t\"role:one\",\n\t\"cluster:delete\":\"!\",\n}".to_owned(),
     ] {
         let policy = Policy::with_file(&text).unwrap_or_else(|error| panic!("{text:?}: {error}"));
-        assert!(policy.rules().map(|(name, check)| (name.to_owned(), check)).eq(expected.iter().cloned()), "{text:?}");
+        assert!(
+            policy.rules().map(|(name, check)| (name.to_owned(), check)).eq(expected.iter().cloned()),
+            "{text:?}"
+        );
         assert_eq!(policy.warnings(), [] as [&str; 0], "{text:?}");
     }
 }
@@ -265,7 +314,8 @@ fn a_policy_rule_is_never_lost_silently() {
         ("{\n// closed\n\"cluster:create\": \"!\"}", "comments"),
         ("RULE  CHECK  FROM\ncluster:create  !  file", "policy sample"),
     ] {
-        let error = Policy::with_file(text).err().unwrap_or_else(|| panic!("{text} was accepted")).to_string();
+        let error =
+            Policy::with_file(text).err().unwrap_or_else(|| panic!("{text} was accepted")).to_string();
         assert!(error.contains(cause), "{text}: {error}");
     }
     for (text, warning) in [
@@ -273,7 +323,10 @@ fn a_policy_rule_is_never_lost_silently() {
         ("cluster:get: # role:admin", "allows everybody"),
         ("cluster:get: not role:guest\u{200b}", "invisible character U+200B"),
         ("Cluster:Get: '!'", "rule Cluster:Get is unused"),
-        ("cluster:get: >\n  role:a\n  cluster:create: '!'", "rule cluster:get is invalid and denies all requests"),
+        (
+            "cluster:get: >\n  role:a\n  cluster:create: '!'",
+            "rule cluster:get is invalid and denies all requests",
+        ),
     ] {
         assert!(Policy::with_file(text).unwrap().warnings().concat().contains(warning), "{text}");
     }

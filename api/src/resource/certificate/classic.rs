@@ -1,4 +1,5 @@
-//! The classic API's field for a certificate's cluster. Requests and responses carry it next to the current one.
+//! The classic API's field for a certificate's cluster. Requests and responses carry it next to the current
+//! one.
 
 use schemars::JsonSchema;
 use serde::Serialize;

@@ -92,7 +92,11 @@ fn read(fields: &mut Fields) -> SignRequest {
     let cluster = fields.required(key);
     let there = fields.has("csr");
     let given = fields.text_within("csr", 1, REQUEST_MAX);
-    SignRequest { cluster, request: fields.mandatory("csr", given, there), purpose: fields.text("ca_cert_type").some() }
+    SignRequest {
+        cluster,
+        request: fields.mandatory("csr", given, there),
+        purpose: fields.text("ca_cert_type").some(),
+    }
 }
 
 /// Declares the request body for the OpenAPI document.

@@ -1,7 +1,8 @@
 //! `GET /v1/clusters/{cluster}/kubeconfig`: a ready-to-use kubeconfig. Not part of Magnum's API.
 //!
-//! The file is JSON, which kubectl accepts. Each request gets a new key and certificate, which are not stored. Only a CA rotation revokes
-//! them before they expire. With `?role=`, the file has no secret, and kubectl runs `jeroboam credential` instead.
+//! The file is JSON, which kubectl accepts. Each request gets a new key and certificate, which are not
+//! stored. Only a CA rotation revokes them before they expire. With `?role=`, the file has no secret, and
+//! kubectl runs `jeroboam credential` instead.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::header;
@@ -93,7 +94,12 @@ struct Context<'a> {
 
 /// `GET /v1/clusters/{cluster}/kubeconfig`
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Config<'static>>, Error> {
-    let find = |name| ROLES.into_iter().find(|role| role.name == name).ok_or_else(|| Error::invalid("role must be viewer or admin"));
+    let find = |name| {
+        ROLES
+            .into_iter()
+            .find(|role| role.name == name)
+            .ok_or_else(|| Error::invalid("role must be viewer or admin"))
+    };
     let role = call.query.get("role").map(find).transpose()?;
     let access = operations::access(call, role).await?;
     let key = access.issued.as_ref().map(|issued| Secret::from(STANDARD.encode(issued.key.pem())));
@@ -107,8 +113,14 @@ fn config<'a>(access: &'a Access, key: Option<&'a Secret>, role: Option<Role>) -
     let authority = access.authority.as_ref().map(|authority| STANDARD.encode(authority));
     let certificate = access.issued.as_ref().map(|issued| STANDARD.encode(&issued.certificate_pem));
     let arguments = ["credential", &access.cluster.id.to_string(), "--role", user].map(str::to_owned);
-    let exec =
-        role.map(|_| serde_json::json!({"apiVersion": API_VERSION, "command": "jeroboam", "args": arguments, "interactiveMode": "Never"}));
+    let exec = role.map(|_| {
+        serde_json::json!({
+            "apiVersion": API_VERSION,
+            "command": "jeroboam",
+            "args": arguments,
+            "interactiveMode": "Never",
+        })
+    });
     Config {
         api_version: "v1",
         kind: "Config",

@@ -1,6 +1,8 @@
-//! `POST /v1/clusters/{cluster}/credentials`: a short-lived certificate for the caller, as kubectl's exec plugins print it.
+//! `POST /v1/clusters/{cluster}/credentials`: a short-lived certificate for the caller, as kubectl's exec
+//! plugins print it.
 //!
-//! The certificate names the Keystone user and the group of a role. It is handed out only once its event is in the log.
+//! The certificate names the Keystone user and the group of a role. It is handed out only once its event is
+//! in the log.
 
 use model::{Class, cluster::adoption::Need};
 use std::time::Duration;
@@ -23,7 +25,8 @@ pub(super) const API_VERSION: &str = "client.authentication.k8s.io/v1";
 const MIN_LIFETIME_S: u32 = 10;
 const MAX_LIFETIME_S: u32 = 86_400;
 
-/// A role, with its policy rule and its group in Kubernetes. Unlike `system:masters`, these groups are subject to RBAC.
+/// A role, with its policy rule and its group in Kubernetes. Unlike `system:masters`, these groups are
+/// subject to RBAC.
 #[derive(Clone, Copy)]
 pub(super) struct Role {
     pub(super) name: &'static str,
@@ -32,7 +35,8 @@ pub(super) struct Role {
 }
 
 const VIEWER: Role = Role { name: "viewer", rule: "credential:viewer", group: "jeroboam:viewers" };
-pub(super) const ROLES: [Role; 2] = [VIEWER, Role { name: "admin", rule: "credential:admin", group: "kubeadm:cluster-admins" }];
+pub(super) const ROLES: [Role; 2] =
+    [VIEWER, Role { name: "admin", rule: "credential:admin", group: "kubeadm:cluster-admins" }];
 
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -72,31 +76,56 @@ pub(crate) async fn issue(call: &Call<'_>) -> Result<Reply<ExecCredential<'stati
     call.allow_any(role.rule)?;
     let max_s = u32::try_from(call.app.settings.credential_lifetime.as_secs()).unwrap_or(MAX_LIFETIME_S);
     let lifetime_s = Some(lifetime_s.unwrap_or(max_s)).filter(|seconds| *seconds <= max_s);
-    let lifetime_s = lifetime_s.ok_or_else(|| Error::invalid(format!("lifetime must be at most {max_s} seconds in this cloud")))?;
+    let lifetime_s = lifetime_s
+        .ok_or_else(|| Error::invalid(format!("lifetime must be at most {max_s} seconds in this cloud")))?;
     let view = call.read_newest().await?.view;
     let cluster = allowed(call, &*view, call.param(0), role.rule)?;
     driver::require_maintenance(call, &cluster.driver, "issue short-lived credentials")?;
     // The owner binds the viewers' group once it may write, and a Heat stack has no binding for either.
     let remedy = match &cluster.adoption {
         Some(adoption) if adoption.is_stack() => Some("use a kubeconfig without a role"),
-        Some(_) if role.name == VIEWER.name && !cluster.permits(Need::Workers) => Some("it gets that role once Jeroboam manages it"),
+        Some(_) if role.name == VIEWER.name && !cluster.permits(Need::Workers) => {
+            Some("it gets that role once Jeroboam manages it")
+        }
         _ => None,
     };
     if let Some(remedy) = remedy {
-        return Err(Error::class(Class::Conflict, format!("this cluster of Magnum lacks the role {}; {remedy}", role.name)));
+        return Err(Error::class(
+            Class::Conflict,
+            format!("this cluster of Magnum lacks the role {}; {remedy}", role.name),
+        ));
     }
     let secrets = secrets_of(&*view, &cluster)?;
     drop(view);
 
     let now_ms = call.app.handle.platform().wall.now_ms();
     let valid = Duration::from_secs(lifetime_s.into());
-    let client = Client { name: format!("keystone:{}", call.caller.user_id), organization: role.group.to_owned(), now_ms, valid };
-    let issued =
-        encrypt::authority(call, &secrets, Purpose::Cluster).await?.issue_client(&client).map_err(|error| signing_error(&error))?;
-    let not_after = certificates::CertificateAuthority::not_after(&issued.certificate_pem).map_err(Error::internal)?;
+    let client = Client {
+        name: format!("keystone:{}", call.caller.user_id),
+        organization: role.group.to_owned(),
+        now_ms,
+        valid,
+    };
+    let issued = encrypt::authority(call, &secrets, Purpose::Cluster)
+        .await?
+        .issue_client(&client)
+        .map_err(|error| signing_error(&error))?;
+    let not_after =
+        certificates::CertificateAuthority::not_after(&issued.certificate_pem).map_err(Error::internal)?;
     let expiration_timestamp = jiff::Timestamp::from_second(not_after).map_err(Error::internal)?.to_string();
-    // Load balancers add a key to every write. No private key is stored, so a repetition gets a new credential, which needs its own event.
-    call.write_each_time(Command::ClusterAccess(ClusterAccess { id: cluster.id, role: role.name.to_owned(), lifetime_s })).await?;
-    let status = Status { expiration_timestamp, client_certificate_data: &issued.certificate_pem, client_key_data: issued.key.pem() };
-    Ok(Reply::json(&ExecCredential { api_version: API_VERSION, kind: "ExecCredential", status })?.with(header::CACHE_CONTROL, "no-store"))
+    // Load balancers add a key to every write. No private key is stored, so a repetition gets a new
+    // credential, which needs its own event.
+    call.write_each_time(Command::ClusterAccess(ClusterAccess {
+        id: cluster.id,
+        role: role.name.to_owned(),
+        lifetime_s,
+    }))
+    .await?;
+    let status = Status {
+        expiration_timestamp,
+        client_certificate_data: &issued.certificate_pem,
+        client_key_data: issued.key.pem(),
+    };
+    Ok(Reply::json(&ExecCredential { api_version: API_VERSION, kind: "ExecCredential", status })?
+        .with(header::CACHE_CONTROL, "no-store"))
 }

@@ -45,7 +45,12 @@ pub(super) struct Access {
 }
 
 /// Finds a cluster in the caller's project and checks `rule` on it.
-pub(super) fn allowed(call: &Call<'_>, view: &(impl View + ?Sized), name: &str, rule: &str) -> Result<Cluster, Error> {
+pub(super) fn allowed(
+    call: &Call<'_>,
+    view: &(impl View + ?Sized),
+    name: &str,
+    rule: &str,
+) -> Result<Cluster, Error> {
     let cluster = require_one(query::find(view, ident(name), call.own_scope())?, "cluster", name)?;
     call.allow_cluster(rule, &cluster)?;
     Ok(cluster)
@@ -62,11 +67,20 @@ pub(super) async fn show(call: &Call<'_>, name: &str, purpose: Purpose) -> Resul
     let cluster = allowed(call, &*reading.view, name, "certificate:get")?;
     let cluster_secrets = secrets_of(&*reading.view, &cluster)?;
     let authority = cluster_secrets.authority(purpose).ok_or_else(encrypt::no_ca_error)?;
-    Ok(ClusterCertificate { cluster, certificate: authority.certificate.clone(), revision: cluster_secrets.revision })
+    Ok(ClusterCertificate {
+        cluster,
+        certificate: authority.certificate.clone(),
+        revision: cluster_secrets.revision,
+    })
 }
 
 /// Signs a CSR. The handler has already checked the caller's role.
-pub(super) async fn sign(call: &Call<'_>, name: &str, request: &str, purpose: Purpose) -> Result<ClusterCertificate, Error> {
+pub(super) async fn sign(
+    call: &Call<'_>,
+    name: &str,
+    request: &str,
+    purpose: Purpose,
+) -> Result<ClusterCertificate, Error> {
     let reading = call.read().await?;
     let found = allowed(call, &*reading.view, name, "certificate:create");
     let cluster = found.map_err(|error| error.reclassify(Class::Missing, Class::Invalid))?;
@@ -76,7 +90,8 @@ pub(super) async fn sign(call: &Call<'_>, name: &str, request: &str, purpose: Pu
     let authority = encrypt::authority(call, &cluster_secrets, purpose).await?;
     let platform = call.app.handle.platform();
     let valid = call.app.settings.certificate_lifetime;
-    let terms = SigningOptions { now_ms: platform.wall.now_ms(), valid, serial: platform.rng.uuid().into_bytes() };
+    let terms =
+        SigningOptions { now_ms: platform.wall.now_ms(), valid, serial: platform.rng.uuid().into_bytes() };
     let certificate = authority.sign(&request, &terms).map_err(|error| signing_error(&error))?;
     log_signing(call, &cluster);
     Ok(ClusterCertificate { cluster, certificate, revision: cluster_secrets.revision })
@@ -90,12 +105,15 @@ fn log_signing(call: &Call<'_>, cluster: &Cluster) {
 /// Maps a CA's failure to sign a valid request.
 pub(super) fn signing_error(error: &certificates::Error) -> Error {
     match error {
-        certificates::Error::CaNotValid { .. } => Error::class(Class::Conflict, format!("{error}; rotate the cluster's certificates")),
+        certificates::Error::CaNotValid { .. } => {
+            Error::class(Class::Conflict, format!("{error}; rotate the cluster's certificates"))
+        }
         _ => Error::internal(error),
     }
 }
 
-/// Starts a CA rotation. The new CAs are generated and encrypted here, and sign once the cluster's owner has installed them.
+/// Starts a CA rotation. The new CAs are generated and encrypted here, and sign once the cluster's owner has
+/// installed them.
 pub(super) async fn rotate(call: &Call<'_>) -> Result<WriteResult, Error> {
     let mut attempt = 1;
     loop {
@@ -105,7 +123,12 @@ pub(super) async fn rotate(call: &Call<'_>) -> Result<WriteResult, Error> {
             let id = details.cluster.id;
             let secrets = encrypt::authorities(call, view, id, &details.cluster.coe)?;
             let operation = OperationId::new(call.uuid());
-            Ok(Command::ClusterRotate(ClusterRotate { id, expected_revision, operation, secrets: Some(secrets) }))
+            Ok(Command::ClusterRotate(ClusterRotate {
+                id,
+                expected_revision,
+                operation,
+                secrets: Some(secrets),
+            }))
         });
         match changed.await {
             Err(error) if call.should_retry(attempt, &error) => attempt += 1,
@@ -121,11 +144,18 @@ pub(super) async fn access(call: &Call<'_>, role: Option<Role>) -> Result<Access
     let reading = call.read().await?;
     let cluster = allowed(call, &*reading.view, call.param(0), rule)?;
     if cluster.coe != "kubernetes" {
-        return Err(Error::invalid(format!("cannot issue a kubeconfig: the cluster's COE is {}, not kubernetes", cluster.coe)));
+        return Err(Error::invalid(format!(
+            "cannot issue a kubeconfig: the cluster's COE is {}, not kubernetes",
+            cluster.coe
+        )));
     }
     driver::check(call, &cluster.driver, |driver| driver.check_kubeconfig())?;
-    let Some(api_address) = cluster.observed.as_ref().and_then(|observed| observed.api_address.clone()) else {
-        return Err(Error::class(Class::Conflict, "the cluster has no api_address yet; wait until it is complete"));
+    let Some(api_address) = cluster.observed.as_ref().and_then(|observed| observed.api_address.clone())
+    else {
+        return Err(Error::class(
+            Class::Conflict,
+            "the cluster has no api_address yet; wait until it is complete",
+        ));
     };
     let template = template::query::by_id(&*reading.view, cluster.template_id)?;
     if template.is_some_and(|template| template.spec.tls_disabled) {
@@ -135,13 +165,19 @@ pub(super) async fn access(call: &Call<'_>, role: Option<Role>) -> Result<Access
     drop(reading);
     if role.is_some() {
         driver::require_maintenance(call, &cluster.driver, "issue short-lived credentials")?;
-        let authority = cluster_secrets.authority(Purpose::Cluster).ok_or_else(encrypt::no_ca_error)?.certificate.clone();
+        let authority =
+            cluster_secrets.authority(Purpose::Cluster).ok_or_else(encrypt::no_ca_error)?.certificate.clone();
         return Ok(Access { cluster, api_address, authority: Some(authority), issued: None });
     }
     let authority = encrypt::authority(call, &cluster_secrets, Purpose::Cluster).await?;
     let issued = issue_client(call, &authority)?;
     log_signing(call, &cluster);
-    Ok(Access { cluster, api_address, authority: Some(authority.certificate_pem().to_owned()), issued: Some(issued) })
+    Ok(Access {
+        cluster,
+        api_address,
+        authority: Some(authority.certificate_pem().to_owned()),
+        issued: Some(issued),
+    })
 }
 
 fn issue_client(call: &Call<'_>, authority: &CertificateAuthority) -> Result<Issued, Error> {

@@ -1,7 +1,8 @@
 //! Resize and upgrade: `POST /v1/clusters/{cluster}/actions/…`.
 //!
-//! In addition to Magnum's fields, a resize accepts `max_batch_size`: the most departing nodes that may be out of service at once. A resize
-//! of the masters to their current number replaces the one master that it names, and one to another number is a change.
+//! In addition to Magnum's fields, a resize accepts `max_batch_size`: the most departing nodes that may be
+//! out of service at once. A resize of the masters to their current number replaces the one master that it
+//! names, and one to another number is a change.
 
 use std::collections::BTreeSet;
 
@@ -64,13 +65,24 @@ pub(crate) fn accepted(changed: &operations::WriteResult) -> Result<Accepted, Er
 }
 
 /// Like [`accepted`], but returns the preview for a dry run.
-pub(super) async fn answer(call: &Call<'_>, changed: &operations::WriteResult) -> Result<AcceptedOrPlanned, Error> {
-    if changed.previewed.is_some() { planned(call, changed).await.map(Either::Right) } else { accepted(changed).map(Either::Left) }
+pub(super) async fn answer(
+    call: &Call<'_>,
+    changed: &operations::WriteResult,
+) -> Result<AcceptedOrPlanned, Error> {
+    if changed.previewed.is_some() {
+        planned(call, changed).await.map(Either::Right)
+    } else {
+        accepted(changed).map(Either::Left)
+    }
 }
 
 /// Builds the response to a dry run.
-pub(crate) async fn planned(call: &Call<'_>, changed: &operations::WriteResult) -> Result<Reply<Planned<'static>>, Error> {
-    let preview = changed.previewed.as_ref().ok_or_else(|| Error::internal("a write was taken for a dry run"))?;
+pub(crate) async fn planned(
+    call: &Call<'_>,
+    changed: &operations::WriteResult,
+) -> Result<Reply<Planned<'static>>, Error> {
+    let preview =
+        changed.previewed.as_ref().ok_or_else(|| Error::internal("a write was taken for a dry run"))?;
     planned::answer(call, ClusterResponse::new(call, &changed.details), preview).await
 }
 
@@ -106,7 +118,9 @@ fn group(details: &ClusterDetails, name: Option<&str>) -> Result<Option<NodeGrou
         Ident::Name(name) => group.name == name,
     };
     let found = details.groups.iter().find(is).map(|group| Some(group.id));
-    found.ok_or_else(|| Error::class(Class::Missing, format!("nodegroup {} could not be found", shortened(name))))
+    found.ok_or_else(|| {
+        Error::class(Class::Missing, format!("nodegroup {} could not be found", shortened(name)))
+    })
 }
 
 /// The body of a resize.
@@ -144,31 +158,59 @@ pub(crate) async fn resize(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> 
         call.allow_cluster("cluster:resize", &details.cluster)?;
         admission::group_size(call, &details.cluster.driver, &details.cluster.coe, node_count)?;
         let group = group(details, named.as_deref())?;
-        let size = details.groups.iter().find(|other| Some(other.id) == group).map_or_else(|| details.workers(), |other| other.node_count);
+        let size = details
+            .groups
+            .iter()
+            .find(|other| Some(other.id) == group)
+            .map_or_else(|| details.workers(), |other| other.node_count);
         admission::growth(call, view, &details.cluster, (size, node_count))?;
         super::nominal::warn(call, &details.cluster);
-        let is_masters = details.groups.iter().any(|other| Some(other.id) == group && other.role == ROLE_MASTER);
+        let is_masters =
+            details.groups.iter().any(|other| Some(other.id) == group && other.role == ROLE_MASTER);
         let undoes = remove.is_empty() && is_unfinished(&details.cluster);
-        if is_masters && (size != node_count || undoes) && driver::maintains_clusters(call, &details.cluster.driver) {
+        if is_masters
+            && (size != node_count || undoes)
+            && driver::maintains_clusters(call, &details.cluster.driver)
+        {
             if !remove.is_empty() || max_batch_size > 1 {
                 return Err(Error::invalid(
-                    "masters are added and removed one at a time, the newest first; omit nodes_to_remove and max_batch_size",
+                    "masters are added and removed one at a time, the newest first; omit nodes_to_remove \
+                     and max_batch_size",
                 ));
             }
-            return Ok(Request::Change(Box::new(Target { master_count: node_count, ..Target::of(&details.cluster, &details.groups) })));
+            return Ok(Request::Change(Box::new(Target {
+                master_count: node_count,
+                ..Target::of(&details.cluster, &details.groups)
+            })));
         }
-        let same_masters = |other: &NodeGroup| Some(other.id) == group && other.role == ROLE_MASTER && other.node_count == node_count;
+        let same_masters = |other: &NodeGroup| {
+            Some(other.id) == group && other.role == ROLE_MASTER && other.node_count == node_count
+        };
         if !remove.is_empty() && details.groups.iter().any(same_masters) {
             let template = template::query::by_id(view, details.cluster.template_id)?.unwrap_or_default();
-            admission::replace_master(call, &details.cluster, &template.spec, model::meta::cluster_version(view)?)?;
-            let only =
-                details.groups.iter().filter(|other| same_masters(other)).find_map(|other| cluster::master::only(view, other, &remove));
+            admission::replace_master(
+                call,
+                &details.cluster,
+                &template.spec,
+                model::meta::cluster_version(view)?,
+            )?;
+            let only = details
+                .groups
+                .iter()
+                .filter(|other| same_masters(other))
+                .find_map(|other| cluster::master::only(view, other, &remove));
             if let Some(only) = only.filter(|_| driver::maintains_clusters(call, &details.cluster.driver)) {
                 let nodes = model::node::query::of_cluster(view, details.cluster.id)?;
                 // That resize needs the masters that stay to be ready, so one that is down may go by itself.
-                let is_down = nodes.iter().any(|node| node.name.as_ref() == Some(&only.name) && node.not_ready);
-                if !is_down && nodes.iter().any(|node| node.group.as_ref() == Some(&only.group) && node.name.as_ref() != Some(&only.name)) {
-                    let message = "an unfinished change has left further masters; first resize default-master without nodes_to_remove";
+                let is_down =
+                    nodes.iter().any(|node| node.name.as_ref() == Some(&only.name) && node.not_ready);
+                if !is_down
+                    && nodes.iter().any(|node| {
+                        node.group.as_ref() == Some(&only.group) && node.name.as_ref() != Some(&only.name)
+                    })
+                {
+                    let message = "an unfinished change has left further masters; first resize \
+                                   default-master without nodes_to_remove";
                     return Err(Error::class(Class::Conflict, message));
                 }
                 return change::of_only_master(call, details, &template.spec, only).map(Request::from);
@@ -203,14 +245,20 @@ pub(crate) async fn restore(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
     let mut fields = call.fields()?;
     let name = read_restore(&mut fields);
     fields.finish()?;
-    let changed = operations::act(call, call.own_scope(), |view, ClusterDetails { cluster, .. }, expected_revision| {
-        call.allow_cluster("cluster:restore", cluster)?;
-        driver::require_maintenance(call, &cluster.driver, "restore a snapshot")?;
-        let snapshot = snapshot::find(view, cluster, &name)?;
-        admission::require_snapshot_store(call).and_then(|()| versions::restore(cluster, &snapshot))?;
-        let operation = OperationId::new(call.uuid());
-        Ok(Command::ClusterRestore(ClusterRestore { id: cluster.id, expected_revision, operation, snapshot: snapshot.id }))
-    });
+    let changed =
+        operations::act(call, call.own_scope(), |view, ClusterDetails { cluster, .. }, expected_revision| {
+            call.allow_cluster("cluster:restore", cluster)?;
+            driver::require_maintenance(call, &cluster.driver, "restore a snapshot")?;
+            let snapshot = snapshot::find(view, cluster, &name)?;
+            admission::require_snapshot_store(call).and_then(|()| versions::restore(cluster, &snapshot))?;
+            let operation = OperationId::new(call.uuid());
+            Ok(Command::ClusterRestore(ClusterRestore {
+                id: cluster.id,
+                expected_revision,
+                operation,
+                snapshot: snapshot.id,
+            }))
+        });
     answer(call, &changed.await?).await
 }
 
@@ -248,7 +296,11 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
     let Images { versions: images, target } = images(call, scope, (&wanted, named.as_deref())).await?;
     let changed = operations::act(call, scope, |view, details, expected_revision| {
         call.allow_cluster("cluster:upgrade", &details.cluster)?;
-        let template = require_one(template::query::find(view, ident(&wanted), call.visible_scope())?, "template", &wanted)?;
+        let template = require_one(
+            template::query::find(view, ident(&wanted), call.visible_scope())?,
+            "template",
+            &wanted,
+        )?;
         let current = template::query::by_id(view, details.cluster.template_id)?.unwrap_or_default();
         let group = group(details, named.as_deref())?;
         let only = details.groups.iter().find(|other| Some(other.id) == group && !other.is_default);
@@ -257,18 +309,24 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
         let to = &template.spec;
         let masters = if only.is_none() { details.counts.masters } else { 0 };
         let mut warnings = Vec::from_iter(admission::upgrade(call, cluster, (from, to), masters)?);
-        if from.coe == to.coe && versions::apply_to(call, &cluster.driver, Subject { cluster: &cluster.wanted, template: from }) {
+        if from.coe == to.coe
+            && versions::apply_to(call, &cluster.driver, Subject { cluster: &cluster.wanted, template: from })
+        {
             // Under one name there may be another image by now.
             let ids = cluster.resolved.as_ref().and_then(|ids| ids.image.clone()).zip(target.clone());
             let (old, new) = ids.unwrap_or_else(|| (from.image_id.clone(), to.image_id.clone()));
             let from = &TemplateSpec { image_id: old, ..from.clone() };
             let to = &TemplateSpec { image_id: new, ..to.clone() };
             let groups: Vec<NodeGroup> = details.groups.iter().cloned().map(resolved::group).collect();
-            warnings.extend(versions::Upgrade { cluster, groups: &groups, only, from, to, images: &images }.check()?);
+            warnings.extend(
+                versions::Upgrade { cluster, groups: &groups, only, from, to, images: &images }.check()?,
+            );
         }
         if cluster.adoption.is_some() && only.is_none() {
             warnings.push(
-                "the add-ons that Magnum has installed, such as the pod network and the cloud controller, are not upgraded".to_owned(),
+                "the add-ons that Magnum has installed, such as the pod network and the cloud controller, \
+                 are not upgraded"
+                    .to_owned(),
             );
         }
         let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
@@ -295,17 +353,29 @@ struct Images {
     target: Option<String>,
 }
 
-/// Checks the image and the labels of an upgrade's template. A missing template, cluster or node group is reported later.
-async fn images(call: &Call<'_>, scope: Scope<'_>, (template, group): (&str, Option<&str>)) -> Result<Images, Error> {
+/// Checks the image and the labels of an upgrade's template. A missing template, cluster or node group is
+/// reported later.
+async fn images(
+    call: &Call<'_>,
+    scope: Scope<'_>,
+    (template, group): (&str, Option<&str>),
+) -> Result<Images, Error> {
     if call.app.settings.lookups.is_none() {
         return Ok(Images::default());
     }
     let reading = call.read_newest().await?;
     let found = template::query::find(&*reading.view, ident(template), call.visible_scope())?;
-    let (None, Found::One(template)) = (call.prior_outcome(&reading)?, found) else { return Ok(Images::default()) };
-    let Found::One(cluster) = cluster::query::find(&*reading.view, ident(call.param(0)), scope)? else { return Ok(Images::default()) };
+    let (None, Found::One(template)) = (call.prior_outcome(&reading)?, found) else {
+        return Ok(Images::default());
+    };
+    let Found::One(cluster) = cluster::query::find(&*reading.view, ident(call.param(0)), scope)? else {
+        return Ok(Images::default());
+    };
     let groups = nodegroup::query::of_cluster(&*reading.view, cluster.id)?;
-    let group = group.map(|name| nodegroup::query::find(&*reading.view, cluster.id, ident(name))).transpose()?.flatten();
+    let group = group
+        .map(|name| nodegroup::query::find(&*reading.view, cluster.id, ident(name)))
+        .transpose()?
+        .flatten();
     let from = template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default().spec;
     let mut labels = cluster.wanted.labels.clone();
     drop(reading);
@@ -314,13 +384,19 @@ async fn images(call: &Call<'_>, scope: Scope<'_>, (template, group): (&str, Opt
     let candidate = admission::candidate(call, &cluster, subject);
     lookup::in_labels(call, candidate, Setting::Label, (&cluster.wanted.labels, &labels)).await?;
     // An additional group follows the masters to the very image that they run.
-    let of_masters = cluster.resolved.and_then(|ids| ids.image).filter(|_| group.is_some_and(|group| !group.is_default));
+    let of_masters =
+        cluster.resolved.and_then(|ids| ids.image).filter(|_| group.is_some_and(|group| !group.is_default));
     let name = template.spec.image_id;
-    let facts = lookup::machines(call, None, Some(of_masters.as_ref().unwrap_or(&name)), &template.spec.labels).await?;
+    let facts =
+        lookup::machines(call, None, Some(of_masters.as_ref().unwrap_or(&name)), &template.spec.labels)
+            .await?;
     facts.check_master_image(&cluster.wanted)?;
     let target = facts.ids.image;
-    let mut versions: ImageVersions = target.iter().cloned().chain([name]).filter_map(|image| Some((image, facts.kube_version?))).collect();
-    for image in groups.into_iter().filter_map(|group| resolved::group(group).image_id).collect::<BTreeSet<_>>() {
+    let mut versions: ImageVersions =
+        target.iter().cloned().chain([name]).filter_map(|image| Some((image, facts.kube_version?))).collect();
+    for image in
+        groups.into_iter().filter_map(|group| resolved::group(group).image_id).collect::<BTreeSet<_>>()
+    {
         versions.extend(lookup::version_in_use(call, &image).await?.map(|version| (image, version)));
     }
     Ok(Images { versions, target })

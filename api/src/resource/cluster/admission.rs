@@ -1,6 +1,7 @@
 //! Rejects requests that are known to fail, and lists the settings that the cluster's driver would ignore.
 //!
-//! Every label and field of Magnum is honoured, refused here, or named in a warning that becomes an event of the cluster.
+//! Every label and field of Magnum is honoured, refused here, or named in a warning that becomes an event of
+//! the cluster.
 
 use std::net::Ipv4Addr;
 
@@ -40,11 +41,14 @@ fn joined(warnings: impl IntoIterator<Item = String>) -> Warning {
 
 /// A near miss may still be the user's own label, so it is not refused.
 fn near_misses(labels: &Labels) -> impl Iterator<Item = String> {
-    let describe = |name: &String| labels::near_miss(name).map(|known| format!("label {name:?} is unknown (did you mean {known}?)"));
+    let describe = |name: &String| {
+        labels::near_miss(name).map(|known| format!("label {name:?} is unknown (did you mean {known}?)"))
+    };
     labels.keys().take(SPELLCHECKED).filter_map(describe).take(10)
 }
 
-/// Warns of misspelt and invalid labels that a template gains. Its clusters may replace them, or get a driver that ignores them.
+/// Warns of misspelt and invalid labels that a template gains. Its clusters may replace them, or get a driver
+/// that ignores them.
 pub(crate) fn advise_on_template(call: &Call<'_>, template: &TemplateSpec, old: &Labels) {
     let changed = changed(old, &template.labels);
     let invalid = changed.keys().filter_map(|name| labels::find(name)?.text(&changed).err());
@@ -61,7 +65,9 @@ pub(crate) fn validate_labels(labels: &Labels) -> Result<(), Error> {
     let mut errors = ValidationErrors::default();
     for label in labels::ALL.iter().filter(|label| label.is_always_checked) {
         // Apply reads some numbers without trimming them.
-        let value = label.given(labels).map(|trimmed| if label.kind == Kind::Count { labels[label.name].as_str() } else { trimmed });
+        let value = label
+            .given(labels)
+            .map(|trimmed| if label.kind == Kind::Count { labels[label.name].as_str() } else { trimmed });
         if let Some(value) = value.filter(|value| !label.kind.accepts(value)) {
             errors.add(format!("{}, not {:?}", label.invalid(label.kind), shortened(value)));
         }
@@ -73,7 +79,12 @@ pub(crate) fn validate_labels(labels: &Labels) -> Result<(), Error> {
 ///
 /// # Errors
 /// 400 if it cannot be created.
-pub(super) fn create(call: &Call<'_>, driver: &str, subject: Subject<'_>, (masters, workers): (u32, u32)) -> Result<Warning, Error> {
+pub(super) fn create(
+    call: &Call<'_>,
+    driver: &str,
+    subject: Subject<'_>,
+    (masters, workers): (u32, u32),
+) -> Result<Warning, Error> {
     let Subject { cluster, template } = subject;
     if masters > 1 && !cluster.master_lb_enabled {
         return Err(Error::invalid("more than one master needs master_lb_enabled"));
@@ -82,32 +93,49 @@ pub(super) fn create(call: &Call<'_>, driver: &str, subject: Subject<'_>, (maste
     group_size(call, driver, &template.coe, masters.max(workers))?;
     let mut ignored = ignored_labels(call, driver, subject, &cluster.labels, Setting::Label)?;
     if let Some(min) = labels::MIN_NODE_COUNT.number(&cluster.labels).ok().filter(|min| *min > workers) {
-        return Err(Error::invalid(format!("node_count is {workers}, but the label min_node_count requires at least {min}")));
+        return Err(Error::invalid(format!(
+            "node_count is {workers}, but the label min_node_count requires at least {min}"
+        )));
     }
     driver::check(call, driver, |driver| driver.check_create(subject, masters))?;
     container_network::check(call, driver, subject, None)?;
     snapshot_schedule(call, driver, &cluster.labels)?;
     if let Some(ranges) = ranges(call, driver, subject) {
         ranges.check_capacity(masters.saturating_add(workers)).map_err(Error::invalid)?;
-        driver::check(call, driver, |driver| driver.own_subnet(subject).map_or(Ok(()), |subnet| ranges.check_subnet(subnet)))?;
+        driver::check(call, driver, |driver| {
+            driver.own_subnet(subject).map_or(Ok(()), |subnet| ranges.check_subnet(subnet))
+        })?;
     }
-    let fields = cluster_fields(subject).into_iter().filter(|field| ignores(call, driver, subject, Setting::Field(field)));
+    let fields = cluster_fields(subject)
+        .into_iter()
+        .filter(|field| ignores(call, driver, subject, Setting::Field(field)));
     ignored.extend(fields.map(|field| format!("field {field}")));
-    let idle = idle_autoscaler(call, (driver, subject), max_node_count(call, driver, subject, workers)?.is_some());
-    Ok(joined(warning(driver, &ignored, &cluster.labels).into_iter().chain(not_upgradable(call, driver, subject, masters)).chain(idle)))
+    let idle =
+        idle_autoscaler(call, (driver, subject), max_node_count(call, driver, subject, workers)?.is_some());
+    Ok(joined(
+        warning(driver, &ignored, &cluster.labels)
+            .into_iter()
+            .chain(not_upgradable(call, driver, subject, masters))
+            .chain(idle),
+    ))
 }
 
 /// # Errors
 /// 409 unless the operator has configured a store.
 pub(crate) fn require_snapshot_store(call: &Call<'_>) -> Result<(), Error> {
-    let reason = "this cloud has no store for snapshots; an operator must set drivers.openstack.snapshot_store";
+    let reason =
+        "this cloud has no store for snapshots; an operator must set drivers.openstack.snapshot_store";
     if call.app.settings.snapshots { Ok(()) } else { Err(Error::class(Class::Conflict, reason)) }
 }
 
 /// A schedule that takes no snapshots would be worse than none.
 fn snapshot_schedule(call: &Call<'_>, driver: &str, labels: &Labels) -> Result<(), Error> {
     let is_requested = labels::requested(labels).any(|(name, _)| name == snapshot::INTERVAL);
-    if is_requested && driver::maintains_clusters(call, driver) { require_snapshot_store(call) } else { Ok(()) }
+    if is_requested && driver::maintains_clusters(call, driver) {
+        require_snapshot_store(call)
+    } else {
+        Ok(())
+    }
 }
 
 /// Checks the new labels of a cluster, or of its node group `group`.
@@ -124,39 +152,60 @@ pub(super) fn relabel(
     snapshot_schedule(call, driver, &changed)?;
     let warning = warning(
         driver,
-        &ignored_labels(call, driver, subject, &changed, if group.is_some() { Setting::Group } else { Setting::Label })?,
+        &ignored_labels(
+            call,
+            driver,
+            subject,
+            &changed,
+            if group.is_some() { Setting::Group } else { Setting::Label },
+        )?,
         &changed,
     );
     Ok(warning.map(|warning| group.map(|name| format!("node group {name}: ")).unwrap_or_default() + &warning))
 }
 
-/// Warns of a cluster that looks durable, because it has a load balancer or boot volumes, but whose state no upgrade could keep.
+/// Warns of a cluster that looks durable, because it has a load balancer or boot volumes, but whose state no
+/// upgrade could keep.
 fn not_upgradable(call: &Call<'_>, driver: &str, subject: Subject<'_>, masters: u32) -> Warning {
     let boot_volume = labels::BOOT_VOLUME_SIZE.given(&subject.cluster.labels).is_some_and(|size| size != "0");
     let driver = driver::capabilities(call, driver).filter(|driver| driver.creates_servers())?;
-    ((boot_volume || subject.cluster.master_lb_enabled) && driver.check_upgrade(subject, masters).is_err()).then(|| {
-        "this cluster cannot be upgraded later: that needs docker_volume_size or, for Kubernetes, three masters or the label etcd_volume_size"
-            .to_owned()
-    })
+    ((boot_volume || subject.cluster.master_lb_enabled) && driver.check_upgrade(subject, masters).is_err())
+        .then(|| {
+            "this cluster cannot be upgraded later: that needs docker_volume_size or, for Kubernetes, three \
+             masters or the label etcd_volume_size"
+                .to_owned()
+        })
 }
 
 /// Checks the address range of a new cluster's `fixed_subnet`.
 ///
 /// # Errors
 /// 400 if its nodes could not use it.
-pub(super) fn fixed_subnet(call: &Call<'_>, driver: &str, subject: Subject<'_>, range: &str) -> Result<(), Error> {
-    if driver::capabilities(call, driver).is_none_or(|driver| !driver.honours(subject, Setting::Field("fixed_subnet"))) {
+pub(super) fn fixed_subnet(
+    call: &Call<'_>,
+    driver: &str,
+    subject: Subject<'_>,
+    range: &str,
+) -> Result<(), Error> {
+    if driver::capabilities(call, driver)
+        .is_none_or(|driver| !driver.honours(subject, Setting::Field("fixed_subnet")))
+    {
         return Ok(());
     }
-    let subnet = network::parse(range).ok_or_else(|| Error::invalid(format!("fixed_subnet must be an IPv4 subnet, not {range}")))?;
+    let subnet = network::parse(range)
+        .ok_or_else(|| Error::invalid(format!("fixed_subnet must be an IPv4 subnet, not {range}")))?;
     container_network::check(call, driver, subject, Some(subnet))?;
     let label = labels::API_SERVER_FIXED_IP;
-    let chosen = label.given(&subject.cluster.labels).filter(|_| !ignores(call, driver, subject, Setting::Label(label.name)));
+    let chosen = label
+        .given(&subject.cluster.labels)
+        .filter(|_| !ignores(call, driver, subject, Setting::Label(label.name)));
     if chosen
         .and_then(|text| text.parse::<Ipv4Addr>().ok())
         .is_some_and(|chosen| chosen <= subnet.network() || chosen >= subnet.broadcast())
     {
-        return Err(Error::invalid(label.invalid(format_args!("a host's address in fixed_subnet, {subnet}")).to_string()));
+        return Err(Error::invalid(
+            label.invalid(format_args!("a host's address in fixed_subnet, {subnet}")).to_string(),
+        ));
     }
     ranges(call, driver, subject).map_or(Ok(()), |ranges| ranges.check_subnet(subnet).map_err(Error::invalid))
 }
@@ -164,23 +213,41 @@ pub(super) fn fixed_subnet(call: &Call<'_>, driver: &str, subject: Subject<'_>, 
 /// Describes a cluster with the settings of `subject` for the lookups.
 pub(crate) fn candidate<'a>(call: &Call<'_>, cluster: &'a Cluster, subject: Subject<'a>) -> Candidate<'a> {
     let Cluster { driver, project_id, resolved, .. } = cluster;
-    Candidate { driver, project: project_id, subject, ids: resolved.as_deref(), ranges: ranges(call, driver, subject) }
+    Candidate {
+        driver,
+        project: project_id,
+        subject,
+        ids: resolved.as_deref(),
+        ranges: ranges(call, driver, subject),
+    }
 }
 
 fn ranges(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> Option<ClusterRanges> {
     driver::capabilities(call, driver)?.ranges(subject)
 }
 
-/// Checks that the pod range of a cluster has room when a group of `from` nodes gets `to`, on every route that adds nodes.
+/// Checks that the pod range of a cluster has room when a group of `from` nodes gets `to`, on every route
+/// that adds nodes.
 ///
 /// # Errors
 /// 400 if a new node would get no addresses for its pods.
-pub(crate) fn growth(call: &Call<'_>, view: &dyn View, cluster: &Cluster, (from, to): (u32, u32)) -> Result<(), Error> {
+pub(crate) fn growth(
+    call: &Call<'_>,
+    view: &dyn View,
+    cluster: &Cluster,
+    (from, to): (u32, u32),
+) -> Result<(), Error> {
     let Some(added) = to.checked_sub(from).filter(|added| *added > 0) else { return Ok(()) };
     let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default();
-    let Some(ranges) = ranges(call, &cluster.driver, Subject { cluster: &cluster.wanted, template: &template.spec }) else { return Ok(()) };
+    let Some(ranges) =
+        ranges(call, &cluster.driver, Subject { cluster: &cluster.wanted, template: &template.spec })
+    else {
+        return Ok(());
+    };
     let groups = nodegroup::query::of_cluster(view, cluster.id)?;
-    ranges.check_capacity(groups.iter().fold(added, |sum, group| sum.saturating_add(group.node_count))).map_err(Error::invalid)
+    ranges
+        .check_capacity(groups.iter().fold(added, |sum, group| sum.saturating_add(group.node_count)))
+        .map_err(Error::invalid)
 }
 
 fn autoscales(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> bool {
@@ -188,23 +255,36 @@ fn autoscales(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> bool {
     label.is_on(&subject.cluster.labels) && !ignores(call, driver, subject, Setting::Label(label.name))
 }
 
-/// Warns of an autoscaler without a group to scale. That is no error, because such a group can be added later.
-pub(super) fn idle_autoscaler(call: &Call<'_>, (driver, subject): (&str, Subject<'_>), has_bound: bool) -> Warning {
-    (!has_bound && autoscales(call, driver, subject))
-        .then(|| "auto_scaling_enabled scales nothing until a node group with the role worker has a max_node_count".to_owned())
+/// Warns of an autoscaler without a group to scale. That is no error, because such a group can be added
+/// later.
+pub(super) fn idle_autoscaler(
+    call: &Call<'_>,
+    (driver, subject): (&str, Subject<'_>),
+    has_bound: bool,
+) -> Warning {
+    (!has_bound && autoscales(call, driver, subject)).then(|| {
+        "auto_scaling_enabled scales nothing until a node group with the role worker has a max_node_count"
+            .to_owned()
+    })
 }
 
-/// Returns the upper bound of a new cluster's `default-worker`. The autoscaler discovers only groups that have one.
+/// Returns the upper bound of a new cluster's `default-worker`. The autoscaler discovers only groups that
+/// have one.
 ///
 /// # Errors
 /// 400 if the cluster starts with more workers.
-pub(super) fn max_node_count(call: &Call<'_>, driver: &str, subject: Subject<'_>, workers: u32) -> Result<Option<u32>, Error> {
+pub(super) fn max_node_count(
+    call: &Call<'_>,
+    driver: &str,
+    subject: Subject<'_>,
+    workers: u32,
+) -> Result<Option<u32>, Error> {
     let labels = &subject.cluster.labels;
     let autoscales = autoscales(call, driver, subject);
     match labels::MAX_NODE_COUNT.number(labels).ok().filter(|max| autoscales && *max != 0) {
-        Some(max) if max < workers => {
-            Err(Error::invalid(format!("node_count is {workers}, but the label max_node_count allows at most {max}")))
-        }
+        Some(max) if max < workers => Err(Error::invalid(format!(
+            "node_count is {workers}, but the label max_node_count allows at most {max}"
+        ))),
         max => Ok(max),
     }
 }
@@ -213,10 +293,20 @@ pub(super) fn max_node_count(call: &Call<'_>, driver: &str, subject: Subject<'_>
 ///
 /// # Errors
 /// 400 if the driver cannot do it, and 409 below the cluster version that can.
-pub(super) fn replace_master(call: &Call<'_>, cluster: &Cluster, template: &TemplateSpec, cluster_version: u32) -> Result<(), Error> {
-    driver::check(call, &cluster.driver, |driver| driver.check_master_replacement(Subject { cluster: &cluster.wanted, template }))?;
+pub(super) fn replace_master(
+    call: &Call<'_>,
+    cluster: &Cluster,
+    template: &TemplateSpec,
+    cluster_version: u32,
+) -> Result<(), Error> {
+    driver::check(call, &cluster.driver, |driver| {
+        driver.check_master_replacement(Subject { cluster: &cluster.wanted, template })
+    })?;
     if !Gate::MasterReplacement.is_open(cluster_version) {
-        return Err(Error::class(Class::Conflict, "masters cannot be replaced until the operator has run `jeroboam upgrade finalize`"));
+        return Err(Error::class(
+            Class::Conflict,
+            "masters cannot be replaced until the operator has run `jeroboam upgrade finalize`",
+        ));
     }
     Ok(())
 }
@@ -227,7 +317,9 @@ pub(super) fn replace_master(call: &Call<'_>, cluster: &Cluster, template: &Temp
 /// 400 above the driver's limit.
 pub(crate) fn group_size(call: &Call<'_>, driver: &str, coe: &str, size: u32) -> Result<(), Error> {
     match driver::capabilities(call, driver).and_then(|driver| driver.max_group_size(coe)) {
-        Some(max) if size > max => Err(Error::invalid(format!("driver {driver} supports at most {max} nodes in a node group, not {size}"))),
+        Some(max) if size > max => Err(Error::invalid(format!(
+            "driver {driver} supports at most {max} nodes in a node group, not {size}"
+        ))),
         _ => Ok(()),
     }
 }
@@ -236,10 +328,17 @@ pub(crate) fn group_size(call: &Call<'_>, driver: &str, coe: &str, size: u32) ->
 ///
 /// # Errors
 /// 400 if it cannot be created.
-pub(crate) fn create_group(call: &Call<'_>, cluster: &Cluster, template: &TemplateSpec, group: &NodeGroup) -> Result<Warning, Error> {
+pub(crate) fn create_group(
+    call: &Call<'_>,
+    cluster: &Cluster,
+    template: &TemplateSpec,
+    group: &NodeGroup,
+) -> Result<Warning, Error> {
     let driver = cluster.driver.as_str();
     let subject = Subject { cluster: &cluster.wanted, template };
-    driver::check(call, driver, |driver| driver.check_new_group(subject, group).and_then(|()| driver.check_node_labels(subject, group)))?;
+    driver::check(call, driver, |driver| {
+        driver.check_new_group(subject, group).and_then(|()| driver.check_node_labels(subject, group))
+    })?;
     volume_size(template, group.docker_volume_size)?;
     group_size(call, driver, &cluster.coe, group.node_count)?;
     if group.node_count > 0 {
@@ -263,7 +362,12 @@ pub(crate) fn create_group(call: &Call<'_>, cluster: &Cluster, template: &Templa
 ///
 /// # Errors
 /// 400 if its nodes would reject them.
-pub(crate) fn relabel_group(call: &Call<'_>, cluster: &Cluster, template: &TemplateSpec, group: &NodeGroup) -> Result<Warning, Error> {
+pub(crate) fn relabel_group(
+    call: &Call<'_>,
+    cluster: &Cluster,
+    template: &TemplateSpec,
+    group: &NodeGroup,
+) -> Result<Warning, Error> {
     let driver = cluster.driver.as_str();
     let subject = Subject { cluster: &cluster.wanted, template };
     driver::check(call, driver, |driver| driver.check_node_labels(subject, group))?;
@@ -294,7 +398,9 @@ pub(super) fn upgrade(
         ("tls_disabled", from.tls_disabled != to.tls_disabled),
     ];
     if let Some(field) = set(fixed).next().filter(|_| from.coe == to.coe) {
-        return Err(Error::invalid(format!("cannot upgrade: the new template has a different {field}; create a new cluster instead")));
+        return Err(Error::invalid(format!(
+            "cannot upgrade: the new template has a different {field}; create a new cluster instead"
+        )));
     }
     if follows_labels {
         driver::check(call, driver, |driver| driver.check_template(subject, to))?;
@@ -305,22 +411,34 @@ pub(super) fn upgrade(
     snapshot_schedule(call, driver, &changed)?;
     let mut ignored = Vec::new();
     let applies = |name| {
-        name == "auto_healing_enabled" || ((follows_labels || name == "kube_tag") && !ignores(call, driver, subject, Setting::Label(name)))
+        name == "auto_healing_enabled"
+            || ((follows_labels || name == "kube_tag")
+                && !ignores(call, driver, subject, Setting::Label(name)))
     };
     for (name, value) in labels::requested(&changed).filter(|(name, _)| !applies(*name)) {
         ignored.push(ignored_label(name, value, "in an upgrade")?);
     }
-    ignored.extend(set(template_fields(from, to)).chain(set(inherited_fields(from, to))).map(|field| format!("field {field}")));
+    ignored.extend(
+        set(template_fields(from, to))
+            .chain(set(inherited_fields(from, to)))
+            .map(|field| format!("field {field}")),
+    );
     let ignored = (!ignored.is_empty()).then(|| format!("no effect in an upgrade: {}", ignored.join(", ")));
-    let keeps_nodes = follows_labels && from.image_id == to.image_id && labels::requested(&changed).next().is_some();
-    let kept =
-        keeps_nodes.then(|| "both templates have the same image, so running nodes keep the settings that they have booted with".to_owned());
+    let keeps_nodes =
+        follows_labels && from.image_id == to.image_id && labels::requested(&changed).next().is_some();
+    let kept = keeps_nodes.then(|| {
+        "both templates have the same image, so running nodes keep the settings that they have booted with"
+            .to_owned()
+    });
     Ok(joined(ignored.into_iter().chain(kept).chain(near_misses(&changed))))
 }
 
 fn volume_size(template: &TemplateSpec, size: Option<u32>) -> Result<(), Error> {
-    if template.docker_storage_driver.as_deref() == Some("devicemapper") && size.is_some_and(|size| size < 3) {
-        return Err(Error::invalid("docker_volume_size must be at least 3 with the storage driver devicemapper"));
+    if template.docker_storage_driver.as_deref() == Some("devicemapper") && size.is_some_and(|size| size < 3)
+    {
+        return Err(Error::invalid(
+            "docker_volume_size must be at least 3 with the storage driver devicemapper",
+        ));
     }
     Ok(())
 }
@@ -355,7 +473,8 @@ fn ignored_labels<'l>(
 fn ignored_label(name: &str, value: &str, context: &str) -> Result<String, Error> {
     if labels::restricts_access(name, value) {
         return Err(Error::invalid(format!(
-            "the security label {name} is not supported {context}; remove it from the request or the template, and restrict access by other means"
+            "the security label {name} is not supported {context}; remove it from the request or the \
+             template, and restrict access by other means"
         )));
     }
     Ok(match (name, value) {
@@ -368,13 +487,17 @@ fn ignored_label(name: &str, value: &str, context: &str) -> Result<String, Error
 }
 
 fn warning(driver: &str, ignored: &[String], labels: &Labels) -> Warning {
-    let ignored = (!ignored.is_empty()).then(|| format!("no effect with driver {driver}: {}", ignored.join(", ")));
+    let ignored =
+        (!ignored.is_empty()).then(|| format!("no effect with driver {driver}: {}", ignored.join(", ")));
     joined(ignored.into_iter().chain(near_misses(labels)))
 }
 
 /// The entries of `new` that `old` lacks or has with another value.
 fn changed(old: &Labels, new: &Labels) -> Labels {
-    new.iter().filter(|(name, value)| old.get(*name) != Some(value)).map(|(name, value)| (name.clone(), value.clone())).collect()
+    new.iter()
+        .filter(|(name, value)| old.get(*name) != Some(value))
+        .map(|(name, value)| (name.clone(), value.clone()))
+        .collect()
 }
 
 fn set<const N: usize>(fields: [(&'static str, bool); N]) -> impl Iterator<Item = &'static str> {
@@ -383,7 +506,9 @@ fn set<const N: usize>(fields: [(&'static str, bool); N]) -> impl Iterator<Item 
 
 /// The optional fields of a cluster and its template that differ from their defaults.
 fn cluster_fields(Subject { cluster, template }: Subject<'_>) -> Vec<&'static str> {
-    let ClusterSpec { keypair, flavor_id, master_flavor_id, discovery_url, fixed_network, fixed_subnet, .. } = cluster;
+    let ClusterSpec {
+        keypair, flavor_id, master_flavor_id, discovery_url, fixed_network, fixed_subnet, ..
+    } = cluster;
     let fields = [
         ("keypair", keypair.is_some()),
         ("flavor_id", flavor_id.is_some()),

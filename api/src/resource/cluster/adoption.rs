@@ -1,4 +1,5 @@
-//! `/v1/jeroboam/adoptions/{cluster}`: the stage of a cluster that Magnum has created. `jeroboam adopt` calls it.
+//! `/v1/jeroboam/adoptions/{cluster}`: the stage of a cluster that Magnum has created. `jeroboam adopt` calls
+//! it.
 
 use std::collections::BTreeMap;
 
@@ -70,11 +71,14 @@ impl AdoptionResponse {
     pub(super) fn of(call: &Call<'_>, view: &dyn View, id: ClusterId) -> Result<Self, Error> {
         let missing = || Error::missing(format!("cluster {id} could not be found"));
         let cluster = query::by_id(view, id)?.ok_or_else(missing)?;
-        let not_adopted = || Error::class(Class::Conflict, format!("cluster {id} was not adopted from Magnum"));
-        let (origin, adoption) = Origin::of(&cluster).zip(cluster.adoption.as_ref()).ok_or_else(not_adopted)?;
-        let inventory =
-            driver::capabilities(call, &cluster.driver).map(|driver| Ok::<_, Error>(driver.inventory(&ledger::rows(view, id, "")?)));
-        let resources = inventory.transpose()?.transpose().map_err(Error::internal)?.unwrap_or_default().resources;
+        let not_adopted =
+            || Error::class(Class::Conflict, format!("cluster {id} was not adopted from Magnum"));
+        let (origin, adoption) =
+            Origin::of(&cluster).zip(cluster.adoption.as_ref()).ok_or_else(not_adopted)?;
+        let inventory = driver::capabilities(call, &cluster.driver)
+            .map(|driver| Ok::<_, Error>(driver.inventory(&ledger::rows(view, id, "")?)));
+        let resources =
+            inventory.transpose()?.transpose().map_err(Error::internal)?.unwrap_or_default().resources;
         Ok(Self {
             uuid: id.to_string(),
             name: cluster.wanted.name.clone(),
@@ -82,8 +86,15 @@ impl AdoptionResponse {
             origin,
             status: cluster.status().word(),
             status_reason: cluster.status_reason.clone(),
-            node_counts: nodegroup::query::of_cluster(view, id)?.into_iter().map(|group| (group.name, group.node_count)).collect(),
-            servers: resources.into_iter().filter(|resource| resource.kind == "server").filter_map(|resource| resource.id).collect(),
+            node_counts: nodegroup::query::of_cluster(view, id)?
+                .into_iter()
+                .map(|group| (group.name, group.node_count))
+                .collect(),
+            servers: resources
+                .into_iter()
+                .filter(|resource| resource.kind == "server")
+                .filter_map(|resource| resource.id)
+                .collect(),
         })
     }
 }
@@ -125,26 +136,45 @@ pub(crate) async fn advance(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, 
     if before.origin.stage == Stage::Held.word() && matches!(stage, Stage::Managed | Stage::Deletable) {
         let owner = owner.ok_or_else(|| Error::busy("the cluster has no owner yet"))?;
         let request = ObserveClusterRequest { cluster: cluster.id };
-        let response = call.app.handle.call(owner, method::SURVEY, request.encode_to_vec().into(), call.deadline).await?;
+        let response = call
+            .app
+            .handle
+            .call(owner, method::SURVEY, request.encode_to_vec().into(), call.deadline)
+            .await?;
         let Findings { notes, .. } = Findings::decode(response).map_err(Error::internal)?;
         if !notes.is_empty() {
-            return Err(Error::class(Class::Conflict, format!("the members see the cloud differently: {:.2000}", notes.join("; "))));
+            return Err(Error::class(
+                Class::Conflict,
+                format!("the members see the cloud differently: {:.2000}", notes.join("; ")),
+            ));
         }
     }
-    let command = AdoptionMove { id: cluster.id, stage: stage.into(), operation: OperationId::new(call.uuid()) };
-    let applied = call.write_as(Actor { all_projects: true, ..call.actor() }, Command::AdoptionMove(command)).await?;
+    let command =
+        AdoptionMove { id: cluster.id, stage: stage.into(), operation: OperationId::new(call.uuid()) };
+    let applied =
+        call.write_as(Actor { all_projects: true, ..call.actor() }, Command::AdoptionMove(command)).await?;
     // The records of a returned cluster may be gone already.
     let response = AdoptionResponse::of(call, &*call.read_after(applied.index).await?.view, cluster.id);
-    Reply::json(&response.unwrap_or(AdoptionResponse { origin: Origin { stage: stage.word(), ..before.origin }, ..before }))
+    Reply::json(
+        &response.unwrap_or(AdoptionResponse {
+            origin: Origin { stage: stage.word(), ..before.origin },
+            ..before
+        }),
+    )
 }
 
-/// Deletes the application credential of a cluster whose deletion has been accepted. Only its creator or an administrator may, so this
-/// takes the caller's token, as Magnum's drivers do.
+/// Deletes the application credential of a cluster whose deletion has been accepted. Only its creator or an
+/// administrator may, so this takes the caller's token, as Magnum's drivers do.
 pub(super) async fn delete_credential(call: &Call<'_>, cluster: &Cluster) {
-    let Some(id) = cluster.adoption.as_ref().and_then(|adoption| adoption.credential.as_ref()) else { return };
+    let Some(id) = cluster.adoption.as_ref().and_then(|adoption| adoption.credential.as_ref()) else {
+        return;
+    };
     let user = &cluster.user_id;
     let lookups = call.app.settings.lookups.as_ref();
     if async { lookups?.delete_credential(call.requester(), user, id).await }.await.is_none() {
-        call.warn(&format!("the cluster's application credential {id} is kept; the user {user} or an administrator can delete it"));
+        call.warn(&format!(
+            "the cluster's application credential {id} is kept; the user {user} or an administrator can \
+             delete it"
+        ));
     }
 }

@@ -1,8 +1,9 @@
 //! Bulk deletion: `DELETE /v1/clusters?status=…&name=…&cluster_template_id=…&limit=…`.
 //!
-//! To contain an overly broad filter, one is required, it covers only the caller's project, and nothing is deleted (409) if more than
-//! `limit` clusters match. All deletions share one log entry, so a retry with the same idempotency key deletes nothing more. Clusters that
-//! the caller may not delete never match, so a filter does not reveal them.
+//! To contain an overly broad filter, one is required, it covers only the caller's project, and nothing is
+//! deleted (409) if more than `limit` clusters match. All deletions share one log entry, so a retry with the
+//! same idempotency key deletes nothing more. Clusters that the caller may not delete never match, so a
+//! filter does not reveal them.
 
 use model::{
     Class, Command, Page, View,
@@ -47,7 +48,8 @@ struct Filter {
 
 impl Filter {
     fn matches(&self, cluster: &Cluster) -> bool {
-        let status = self.status.as_deref().is_none_or(|status| cluster.status().word().eq_ignore_ascii_case(status));
+        let status =
+            self.status.as_deref().is_none_or(|status| cluster.status().word().eq_ignore_ascii_case(status));
         let name = self.name.as_deref().is_none_or(|pattern| name_matches(pattern, &cluster.wanted.name));
         status && name && self.template.is_none_or(|template| cluster.template_id.uuid() == template)
     }
@@ -73,23 +75,36 @@ fn filter(call: &Call<'_>, view: &(impl View + ?Sized)) -> Result<Filter, Error>
     let text = |name: &str| call.query.get(name).filter(|text| !text.is_empty()).map(str::to_owned);
     let template = match text("cluster_template_id") {
         None => None,
-        Some(name) => Some(require_one(template::query::find(view, ident(&name), call.own_scope())?, "template", &name)?.id.uuid()),
+        Some(name) => Some(
+            require_one(template::query::find(view, ident(&name), call.own_scope())?, "template", &name)?
+                .id
+                .uuid(),
+        ),
     };
     let filter = Filter { status: text("status"), name: text("name").filter(|name| name != "*"), template };
     if filter.status.is_none() && filter.name.is_none() && filter.template.is_none() {
-        return Err(Error::invalid("a filter is required: status, name (a trailing * matches any suffix) or cluster_template_id"));
+        return Err(Error::invalid(
+            "a filter is required: status, name (a trailing * matches any suffix) or cluster_template_id",
+        ));
     }
     Ok(filter)
 }
 
 fn limit(call: &Call<'_>) -> Result<usize, Error> {
     let Some(text) = call.query.get("limit") else { return Ok(LIMIT) };
-    let limit = scalar::digits(text).and_then(|limit| usize::try_from(limit).ok()).filter(|limit| (1..=LIMIT_MAX).contains(limit));
+    let limit = scalar::digits(text)
+        .and_then(|limit| usize::try_from(limit).ok())
+        .filter(|limit| (1..=LIMIT_MAX).contains(limit));
     limit.ok_or_else(|| Error::invalid(format!("limit must be from 1 to {LIMIT_MAX}")))
 }
 
 /// Returns the first `most` matching clusters.
-async fn find_matching(call: &Call<'_>, reading: &Reading, matches: impl Fn(&Cluster) -> bool, most: usize) -> Result<Vec<Cluster>, Error> {
+async fn find_matching(
+    call: &Call<'_>,
+    reading: &Reading,
+    matches: impl Fn(&Cluster) -> bool,
+    most: usize,
+) -> Result<Vec<Cluster>, Error> {
     let mut found = Vec::new();
     let mut page = Page::first(BATCH_SIZE);
     let step = || {
@@ -105,31 +120,44 @@ async fn find_matching(call: &Call<'_>, reading: &Reading, matches: impl Fn(&Clu
 }
 
 fn to_response<'a>(clusters: &'a [Cluster], operation: impl Fn(usize) -> Option<Uuid>) -> Vec<Row<'a>> {
-    let row = |(at, cluster): (usize, &'a Cluster)| Row { uuid: cluster.id.uuid(), name: &cluster.wanted.name, operation: operation(at) };
+    let row = |(at, cluster): (usize, &'a Cluster)| Row {
+        uuid: cluster.id.uuid(),
+        name: &cluster.wanted.name,
+        operation: operation(at),
+    };
     clusters.iter().enumerate().map(row).collect()
 }
 
 /// `DELETE /v1/clusters`
-pub(crate) async fn delete(call: &Call<'_>) -> Result<Either<Reply<Deleted<'static>, 202>, Reply<Deleted<'static>>>, Error> {
+pub(crate) async fn delete(
+    call: &Call<'_>,
+) -> Result<Either<Reply<Deleted<'static>, 202>, Reply<Deleted<'static>>>, Error> {
     call.allow_any("cluster:delete")?;
     let limit = limit(call)?;
     let reading = call.read_newest().await?;
     if call.prior_outcome(&reading)?.is_some() {
-        return Ok(Either::Left(Reply::json(&Deleted { dry_run: false, clusters: Vec::new() })?.replayed(true)));
+        return Ok(Either::Left(
+            Reply::json(&Deleted { dry_run: false, clusters: Vec::new() })?.replayed(true),
+        ));
     }
     let filter = filter(call, &*reading.view)?;
-    let matches = |cluster: &Cluster| filter.matches(cluster) && call.allow_cluster("cluster:delete", cluster).is_ok();
+    let matches =
+        |cluster: &Cluster| filter.matches(cluster) && call.allow_cluster("cluster:delete", cluster).is_ok();
     let clusters = find_matching(call, &reading, matches, limit + 1).await?;
     drop(reading);
     if clusters.len() > limit {
-        let message =
-            format!("more than {limit} clusters match, so none was deleted; narrow the filter, or raise limit (up to {LIMIT_MAX})");
+        let message = format!(
+            "more than {limit} clusters match, so none was deleted; narrow the filter, or raise limit (up \
+             to {LIMIT_MAX})"
+        );
         return Err(Error::class(Class::Conflict, message));
     }
     if call.options.dry_run {
-        return dry_run::reply(&Deleted { dry_run: true, clusters: to_response(&clusters, |_| None) }).map(Either::Right);
+        return dry_run::reply(&Deleted { dry_run: true, clusters: to_response(&clusters, |_| None) })
+            .map(Either::Right);
     }
-    // With an idempotency key, an empty result is recorded too, so that a retry does not delete later matches.
+    // With an idempotency key, an empty result is recorded too, so that a retry does not delete later
+    // matches.
     if clusters.is_empty() && call.options.key.is_none() {
         return Reply::json(&Deleted { dry_run: false, clusters: Vec::new() }).map(Either::Left);
     }
@@ -174,10 +202,15 @@ mod tests {
             ..Cluster::default()
         };
         let matches = |status: Option<&str>, name: Option<&str>, template: Option<Uuid>| {
-            Filter { status: status.map(str::to_owned), name: name.map(str::to_owned), template }.matches(&cluster)
+            Filter { status: status.map(str::to_owned), name: name.map(str::to_owned), template }
+                .matches(&cluster)
         };
         assert!(matches(Some("create_failed"), Some("ci-*"), None));
-        assert!(matches(None, Some("ci-7"), None) && !matches(None, Some("ci-"), None) && !matches(None, Some("*-7"), None));
+        assert!(
+            matches(None, Some("ci-7"), None)
+                && !matches(None, Some("ci-"), None)
+                && !matches(None, Some("*-7"), None)
+        );
         assert!(!matches(Some("CREATE_COMPLETE"), Some("ci-*"), None));
         assert!(!matches(None, None, Some(Uuid::from_u128(9))));
         assert!(matches(None, None, Some(cluster.template_id.uuid())));

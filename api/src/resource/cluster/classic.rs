@@ -1,7 +1,7 @@
 //! Clusters in the classic API: `/v1/bays`.
 //!
-//! At version 1.1, the default, create and update return 201 and 200 with the whole bay. From 1.2 on they return 202 with its id, as for
-//! clusters.
+//! At version 1.1, the default, create and update return 201 and 200 with the whole bay. From 1.2 on they
+//! return 202 with its id, as for clusters.
 
 use std::collections::BTreeMap;
 
@@ -173,7 +173,10 @@ impl Listed for BayResponse<'_> {
 type Written<const STATUS: u16> = Either<Reply<BayResponse<'static>, STATUS>, AcceptedOrPlanned>;
 
 /// Responds with the whole bay, or from version 1.2 on with its id.
-async fn respond<const STATUS: u16>(call: &Call<'_>, changed: &WriteResult) -> Result<Written<STATUS>, Error> {
+async fn respond<const STATUS: u16>(
+    call: &Call<'_>,
+    changed: &WriteResult,
+) -> Result<Written<STATUS>, Error> {
     if let Some(planned) = &changed.previewed {
         let preview = planned::answer(call, BayResponse::new(call, &changed.details), planned).await?;
         return Ok(Either::Right(Either::Right(preview)));
@@ -200,8 +203,11 @@ pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<BayResponse<
 /// `GET /v1/bays/{bay}`
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<BayResponse<'static>>, Error> {
     let details = operations::show(call, call.param(0)).await?;
-    Ok(Reply::json(&BayResponse { bay_faults: current::faults(&details), ..BayResponse::new(call, &details) })?
-        .revision(details.cluster.revision))
+    Ok(Reply::json(&BayResponse {
+        bay_faults: current::faults(&details),
+        ..BayResponse::new(call, &details)
+    })?
+    .revision(details.cluster.revision))
 }
 
 fn read(fields: &mut Fields) -> CreateRequest {
@@ -243,7 +249,9 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Written<201>, Error> {
     fields.finish()?;
     let created = operations::create(call, request, Class::Invalid).await?;
     Ok(match respond(call, &created).await? {
-        Either::Left(bay) => Either::Left(bay.location(&link::href(&call.base, COLLECTION, created.details.cluster.id))),
+        Either::Left(bay) => {
+            Either::Left(bay.location(&link::href(&call.base, COLLECTION, created.details.cluster.id)))
+        }
         other @ Either::Right(_) => other,
     })
 }
@@ -268,8 +276,12 @@ fn fixed(details: &ClusterDetails) -> Object {
 /// `PATCH /v1/bays/{bay}`
 pub(crate) async fn update(call: &Call<'_>) -> Result<Written<200>, Error> {
     let read = |details: &ClusterDetails| {
-        common::read_patch(call, details, fixed(details), &PATCH, |fields| fields.integer("node_count", 1, common::NODES_MAX))
+        common::read_patch(call, details, fixed(details), &PATCH, |fields| {
+            fields.integer("node_count", 1, common::NODES_MAX)
+        })
     };
-    let changed = operations::update(call, call.param(0), read).await.map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
+    let changed = operations::update(call, call.param(0), read)
+        .await
+        .map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
     respond(call, &changed).await
 }

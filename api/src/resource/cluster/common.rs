@@ -57,7 +57,9 @@ pub(crate) fn name(fields: &mut Fields) -> String {
         _ => char.is_ascii_alphanumeric() || "_.-".contains(char),
     });
     if !valid {
-        fields.add_error("name must begin with a letter and contain only letters, digits, underscores, dots and hyphens");
+        fields.add_error(
+            "name must begin with a letter and contain only letters, digits, underscores, dots and hyphens",
+        );
     }
     name
 }
@@ -77,7 +79,8 @@ pub(super) fn node_count(fields: &mut Fields, version: Version) -> Given<u32> {
     if given == Given::Set(0) && version < version::ZERO_NODES {
         let needed = version::ZERO_NODES;
         fields.add_error(format!(
-            "a node_count of 0 needs API version {needed}; send the header OpenStack-API-Version: container-infra {needed}"
+            "a node_count of 0 needs API version {needed}; send the header OpenStack-API-Version: \
+             container-infra {needed}"
         ));
     }
     given
@@ -95,7 +98,10 @@ pub(crate) struct LabelDifferences<'a> {
 impl<'a> LabelDifferences<'a> {
     pub(crate) fn new(parent: &'a BTreeMap<String, String>, own: &'a BTreeMap<String, String>) -> Self {
         Self {
-            labels_overridden: parent.iter().filter(|(key, value)| own.get(*key).is_some_and(|own| own != *value)).collect(),
+            labels_overridden: parent
+                .iter()
+                .filter(|(key, value)| own.get(*key).is_some_and(|own| own != *value))
+                .collect(),
             labels_added: own.iter().filter(|(key, _)| !parent.contains_key(*key)).collect(),
             labels_skipped: parent.iter().filter(|(key, _)| !own.contains_key(*key)).collect(),
         }
@@ -125,11 +131,15 @@ pub(super) fn health(fields: &mut Fields) -> Option<Health> {
 /// Returns the mutable fields as a patch document.
 pub(super) fn changeable(details: &ClusterDetails) -> Object {
     let observed = details.cluster.observed.as_ref();
-    let reasons =
-        observed.map(|observed| observed.health_reason.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect());
+    let reasons = observed.map(|observed| {
+        observed.health_reason.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect()
+    });
     vec![
         ("node_count".to_owned(), Value::Integer(details.workers().into())),
-        ("health_status".to_owned(), Value::text(observed.and_then(|observed| observed.health).map(health_word))),
+        (
+            "health_status".to_owned(),
+            Value::text(observed.and_then(|observed| observed.health).map(health_word)),
+        ),
         ("health_status_reason".to_owned(), Value::Map(reasons.unwrap_or_default())),
     ]
 }
@@ -149,7 +159,8 @@ pub(super) fn read_patch(
     let mut named = Vec::new();
     let mut document = changeable(details);
     document.extend(fixed.iter().cloned());
-    let in_place = rules.dictionaries.contains(&"labels") && IN_PLACE.iter().all(|name| fixed.iter().any(|(field, _)| field == name));
+    let in_place = rules.dictionaries.contains(&"labels")
+        && IN_PLACE.iter().all(|name| fixed.iter().any(|(field, _)| field == name));
     let can_change = in_place && driver::maintains_clusters(call, &details.cluster.driver);
     // Nodes may have a label that a failed change has not stored.
     if can_change && is_unfinished(&details.cluster) {
@@ -158,17 +169,31 @@ pub(super) fn read_patch(
     let mut fields = patch::apply_noting(document, &call.body, rules, &mut named)?;
     let named = |name: &str| named.iter().any(|root| root == name);
     // The current count may be one that this microversion cannot request.
-    let node_count = if named("node_count") { read_count(&mut fields) } else { fields.integer("node_count", 0, NODES_MAX) };
+    let node_count = if named("node_count") {
+        read_count(&mut fields)
+    } else {
+        fields.integer("node_count", 0, NODES_MAX)
+    };
     let node_count = node_count.or(model::defaults::NODE_COUNT);
     let health = health(&mut fields);
     let reason = fields.dictionary_within("health_status_reason", REASON_BYTES).some();
     let target = can_change.then(|| read_target(&mut fields, details, &named)).flatten();
-    for (name, before) in fixed.into_iter().filter(|(name, _)| !(can_change && IN_PLACE.contains(&name.as_str()))) {
+    for (name, before) in
+        fixed.into_iter().filter(|(name, _)| !(can_change && IN_PLACE.contains(&name.as_str())))
+    {
         if !same(&before, &fields.take(&name)) {
             fields.add_error(match (can_change, in_place && IN_PLACE.contains(&name.as_str())) {
-                (true, _) => format!("{name} cannot be changed; only {}, node_count and the health can", IN_PLACE.join(", ")),
-                (_, true) => format!("{name} cannot be changed with driver {}; only node_count and the health can", details.cluster.driver),
-                _ => format!("{name} cannot be changed; only node_count, health_status and health_status_reason can"),
+                (true, _) => format!(
+                    "{name} cannot be changed; only {}, node_count and the health can",
+                    IN_PLACE.join(", ")
+                ),
+                (_, true) => format!(
+                    "{name} cannot be changed with driver {}; only node_count and the health can",
+                    details.cluster.driver
+                ),
+                _ => format!(
+                    "{name} cannot be changed; only node_count, health_status and health_status_reason can"
+                ),
             });
         }
     }
@@ -189,8 +214,13 @@ pub(super) fn read_patch(
 /// The fields that a [change](model::cluster::change) sets.
 const IN_PLACE: [&str; 4] = ["flavor_id", "master_flavor_id", "labels", "master_count"];
 
-/// Returns the target of a patch, if it differs. After a failure, naming a field with its stored value undoes the failed change.
-fn read_target(fields: &mut Fields, details: &ClusterDetails, named: &impl Fn(&str) -> bool) -> Option<Target> {
+/// Returns the target of a patch, if it differs. After a failure, naming a field with its stored value undoes
+/// the failed change.
+fn read_target(
+    fields: &mut Fields,
+    details: &ClusterDetails,
+    named: &impl Fn(&str) -> bool,
+) -> Option<Target> {
     let current = Target::of(&details.cluster, &details.groups);
     let mut target = current.clone();
     target.spec.flavor_id = fields.optional_text("flavor_id");
@@ -240,12 +270,16 @@ impl Row for Cluster {
             "fixed_subnet" => text(&wanted.fixed_subnet),
             "floating_ip_enabled" => Key::from(wanted.floating_ip_enabled),
             "master_lb_enabled" => Key::from(wanted.master_lb_enabled),
-            "labels" => Key::Text(wanted.labels.iter().map(|(key, value)| format!("{key}={value},")).collect()),
+            "labels" => {
+                Key::Text(wanted.labels.iter().map(|(key, value)| format!("{key}={value},")).collect())
+            }
             "stack_id" => seen(driver::backend_id),
             "api_address" => seen(|seen| seen.api_address.as_deref()),
             "coe_version" => seen(|seen| seen.coe_version.as_deref()),
             "container_version" => seen(|seen| seen.container_version.as_deref()),
-            "health_status" => Key::from(self.observed.as_ref().and_then(|seen| seen.health).map(health_word)),
+            "health_status" => {
+                Key::from(self.observed.as_ref().and_then(|seen| seen.health).map(health_word))
+            }
             "project_id" => Key::from(self.project_id.as_str()),
             "user_id" => Key::from(self.user_id.as_str()),
             "created_at" => Key::Number(self.created_ms),

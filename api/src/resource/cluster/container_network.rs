@@ -15,19 +15,33 @@ use crate::{error::Error, rest::call::Call};
 const DOCKERS_OWN: [&str; 3] = ["172.17.0.0/16", "172.18.0.0/16", "10.0.0.0/24"];
 
 /// Fails with 400 if the range would hide the nodes, a name server or one of Docker's own networks.
-pub(super) fn check(call: &Call<'_>, driver: &str, subject: Subject<'_>, fixed_subnet: Option<Cidr>) -> Result<(), Error> {
-    let Some(driver) = driver::capabilities(call, driver).filter(|driver| driver.honours(subject, Setting::Label(CONTAINER_NETWORK.name)))
+pub(super) fn check(
+    call: &Call<'_>,
+    driver: &str,
+    subject: Subject<'_>,
+    fixed_subnet: Option<Cidr>,
+) -> Result<(), Error> {
+    let Some(driver) = driver::capabilities(call, driver)
+        .filter(|driver| driver.honours(subject, Setting::Label(CONTAINER_NETWORK.name)))
     else {
         return Ok(());
     };
-    let (labels, refuse) = (&subject.cluster.labels, |invalid: labels::Invalid| Error::invalid(invalid.to_string()));
+    let (labels, refuse) =
+        (&subject.cluster.labels, |invalid: labels::Invalid| Error::invalid(invalid.to_string()));
     let is_on = CONTAINER_NETWORK.boolean(labels).map_err(refuse)?;
     let range = CONTAINER_NETWORK_CIDR.cidr(labels).map_err(refuse)?;
     let servers = subject.template.dns_nameserver.iter().flat_map(|list| list.split(','));
     let servers = servers.filter_map(|server| server.trim().parse::<Ipv4Addr>().ok()).map(Cidr::from);
-    let mut used = DOCKERS_OWN.into_iter().filter_map(network::parse).chain(fixed_subnet).chain(driver.own_subnet(subject)).chain(servers);
+    let mut used = DOCKERS_OWN
+        .into_iter()
+        .filter_map(network::parse)
+        .chain(fixed_subnet)
+        .chain(driver.own_subnet(subject))
+        .chain(servers);
     let conflict = used.find(|used| is_on == Some(true) && network::overlap(*used, range));
     conflict.map_or(Ok(()), |used| {
-        Err(refuse(CONTAINER_NETWORK_CIDR.invalid(format_args!("outside {used}, which the nodes use, not {range}"))))
+        Err(refuse(
+            CONTAINER_NETWORK_CIDR.invalid(format_args!("outside {used}, which the nodes use, not {range}")),
+        ))
     })
 }

@@ -183,7 +183,8 @@ impl Listed for ClusterResponse<'_> {
 /// Returns the failure reason of each failed node group, if the cluster has failed.
 pub(super) fn faults(details: &ClusterDetails) -> Option<BTreeMap<&str, &str>> {
     let failed = details.groups.iter().filter(|group| group.status().failed());
-    let reasons = failed.map(|group| (group.name.as_str(), group.status_reason.as_deref().unwrap_or_default()));
+    let reasons =
+        failed.map(|group| (group.name.as_str(), group.status_reason.as_deref().unwrap_or_default()));
     details.cluster.status().failed().then(|| reasons.collect())
 }
 
@@ -210,7 +211,15 @@ fn read(fields: &mut Fields, version: Version) -> CreateRequest {
     fields.read_only(&READ_ONLY);
     common::health(fields);
     fields.dictionary("health_status_reason");
-    fields.ignore(&["uuid", "status", "status_reason", "faults", "labels_overridden", "labels_added", "labels_skipped"]);
+    fields.ignore(&[
+        "uuid",
+        "status",
+        "status_reason",
+        "faults",
+        "labels_overridden",
+        "labels_added",
+        "labels_skipped",
+    ]);
     CreateRequest {
         name: common::name(fields),
         template: fields.required("cluster_template_id"),
@@ -283,9 +292,13 @@ fn fixed(details: &ClusterDetails) -> Object {
 /// `PATCH /v1/clusters/{cluster}`
 pub(crate) async fn update(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> {
     let read = |details: &ClusterDetails| {
-        common::read_patch(call, details, fixed(details), &PATCH, |fields| common::node_count(fields, call.version))
+        common::read_patch(call, details, fixed(details), &PATCH, |fields| {
+            common::node_count(fields, call.version)
+        })
     };
-    let changed = operations::update(call, call.param(0), read).await.map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
+    let changed = operations::update(call, call.param(0), read)
+        .await
+        .map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
     answer(call, &changed).await
 }
 

@@ -39,13 +39,20 @@ impl ClusterDetails {
         Ok(Self { cluster, counts: nodegroup::query::counts(&groups), groups, inherited })
     }
 
-    /// Joins a whole page: node counts are read in one pass, and each template once. An operation is read only while it is
-    /// open, and only if `detail` shows its status reason.
-    pub(super) fn page(view: &(impl View + ?Sized), mut clusters: Vec<Cluster>, detail: bool) -> Result<Vec<Self>, Fault> {
+    /// Joins a whole page: node counts are read in one pass, and each template once. An operation is read
+    /// only while it is open, and only if `detail` shows its status reason.
+    pub(super) fn page(
+        view: &(impl View + ?Sized),
+        mut clusters: Vec<Cluster>,
+        detail: bool,
+    ) -> Result<Vec<Self>, Fault> {
         let counts = nodegroup::query::counts_of(view, clusters.iter().map(|cluster| cluster.id))?;
         let mut templates: BTreeMap<TemplateId, Arc<BTreeMap<String, String>>> = BTreeMap::new();
         if detail {
-            clusters = clusters.into_iter().map(|cluster| with_status_reason(view, cluster)).collect::<Result<_, _>>()?;
+            clusters = clusters
+                .into_iter()
+                .map(|cluster| with_status_reason(view, cluster))
+                .collect::<Result<_, _>>()?;
             for cluster in &clusters {
                 if let Entry::Vacant(entry) = templates.entry(cluster.template_id) {
                     entry.insert(Arc::new(labels(view, cluster.template_id)?));

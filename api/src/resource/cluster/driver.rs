@@ -1,7 +1,8 @@
 //! Selects the driver of a new cluster.
 //!
-//! Members announce their drivers by name, so a rolling upgrade can add one. Magnum selects a driver by server type, image distribution and
-//! COE. Templates written for its drivers ([`MAGNUM`]) keep working: they get the default driver for their COE.
+//! Members announce their drivers by name, so a rolling upgrade can add one. Magnum selects a driver by
+//! server type, image distribution and COE. Templates written for its drivers ([`MAGNUM`]) keep working: they
+//! get the default driver for their COE.
 
 use model::{Fault, View, cluster::Observed, driver::Capabilities, member, template::TemplateSpec};
 
@@ -22,7 +23,8 @@ const MAGNUM: [(&str, &str, &str, &str); 7] = [
     ("swarm_fedora_atomic_v2", "vm", "fedora-atomic", "swarm-mode"),
 ];
 
-/// Precedes the ID of a Docker Engine in announced drivers and in stored backend ids (`drivers_core::engine_id`).
+/// Precedes the ID of a Docker Engine in announced drivers and in stored backend ids
+/// (`drivers_core::engine_id`).
 const ENGINE: char = '@';
 
 /// The provisioner's id of a cluster, without the ID of its Docker Engine.
@@ -39,14 +41,21 @@ pub(crate) fn capabilities(call: &Call<'_>, driver: &str) -> Option<&'static dyn
 ///
 /// # Errors
 /// 400 with the driver's message.
-pub(crate) fn check(call: &Call<'_>, driver: &str, check: impl FnOnce(&dyn Capabilities) -> Result<(), String>) -> Result<(), Error> {
+pub(crate) fn check(
+    call: &Call<'_>,
+    driver: &str,
+    check: impl FnOnce(&dyn Capabilities) -> Result<(), String>,
+) -> Result<(), Error> {
     capabilities(call, driver).map_or(Ok(()), check).map_err(Error::invalid)
 }
 
 /// # Errors
 /// 400 for a name that is neither in the catalog nor one of Magnum's, and that no member announces.
 pub(crate) fn check_exists(call: &Call<'_>, view: &(impl View + ?Sized), driver: &str) -> Result<(), Error> {
-    if capabilities(call, driver).is_some() || is_magnum(driver) || announced(view, &call.app.settings)?.iter().any(|name| name == driver) {
+    if capabilities(call, driver).is_some()
+        || is_magnum(driver)
+        || announced(view, &call.app.settings)?.iter().any(|name| name == driver)
+    {
         return Ok(());
     }
     Err(Error::invalid(format!("there is no driver {:?}", shortened(driver))))
@@ -61,17 +70,32 @@ pub fn named(template: &TemplateSpec) -> Option<&str> {
 ///
 /// # Errors
 /// 400 if no member has a suitable driver.
-pub(super) fn choose(view: &(impl View + ?Sized), template: &TemplateSpec, settings: &Settings) -> Result<String, Error> {
-    select(template, settings, &announced(view, settings)?, model::meta::cluster_version(view)?).map(str::to_owned)
+pub(super) fn choose(
+    view: &(impl View + ?Sized),
+    template: &TemplateSpec,
+    settings: &Settings,
+) -> Result<String, Error> {
+    select(template, settings, &announced(view, settings)?, model::meta::cluster_version(view)?)
+        .map(str::to_owned)
 }
 
-fn select<'a>(template: &'a TemplateSpec, settings: &'a Settings, announced: &[String], cluster_version: u32) -> Result<&'a str, Error> {
+fn select<'a>(
+    template: &'a TemplateSpec,
+    settings: &'a Settings,
+    announced: &[String],
+    cluster_version: u32,
+) -> Result<&'a str, Error> {
     let coe = template.coe.as_str();
     let is_announced = |driver: &str| announced.iter().any(|name| name == driver);
     let driver = match template.driver.as_deref().or(settings.drivers.default.as_deref()) {
         Some(driver) if !is_magnum(driver) => driver,
         magnum => {
-            let defaults = || settings.catalog.iter().filter(|driver| driver.coes().contains(&coe) && driver.is_default_for(coe));
+            let defaults = || {
+                settings
+                    .catalog
+                    .iter()
+                    .filter(|driver| driver.coes().contains(&coe) && driver.is_default_for(coe))
+            };
             let on_members = || defaults().filter(|driver| is_announced(driver.name()));
             let usable = on_members().find(|driver| is_usable(**driver, settings, cluster_version));
             let names = Vec::from_iter(defaults().map(|driver| driver.name()));
@@ -79,8 +103,11 @@ fn select<'a>(template: &'a TemplateSpec, settings: &'a Settings, announced: &[S
                 return Err(not_on_any_member(&names.join(" or "), coe));
             }
             let driver = usable.or_else(|| on_members().next()).or_else(|| defaults().next());
-            let driver =
-                driver.ok_or_else(|| Error::invalid(format!("there is no default driver for the COE {coe}; name one in the template")))?;
+            let driver = driver.ok_or_else(|| {
+                Error::invalid(format!(
+                    "there is no default driver for the COE {coe}; name one in the template"
+                ))
+            })?;
             check_magnum_driver(template, magnum, *driver, settings)?;
             driver.name()
         }
@@ -117,7 +144,10 @@ fn check_version(driver: &dyn Capabilities, cluster_version: u32) -> Result<(), 
     let needed = driver.cluster_version();
     if cluster_version < needed {
         let remedy = "an operator must run `jeroboam upgrade finalize`";
-        return Err(Error::invalid(format!("driver {} needs cluster version {needed}; {remedy}", driver.name())));
+        return Err(Error::invalid(format!(
+            "driver {} needs cluster version {needed}; {remedy}",
+            driver.name()
+        )));
     }
     Ok(())
 }
@@ -127,7 +157,12 @@ fn not_on_any_member(driver: &str, coe: &str) -> Error {
 }
 
 /// Checks the Magnum driver that `driver` stands in for: the named one, or the one that fits the template.
-fn check_magnum_driver(template: &TemplateSpec, named: Option<&str>, driver: &dyn Capabilities, settings: &Settings) -> Result<(), Error> {
+fn check_magnum_driver(
+    template: &TemplateSpec,
+    named: Option<&str>,
+    driver: &dyn Capabilities,
+    settings: &Settings,
+) -> Result<(), Error> {
     let kind = template.server_type.as_str();
     let distro = template.cluster_distro.as_deref();
     let coe = template.coe.as_str();
@@ -140,7 +175,8 @@ fn check_magnum_driver(template: &TemplateSpec, named: Option<&str>, driver: &dy
         (None, Some(name)) => Err(unsupported_coe(name, coe)),
         (None, None) if driver.accepts_any_image() => Ok(()),
         (None, None) => Err(Error::invalid(format!(
-            "there is no driver for the server type {kind}, the distribution {} and the COE {coe}; name one in the template",
+            "there is no driver for the server type {kind}, the distribution {} and the COE {coe}; name one \
+             in the template",
             distro.unwrap_or("(none)")
         ))),
     }
@@ -168,7 +204,10 @@ fn enabled(driver: &str, settings: &Settings) -> Result<(), Error> {
 /// A member serves requests before its own announcement is in the log.
 fn announced(view: &(impl View + ?Sized), settings: &Settings) -> Result<Vec<String>, Fault> {
     let recorded = member::query::all(view)?.into_iter().flat_map(|member| member.drivers);
-    Ok(recorded.chain(settings.own_drivers.iter().cloned()).filter(|driver| !driver.contains(ENGINE)).collect())
+    Ok(recorded
+        .chain(settings.own_drivers.iter().cloned())
+        .filter(|driver| !driver.contains(ENGINE))
+        .collect())
 }
 
 /// Whether a driver changes running clusters, takes snapshots and supports short-lived credentials.
@@ -202,7 +241,11 @@ mod tests {
     use super::*;
     use crate::settings::Drivers;
 
-    fn selected(announced: &[&str], (kind, distro, coe): (&str, Option<&str>, &str), named: Option<&str>) -> Result<String, u16> {
+    fn selected(
+        announced: &[&str],
+        (kind, distro, coe): (&str, Option<&str>, &str),
+        named: Option<&str>,
+    ) -> Result<String, u16> {
         let template = TemplateSpec {
             server_type: kind.to_owned(),
             cluster_distro: distro.map(str::to_owned),
@@ -213,7 +256,9 @@ mod tests {
         let drivers = Drivers { disabled: vec!["swarm_fedora_atomic_v2".to_owned()], default: None };
         let settings = Settings { drivers, catalog: drivers::CATALOG, ..Settings::default() };
         let announced: Vec<String> = announced.iter().map(|name| (*name).to_owned()).collect();
-        select(&template, &settings, &announced, model::version::VERSION).map(str::to_owned).map_err(|error| error.status().as_u16())
+        select(&template, &settings, &announced, model::version::VERSION)
+            .map(str::to_owned)
+            .map_err(|error| error.status().as_u16())
     }
 
     #[test]
@@ -232,14 +277,23 @@ mod tests {
             (("vm", None, "kubernetes"), None, Err(400)),
             (("vm", None, "kubernetes"), Some("swarm_fedora_atomic_v1"), Err(400)),
         ] {
-            assert_eq!(selected(&without_heat, triplet, named), expected.map(str::to_owned), "{triplet:?} {named:?}");
+            assert_eq!(
+                selected(&without_heat, triplet, named),
+                expected.map(str::to_owned),
+                "{triplet:?} {named:?}"
+            );
         }
     }
 
     #[test]
     fn kubernetes_defaults_to_heat_where_it_is_configured() {
-        for (distro, named) in [(None, None), (Some("ubuntu"), None), (Some("fedora-coreos"), Some("k8s_fedora_coreos_v1"))] {
-            assert_eq!(selected(&["attach", "heat", "local"], ("vm", distro, "kubernetes"), named).unwrap(), "heat");
+        for (distro, named) in
+            [(None, None), (Some("ubuntu"), None), (Some("fedora-coreos"), Some("k8s_fedora_coreos_v1"))]
+        {
+            assert_eq!(
+                selected(&["attach", "heat", "local"], ("vm", distro, "kubernetes"), named).unwrap(),
+                "heat"
+            );
         }
         assert_eq!(selected(&["heat", "openstack"], ("vm", None, "kubernetes"), None).unwrap(), "openstack");
         assert_eq!(selected(&["heat", "local"], ("vm", None, "swarm"), None).unwrap(), "local");
@@ -263,7 +317,10 @@ mod tests {
     #[test]
     fn the_engine_is_not_part_of_the_backend_id() {
         for (stored, shown) in [("net", Some("net")), ("net@engine", Some("net")), ("@engine", None)] {
-            assert_eq!(backend_id(&Observed { backend_id: Some(stored.to_owned()), ..Observed::default() }), shown);
+            assert_eq!(
+                backend_id(&Observed { backend_id: Some(stored.to_owned()), ..Observed::default() }),
+                shown
+            );
         }
     }
 

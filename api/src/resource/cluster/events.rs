@@ -112,14 +112,23 @@ fn read<'a>(call: &'a Call<'_>) -> Result<EventFilter<'a>, Error> {
     };
     let moment = |name: &str, default: u64| match call.query.get(name) {
         None => Ok(default),
-        Some(text) => time::parse(text).ok_or_else(|| Error::invalid(format!("{name} must be a time such as 2026-11-20T08:52:05Z"))),
+        Some(text) => time::parse(text)
+            .ok_or_else(|| Error::invalid(format!("{name} must be a time such as 2026-11-20T08:52:05Z"))),
     };
     let after = match call.query.get("after") {
         None => (0, 0),
-        Some(text) => parse_cursor(text).ok_or_else(|| Error::invalid("after must be the id of an event, or a log index"))?,
+        Some(text) => parse_cursor(text)
+            .ok_or_else(|| Error::invalid("after must be the id of an event, or a log index"))?,
     };
     let kind = call.query.get("type").unwrap_or_default();
-    Ok(EventFilter { after, since_ms: moment("since", 0)?, until_ms: moment("until", u64::MAX)?, kind, limit, scope: call.visible_scope() })
+    Ok(EventFilter {
+        after,
+        since_ms: moment("since", 0)?,
+        until_ms: moment("until", u64::MAX)?,
+        kind,
+        limit,
+        scope: call.visible_scope(),
+    })
 }
 
 /// Parses `<index>:<part>`, or `<index>` for the whole entry.
@@ -130,18 +139,27 @@ fn parse_cursor(text: &str) -> Option<(u64, u32)> {
     }
 }
 
-/// Resolves a cluster by id or name. A deleted cluster is found by id while the caller can see one of its events.
+/// Resolves a cluster by id or name. A deleted cluster is found by id while the caller can see one of its
+/// events.
 fn find(call: &Call<'_>, view: &dyn View, name: &str) -> Result<ClusterId, Error> {
     let found = require_one(query::find(view, ident(name), call.visible_scope())?, "cluster", name);
     match (found, ident(name)) {
         (Ok(cluster), _) => call.allow_cluster("cluster:events", &cluster).map(|()| cluster.id),
         (Err(error), Ident::Id(uuid)) if error.is(Class::Missing) => {
             let id = ClusterId::new(uuid);
-            let any = EventFilter { after: (0, 0), since_ms: 0, until_ms: u64::MAX, kind: "", limit: 1, scope: call.visible_scope() };
+            let any = EventFilter {
+                after: (0, 0),
+                since_ms: 0,
+                until_ms: u64::MAX,
+                kind: "",
+                limit: 1,
+                scope: call.visible_scope(),
+            };
             let first = story(view, id, &any)?.events.pop().ok_or(error)?;
             // Only the creation event names the creator. Once it has expired, policy sees no creator.
             let created = first.object == "cluster" && first.action == "created";
-            let (maker, name) = if created { (first.user_id.as_str(), first.name.as_str()) } else { ("", "") };
+            let (maker, name) =
+                if created { (first.user_id.as_str(), first.name.as_str()) } else { ("", "") };
             call.allow_to("cluster:events", (&first.project_id, maker), uuid, name).map(|()| id)
         }
         (Err(error), _) => Err(error),
@@ -149,7 +167,8 @@ fn find(call: &Call<'_>, view: &dyn View, name: &str) -> Result<ClusterId, Error
 }
 
 fn link(call: &Call<'_>, (index, part): (u64, u32)) -> String {
-    let mut link = format!("{}/v1/clusters/{}/events?after={index}:{part}", call.base, encoded(call.param(0)));
+    let mut link =
+        format!("{}/v1/clusters/{}/events?after={index}:{part}", call.base, encoded(call.param(0)));
     for (name, value) in call.query.others(&["after"]) {
         link.push_str(&format!("&{}={}", encoded(name), encoded(value)));
     }

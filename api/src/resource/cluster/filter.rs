@@ -1,6 +1,7 @@
 //! The `name`, `status` and `problem` filters of cluster lists. Not part of Magnum's API.
 //!
-//! No index covers them, so a filtered page may read every visible cluster once, as an unindexed sort order does.
+//! No index covers them, so a filtered page may read every visible cluster once, as an unindexed sort order
+//! does.
 
 use model::cluster::{Cluster, Health, Status};
 
@@ -23,7 +24,11 @@ impl<'a> ListFilter<'a> {
     /// Reads the filters from the query. Fails with 400 for a status that no cluster can have.
     pub(super) fn of(call: &'a Call<'_>) -> Result<Self, Error> {
         let given = |name| call.query.get(name).filter(|text| !text.is_empty());
-        Ok(Self { name: given("name"), statuses: given("status").map(statuses).transpose()?, problem: call.query.flag("problem")? })
+        Ok(Self {
+            name: given("name"),
+            statuses: given("status").map(statuses).transpose()?,
+            problem: call.query.flag("problem")?,
+        })
     }
 
     pub(super) fn matches(&self, cluster: &Cluster) -> bool {
@@ -33,7 +38,8 @@ impl<'a> ListFilter<'a> {
     }
 }
 
-/// Whether the cluster needs its user's attention. The console's `clusterProblem` words the cause of each case.
+/// Whether the cluster needs its user's attention. The console's `clusterProblem` words the cause of each
+/// case.
 fn has_problem(cluster: &Cluster) -> bool {
     let is_unwell = cluster.observed.as_ref().is_some_and(|observed| match observed.health() {
         Health::Healthy => false,
@@ -42,17 +48,23 @@ fn has_problem(cluster: &Cluster) -> bool {
         Health::Unknown => observed.health_reason.get("api").is_some_and(|state| state != "ok"),
     });
     // Nodes are expected to be absent at both ends of a cluster's life.
-    cluster.status().failed() || (is_unwell && !matches!(cluster.status(), Status::CreateInProgress | Status::DeleteInProgress))
+    cluster.status().failed()
+        || (is_unwell && !matches!(cluster.status(), Status::CreateInProgress | Status::DeleteInProgress))
 }
 
 /// Returns the statuses that match `pattern`, ignoring case. A leading `*` matches any prefix.
 fn statuses(pattern: &str) -> Result<Vec<Status>, Error> {
     let pattern = pattern.to_ascii_uppercase();
-    let matches = |status: &Status| pattern.strip_prefix('*').map_or(status.word() == pattern, |suffix| status.word().ends_with(suffix));
+    let matches = |status: &Status| {
+        pattern.strip_prefix('*').map_or(status.word() == pattern, |suffix| status.word().ends_with(suffix))
+    };
     // The statuses are numbered from 0 without gaps.
-    let found: Vec<Status> = (0..i32::MAX).map_while(|number| Status::try_from(number).ok()).filter(matches).collect();
+    let found: Vec<Status> =
+        (0..i32::MAX).map_while(|number| Status::try_from(number).ok()).filter(matches).collect();
     if found.is_empty() {
-        return Err(Error::invalid("status must be a cluster status such as CREATE_FAILED, or its end such as *_FAILED"));
+        return Err(Error::invalid(
+            "status must be a cluster status such as CREATE_FAILED, or its end such as *_FAILED",
+        ));
     }
     Ok(found)
 }

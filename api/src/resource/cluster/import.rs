@@ -1,6 +1,8 @@
-//! `POST /v1/jeroboam/import/cluster`: holds a running cluster of Magnum, with its original UUID, owner and CA.
+//! `POST /v1/jeroboam/import/cluster`: holds a running cluster of Magnum, with its original UUID, owner and
+//! CA.
 //!
-//! Unlike the other imports it replaces the records of a cluster that is still held, because Magnum may have changed that since.
+//! Unlike the other imports it replaces the records of a cluster that is still held, because Magnum may have
+//! changed that since.
 
 use certificates::CertificateAuthority;
 use model::{
@@ -68,7 +70,8 @@ fn read_group(fields: &mut Fields) -> NodeGroup {
         node_count,
         // The autoscaler bypasses Magnum, so a size can be outside its bounds.
         min_node_count: count(fields, "min_node_count").unwrap_or_default().min(node_count),
-        max_node_count: count(fields, "max_node_count").map(|max| if max == 0 { 0 } else { max.max(node_count) }),
+        max_node_count: count(fields, "max_node_count")
+            .map(|max| if max == 0 { 0 } else { max.max(node_count) }),
         flavor_id: fields.optional_text("flavor_id"),
         image_id: fields.optional_text("image_id"),
         resolved_flavor: fields.optional_text("resolved_flavor"),
@@ -112,7 +115,11 @@ fn read(fields: &mut Fields) -> Request {
         credential: fields.optional_text("application_credential_id"),
         ..Adoption::default()
     };
-    let status = if fields.required("status") == Status::CreateComplete.word() { Status::CreateComplete } else { Status::UpdateComplete };
+    let status = if fields.required("status") == Status::CreateComplete.word() {
+        Status::CreateComplete
+    } else {
+        Status::UpdateComplete
+    };
     let cluster = Cluster {
         id: uuid(fields, "uuid").into(),
         project_id: fields.required("project_id"),
@@ -128,8 +135,13 @@ fn read(fields: &mut Fields) -> Request {
         ..Cluster::default()
     };
     let mut groups = fields.objects("nodegroups", GROUPS_MAX, read_group).or(Vec::new());
-    // The names of later nodes need a number before apply has assigned one. Any later group gets a higher one.
-    groups.iter_mut().filter(|group| !group.is_default).zip(1..).for_each(|(group, serial)| group.former_serial = Some(serial));
+    // The names of later nodes need a number before apply has assigned one. Any later group gets a higher
+    // one.
+    groups
+        .iter_mut()
+        .filter(|group| !group.is_default)
+        .zip(1..)
+        .for_each(|(group, serial)| group.former_serial = Some(serial));
     let ca = ["ca_certificate", "ca_key"].map(|key| fields.required_within(key, PEM_MAX));
     Request { cluster, groups, ca, description: fields.required_within("description", DESCRIPTION_MAX) }
 }
@@ -157,33 +169,54 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, E
     Reply::json(&AdoptionResponse::of(call, &*call.read_after(applied.index).await?.view, id)?)
 }
 
-fn compose(call: &Call<'_>, view: &dyn View, Request { mut cluster, groups, ca, description }: Request) -> Result<ClusterAdopt, Error> {
-    let missing = || Error::invalid(format!("the template {} does not exist; run `jeroboam import magnum` first", cluster.template_id));
+fn compose(
+    call: &Call<'_>,
+    view: &dyn View,
+    Request { mut cluster, groups, ca, description }: Request,
+) -> Result<ClusterAdopt, Error> {
+    let missing = || {
+        Error::invalid(format!(
+            "the template {} does not exist; run `jeroboam import magnum` first",
+            cluster.template_id
+        ))
+    };
     let template = template::query::by_id(view, cluster.template_id)?.ok_or_else(missing)?.spec;
     if template.coe != COE || template.tls_disabled {
         return Err(Error::invalid("only Kubernetes clusters with TLS can be adopted"));
     }
-    let unusable = || Error::invalid(format!("an adoption needs the driver {DRIVER}, which is not enabled on any member"));
-    let driver = driver::usable(view, &call.app.settings)?.find(|driver| driver.name() == DRIVER).ok_or_else(unusable)?;
+    let unusable = || {
+        Error::invalid(format!("an adoption needs the driver {DRIVER}, which is not enabled on any member"))
+    };
+    let driver = driver::usable(view, &call.app.settings)?
+        .find(|driver| driver.name() == DRIVER)
+        .ok_or_else(unusable)?;
     let group = |name: &str| groups.iter().find(|group| group.name == name).cloned().unwrap_or_default();
     let masters = group(DEFAULT_MASTER);
     let workers = group(DEFAULT_WORKER);
     let image = masters.resolved_image;
     let master_flavor = masters.resolved_flavor;
     let flavor = workers.resolved_flavor;
-    cluster.resolved = image.is_some().then(|| Box::new(ResolvedIds { image, flavor, master_flavor, ..ResolvedIds::default() }));
-    let adopted =
-        driver.adopt(Records { cluster: &cluster, template: &template, groups: &groups }, &description).map_err(Error::invalid)?;
+    cluster.resolved = image
+        .is_some()
+        .then(|| Box::new(ResolvedIds { image, flavor, master_flavor, ..ResolvedIds::default() }));
+    let adopted = driver
+        .adopt(Records { cluster: &cluster, template: &template, groups: &groups }, &description)
+        .map_err(Error::invalid)?;
     let backend_id = cluster.adoption.as_ref().map(|adoption| adoption.backend_name.clone());
-    cluster.observed = Some(Observed { backend_id, api_address: Some(adopted.api_address), ..Observed::default() });
+    cluster.observed =
+        Some(Observed { backend_id, api_address: Some(adopted.api_address), ..Observed::default() });
 
     let [certificate, key] = ca;
-    CertificateAuthority::from_pem(&certificate, &key).map_err(|error| Error::invalid(format!("the CA cannot be used: {error}")))?;
+    CertificateAuthority::from_pem(&certificate, &key)
+        .map_err(|error| Error::invalid(format!("the CA cannot be used: {error}")))?;
     // The other two CAs are new. As in every cluster of this driver, the real ones sign nothing for tenants.
     let (data_key, mut secrets) = encrypt::keyed_authorities(call, view, cluster.id, COE)?;
     let key = encrypt::encrypt(&data_key, &Purpose::Cluster.field(), &Secret::from(key))?;
     secrets.authorities.retain(|authority| authority.purpose() != Purpose::Cluster);
-    secrets.authorities.insert(0, cluster_secrets::CertificateAuthority { purpose: Purpose::Cluster.into(), certificate, key });
+    secrets.authorities.insert(
+        0,
+        cluster_secrets::CertificateAuthority { purpose: Purpose::Cluster.into(), certificate, key },
+    );
     let provisioner = encrypt::encrypt(&data_key, PROVISIONER, &Secret::new(adopted.secret))?;
     Ok(ClusterAdopt { cluster, groups, secrets, provisioner, rows: adopted.rows })
 }

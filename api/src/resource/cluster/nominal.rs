@@ -1,6 +1,8 @@
-//! Node counts that are only recorded, because the cluster runs on an existing engine and its driver creates no nodes.
+//! Node counts that are only recorded, because the cluster runs on an existing engine and its driver creates
+//! no nodes.
 //!
-//! Magnum's clients send counts with every driver and expect to read them back, so responses keep them and carry a warning.
+//! Magnum's clients send counts with every driver and expect to read them back, so responses keep them and
+//! carry a warning.
 
 use model::cluster::Cluster;
 
@@ -8,8 +10,13 @@ use super::driver;
 use crate::rest::call::Call;
 
 fn reason(call: &Call<'_>, Cluster { driver: name, coe, .. }: &Cluster) -> Option<&'static str> {
-    let driver = driver::capabilities(call, name).filter(|driver| !driver.creates_servers() && !driver.has_privileged_nodes(coe))?;
-    Some(if driver.shares_host(coe) { "the Docker Engine's host is its only node" } else { "its nodes are managed externally" })
+    let driver = driver::capabilities(call, name)
+        .filter(|driver| !driver.creates_servers() && !driver.has_privileged_nodes(coe))?;
+    Some(if driver.shares_host(coe) {
+        "the Docker Engine's host is its only node"
+    } else {
+        "its nodes are managed externally"
+    })
 }
 
 /// Warns if the cluster's counts are only recorded.
@@ -21,6 +28,11 @@ pub(crate) fn warn(call: &Call<'_>, cluster: &Cluster) {
 pub(super) fn warn_of_any<'a>(call: &Call<'_>, clusters: impl Iterator<Item = &'a Cluster>) {
     let mut nominal = clusters.filter_map(|cluster| Some((&cluster.wanted.name, reason(call, cluster)?)));
     let Some((name, reason)) = nominal.next() else { return };
-    let others = Some(nominal.count()).filter(|count| *count > 0).map(|count| format!("; so are those of {count} more in this list"));
-    call.warn(&format!("the node counts of cluster {name} are only recorded, because {reason}{}", others.unwrap_or_default()));
+    let others = Some(nominal.count())
+        .filter(|count| *count > 0)
+        .map(|count| format!("; so are those of {count} more in this list"));
+    call.warn(&format!(
+        "the node counts of cluster {name} are only recorded, because {reason}{}",
+        others.unwrap_or_default()
+    ));
 }

@@ -1,7 +1,7 @@
 //! Refuses a change that the state of the cloud would make fail ([`model::cluster::obstacle`]).
 //!
-//! Only the cluster's owner has the driver's view of the cloud. If it does not respond in time, the request is accepted, and the owner
-//! checks before it touches a node.
+//! Only the cluster's owner has the driver's view of the cloud. If it does not respond in time, the request
+//! is accepted, and the owner checks before it touches a node.
 
 use model::{
     Class, Command,
@@ -24,23 +24,40 @@ use crate::{
 ///
 /// # Errors
 /// 409 with the obstacle and its remedy.
-pub(crate) async fn check(call: &Call<'_>, reading: &Reading, cluster: &Cluster, command: &Command) -> Result<(), Error> {
+pub(crate) async fn check(
+    call: &Call<'_>,
+    reading: &Reading,
+    cluster: &Cluster,
+    command: &Command,
+) -> Result<(), Error> {
     // A running operation changes the servers itself, and may clear an obstacle before this change starts.
     if !cluster.status().changeable() || !driver::creates_servers(call, &cluster.driver) {
         return Ok(());
     }
-    let Some(owner) = ownership::query::of(&*reading.view, cluster.id)?.and_then(|row| row.owner()) else { return Ok(()) };
+    let Some(owner) = ownership::query::of(&*reading.view, cluster.id)?.and_then(|row| row.owner()) else {
+        return Ok(());
+    };
     // Any other refusal is left to the write, which stores it under the idempotency key.
     let planned = || {
         let (done, state) = dry_run::preview(call, &*reading.view, reading, command.clone()).ok()?;
-        let operation = operation::query::by_id(&state, OperationId::new(uuid::Uuid::from_slice(&done.operation).ok()?)).ok()??;
+        let operation =
+            operation::query::by_id(&state, OperationId::new(uuid::Uuid::from_slice(&done.operation).ok()?))
+                .ok()??;
         Some((operation, nodegroup::query::of_cluster(&state, cluster.id).ok()?))
     };
     let Some((operation, groups)) = planned() else { return Ok(()) };
     let request = ObserveClusterRequest { cluster: cluster.id }.encode_to_vec();
     let now = Instant::now();
-    let response =
-        call.app.handle.call(owner, method::OBSTACLES, request.into(), now + call.deadline.saturating_duration_since(now) / 2).await;
+    let response = call
+        .app
+        .handle
+        .call(
+            owner,
+            method::OBSTACLES,
+            request.into(),
+            now + call.deadline.saturating_duration_since(now) / 2,
+        )
+        .await;
     let found = response.ok().and_then(|response| Obstacles::decode(response).ok()).unwrap_or_default();
     obstacle::stopping(&found.obstacles, &operation, &groups)
         .map_or(Ok(()), |obstacle| Err(Error::class(Class::Conflict, obstacle.reason.clone())))

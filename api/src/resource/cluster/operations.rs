@@ -15,8 +15,8 @@ use model::{
 use raft::{Reading, handle::SharedView};
 
 use super::{
-    admission, change, common::Change, details::ClusterDetails, driver, filter::ListFilter, nominal, obstacles, plan::Preview, privileged,
-    trust, versions,
+    admission, change, common::Change, details::ClusterDetails, driver, filter::ListFilter, nominal,
+    obstacles, plan::Preview, privileged, trust, versions,
 };
 use crate::{
     encrypt,
@@ -68,8 +68,15 @@ pub(crate) struct WriteResult {
 }
 
 /// Returns one page of the clusters visible to the caller.
-pub(super) async fn list(call: &Call<'_>, rule: &str, detail: bool) -> Result<(Vec<ClusterDetails>, Pager), Error> {
-    let scope = call.allow_scoped(rule, if detail { "cluster:detail_all_projects" } else { "cluster:get_all_all_projects" })?;
+pub(super) async fn list(
+    call: &Call<'_>,
+    rule: &str,
+    detail: bool,
+) -> Result<(Vec<ClusterDetails>, Pager), Error> {
+    let scope = call.allow_scoped(
+        rule,
+        if detail { "cluster:detail_all_projects" } else { "cluster:get_all_all_projects" },
+    )?;
     let mut pager = Pager::of::<Cluster>(call)?;
     let filter = ListFilter::of(call)?;
     let reading = call.read().await?;
@@ -115,11 +122,17 @@ pub(super) async fn show(call: &Call<'_>, name: &str) -> Result<ClusterDetails, 
     Ok(details)
 }
 
-/// Creates a cluster. `missing` is the error class for an unknown template; a cluster deleted since the first attempt is always 404.
+/// Creates a cluster. `missing` is the error class for an unknown template; a cluster deleted since the first
+/// attempt is always 404.
 ///
-/// If the template is given by id, the first attempt uses the local state and saves a quorum round trip. This is safe because apply
-/// rejects the command if the template or the encryption key has changed. On such a failure it is recomputed from a linearizable read.
-pub(super) async fn create(call: &Call<'_>, request: CreateRequest, missing: Class) -> Result<WriteResult, Error> {
+/// If the template is given by id, the first attempt uses the local state and saves a quorum round trip. This
+/// is safe because apply rejects the command if the template or the encryption key has changed. On such a
+/// failure it is recomputed from a linearizable read.
+pub(super) async fn create(
+    call: &Call<'_>,
+    request: CreateRequest,
+    missing: Class,
+) -> Result<WriteResult, Error> {
     call.allow("cluster:create")?;
     let plain = !call.options.dry_run && call.options.revisions.is_none();
     if plain && matches!(ident(&request.template), Ident::Id(_)) {
@@ -137,12 +150,19 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest, missing: Cla
     let mut attempt = 1;
     loop {
         let reading = call.read_newest().await?;
-        if let Some(applied) = call.prior_outcome(&reading).map_err(|error| error.reclassify(Class::Missing, missing))? {
+        if let Some(applied) =
+            call.prior_outcome(&reading).map_err(|error| error.reclassify(Class::Missing, missing))?
+        {
             return read_back(call, &applied, ClusterDetails::default()).await;
         }
         let spec = prepare_create(call, reading, request.clone(), missing).await?;
         if call.options.dry_run {
-            let previewed = previewed(call, &call.read_newest().await?, spec.command.id, Command::ClusterCreate(spec.command));
+            let previewed = previewed(
+                call,
+                &call.read_newest().await?,
+                spec.command.id,
+                Command::ClusterCreate(spec.command),
+            );
             return previewed.map_err(|error| error.reclassify(Class::Missing, missing));
         }
         match submit_create(call, spec, missing).await {
@@ -162,14 +182,22 @@ struct PreparedCreate {
 }
 
 /// Builds the create command and validates the OpenStack resources it refers to.
-async fn prepare_create(call: &Call<'_>, reading: Reading, request: CreateRequest, missing: Class) -> Result<PreparedCreate, Error> {
-    let (mut command, details, template) =
-        compose_create(call, &*reading.view, request).map_err(|error| error.reclassify(Class::Missing, missing))?;
+async fn prepare_create(
+    call: &Call<'_>,
+    reading: Reading,
+    request: CreateRequest,
+    missing: Class,
+) -> Result<PreparedCreate, Error> {
+    let (mut command, details, template) = compose_create(call, &*reading.view, request)
+        .map_err(|error| error.reclassify(Class::Missing, missing))?;
     // Lookups can be slow; do not hold the snapshot meanwhile.
     drop(reading);
     if let Some(development) = &call.app.settings.development {
         // Clients would retry a 503.
-        development.check_backend(&command.driver).await.map_err(|reason| Error::class(Class::Conflict, reason))?;
+        development
+            .check_backend(&command.driver)
+            .await
+            .map_err(|reason| Error::class(Class::Conflict, reason))?;
     }
     if command.node_count.max(command.master_count) > 1 {
         nominal::warn(call, &details.cluster);
@@ -179,10 +207,19 @@ async fn prepare_create(call: &Call<'_>, reading: Reading, request: CreateReques
     if versions::apply_to(call, &command.driver, subject) {
         versions::create(&command.spec, facts.kube_version)?;
     }
-    facts.subnet.as_ref().map_or(Ok(()), |range| admission::fixed_subnet(call, &command.driver, subject, range))?;
+    facts
+        .subnet
+        .as_ref()
+        .map_or(Ok(()), |range| admission::fixed_subnet(call, &command.driver, subject, range))?;
     facts.check_master_image(&command.spec)?;
-    let candidate = lookup::Candidate { ids: Some(&facts.ids), ..admission::candidate(call, &details.cluster, subject) };
-    Box::pin(lookup::in_new_cluster(call, candidate, command.node_count.saturating_add(command.master_count))).await?;
+    let candidate =
+        lookup::Candidate { ids: Some(&facts.ids), ..admission::candidate(call, &details.cluster, subject) };
+    Box::pin(lookup::in_new_cluster(
+        call,
+        candidate,
+        command.node_count.saturating_add(command.master_count),
+    ))
+    .await?;
     trust::check_caller(call, command.secrets.as_ref()).await?;
     if driver::creates_servers(call, &command.driver) && facts.ids != ResolvedIds::default() {
         command.resolved = Some(Box::new(facts.ids));
@@ -199,7 +236,11 @@ async fn submit_create(call: &Call<'_>, spec: PreparedCreate, missing: Class) ->
 }
 
 /// Builds the create command. Also returns the expected cluster and its template.
-fn compose_create(call: &Call<'_>, view: &dyn View, request: CreateRequest) -> Result<(ClusterCreate, ClusterDetails, Template), Error> {
+fn compose_create(
+    call: &Call<'_>,
+    view: &dyn View,
+    request: CreateRequest,
+) -> Result<(ClusterCreate, ClusterDetails, Template), Error> {
     let found = template::query::find(view, ident(&request.template), call.own_scope())?;
     let template = require_one(found, "template", &request.template)?;
     let driver = driver::choose(view, &template.spec, &call.app.settings)?;
@@ -228,8 +269,13 @@ fn compose_create(call: &Call<'_>, view: &dyn View, request: CreateRequest) -> R
         operation: OperationId::new(call.uuid()),
         driver: driver.clone(),
         default_quota: call.app.settings.default_quota,
-        secrets: trust::first(call, (id, &driver), encrypt::initial_cas(call, view, id, &template.spec.coe)?)?,
-        // Apply copies the COE from the template, which must therefore still be the one that was checked above.
+        secrets: trust::first(
+            call,
+            (id, &driver),
+            encrypt::initial_cas(call, view, id, &template.spec.coe)?,
+        )?,
+        // Apply copies the COE from the template, which must therefore still be the one that was checked
+        // above.
         template_revision: if privileged::restricted(call, &driver) { template.revision } else { 0 },
         warning,
         max_node_count,
@@ -254,7 +300,8 @@ fn compose_create(call: &Call<'_>, view: &dyn View, request: CreateRequest) -> R
 fn inherit(call: &Call<'_>, request: CreateRequest, template: &Template, version: u32) -> ClusterSpec {
     let parent = &template.spec;
     let rng = &call.app.handle.platform().rng;
-    let name = if request.name.is_empty() { defaults::name(rng.number(), rng.number(), NOUN) } else { request.name };
+    let name =
+        if request.name.is_empty() { defaults::name(rng.number(), rng.number(), NOUN) } else { request.name };
     let labels = match (request.labels.is_empty(), request.merge_labels) {
         (true, _) => parent.labels.clone(),
         (false, false) => request.labels,
@@ -283,7 +330,8 @@ fn inherit(call: &Call<'_>, request: CreateRequest, template: &Template, version
     }
 }
 
-/// Updates a cluster. `change` applies the patch to the current state, and runs again after a concurrent write.
+/// Updates a cluster. `change` applies the patch to the current state, and runs again after a concurrent
+/// write.
 pub(super) async fn update(
     call: &Call<'_>,
     name: &str,
@@ -316,12 +364,20 @@ pub(super) async fn update(
     }
 }
 
-async fn update_command(call: &Call<'_>, view: &(dyn View + Sync), details: &ClusterDetails, patch: Change) -> Result<Command, Error> {
+async fn update_command(
+    call: &Call<'_>,
+    view: &(dyn View + Sync),
+    details: &ClusterDetails,
+    patch: Change,
+) -> Result<Command, Error> {
     let Change { node_count, health, rollback, target } = patch;
     let cluster = &details.cluster;
     if let Some(target) = target {
         if node_count.is_some_and(|count| count != details.workers()) || health.is_some() || rollback {
-            return Err(Error::invalid("a change of flavors, labels or masters needs a request without node_count, health or rollback"));
+            return Err(Error::invalid(
+                "a change of flavors, labels or masters needs a request without node_count, health or \
+                 rollback",
+            ));
         }
         if target.master_count != details.counts.masters {
             call.allow_cluster("cluster:resize", cluster)?;
@@ -357,7 +413,8 @@ impl From<Command> for Request {
     }
 }
 
-/// Starts an asynchronous operation. `command` authorizes it and builds it from the current state and the expected revision.
+/// Starts an asynchronous operation. `command` authorizes it and builds it from the current state and the
+/// expected revision.
 pub(crate) async fn act<R: Into<Request>>(
     call: &Call<'_>,
     scope: Scope<'_>,
@@ -373,7 +430,9 @@ pub(crate) async fn act<R: Into<Request>>(
     let expected_revision = call.bound_revision(details.cluster.revision)?;
     let command = match command(&*reading.view, &details, expected_revision)?.into() {
         Request::Command(command) => *command,
-        Request::Change(target) => change::command(call, &*reading.view, &details.cluster, *target, None).await?,
+        Request::Change(target) => {
+            change::command(call, &*reading.view, &details.cluster, *target, None).await?
+        }
     };
     if let Command::ClusterCredentials(rotation) = &command {
         trust::check_caller(call, rotation.secrets.as_ref()).await?;
@@ -406,7 +465,8 @@ pub(super) async fn delete(call: &Call<'_>, name: &str) -> Result<bool, Error> {
         call.allow_cluster("cluster:force_delete", &cluster)?;
     }
     let expected_revision = call.bound_revision(cluster.revision)?;
-    let command = ClusterDelete { id: cluster.id, expected_revision, operation: OperationId::new(call.uuid()), force };
+    let command =
+        ClusterDelete { id: cluster.id, expected_revision, operation: OperationId::new(call.uuid()), force };
     let applied = call.write(Command::ClusterDelete(command)).await?;
     Box::pin(super::adoption::delete_credential(call, &cluster)).await;
     Ok(applied.replayed)
@@ -418,7 +478,10 @@ async fn read_back(call: &Call<'_>, applied: &Applied, before: ClusterDetails) -
     let details = match query::by_id(&*reading.view, ClusterId::new(applied.object()))? {
         Some(cluster) => ClusterDetails::of(&*reading.view, cluster)?,
         None if applied.replayed => {
-            let message = format!("the first attempt succeeded, and the cluster {} has since been deleted", applied.object());
+            let message = format!(
+                "the first attempt succeeded, and the cluster {} has since been deleted",
+                applied.object()
+            );
             return Err(Error::missing(message).replayed(true));
         }
         None => before,
@@ -427,14 +490,21 @@ async fn read_back(call: &Call<'_>, applied: &Applied, before: ClusterDetails) -
 }
 
 /// Returns the cluster as `command` would leave it.
-pub(crate) fn previewed(call: &Call<'_>, reading: &Reading, id: ClusterId, command: Command) -> Result<WriteResult, Error> {
+pub(crate) fn previewed(
+    call: &Call<'_>,
+    reading: &Reading,
+    id: ClusterId,
+    command: Command,
+) -> Result<WriteResult, Error> {
     let (done, state) = dry_run::preview(call, &*reading.view, reading, command)?;
     let applied = Applied { done, index: reading.index, replayed: false, wall_ms: None };
     let cluster = query::by_id(&state, id)?;
     let cluster = cluster.ok_or_else(|| Error::internal("a dry run produced no cluster"))?;
     // Apply adds warnings of its own to the command's, so the events have them all.
     let events = model::event::query::of_cluster(&state, id, reading.index, PREVIEWED_EVENTS)?;
-    for reason in events.iter().filter(|event| event.action == "warning").filter_map(|event| event.reason.as_ref()) {
+    for reason in
+        events.iter().filter(|event| event.action == "warning").filter_map(|event| event.reason.as_ref())
+    {
         call.warn(&format!("cluster {}: {reason}", cluster.wanted.name));
     }
     let operation = match applied.operation() {

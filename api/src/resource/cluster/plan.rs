@@ -1,4 +1,5 @@
-//! The plan in a dry run: the servers that the request would create, replace and delete, and the quota that it needs.
+//! The plan in a dry run: the servers that the request would create, replace and delete, and the quota that
+//! it needs.
 
 use std::collections::BTreeMap;
 
@@ -53,7 +54,8 @@ struct PlannedServer {
     zone: Option<String>,
 }
 
-/// The most that the nodes need at any time beyond the project's present usage. `cores` and `ram_mb` are null if a flavor is unknown.
+/// The most that the nodes need at any time beyond the project's present usage. `cores` and `ram_mb` are null
+/// if a flavor is unknown.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "PlannedQuota")]
 struct Quota {
@@ -66,7 +68,8 @@ struct Quota {
 }
 
 impl Preview {
-    /// `state` has accepted `operation`. A change is applied to `cluster` and `groups`, so that the response shows its result.
+    /// `state` has accepted `operation`. A change is applied to `cluster` and `groups`, so that the response
+    /// shows its result.
     pub(super) fn of(
         call: &Call<'_>,
         state: &dyn View,
@@ -81,25 +84,39 @@ impl Preview {
         let mut after = cluster.clone();
         let template = spec(started.template.unwrap_or(cluster.template_id))?;
         relabel(&mut after.wanted.labels, &spec(cluster.template_id)?, &template, false);
-        let snapshot = started.snapshot.map(|id| snapshot::by_id(state, cluster.id, id)).transpose()?.flatten();
+        let snapshot =
+            started.snapshot.map(|id| snapshot::by_id(state, cluster.id, id)).transpose()?.flatten();
         let records = Records { cluster: &after, template: &template, groups };
-        let servers = driver.plan(records, started, snapshot.as_ref(), &ledger::rows(state, cluster.id, "")?).map_err(Error::invalid)?;
+        let servers = driver
+            .plan(records, started, snapshot.as_ref(), &ledger::rows(state, cluster.id, "")?)
+            .map_err(Error::invalid)?;
         // Behind a running operation, the nodes will be others by the time that this one starts.
-        Ok(Self { servers: servers.filter(|_| !started.queued), masters: model::nodegroup::query::counts(groups).masters, operation })
+        Ok(Self {
+            servers: servers.filter(|_| !started.queued),
+            masters: model::nodegroup::query::counts(groups).masters,
+            operation,
+        })
     }
 
     /// Looks up the flavors that the cluster does not use yet.
     pub(crate) async fn plan(&self, call: &Call<'_>) -> Result<Option<PlanResponse>, Error> {
-        let (Some(mut servers), Some(operation)) = (self.servers.clone(), &self.operation) else { return Ok(None) };
+        let (Some(mut servers), Some(operation)) = (self.servers.clone(), &self.operation) else {
+            return Ok(None);
+        };
         let mut sizes = BTreeMap::new();
-        for server in servers.iter_mut().filter_map(|change| change.new.as_mut()).filter(|server| server.size.is_none()) {
+        for server in
+            servers.iter_mut().filter_map(|change| change.new.as_mut()).filter(|server| server.size.is_none())
+        {
             if !sizes.contains_key(&server.flavor) {
                 sizes.insert(server.flavor.clone(), lookup::flavor_size(call, &server.flavor).await?);
             }
             server.size = sizes.get(&server.flavor).copied().flatten();
         }
-        let batch =
-            operation.roll.as_ref().map(|roll| roll.batch_max as usize).filter(|max| *max > 0 && operation.kind() != Kind::ClusterRestore);
+        let batch = operation
+            .roll
+            .as_ref()
+            .map(|roll| roll.batch_max as usize)
+            .filter(|max| *max > 0 && operation.kind() != Kind::ClusterRestore);
         let peak = |usage: fn(&Server) -> Option<u64>| peak(&servers, batch, self.masters, usage);
         let quota = Quota {
             instances: peak(|_| Some(1)),
@@ -109,7 +126,9 @@ impl Preview {
             gigabytes: peak(|server| Some(server.volumes.iter().sum())),
             floating_ips: peak(|server| Some(server.has_floating_ip.into())),
         };
-        let replaces_master = servers.iter().any(|change| change.group == DEFAULT_MASTER && change.old.is_some() && change.new.is_some());
+        let replaces_master = servers
+            .iter()
+            .any(|change| change.group == DEFAULT_MASTER && change.old.is_some() && change.new.is_some());
         let api_pause = operation.kind() == Kind::ClusterRestore || (replaces_master && self.masters == 1);
         Ok(Some(PlanResponse { servers: servers.into_iter().map(planned).collect(), quota, api_pause }))
     }
@@ -127,8 +146,14 @@ fn planned(ServerChange { group, old, new }: ServerChange) -> PlannedServer {
     PlannedServer { action, nodegroup: group, old_name, old_id: old_id.flatten(), new_name, flavor, zone }
 }
 
-/// Adds the growth of all servers to the largest batch, in which old and new ones exist together. Without `batch`, all do.
-fn peak(servers: &[ServerChange], batch: Option<usize>, masters: u32, usage: fn(&Server) -> Option<u64>) -> Option<u64> {
+/// Adds the growth of all servers to the largest batch, in which old and new ones exist together. Without
+/// `batch`, all do.
+fn peak(
+    servers: &[ServerChange],
+    batch: Option<usize>,
+    masters: u32,
+    usage: fn(&Server) -> Option<u64>,
+) -> Option<u64> {
     let mut growth = 0_u64;
     let mut overlaps = BTreeMap::<&str, Vec<u64>>::new();
     for (change, new) in servers.iter().filter_map(|change| Some((change, change.new.as_ref()?))) {
@@ -161,11 +186,21 @@ mod tests {
             new: new.map(server),
         };
         let mut servers = vec![change("a", Some(2), Some(4)); 3];
-        servers.extend([change(DEFAULT_MASTER, Some(3), Some(3)), change(DEFAULT_MASTER, Some(3), Some(3)), change("b", Some(9), None)]);
+        servers.extend([
+            change(DEFAULT_MASTER, Some(3), Some(3)),
+            change(DEFAULT_MASTER, Some(3), Some(3)),
+            change("b", Some(9), None),
+        ]);
         let cores = |servers: &[ServerChange], batch| peak(servers, batch, 3, |server| Some(server.size?.0));
-        assert_eq!([Some(1), Some(2), None].map(|batch| cores(&servers, batch)), [Some(6 + 3), Some(6 + 4), Some(12 + 6)]);
+        assert_eq!(
+            [Some(1), Some(2), None].map(|batch| cores(&servers, batch)),
+            [Some(6 + 3), Some(6 + 4), Some(12 + 6)]
+        );
         servers.push(ServerChange { group: "c".to_owned(), old: None, new: Some(Server::default()) });
         assert_eq!((cores(&servers, Some(1)), peak(&servers, Some(1), 3, |_| Some(1))), (None, Some(2)));
-        assert_eq!(peak(&[change(DEFAULT_MASTER, Some(2), Some(8))], Some(1), 1, |server| Some(server.size?.0)), Some(6));
+        assert_eq!(
+            peak(&[change(DEFAULT_MASTER, Some(2), Some(8))], Some(1), 1, |server| Some(server.size?.0)),
+            Some(6)
+        );
     }
 }

@@ -25,11 +25,19 @@ pub(crate) struct Planned<'a> {
 }
 
 /// Builds the response to a dry run on one cluster.
-pub(crate) async fn answer(call: &Call<'_>, cluster: impl Serialize, preview: &Preview) -> Result<Reply<Planned<'static>>, Error> {
+pub(crate) async fn answer(
+    call: &Call<'_>,
+    cluster: impl Serialize,
+    preview: &Preview,
+) -> Result<Reply<Planned<'static>>, Error> {
     let cluster = serde_json::to_value(cluster).map_err(Error::internal)?;
     let plan = preview.plan(call).await?;
     let reading = call.app.handle.read(raft::Consistency::Stale, call.deadline).await?;
     let now = Moment::now(&call.app.handle);
-    let operation = preview.operation.as_ref().map(|planned| operation::to_response(&*reading.view, planned, now)).transpose()?;
+    let operation = preview
+        .operation
+        .as_ref()
+        .map(|planned| operation::to_response(&*reading.view, planned, now))
+        .transpose()?;
     dry_run::reply(&Planned { dry_run: true, cluster, operation, plan })
 }

@@ -1,4 +1,5 @@
-//! `GET /v1/clusters/{cluster}/resources`: a cluster's cloud resources, and the progress of each node. Not part of Magnum's API.
+//! `GET /v1/clusters/{cluster}/resources`: a cluster's cloud resources, and the progress of each node. Not
+//! part of Magnum's API.
 
 use model::ledger;
 use schemars::JsonSchema;
@@ -45,11 +46,22 @@ struct NodeProgress {
 /// Shows the ledger to those who may see the cluster. It makes no call to the cloud.
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<ClusterResources>, Error> {
     let (cluster, view) = readable(call, call.param(0)).await?;
-    let driver =
-        driver::capabilities(call, &cluster.driver).ok_or_else(|| Error::invalid("this member does not know the cluster's driver"))?;
+    let driver = driver::capabilities(call, &cluster.driver)
+        .ok_or_else(|| Error::invalid("this member does not know the cluster's driver"))?;
     let inventory = driver.inventory(&ledger::rows(&*view, cluster.id, "")?).map_err(Error::invalid)?;
-    let resource = |ledger::Resource { kind, role, id, state, is_borrowed }| CloudResource { kind, role, id, state, borrowed: is_borrowed };
-    let node = |ledger::NodeProgress { name, group, stage, reason }| NodeProgress { name, nodegroup: group, stage, reason };
+    let resource = |ledger::Resource { kind, role, id, state, is_borrowed }| CloudResource {
+        kind,
+        role,
+        id,
+        state,
+        borrowed: is_borrowed,
+    };
+    let node = |ledger::NodeProgress { name, group, stage, reason }| NodeProgress {
+        name,
+        nodegroup: group,
+        stage,
+        reason,
+    };
     Reply::json(&ClusterResources {
         resources: inventory.resources.into_iter().map(resource).collect(),
         nodes: inventory.nodes.into_iter().map(node).collect(),

@@ -1,4 +1,5 @@
-//! `POST /v1/clusters/{cluster}/actions/resync`: brings a cluster's records in line with the cloud. Not part of Magnum's API.
+//! `POST /v1/clusters/{cluster}/actions/resync`: brings a cluster's records in line with the cloud. Not part
+//! of Magnum's API.
 
 use model::{
     Class, Command, Page, Scope, View,
@@ -47,7 +48,10 @@ pub(crate) async fn resync(call: &Call<'_>) -> Result<Reply<Resynced>, Error> {
     call.allow_cluster("cluster:update", &cluster)?;
     driver::require_maintenance(call, &cluster.driver, "resync a cluster")?;
     if cluster.operation.is_some() {
-        return Err(Error::class(Class::Conflict, "the cluster has an operation in progress; wait for it, or cancel it"));
+        return Err(Error::class(
+            Class::Conflict,
+            "the cluster has an operation in progress; wait for it, or cancel it",
+        ));
     }
     let expected_revision = call.bound_revision(cluster.revision)?;
     let owner = ownership::query::of(&*reading.view, cluster.id)?.and_then(|row| row.owner());
@@ -55,14 +59,17 @@ pub(crate) async fn resync(call: &Call<'_>) -> Result<Reply<Resynced>, Error> {
     drop(reading);
     let request = ObserveClusterRequest { cluster: cluster.id }.encode_to_vec();
     let mut findings =
-        Findings::decode(call.app.handle.call(owner, method::SURVEY, request.into(), call.deadline).await?).map_err(Error::internal)?;
+        Findings::decode(call.app.handle.call(owner, method::SURVEY, request.into(), call.deadline).await?)
+            .map_err(Error::internal)?;
 
     let reading = call.read_newest().await?;
     let template = match_template(&*reading.view, &cluster, &mut findings)?;
     let response = Resynced { dry_run: call.options.dry_run, differences: Some(findings.notes.clone()) };
-    let command = Command::ClusterResync(ClusterResync { id: cluster.id, expected_revision, findings, template });
+    let command =
+        Command::ClusterResync(ClusterResync { id: cluster.id, expected_revision, findings, template });
     if call.options.dry_run {
-        return dry_run::preview(call, &*reading.view, &reading, command).and_then(|_| dry_run::reply(&response));
+        return dry_run::preview(call, &*reading.view, &reading, command)
+            .and_then(|_| dry_run::reply(&response));
     }
     drop(reading);
     let applied = call.write(command).await?;
@@ -70,14 +77,22 @@ pub(crate) async fn resync(call: &Call<'_>) -> Result<Reply<Resynced>, Error> {
 }
 
 /// Returns the template to which the cluster has been upgraded, if only one has the nodes' image.
-fn match_template(view: &dyn View, cluster: &Cluster, findings: &mut Findings) -> Result<Option<TemplateId>, Error> {
+fn match_template(
+    view: &dyn View,
+    cluster: &Cluster,
+    findings: &mut Findings,
+) -> Result<Option<TemplateId>, Error> {
     let Some(image) = findings.image.last() else { return Ok(None) };
     let mut templates = template::query::list(view, Scope::Project(&cluster.project_id), &Page::ALL)?;
-    templates.retain(|Template { spec, .. }| spec.coe == cluster.coe && findings.image.contains(&spec.image_id));
+    templates
+        .retain(|Template { spec, .. }| spec.coe == cluster.coe && findings.image.contains(&spec.image_id));
     let found = templates.first().filter(|_| templates.len() == 1).map(|template| template.id);
     findings.notes.push(match found {
         Some(id) => format!("the cluster has been upgraded to the template {id}"),
-        None => format!("the nodes have the image {image}; upgrade the cluster to its template, which replaces none of them"),
+        None => format!(
+            "the nodes have the image {image}; upgrade the cluster to its template, which replaces none of \
+             them"
+        ),
     });
     Ok(found)
 }

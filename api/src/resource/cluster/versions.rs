@@ -1,7 +1,7 @@
 //! Refuses requests that would break Kubernetes' version skew policy ([`skew`]).
 //!
-//! A version comes from the running API server, from an image's property `kube_version`, or from the label `kube_tag`. An unknown version
-//! refuses nothing, because many images lack the property.
+//! A version comes from the running API server, from an image's property `kube_version`, or from the label
+//! `kube_tag`. An unknown version refuses nothing, because many images lack the property.
 
 use std::collections::BTreeMap;
 
@@ -56,7 +56,9 @@ pub(crate) fn create_group(
 ) -> Result<(), Error> {
     let applies = apply_to(call, &cluster.driver, Subject { cluster: &cluster.wanted, template });
     match running(cluster).or_else(|| tag(&cluster.wanted.labels)).zip(image).filter(|_| applies) {
-        Some((masters, kubelet)) => skew::check_kubelet(masters, (&group.name, kubelet)).map_err(Error::invalid),
+        Some((masters, kubelet)) => {
+            skew::check_kubelet(masters, (&group.name, kubelet)).map_err(Error::invalid)
+        }
         None => Ok(()),
     }
 }
@@ -68,7 +70,9 @@ pub(crate) fn create_group(
 pub(super) fn restore(cluster: &Cluster, snapshot: &Snapshot) -> Result<(), Error> {
     let stored = snapshot.contents.as_ref().and_then(|contents| KubeVersion::parse(&contents.kube_version));
     let checked = stored.zip(running(cluster)).map_or(Ok(()), |(from, to)| skew::check_upgrade(from, to));
-    checked.map_err(|reason| Error::invalid(format!("the snapshot does not suit the masters' version: {reason}")))
+    checked.map_err(|reason| {
+        Error::invalid(format!("the snapshot does not suit the masters' version: {reason}"))
+    })
 }
 
 /// An upgrade to be checked.
@@ -95,26 +99,35 @@ impl Upgrade<'_> {
         let Self { cluster, from, to, images, .. } = *self;
         let Some(target) = skew::control_plane(images.get(&to.image_id).copied(), tag(&to.labels))? else {
             return Ok(Some(format!(
-                "version skew was not checked: the image has no property kube_version, and the template no label {KUBE_TAG}"
+                "version skew was not checked: the image has no property kube_version, and the template no \
+                 label {KUBE_TAG}"
             )));
         };
         let running = running(cluster);
         let recorded = images.get(&from.image_id).copied().or_else(|| tag(&from.labels));
         if let Some(group) = self.only {
-            return running.map_or(Ok(()), |masters| skew::check_kubelet(masters, (&group.name, target))).map(|()| None);
+            return running
+                .map_or(Ok(()), |masters| skew::check_kubelet(masters, (&group.name, target)))
+                .map(|()| None);
         }
-        // After a failed upgrade, the masters may have the old version as well as the one that an API server reports.
+        // After a failed upgrade, the masters may have the old version as well as the one that an API server
+        // reports.
         let unsettled = running.is_none() || is_unfinished(cluster);
         for current in running.into_iter().chain(recorded.filter(|_| unsettled)) {
             skew::check_upgrade(current, target)?;
         }
         let unchanged = [running, tag(&from.labels)].contains(&Some(target));
         if from.image_id == to.image_id && tag(&to.labels).is_some() && !unchanged {
-            return Err(format!("the label {KUBE_TAG} takes effect only together with another image, and both templates have the same"));
+            return Err(format!(
+                "the label {KUBE_TAG} takes effect only together with another image, and both templates \
+                 have the same"
+            ));
         }
         for group in self.groups.iter().filter(|group| !group.is_default) {
             let image = group.image_id.as_ref().and_then(|image| images.get(image).copied());
-            image.or_else(|| tag(&group.labels)).map_or(Ok(()), |kubelet| skew::check_kubelet(target, (&group.name, kubelet)))?;
+            image
+                .or_else(|| tag(&group.labels))
+                .map_or(Ok(()), |kubelet| skew::check_kubelet(target, (&group.name, kubelet)))?;
         }
         Ok(None)
     }

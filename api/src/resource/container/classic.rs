@@ -131,8 +131,14 @@ impl Listed for ContainerResponse<'_> {
     const KEY: &'static str = COLLECTION;
 }
 
-fn reply<const STATUS: u16>(call: &Call<'_>, container: &Container) -> Result<Reply<ContainerResponse<'static>, STATUS>, Error> {
-    Ok(dry_run::mark(call, Reply::json(&ContainerResponse::new(container, &call.base))?.revision(container.revision)))
+fn reply<const STATUS: u16>(
+    call: &Call<'_>,
+    container: &Container,
+) -> Result<Reply<ContainerResponse<'static>, STATUS>, Error> {
+    Ok(dry_run::mark(
+        call,
+        Reply::json(&ContainerResponse::new(container, &call.base))?.revision(container.revision),
+    ))
 }
 
 /// `GET /v1/containers`
@@ -156,7 +162,8 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<ContainerResponse<'sta
 fn read_new(fields: &mut Fields) -> (String, ContainerSpec) {
     fields.read_only(&["links", "created_at", "updated_at", "project_id", "user_id"]);
     fields.ignore(&["uuid", "status", "status_reason", "state", "problem", "exit_code"]);
-    let cluster = if fields.has("cluster_uuid") && !fields.has("bay_uuid") { "cluster_uuid" } else { "bay_uuid" };
+    let cluster =
+        if fields.has("cluster_uuid") && !fields.has("bay_uuid") { "cluster_uuid" } else { "bay_uuid" };
     let spec = ContainerSpec { volumes: volume::read(fields), ..ContainerSpec::default() };
     let cluster = fields.required(cluster);
     let spec = spec::read(fields, spec);
@@ -189,8 +196,12 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<CreatedOrPreviewed<Contain
 /// `PATCH /v1/containers/{container}`
 pub(crate) async fn update(call: &Call<'_>) -> Result<Reply<ContainerResponse<'static>>, Error> {
     let force = call.query.flag("force")?.unwrap_or(false);
-    let change = |old: &Container| Ok(update::versioned(call, &old.spec, spec::patched(&old.spec, &call.body, &PATCH)?, force));
-    let changed = update::store(call, call.param(0), change).await.map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
+    let change = |old: &Container| {
+        Ok(update::versioned(call, &old.spec, spec::patched(&old.spec, &call.body, &PATCH)?, force))
+    };
+    let changed = update::store(call, call.param(0), change)
+        .await
+        .map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
     Ok(reply(call, &changed.container)?.replayed(changed.replayed))
 }
 
@@ -221,7 +232,9 @@ async fn act(call: &Call<'_>, kind: Kind, rule: &str) -> Result<DoneOrInProgress
     let acted = operations::act(call, call.param(0), kind, rule).await?;
     Ok(match acted.ended {
         Ended::Done => Either::Left(Reply::json(&())?.replayed(acted.replayed)),
-        Ended::Later => Either::Right(Reply::json(&InProgress { operation: acted.operation })?.replayed(acted.replayed)),
+        Ended::Later => {
+            Either::Right(Reply::json(&InProgress { operation: acted.operation })?.replayed(acted.replayed))
+        }
     })
 }
 
@@ -268,7 +281,8 @@ fn command(call: &Call<'_>) -> Result<String, Error> {
             command
         }
         None => {
-            let text = std::str::from_utf8(&call.body).map_err(|_| Error::invalid("the form is not UTF-8"))?;
+            let text =
+                std::str::from_utf8(&call.body).map_err(|_| Error::invalid("the form is not UTF-8"))?;
             query::parse(Some(text), &["command"])?.get("command").map(str::to_owned)
         }
     };

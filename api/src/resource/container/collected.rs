@@ -48,7 +48,8 @@ impl Collected {
         Self { bytes: Vec::new(), escaped: 0, max, received: 0, shortened: false, ended: None }
     }
 
-    /// Appends output, and charges `memory` for it. A command that has run cannot be refused, so without memory it keeps a shorter tail.
+    /// Appends output, and charges `memory` for it. A command that has run cannot be refused, so without
+    /// memory it keeps a shorter tail.
     pub(super) fn push(&mut self, data: &[u8], memory: &Charge) -> Result<(), Error> {
         self.bytes.extend_from_slice(data);
         self.received += data.len();
@@ -82,7 +83,12 @@ impl Collected {
     pub(super) fn executed(&self, exit_code: Option<i64>) -> Executed {
         let tail = self.tail();
         let truncated = tail.len() < self.received || self.received as u64 > EXECUTE_BYTES;
-        Executed { output: self.text(), exit_code, truncated, bytes_replaced: tail.contains(&0) || str::from_utf8(tail).is_err() }
+        Executed {
+            output: self.text(),
+            exit_code,
+            truncated,
+            bytes_replaced: tail.contains(&0) || str::from_utf8(tail).is_err(),
+        }
     }
 
     fn tail(&self) -> &[u8] {
@@ -128,7 +134,10 @@ mod tests {
             let Executed { truncated, bytes_replaced, .. } = collected.executed(None);
             (truncated, bytes_replaced)
         };
-        assert_eq!([flags(3, "\u{fffd}".as_bytes()), flags(8 << 20, &vec![b'x'; 1 << 20])], [(false, false); 2]);
+        assert_eq!(
+            [flags(3, "\u{fffd}".as_bytes()), flags(8 << 20, &vec![b'x'; 1 << 20])],
+            [(false, false); 2]
+        );
         assert_eq!([flags(3, b"abcd"), flags(8 << 20, &vec![b'x'; (1 << 20) + 1])], [(true, false); 2]);
         assert_eq!([flags(3, b"a\0"), flags(3, b"a\xff")], [(false, true); 2]);
     }
@@ -144,7 +153,13 @@ mod tests {
         for held in [6900 << 10, 16 << 20] {
             assert_eq!(collect(8 << 20, held, false).unwrap_err().status(), 429);
             let text = collect(8 << 20, held, true).unwrap();
-            assert!(text.starts_with(SHORTENED) && text.ends_with("xend") && (KEPT_MIN..1 << 20).contains(&text.len()), "{}", text.len());
+            assert!(
+                text.starts_with(SHORTENED)
+                    && text.ends_with("xend")
+                    && (KEPT_MIN..1 << 20).contains(&text.len()),
+                "{}",
+                text.len()
+            );
         }
     }
 }

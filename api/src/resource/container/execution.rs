@@ -1,7 +1,7 @@
 //! Collects the output of an accepted command in a container or a pod.
 //!
-//! A command runs at most once, and only after a reader has connected to the owner. Until it starts, a retry of the request may become
-//! that reader: the member that served the first attempt may have died.
+//! A command runs at most once, and only after a reader has connected to the owner. Until it starts, a retry
+//! of the request may become that reader: the member that served the first attempt may have died.
 
 use model::{
     Class,
@@ -44,24 +44,43 @@ pub(crate) async fn collect(call: &Call<'_>, applied: &Applied) -> Result<Execut
 }
 
 fn find(reading: &Reading, applied: &Applied) -> Result<Operation, Error> {
-    let found = applied.operation().map(|id| query::by_id(&*reading.view, OperationId::new(id))).transpose()?.flatten();
-    found.ok_or_else(|| if applied.replayed { requested_before() } else { Error::missing("the command was deleted before it started") })
+    let found = applied
+        .operation()
+        .map(|id| query::by_id(&*reading.view, OperationId::new(id)))
+        .transpose()?
+        .flatten();
+    found.ok_or_else(|| {
+        if applied.replayed {
+            requested_before()
+        } else {
+            Error::missing("the command was deleted before it started")
+        }
+    })
 }
 
 fn ensure_waiting(operation: &Operation) -> Result<(), Error> {
     let reason = operation.reason.as_deref().unwrap_or(operation.state().word());
     Err(match (operation.steps.is_empty(), operation.state()) {
         (true, _) if operation.open() => return Ok(()),
-        (true, _) => conflict(format!("the command with this idempotency key did not run ({reason}); send it with a new key")),
-        (false, State::Failed) => conflict(format!("the command with this idempotency key failed ({reason})")),
-        (false, State::Succeeded) => conflict("this command was run before under the same idempotency key; its output is not kept"),
+        (true, _) => conflict(format!(
+            "the command with this idempotency key did not run ({reason}); send it with a new key"
+        )),
+        (false, State::Failed) => {
+            conflict(format!("the command with this idempotency key failed ({reason})"))
+        }
+        (false, State::Succeeded) => {
+            conflict("this command was run before under the same idempotency key; its output is not kept")
+        }
         (false, _) => requested_before(),
     })
 }
 
 /// Returns the error for a command whose idempotency key has been used, with an unknown result.
 pub(super) fn requested_before() -> Error {
-    conflict("this command was requested before under the same idempotency key, and may have run; its output is not kept")
+    conflict(
+        "this command was requested before under the same idempotency key, and may have run; its output is \
+         not kept",
+    )
 }
 
 fn conflict(message: impl Into<String>) -> Error {

@@ -1,8 +1,9 @@
 //! Maps a failed operation to an HTTP error.
 //!
-//! An operation fails with the engine's message and the driver's classification. An invalid request is a 4xx. An engine that is down, busy
-//! or failing is a 503, and an unknown result is a 502. Proxies retry a 503 on their own, so at-most-once operations never return it: with
-//! the same idempotency key a retry only learns that the command ran, and with another key it may run twice.
+//! An operation fails with the engine's message and the driver's classification. An invalid request is a 4xx.
+//! An engine that is down, busy or failing is a 503, and an unknown result is a 502. Proxies retry a 503 on
+//! their own, so at-most-once operations never return it: with the same idempotency key a retry only learns
+//! that the command ran, and with another key it may run twice.
 
 use model::{
     Class,
@@ -21,7 +22,9 @@ pub(crate) fn of(kind: Kind, failure: Failure, words: &str) -> Error {
         Failure::Gone if kind == Kind::ContainerCreate => Class::Invalid,
         Failure::Gone => Class::Missing,
         Failure::Busy | Failure::Broken | Failure::Late if !kind.at_most_once() => return Error::busy(words),
-        Failure::Busy | Failure::Broken | Failure::Late | Failure::Unanswered => return Error::bad_gateway(words),
+        Failure::Busy | Failure::Broken | Failure::Late | Failure::Unanswered => {
+            return Error::bad_gateway(words);
+        }
         Failure::None => return Error::engine(words),
     };
     Error::class(class, words)

@@ -1,6 +1,7 @@
 //! `GET /v1/containers/{container}/logs`: the output so far, or with `follow` as server-sent events.
 //!
-//! Each event's ID is a position in the engine's log, so a client resumes at any member without losing or repeating a line.
+//! Each event's ID is a position in the engine's log, so a client resumes at any member without losing or
+//! repeating a line.
 
 use model::{
     container::serving::MAX_REPLICAS,
@@ -26,7 +27,8 @@ use crate::{
 const RULE: &str = "container:logs";
 const NANOSECONDS: u64 = 1_000_000_000;
 
-/// A position in a log. Timestamps may repeat, and those of standard output and standard error may be out of order.
+/// A position in a log. Timestamps may repeat, and those of standard output and standard error may be out of
+/// order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, derive_more::Display)]
 #[display("{}:{}", self.time, self.lines)]
 struct Cursor {
@@ -39,7 +41,9 @@ struct Cursor {
 impl Cursor {
     fn parse(text: &str) -> Result<Self, Error> {
         let parts = text.split_once(':').and_then(|(time, lines)| time.parse().ok().zip(lines.parse().ok()));
-        parts.map(|(time, lines)| Self { time, lines }).ok_or_else(|| Error::invalid("after must be the id of an event of these logs"))
+        parts
+            .map(|(time, lines)| Self { time, lines })
+            .ok_or_else(|| Error::invalid("after must be the id of an event of these logs"))
     }
 }
 
@@ -54,18 +58,25 @@ impl Lines {
     /// Takes a line with the engine's timestamp, and returns it without, unless it is to be dropped.
     fn accept<'a>(&mut self, line: &'a str) -> Option<&'a str> {
         let time = |stamp: &str| u64::try_from(stamp.parse::<jiff::Timestamp>().ok()?.as_nanosecond()).ok();
-        let (time, text) = line.split_once(' ').and_then(|(stamp, text)| Some((time(stamp)?, text))).unwrap_or((0, line));
-        self.position =
-            if time > self.position.time { Cursor { time, lines: 1 } } else { Cursor { lines: self.position.lines + 1, ..self.position } };
+        let (time, text) =
+            line.split_once(' ').and_then(|(stamp, text)| Some((time(stamp)?, text))).unwrap_or((0, line));
+        self.position = if time > self.position.time {
+            Cursor { time, lines: 1 }
+        } else {
+            Cursor { lines: self.position.lines + 1, ..self.position }
+        };
         ((self.position.time, self.position.lines) > (self.resumed.time, self.resumed.lines)).then_some(text)
     }
 }
 
 /// Returns Unix seconds, within the range that engines take.
 fn parse_since(text: &str) -> Result<u32, Error> {
-    let seconds = text.parse::<i64>().ok().or_else(|| Some(text.parse::<jiff::Timestamp>().ok()?.as_second()));
+    let seconds =
+        text.parse::<i64>().ok().or_else(|| Some(text.parse::<jiff::Timestamp>().ok()?.as_second()));
     let seconds = seconds.and_then(|seconds| i32::try_from(seconds.max(0)).ok()).map(i32::unsigned_abs);
-    seconds.ok_or_else(|| Error::invalid("since must be a time before 2038, in Unix seconds or as in 2027-01-31T12:00:00Z"))
+    seconds.ok_or_else(|| {
+        Error::invalid("since must be a time before 2038, in Unix seconds or as in 2027-01-31T12:00:00Z")
+    })
 }
 
 /// `GET /v1/containers/{container}/logs?tail=&follow=&replica=&after=&since=&timestamps=`
@@ -85,9 +96,21 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<
         relay::require_upgrade(&*reading.view)?;
     }
     drop(reading);
-    let request = LogsRequest { container: container.id, tail, follow, replica, since, timestamps, ..LogsRequest::default() };
+    let request = LogsRequest {
+        container: container.id,
+        tail,
+        follow,
+        replica,
+        since,
+        timestamps,
+        ..LogsRequest::default()
+    };
     if !follow {
-        let collected = owner::collect(call, owner::stream(call, container.cluster, method::LOGS, &request.encode_to_vec()).await?).await?;
+        let collected = owner::collect(
+            call,
+            owner::stream(call, container.cluster, method::LOGS, &request.encode_to_vec()).await?,
+        )
+        .await?;
         return match &collected.ended {
             Some(ended) if ended.reason.is_some() => Err(fault::of_stream(ended)),
             _ => Reply::json(&Output { output: collected.text() }).map(Either::Left),
@@ -95,11 +118,16 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<
     }
 
     let after = call.last_event().map(Cursor::parse).transpose()?;
-    let since = after.map(|after| u32::try_from((after.time / NANOSECONDS).saturating_sub(1)).unwrap_or(u32::MAX)).max(since);
+    let since = after
+        .map(|after| u32::try_from((after.time / NANOSECONDS).saturating_sub(1)).unwrap_or(u32::MAX))
+        .max(since);
     let request = LogsRequest { timestamps: true, since, tail: tail.filter(|_| after.is_none()), ..request };
     let relay = Relay::reserve(call, RULE, &container)?;
     // Without earlier lines there is no timestamp of the engine to resume from.
-    let now = (tail == Some(0)).then(|| Cursor { time: call.app.handle.platform().wall.now_ms().saturating_mul(1_000_000), lines: 0 });
+    let now = (tail == Some(0)).then(|| Cursor {
+        time: call.app.handle.platform().wall.now_ms().saturating_mul(1_000_000),
+        lines: 0,
+    });
     let opening = sse_event("open", after.or(now).map(|cursor| cursor.to_string()), &json!({}));
     let mut lines = Lines { resumed: after.unwrap_or_default(), ..Lines::default() };
     let format = move |output: model::peer::Output| {
@@ -118,11 +146,14 @@ mod tests {
 
     #[test]
     fn resuming_after_any_line_gives_exactly_the_rest() {
-        let stamped = |(number, time): (usize, u32)| format!("2026-01-01T00:00:00.00000000{time}Z line {number}\n");
+        let stamped =
+            |(number, time): (usize, u32)| format!("2026-01-01T00:00:00.00000000{time}Z line {number}\n");
         let log = Vec::from_iter([1, 3, 3, 2, 3, 5, 4, 5, 6].into_iter().enumerate().map(stamped));
         let read = |resumed| {
             let mut lines = Lines { resumed, ..Lines::default() };
-            Vec::from_iter(log.iter().filter_map(|line| Some((lines.accept(line)?, lines.position.to_string()))))
+            Vec::from_iter(
+                log.iter().filter_map(|line| Some((lines.accept(line)?, lines.position.to_string()))),
+            )
         };
         let whole = read(Cursor::default());
         assert_eq!((whole.len(), whole[3].0), (9, "line 3\n"));

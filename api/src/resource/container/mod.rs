@@ -1,7 +1,7 @@
 //! Containers of clusters whose engine speaks the Docker API; only the classic API has them.
 //!
-//! A request never contacts an engine. It proposes a command and waits for the resulting operation. Live data (status, logs, command
-//! output) comes from the cluster's owner.
+//! A request never contacts an engine. It proposes a command and waits for the resulting operation. Live data
+//! (status, logs, command output) comes from the cluster's owner.
 
 pub(crate) mod classic;
 pub(crate) mod collected;

@@ -56,11 +56,16 @@ pub(super) struct ActionResult {
 }
 
 /// Returns one page of the caller's containers, optionally of one cluster.
-pub(super) async fn list(call: &Call<'_>, rule: &str, cluster: Option<&str>) -> Result<(Vec<Container>, Pager), Error> {
+pub(super) async fn list(
+    call: &Call<'_>,
+    rule: &str,
+    cluster: Option<&str>,
+) -> Result<(Vec<Container>, Pager), Error> {
     call.allow(rule)?;
     let mut pager = Pager::of::<Container>(call)?;
     let problem = call.query.flag("problem")?;
-    let matches = |container: &Container| problem.is_none_or(|wanted| Problem::of(container).is_some() == wanted);
+    let matches =
+        |container: &Container| problem.is_none_or(|wanted| Problem::of(container).is_some() == wanted);
     let reading = call.read().await?;
     let view = &*reading.view;
     let scope = call.own_scope();
@@ -82,11 +87,18 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, cluster: Option<&str>) -> 
         Some(name) => {
             let cluster = require_one(cluster::query::find(view, ident(name), scope)?, "cluster", name)?;
             // An administrator may have created containers of another project in this cluster.
-            let own = |container: &Container| container.project_id == cluster.project_id && matches(container);
-            pager.select_where(marker.as_ref(), own, |page: &Page| query::of_cluster(view, cluster.id, page)).await?
+            let own =
+                |container: &Container| container.project_id == cluster.project_id && matches(container);
+            pager
+                .select_where(marker.as_ref(), own, |page: &Page| query::of_cluster(view, cluster.id, page))
+                .await?
         }
     };
-    let decrypt = || rows.into_iter().map(|container| encrypt::decrypted(call, view, container)).collect::<Result<Vec<_>, _>>();
+    let decrypt = || {
+        rows.into_iter()
+            .map(|container| encrypt::decrypted(call, view, container))
+            .collect::<Result<Vec<_>, _>>()
+    };
     let mut rows = pager.process(decrypt).await??;
     drop(reading);
     if rows.len() <= REFRESH_MAX && !call.options.stale {
@@ -105,15 +117,24 @@ async fn locate(call: &Call<'_>, containers: &mut [Container]) -> Result<(), Err
     host::locate(&*call.read_local().await?.view, containers)
 }
 
-/// Finds a container in the caller's project, and in the cluster that the request names, if any. Checks `rule` on it.
-pub(super) fn find(call: &Call<'_>, view: &(impl View + ?Sized), name: &str, rule: &str) -> Result<Container, Error> {
+/// Finds a container in the caller's project, and in the cluster that the request names, if any. Checks
+/// `rule` on it.
+pub(super) fn find(
+    call: &Call<'_>,
+    view: &(impl View + ?Sized),
+    name: &str,
+    rule: &str,
+) -> Result<Container, Error> {
     let scope = call.own_scope();
     let container: Container = match call.named_cluster() {
         None => require_one(query::find(view, ident(name), scope)?, NOUN, name)?,
         Some(cluster) => {
             let id = require_one(cluster::query::find(view, ident(cluster), scope)?, "cluster", cluster)?.id;
             let found = match ident(name) {
-                Ident::Id(uuid) => query::find(view, Ident::Id(uuid), scope)?.one().filter(|container| container.cluster == id).into(),
+                Ident::Id(uuid) => query::find(view, Ident::Id(uuid), scope)?
+                    .one()
+                    .filter(|container| container.cluster == id)
+                    .into(),
                 Ident::Name(name) => {
                     let mut all = query::of_cluster(view, id, &Page::ALL)?;
                     all.retain(|container| container.spec.name == name && scope.sees(&container.project_id));
@@ -123,7 +144,12 @@ pub(super) fn find(call: &Call<'_>, view: &(impl View + ?Sized), name: &str, rul
             require_one(found, NOUN, &format!("{name} of cluster {cluster}"))?
         }
     };
-    call.allow_to(rule, (&container.project_id, &container.user_id), container.id.uuid(), &container.spec.name)?;
+    call.allow_to(
+        rule,
+        (&container.project_id, &container.user_id),
+        container.id.uuid(),
+        &container.spec.name,
+    )?;
     // Most callers keep the container while they wait for its owner.
     call.memory.grow_to(estimate::request(container.encoded_len()))?;
     Ok(container)
@@ -133,15 +159,21 @@ pub(super) fn find(call: &Call<'_>, view: &(impl View + ?Sized), name: &str, rul
 pub(super) async fn show(call: &Call<'_>, name: &str) -> Result<Container, Error> {
     call.allow_any("container:get")?;
     let reading = call.read().await?;
-    let container = encrypt::decrypted(call, &*reading.view, find(call, &*reading.view, name, "container:get")?)?;
+    let container =
+        encrypt::decrypted(call, &*reading.view, find(call, &*reading.view, name, "container:get")?)?;
     drop(reading);
     let mut container = if call.options.stale { container } else { owner::refreshed(call, container).await };
     locate(call, std::slice::from_mut(&mut container)).await?;
     Ok(container)
 }
 
-/// Creates a container and waits until the engine has it. On timeout, returns the container in its current state.
-pub(super) async fn create(call: &Call<'_>, cluster: &str, mut spec: ContainerSpec) -> Result<WriteResult, Error> {
+/// Creates a container and waits until the engine has it. On timeout, returns the container in its current
+/// state.
+pub(super) async fn create(
+    call: &Call<'_>,
+    cluster: &str,
+    mut spec: ContainerSpec,
+) -> Result<WriteResult, Error> {
     call.allow("container:create")?;
     let changes = call.app.handle.changes();
     if spec.name.is_empty() {
@@ -166,24 +198,40 @@ pub(super) async fn create(call: &Call<'_>, cluster: &str, mut spec: ContainerSp
         }
     };
     if let Some(operation) = applied.operation() {
-        outcome::wait(call, changes, OperationId::new(operation)).await.map_err(|error| error.replayed(applied.replayed))?;
+        outcome::wait(call, changes, OperationId::new(operation))
+            .await
+            .map_err(|error| error.replayed(applied.replayed))?;
     }
     read_back(call, &applied).await
 }
 
-fn new_container(call: &Call<'_>, view: &(impl View + ?Sized), cluster: &str, spec: ContainerSpec) -> Result<ContainerCreate, Error> {
-    let found = require_one(cluster::query::find(view, ident(cluster), call.own_scope())?, "cluster", cluster);
+fn new_container(
+    call: &Call<'_>,
+    view: &(impl View + ?Sized),
+    cluster: &str,
+    spec: ContainerSpec,
+) -> Result<ContainerCreate, Error> {
+    let found =
+        require_one(cluster::query::find(view, ident(cluster), call.own_scope())?, "cluster", cluster);
     let cluster = found.map_err(|error| error.reclassify(Class::Missing, Class::Invalid))?;
     let id = ContainerId::new(call.uuid());
     let operation = OperationId::new(call.uuid());
     let timeout_ms = defaults::CONTAINER_TIMEOUT_MS;
-    let mut create = ContainerCreate { id, cluster: cluster.id, spec, operation, timeout_ms, ..ContainerCreate::default() };
+    let mut create = ContainerCreate {
+        id,
+        cluster: cluster.id,
+        spec,
+        operation,
+        timeout_ms,
+        ..ContainerCreate::default()
+    };
     host::protect(call, view, &cluster, &mut create)?;
     create.data_key = encrypt_spec(call, view, (cluster.id, id), &mut create.spec)?;
     Ok(create)
 }
 
-/// Earlier releases stored an environment without a key, so that still works. A registry's password is never stored in plain text.
+/// Earlier releases stored an environment without a key, so that still works. A registry's password is never
+/// stored in plain text.
 pub(super) fn encrypt_spec(
     call: &Call<'_>,
     view: &(impl View + ?Sized),
@@ -191,9 +239,15 @@ pub(super) fn encrypt_spec(
     spec: &mut ContainerSpec,
 ) -> Result<Option<DataKey>, Error> {
     let data_key = encrypt::encrypt_spec(call, view, (cluster, id.bytes()), spec)?;
-    if data_key.is_none() && (spec.registry.is_some() || spec.previous.as_ref().is_some_and(|previous| previous.registry.is_some())) {
+    if data_key.is_none()
+        && (spec.registry.is_some()
+            || spec.previous.as_ref().is_some_and(|previous| previous.registry.is_some()))
+    {
         super::relay::require_upgrade(view)?;
-        return Err(Error::busy("a registry login needs an encryption key on every member; the operator must set secrets.key_file"));
+        return Err(Error::busy(
+            "a registry login needs an encryption key on every member; the operator must set \
+             secrets.key_file",
+        ));
     }
     Ok(data_key)
 }
@@ -204,21 +258,32 @@ pub(super) async fn read_back(call: &Call<'_>, applied: &Applied) -> Result<Writ
 }
 
 /// Returns the container as `command` would leave it.
-pub(super) fn previewed(call: &Call<'_>, reading: &raft::Reading, command: Command) -> Result<WriteResult, Error> {
+pub(super) fn previewed(
+    call: &Call<'_>,
+    reading: &raft::Reading,
+    command: Command,
+) -> Result<WriteResult, Error> {
     let (done, state) = dry_run::preview(call, &*reading.view, reading, command)?;
     result(call, &state, &Applied { done, index: reading.index, replayed: false, wall_ms: None })
 }
 
 fn result(call: &Call<'_>, view: &dyn View, applied: &Applied) -> Result<WriteResult, Error> {
     let container = query::by_id(view, ContainerId::new(applied.object()))?;
-    let gone = || Error::missing("the container was created but has since been deleted").replayed(applied.replayed);
+    let gone =
+        || Error::missing("the container was created but has since been deleted").replayed(applied.replayed);
     let mut container = encrypt::decrypted(call, view, container.ok_or_else(gone)?)?;
     host::locate(view, std::slice::from_mut(&mut container))?;
     Ok(WriteResult { container, replayed: applied.replayed })
 }
 
 /// Proposes an action.
-async fn accept(call: &Call<'_>, name: &str, kind: Kind, command: Option<String>, rule: &str) -> Result<Applied, Error> {
+async fn accept(
+    call: &Call<'_>,
+    name: &str,
+    kind: Kind,
+    command: Option<String>,
+    rule: &str,
+) -> Result<Applied, Error> {
     let reading = call.read_newest().await?;
     if let Some(applied) = call.prior_outcome(&reading)? {
         return Ok(applied);

@@ -1,7 +1,7 @@
 //! Waits for an operation to end.
 //!
-//! Subscribe to changes before proposing the command, so that none is missed. A change only triggers a new read of the operation. If the
-//! wait times out, the operation continues in the background.
+//! Subscribe to changes before proposing the command, so that none is missed. A change only triggers a new
+//! read of the operation. If the wait times out, the operation continues in the background.
 
 use model::{
     Change,
@@ -40,10 +40,16 @@ pub(crate) async fn wait(call: &Call<'_>, mut changes: Changes, id: OperationId)
         loop {
             match timeout_at(limit, changes.recv()).await {
                 Err(_) => return Ok(Ended::Later),
-                Ok(Changed::Closed) => return Err(Error::busy("this member is stopping; the operation continues")),
+                Ok(Changed::Closed) => {
+                    return Err(Error::busy("this member is stopping; the operation continues"));
+                }
                 Ok(Changed::Lagged) => break,
                 Ok(Changed::Some(committed)) => {
-                    if committed.changes.iter().any(|change| matches!(change, Change::Operation(other, _) if *other == id)) {
+                    if committed
+                        .changes
+                        .iter()
+                        .any(|change| matches!(change, Change::Operation(other, _) if *other == id))
+                    {
                         break;
                     }
                 }
@@ -57,9 +63,15 @@ fn verdict(operation: &Operation) -> Result<Ended, Error> {
     match operation.state() {
         State::Open => Ok(Ended::Later),
         State::Succeeded => Ok(Ended::Done),
-        State::Superseded => Err(Error::class(model::Class::Conflict, words("the operation was superseded by another one"))),
+        State::Superseded => {
+            Err(Error::class(model::Class::Conflict, words("the operation was superseded by another one")))
+        }
         State::Cancelled => Err(Error::class(model::Class::Conflict, words("the operation was cancelled"))),
-        State::Unknown => Err(Error::bad_gateway(words("the operation ran at most once and its result is unknown"))),
-        State::Failed => Err(fault::of(operation.kind(), operation.failure(), &words("the operation failed"))),
+        State::Unknown => {
+            Err(Error::bad_gateway(words("the operation ran at most once and its result is unknown")))
+        }
+        State::Failed => {
+            Err(fault::of(operation.kind(), operation.failure(), &words("the operation failed")))
+        }
     }
 }

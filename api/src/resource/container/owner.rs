@@ -24,7 +24,8 @@ async fn owner(call: &Call<'_>, cluster: ClusterId) -> Result<Option<MemberId>, 
     Ok(ownership::query::of(&*reading.view, cluster)?.and_then(|ownership| ownership.owner()))
 }
 
-/// Refreshes a container's status from its engine. Keeps the last observed status if the owner does not respond in time.
+/// Refreshes a container's status from its engine. Keeps the last observed status if the owner does not
+/// respond in time.
 pub(super) async fn refreshed(call: &Call<'_>, mut container: Container) -> Container {
     let limit = Instant::now() + call.app.settings.look_timeout;
     match poll(call, &container, limit.min(call.deadline)).await {
@@ -50,8 +51,13 @@ pub(super) async fn refreshed(call: &Call<'_>, mut container: Container) -> Cont
     container
 }
 
-/// Polls a container through the owner. Returns `None` if no owner responds in time, and an error if its engine fails.
-async fn poll(call: &Call<'_>, container: &Container, limit: Instant) -> Result<Option<ObserveContainerResponse>, String> {
+/// Polls a container through the owner. Returns `None` if no owner responds in time, and an error if its
+/// engine fails.
+async fn poll(
+    call: &Call<'_>,
+    container: &Container,
+    limit: Instant,
+) -> Result<Option<ObserveContainerResponse>, String> {
     let Ok(Some(owner)) = owner(call, container.cluster).await else { return Ok(None) };
     let body = ObserveContainerRequest { container: container.id }.encode_to_vec();
     match call.app.handle.call(owner, method::LOOK_CONTAINER, Bytes::from(body), limit).await {
@@ -71,7 +77,8 @@ pub(super) async fn await_reachable(call: &Call<'_>, cluster: ClusterId) -> Resu
     loop {
         if let Some(owner) = owner(call, cluster).await? {
             match call.app.handle.call(owner, method::OWNER_READY, body.clone(), call.deadline).await {
-                // An older member does not know the method. Any other final refusal will also be that of the next call.
+                // An older member does not know the method. Any other final refusal will also be that of the
+                // next call.
                 Ok(_) | Err(raft::Error::Refused(_)) => return Ok(()),
                 Err(raft::Error::Timeout) => {}
                 Err(error) => last_error = Some(error),
@@ -88,7 +95,12 @@ pub(super) async fn await_reachable(call: &Call<'_>, cluster: ClusterId) -> Resu
 ///
 /// # Errors
 /// The owner's error, or 503.
-pub(crate) async fn stream(call: &Call<'_>, cluster: ClusterId, method: &str, body: &[u8]) -> Result<ByteStream<raft::Error>, Error> {
+pub(crate) async fn stream(
+    call: &Call<'_>,
+    cluster: ClusterId,
+    method: &str,
+    body: &[u8],
+) -> Result<ByteStream<raft::Error>, Error> {
     Ok(open(call, cluster, method, body).await?.1)
 }
 
@@ -109,8 +121,16 @@ pub(super) async fn open(
     let mut last_error = None;
     loop {
         if let Some(owner) = owner(call, cluster).await? {
-            match call.app.handle.call_stream(owner, method, Bytes::copy_from_slice(body), call.deadline).await {
-                Ok(mut stream) => match timeout_at(wait_until, stream.next()).await.map_err(|_| unfinished())? {
+            match call
+                .app
+                .handle
+                .call_stream(owner, method, Bytes::copy_from_slice(body), call.deadline)
+                .await
+            {
+                Ok(mut stream) => match timeout_at(wait_until, stream.next())
+                    .await
+                    .map_err(|_| unfinished())?
+                {
                     // A remote owner reports `NotNow` as the first item of the stream.
                     Some(Err(error)) if is_retryable(&error) => last_error = Some(error),
                     Some(first) => return Ok((owner, futures::stream::iter([first]).chain(stream).boxed())),
@@ -150,7 +170,10 @@ pub(super) fn words(error: raft::Error) -> Error {
 ///
 /// # Errors
 /// The owner's error, 429 or 503.
-pub(crate) async fn collect(call: &Call<'_>, mut stream: ByteStream<raft::Error>) -> Result<Collected, Error> {
+pub(crate) async fn collect(
+    call: &Call<'_>,
+    mut stream: ByteStream<raft::Error>,
+) -> Result<Collected, Error> {
     let limit = Instant::now() + call.app.settings.container_timeout;
     let mut collected = Collected::new(call.app.settings.max_output_bytes);
     while let Some(piece) = timeout_at(limit, stream.next()).await.map_err(|_| unfinished())? {

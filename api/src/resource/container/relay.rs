@@ -1,7 +1,8 @@
 //! Relays the output of a container or a pod from its cluster's owner to a client, as server-sent events.
 //!
-//! The last event is `end` or `error`. A stream that ends without either was interrupted: the owner or this member has stopped, or the
-//! token is no longer accepted. Like a watch, it takes one of the member's permits, and sends comments to keep proxies from closing it.
+//! The last event is `end` or `error`. A stream that ends without either was interrupted: the owner or this
+//! member has stopped, or the token is no longer accepted. Like a watch, it takes one of the member's
+//! permits, and sends comments to keep proxies from closing it.
 
 use std::{convert::Infallible, sync::Arc};
 
@@ -48,8 +49,11 @@ pub(super) fn require_version(view: &(impl View + ?Sized), version: u32) -> Resu
     if model::meta::cluster_version(view)? >= version {
         return Ok(());
     }
-    Err(Error::class(Class::Conflict, "this request needs an upgrade that has not been finalized; ask the operator")
-        .tagged("upgrade-not-finalized"))
+    Err(Error::class(
+        Class::Conflict,
+        "this request needs an upgrade that has not been finalized; ask the operator",
+    )
+    .tagged("upgrade-not-finalized"))
 }
 
 /// The project, user, ID and name of the object whose output is relayed.
@@ -57,7 +61,12 @@ pub(super) struct Source([String; 4]);
 
 impl From<&Container> for Source {
     fn from(container: &Container) -> Self {
-        Self([container.project_id.clone(), container.user_id.clone(), container.id.to_string(), container.spec.name.clone()])
+        Self([
+            container.project_id.clone(),
+            container.user_id.clone(),
+            container.id.to_string(),
+            container.spec.name.clone(),
+        ])
     }
 }
 
@@ -80,7 +89,11 @@ pub(super) struct Relay {
 
 impl Relay {
     /// Fails with 429 or 503 if the member has no room for it.
-    pub(super) fn reserve(call: &Call<'_>, rule: &'static str, source: impl Into<Source>) -> Result<Self, Error> {
+    pub(super) fn reserve(
+        call: &Call<'_>,
+        rule: &'static str,
+        source: impl Into<Source>,
+    ) -> Result<Self, Error> {
         call.memory.grow_to(BUFFER_BYTES)?;
         Ok(Self {
             app: Arc::clone(&call.app),
@@ -103,9 +116,18 @@ impl Relay {
         opening: String,
         mut format: impl FnMut(Output) -> Option<String> + Send + 'static,
     ) -> Result<Reply<Raw<EventStream>>, Error> {
-        let first = output.next().await.ok_or_else(|| Error::bad_gateway("the cluster's owner has closed the stream"))?;
-        if let Some(ended) = Output::decode(first.map_err(super::owner::words)?).map_err(Error::internal)?.ended {
-            return Err(fault::of(Kind::ContainerExecute, ended.failure(), ended.reason.as_deref().unwrap_or_default()));
+        let first = output
+            .next()
+            .await
+            .ok_or_else(|| Error::bad_gateway("the cluster's owner has closed the stream"))?;
+        if let Some(ended) =
+            Output::decode(first.map_err(super::owner::words)?).map_err(Error::internal)?.ended
+        {
+            return Err(fault::of(
+                Kind::ContainerExecute,
+                ended.failure(),
+                ended.reason.as_deref().unwrap_or_default(),
+            ));
         }
         let items = stream::unfold((self, output), |(mut relay, mut output)| async move {
             let item = relay.next(&mut output).await?;
@@ -117,7 +139,9 @@ impl Relay {
                 Some(Output { ended: Some(Ended { reason: Some(reason), .. }), .. }) => {
                     Some(sse_event("error", None, &json!({"message": reason})))
                 }
-                Some(Output { ended: Some(ended), .. }) => Some(sse_event("end", None, &json!({"exit_code": ended.exit_code}))),
+                Some(Output { ended: Some(ended), .. }) => {
+                    Some(sse_event("end", None, &json!({"exit_code": ended.exit_code})))
+                }
                 Some(output) => format(output),
             })
         });
@@ -137,6 +161,9 @@ impl Relay {
         self.next_check = Instant::now() + self.app.settings.keep_alive;
         let caller = self.app.identity.caller(self.token.expose()).await.ok()??;
         let [project_id, user_id, id, name] = &self.source.0;
-        self.app.policy.allows(&caller, self.rule, &Target { project_id, user_id, id, name, ..Target::default() }).then_some(None)
+        self.app
+            .policy
+            .allows(&caller, self.rule, &Target { project_id, user_id, id, name, ..Target::default() })
+            .then_some(None)
     }
 }

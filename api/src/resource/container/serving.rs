@@ -71,7 +71,8 @@ struct HealthCheckResponse<'a> {
 }
 
 fn address(endpoint: &Endpoint) -> String {
-    let socket = endpoint.host.parse::<IpAddr>().ok().zip(u16::try_from(endpoint.port).ok()).map(SocketAddr::from);
+    let socket =
+        endpoint.host.parse::<IpAddr>().ok().zip(u16::try_from(endpoint.port).ok()).map(SocketAddr::from);
     socket.map_or_else(|| format!("{}:{}", endpoint.host, endpoint.port), |socket| socket.to_string())
 }
 
@@ -82,15 +83,26 @@ impl<'a> From<&'a Container> for ServingResponse<'a> {
         let port = |port: &Port| {
             let endpoints = serving.into_iter().flat_map(|serving| &serving.endpoints);
             // Until an update has succeeded, old replicas answer on their former host ports.
-            let former = container.held_ports.iter().filter(|held| (held.container_port, held.udp) == (port.container_port, port.udp));
-            let is_own = |number| former.clone().chain([port]).any(|known| known.host_ports().contains(number));
+            let former = container
+                .held_ports
+                .iter()
+                .filter(|held| (held.container_port, held.udp) == (port.container_port, port.udp));
+            let is_own =
+                |number| former.clone().chain([port]).any(|known| known.host_ports().contains(number));
             let own = endpoints.filter(|endpoint| endpoint.udp == port.udp && is_own(&endpoint.port));
             let addresses = own.map(address).collect();
-            PortResponse { container_port: port.container_port, host_port: port.host_port, protocol: port.protocol(), addresses }
+            PortResponse {
+                container_port: port.container_port,
+                host_port: port.host_port,
+                protocol: port.protocol(),
+                addresses,
+            }
         };
         Self {
             ports: spec.ports.iter().map(port).collect(),
-            restart_policy: Some(spec.restart_policy()).filter(|policy| *policy != RestartPolicy::No).map(RestartPolicy::word),
+            restart_policy: Some(spec.restart_policy())
+                .filter(|policy| *policy != RestartPolicy::No)
+                .map(RestartPolicy::word),
             health_check: spec.health_check.as_ref().map(|check| HealthCheckResponse {
                 command: &check.command,
                 interval: check.interval_s,
@@ -113,13 +125,24 @@ pub(super) fn document(spec: &ContainerSpec) -> [(&'static str, Value); 5] {
         let numbers = numbers.iter().map(|(name, number)| ((*name).to_owned(), Value::number(Some(*number))));
         Value::Map(numbers.chain([(name.to_owned(), Value::text(Some(text)))]).collect())
     };
-    let port =
-        |port: &Port| object(("protocol", port.protocol()), &[("container_port", port.container_port), ("host_port", port.host_port)]);
-    let check =
-        spec.health_check.as_ref().map_or(Value::Null, |HealthCheck { command, interval_s, timeout_s, retries, start_period_s }| {
-            let numbers = [("interval", *interval_s), ("timeout", *timeout_s), ("retries", *retries), ("start_period", *start_period_s)];
+    let port = |port: &Port| {
+        object(
+            ("protocol", port.protocol()),
+            &[("container_port", port.container_port), ("host_port", port.host_port)],
+        )
+    };
+    let check = spec.health_check.as_ref().map_or(
+        Value::Null,
+        |HealthCheck { command, interval_s, timeout_s, retries, start_period_s }| {
+            let numbers = [
+                ("interval", *interval_s),
+                ("timeout", *timeout_s),
+                ("retries", *retries),
+                ("start_period", *start_period_s),
+            ];
             object(("command", command), &numbers)
-        });
+        },
+    );
     [
         ("ports", Value::List(spec.ports.iter().map(port).collect())),
         ("restart_policy", Value::text(Some(spec.restart_policy().word()))),
@@ -131,7 +154,11 @@ pub(super) fn document(spec: &ContainerSpec) -> [(&'static str, Value); 5] {
 
 /// Adds the fields to a spec.
 pub(super) fn read(fields: &mut Fields, spec: ContainerSpec) -> ContainerSpec {
-    let restart_policy = match fields.choice("restart_policy", &["no", "on-failure", "always", "unless-stopped"]).some().as_deref() {
+    let restart_policy = match fields
+        .choice("restart_policy", &["no", "on-failure", "always", "unless-stopped"])
+        .some()
+        .as_deref()
+    {
         None | Some("no") => RestartPolicy::No,
         Some("on-failure") => RestartPolicy::OnFailure,
         Some(_) => RestartPolicy::Always,
@@ -177,5 +204,8 @@ fn read_health_check(fields: &mut Fields) -> HealthCheck {
 }
 
 fn read_login(fields: &mut Fields) -> RegistryLogin {
-    RegistryLogin { username: fields.required("username"), password: fields.required_within("password", PASSWORD_MAX) }
+    RegistryLogin {
+        username: fields.required("username"),
+        password: fields.required_within("password", PASSWORD_MAX),
+    }
 }

@@ -1,7 +1,8 @@
 //! Interactive commands in containers and pods.
 //!
-//! The output is the response to the request that starts the command, and the input is sent in further requests, to any member. Unlike a
-//! WebSocket, that works through every proxy, and a browser can authenticate it with a header.
+//! The output is the response to the request that starts the command, and the input is sent in further
+//! requests, to any member. Unlike a WebSocket, that works through every proxy, and a browser can
+//! authenticate it with a header.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use model::{
@@ -68,26 +69,41 @@ impl Kind {
             Self::Container => {
                 let found = operations::find(call, view, call.param(0), self.rule())?;
                 let audit = Command::ContainerSession(ContainerSession { id: found.id });
-                Place { cluster: found.cluster, key: SessionKey { container: found.id, ..key }, source: Source::from(&found), audit }
+                Place {
+                    cluster: found.cluster,
+                    key: SessionKey { container: found.id, ..key },
+                    source: Source::from(&found),
+                    audit,
+                }
             }
             Self::Pod => {
                 let found = workload::classic::find_pod(call, view, self.rule())?;
                 let audit = Command::WorkloadSession(WorkloadSession { id: found.id });
-                Place { cluster: found.cluster, key: SessionKey { pod: Some(found.id), ..key }, source: Source::from(&found), audit }
+                Place {
+                    cluster: found.cluster,
+                    key: SessionKey { pod: Some(found.id), ..key },
+                    source: Source::from(&found),
+                    audit,
+                }
             }
         })
     }
 }
 
 fn read_size(fields: &mut Fields) -> TerminalSize {
-    TerminalSize { rows: fields.exact_integer("rows", 1, SIZE_MAX).or(24), columns: fields.exact_integer("columns", 1, SIZE_MAX).or(80) }
+    TerminalSize {
+        rows: fields.exact_integer("rows", 1, SIZE_MAX).or(24),
+        columns: fields.exact_integer("columns", 1, SIZE_MAX).or(80),
+    }
 }
 
 fn read_open(fields: &mut Fields, kind: Kind) -> SessionOpen {
-    let mut open = SessionOpen { command: fields.required_within("command", COMMAND_MAX), ..SessionOpen::default() };
+    let mut open =
+        SessionOpen { command: fields.required_within("command", COMMAND_MAX), ..SessionOpen::default() };
     match kind {
         Kind::Container => {
-            let terminal = fields.object("terminal", |fields| (read_size(fields), fields.text("type").or("xterm".to_owned())));
+            let terminal = fields
+                .object("terminal", |fields| (read_size(fields), fields.text("type").or("xterm".to_owned())));
             (open.terminal, open.term) = terminal.map(|(size, term)| (Some(size), term)).unwrap_or_default();
             open.replica = fields.exact_integer("replica", 1, MAX_REPLICAS).or(1) - 1;
         }
@@ -102,10 +118,11 @@ fn read_open(fields: &mut Fields, kind: Kind) -> SessionOpen {
 }
 
 fn read_input(fields: &mut Fields) -> SessionInput {
-    let data = STANDARD.decode(fields.text_within("data", 0, DATA_MAX).or(String::new())).unwrap_or_else(|_| {
-        fields.add_error("data must be Base64");
-        Vec::new()
-    });
+    let data =
+        STANDARD.decode(fields.text_within("data", 0, DATA_MAX).or(String::new())).unwrap_or_else(|_| {
+            fields.add_error("data must be Base64");
+            Vec::new()
+        });
     let close = fields.boolean("close").or(false);
     let offset = fields.exact_integer("offset", 0, u32::MAX).some();
     // Otherwise all input after the first would be taken for a repetition.
@@ -179,7 +196,11 @@ async fn start(call: &Call<'_>, kind: Kind) -> Result<Reply<Raw<EventStream>>, E
     let (member, output) = owner::open(call, cluster, method::SESSION_OPEN, &request.encode_to_vec()).await?;
     let opening = sse_event("open", None, &json!({"session": format!("{}.{}", member.0, request.key.id)}));
     let format = |output: Output| {
-        Some(sse_event(if output.stderr { "stderr" } else { "stdout" }, None, &json!({"data": STANDARD.encode(output.data)})))
+        Some(sse_event(
+            if output.stderr { "stderr" } else { "stdout" },
+            None,
+            &json!({"data": STANDARD.encode(output.data)}),
+        ))
     };
     relay.respond(output, opening, format).await
 }
@@ -190,14 +211,25 @@ async fn forward(call: &Call<'_>, kind: Kind) -> Result<NoContent, Error> {
     let input = read_input(&mut fields);
     fields.finish()?;
     let missing = || Error::missing("the session could not be found");
-    let (member, id) =
-        call.param(1).split_once('.').and_then(|(member, id)| Some((MemberId(member.parse().ok()?), id))).ok_or_else(missing)?;
+    let (member, id) = call
+        .param(1)
+        .split_once('.')
+        .and_then(|(member, id)| Some((MemberId(member.parse().ok()?), id)))
+        .ok_or_else(missing)?;
     let reading = call.read().await?;
     let key = kind.find(call, &*reading.view, id.to_owned())?.key;
-    model::member::query::all(&*reading.view)?.iter().find(|known| known.id() == member).ok_or_else(missing)?;
+    model::member::query::all(&*reading.view)?
+        .iter()
+        .find(|known| known.id() == member)
+        .ok_or_else(missing)?;
     drop(reading);
     let input = SessionInput { key, ..input };
-    match call.app.handle.call(member, method::SESSION_INPUT, input.encode_to_vec().into(), call.deadline).await {
+    match call
+        .app
+        .handle
+        .call(member, method::SESSION_INPUT, input.encode_to_vec().into(), call.deadline)
+        .await
+    {
         Ok(_) => Ok(Reply::nothing()),
         Err(raft::Error::Refused(reason)) => Err(Error::class(Class::Conflict, reason)),
         Err(error) => Err(Error::busy(error.to_string())),

@@ -24,7 +24,9 @@ pub(super) fn read(fields: &mut Fields, others: ContainerSpec) -> ContainerSpec 
     let image = if fields.has("image_id") && !fields.has("image") { "image_id" } else { "image" };
     let memory = fields.text("memory").some();
     if memory.as_deref().is_some_and(|memory| bytes_of(memory).is_none_or(|bytes| bytes < MEMORY_MIN)) {
-        fields.add_error("memory must be a whole number with the unit b, k, m or g, such as 1536m, and 4m at least");
+        fields.add_error(
+            "memory must be a whole number with the unit b, k, m or g, such as 1536m, and 4m at least",
+        );
     }
     let millicpus = fields.text("cpus").some().map(|text| millicpus(&text));
     if millicpus == Some(None) {
@@ -71,7 +73,8 @@ pub(super) fn cpus(spec: &ContainerSpec) -> Option<String> {
 }
 
 fn document(spec: &ContainerSpec) -> Object {
-    let environment = spec.environment.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect();
+    let environment =
+        spec.environment.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect();
     let fields = [
         ("name", Value::Text(spec.name.clone())),
         ("image", Value::Text(spec.image.clone())),
@@ -94,14 +97,17 @@ pub(super) fn patched(spec: &ContainerSpec, body: &[u8], rules: &Rules) -> Resul
     fields.finish()?;
     if !named.iter().any(|name| name == "registry") {
         // Otherwise a user who may update the container could have the password sent to any host.
-        new.registry = spec.registry.clone().filter(|_| registry_host(&new.image) == registry_host(&spec.image));
+        new.registry =
+            spec.registry.clone().filter(|_| registry_host(&new.image) == registry_host(&spec.image));
     }
     Ok(new)
 }
 
 /// Returns `None` for Docker's default registry.
 pub(super) fn registry_host(image: &str) -> Option<&str> {
-    let is_host = |part: &&str| *part == "localhost" || part.contains(|char: char| matches!(char, '.' | ':' | 'A'..='Z'));
+    let is_host = |part: &&str| {
+        *part == "localhost" || part.contains(|char: char| matches!(char, '.' | ':' | 'A'..='Z'))
+    };
     image.split_once('/').map(|(first, _)| first).filter(is_host)
 }
 
@@ -112,17 +118,37 @@ mod tests {
     #[test]
     fn cpus_are_decimal() {
         assert_eq!(["1.5", ".25", "2", "0.010"].map(millicpus), [1500, 250, 2000, 10].map(Some));
-        assert!(["", "0", "0.001", "1.0001", "1,5", "-1", "+1", "1e1", "2000"].iter().all(|text| millicpus(text).is_none()));
+        assert!(
+            ["", "0", "0.001", "1.0001", "1,5", "-1", "+1", "1e1", "2000"]
+                .iter()
+                .all(|text| millicpus(text).is_none())
+        );
     }
 
     #[test]
     fn a_login_stays_only_with_its_registry() {
-        let registry = Some(model::container::RegistryLogin { username: "u".to_owned(), password: "p".to_owned() });
-        let spec = ContainerSpec { name: "a".to_owned(), image: "r.example/a:1".to_owned(), registry, ..ContainerSpec::default() };
+        let registry =
+            Some(model::container::RegistryLogin { username: "u".to_owned(), password: "p".to_owned() });
+        let spec = ContainerSpec {
+            name: "a".to_owned(),
+            image: "r.example/a:1".to_owned(),
+            registry,
+            ..ContainerSpec::default()
+        };
         let rules = Rules { internal: &[], fixed: &[], dictionaries: &[] };
-        let change = |image: &str| patched(&spec, format!(r#"[{{"op":"replace","path":"/image","value":"{image}"}}]"#).as_bytes(), &rules);
+        let change = |image: &str| {
+            patched(
+                &spec,
+                format!(r#"[{{"op":"replace","path":"/image","value":"{image}"}}]"#).as_bytes(),
+                &rules,
+            )
+        };
         assert_eq!(change("r.example/b:2").unwrap().registry, spec.registry);
-        assert!(["other.example/a:1", "a:1", "r.example:1/a"].iter().all(|image| change(image).unwrap().registry.is_none()));
+        assert!(
+            ["other.example/a:1", "a:1", "r.example:1/a"]
+                .iter()
+                .all(|image| change(image).unwrap().registry.is_none())
+        );
     }
 
     #[test]
@@ -136,7 +162,18 @@ mod tests {
         ] {
             assert_eq!(bytes_of(text), bytes, "{text}");
         }
-        for bad in ["", "m", "-1m", "1t", "1mm", "1.5g", "99999999999999999999g", "18446744073709551615k", " 1m", "1 m"] {
+        for bad in [
+            "",
+            "m",
+            "-1m",
+            "1t",
+            "1mm",
+            "1.5g",
+            "99999999999999999999g",
+            "18446744073709551615k",
+            " 1m",
+            "1 m",
+        ] {
             assert_eq!(bytes_of(bad), None, "{bad}");
         }
     }

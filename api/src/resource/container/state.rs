@@ -1,4 +1,5 @@
-//! Judges a container for its user. Magnum's `status` cannot: it is `Running` in a crash loop, and `Stopped` after a kill for memory.
+//! Judges a container for its user. Magnum's `status` cannot: it is `Running` in a crash loop, and `Stopped`
+//! after a kill for memory.
 
 use model::container::{Container, ContainerStatus, Wanted, serving::ContainerHealth};
 use schemars::JsonSchema;
@@ -27,7 +28,8 @@ pub(super) enum State {
 impl State {
     pub(super) fn of(container: &Container) -> Self {
         // A stop ends the process with a signal, which is no failure.
-        let has_failed = container.wanted() == Wanted::Running && container.exit_code.is_some_and(|code| code != 0);
+        let has_failed =
+            container.wanted() == Wanted::Running && container.exit_code.is_some_and(|code| code != 0);
         match container.status() {
             ContainerStatus::Unknown if container.engine_id.is_none() => Self::Creating,
             ContainerStatus::Unknown => Self::Unknown,
@@ -63,7 +65,10 @@ pub(super) struct Rollout<'a> {
 
 impl<'a> Rollout<'a> {
     pub(super) fn of(container: &'a Container) -> Option<Self> {
-        container.rollout.map(|operation| Self { operation: operation.uuid(), failure: container.rollout_failure.as_deref() })
+        container.rollout.map(|operation| Self {
+            operation: operation.uuid(),
+            failure: container.rollout_failure.as_deref(),
+        })
     }
 }
 
@@ -88,14 +93,30 @@ impl<'a> Problem<'a> {
         }
         let reason = container.status_reason.as_deref();
         let (cause, remedy) = match State::of(container) {
-            State::Created | State::Running | State::Starting | State::Updating | State::Paused | State::Stopped => return None,
-            State::Unhealthy => ("the health check fails", "Read its logs, and run the health check's command in it."),
-            State::Degraded => ("some replicas do not run", "Read the logs of each replica. If one is missing, start the container."),
-            State::Restarting | State::Failed => {
-                ("its process has ended", "Read its logs, and update its command, environment or memory limit.")
+            State::Created
+            | State::Running
+            | State::Starting
+            | State::Updating
+            | State::Paused
+            | State::Stopped => return None,
+            State::Unhealthy => {
+                ("the health check fails", "Read its logs, and run the health check's command in it.")
             }
-            State::Error => ("the engine cannot run it", "Correct the cause, and update the container with force."),
-            State::Creating => (reason?, "Its creation is being retried. Correct the cause, or update or delete the container."),
+            State::Degraded => (
+                "some replicas do not run",
+                "Read the logs of each replica. If one is missing, start the container.",
+            ),
+            State::Restarting | State::Failed => (
+                "its process has ended",
+                "Read its logs, and update its command, environment or memory limit.",
+            ),
+            State::Error => {
+                ("the engine cannot run it", "Correct the cause, and update the container with force.")
+            }
+            State::Creating => (
+                reason?,
+                "Its creation is being retried. Correct the cause, or update or delete the container.",
+            ),
             State::Unknown => (reason?, "Check the health of its cluster."),
         };
         Some(Self { cause: reason.unwrap_or(cause), remedy })
@@ -125,7 +146,14 @@ mod tests {
         ] {
             let serving = Some(Serving { running, health: health.map(i32::from), endpoints: Vec::new() });
             let spec = ContainerSpec { replicas: Some(2), ..ContainerSpec::default() };
-            let container = Container { wanted: wanted.into(), status: status.into(), spec, serving, exit_code, ..Container::default() };
+            let container = Container {
+                wanted: wanted.into(),
+                status: status.into(),
+                spec,
+                serving,
+                exit_code,
+                ..Container::default()
+            };
             assert_eq!((State::of(&container), Problem::of(&container).is_some()), expected);
         }
     }

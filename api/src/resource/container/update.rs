@@ -22,21 +22,41 @@ const REPLACEMENT_S: u64 = 60;
 /// Returns the settings that a replica gets at its creation. The others change without replacing it.
 fn settings(spec: &ContainerSpec) -> ContainerSpec {
     let ports = spec.ports.iter().map(|port| Port { count: 0, ..*port }).collect();
-    ContainerSpec { name: String::new(), replicas: None, registry: None, version: 0, previous: None, ports, ..spec.clone() }
+    ContainerSpec {
+        name: String::new(),
+        replicas: None,
+        registry: None,
+        version: 0,
+        previous: None,
+        ports,
+        ..spec.clone()
+    }
 }
 
-/// Completes a patched spec. With the settings of a known version it gets that version, so that its replicas stay.
-pub(super) fn versioned(call: &Call<'_>, old: &ContainerSpec, mut spec: ContainerSpec, force: bool) -> ContainerSpec {
+/// Completes a patched spec. With the settings of a known version it gets that version, so that its replicas
+/// stay.
+pub(super) fn versioned(
+    call: &Call<'_>,
+    old: &ContainerSpec,
+    mut spec: ContainerSpec,
+    force: bool,
+) -> ContainerSpec {
     let mut unclaimed = old.ports.clone();
-    unclaimed.retain(|old| !spec.ports.iter().any(|port| (port.host_port, port.udp) == (old.host_port, old.udp)));
+    unclaimed
+        .retain(|old| !spec.ports.iter().any(|port| (port.host_port, port.udp) == (old.host_port, old.udp)));
     for port in spec.ports.iter_mut().filter(|port| port.host_port == 0) {
-        let same = unclaimed.iter().position(|old| (old.container_port, old.udp) == (port.container_port, port.udp));
+        let same =
+            unclaimed.iter().position(|old| (old.container_port, old.udp) == (port.container_port, port.udp));
         port.host_port = same.map_or(0, |place| unclaimed.remove(place).host_port);
     }
     if spec.name.is_empty() {
         spec.name.clone_from(&old.name);
     }
-    match [old].into_iter().chain(old.previous.as_deref()).find(|known| !force && settings(known) == settings(&spec)) {
+    match [old]
+        .into_iter()
+        .chain(old.previous.as_deref())
+        .find(|known| !force && settings(known) == settings(&spec))
+    {
         Some(known) => ContainerSpec { version: known.version, ports: known.ports.clone(), ..spec },
         None => ContainerSpec { version: call.app.handle.platform().rng.number(), ..spec },
     }
@@ -45,12 +65,17 @@ pub(super) fn versioned(call: &Call<'_>, old: &ContainerSpec, mut spec: Containe
 /// Returns the spec before the last update, with the present name and number of replicas.
 pub(super) fn rolled_back(container: &Container) -> Result<ContainerSpec, Error> {
     let spec = &container.spec;
-    let previous = spec.previous.clone().ok_or_else(|| Error::class(Class::Conflict, "the container has no earlier version"))?;
-    // The earlier password may have been replaced since.
-    let registry = previous
-        .registry
+    let previous = spec
+        .previous
         .clone()
-        .map(|old| spec.registry.clone().filter(|_| registry_host(&spec.image) == registry_host(&previous.image)).unwrap_or(old));
+        .ok_or_else(|| Error::class(Class::Conflict, "the container has no earlier version"))?;
+    // The earlier password may have been replaced since.
+    let registry = previous.registry.clone().map(|old| {
+        spec.registry
+            .clone()
+            .filter(|_| registry_host(&spec.image) == registry_host(&previous.image))
+            .unwrap_or(old)
+    });
     Ok(ContainerSpec { name: spec.name.clone(), replicas: spec.replicas, registry, ..*previous })
 }
 
@@ -64,16 +89,22 @@ fn previous(old: &Container, version: u64) -> Option<Box<ContainerSpec>> {
 
 fn timeout_ms(spec: &ContainerSpec, replicas: u32) -> u64 {
     let check = spec.health_check.as_ref().map_or(0, |check| {
-        u64::from(check.start_period_s) + u64::from(check.retries) * (u64::from(check.interval_s) + u64::from(check.timeout_s))
+        u64::from(check.start_period_s)
+            + u64::from(check.retries) * (u64::from(check.interval_s) + u64::from(check.timeout_s))
     });
     defaults::CONTAINER_TIMEOUT_MS + u64::from(replicas) * (REPLACEMENT_S + check) * 1000
 }
 
 /// Fails if a new replica would need the host port of one that is replaced later.
 fn refuse_shifted_ports(old: &ContainerSpec, new: &ContainerSpec) -> Result<(), Error> {
-    let is_held =
-        |port: &&Port| old.ports.iter().any(|old| old.udp == port.udp && old.host_ports().skip(1).any(|held| held == port.host_port));
-    let message = |port: &Port| format!("another replica has the host port {}; choose one outside their range", port.host_port);
+    let is_held = |port: &&Port| {
+        old.ports
+            .iter()
+            .any(|old| old.udp == port.udp && old.host_ports().skip(1).any(|held| held == port.host_port))
+    };
+    let message = |port: &Port| {
+        format!("another replica has the host port {}; choose one outside their range", port.host_port)
+    };
     new.ports.iter().find(is_held).map_or(Ok(()), |port| Err(Error::class(Class::Conflict, message(port))))
 }
 
@@ -94,16 +125,29 @@ fn command(
     // The same request repeats an update that has failed.
     if keeps_replicas && !(is_unchanged && old.rollout_failure.is_some()) {
         // A new envelope would count as a change.
-        let spec = if is_unchanged && stored.spec.envelope.is_some() && data_key.is_some() { stored.spec } else { spec };
+        let spec = if is_unchanged && stored.spec.envelope.is_some() && data_key.is_some() {
+            stored.spec
+        } else {
+            spec
+        };
         return Ok(Command::ContainerUpdate(ContainerUpdate { id, expected_revision, spec, data_key }));
     }
     if old.is_settled() {
         refuse_shifted_ports(&old.spec, &spec)?;
     }
-    let cluster = cluster::query::by_id(view, old.cluster)?.ok_or_else(|| Error::missing("the container's cluster has been deleted"))?;
+    let cluster = cluster::query::by_id(view, old.cluster)?
+        .ok_or_else(|| Error::missing("the container's cluster has been deleted"))?;
     let operation = OperationId::new(call.uuid());
     let timeout_ms = timeout_ms(&spec, spec.replica_count().max(old.spec.replica_count()));
-    let mut target = ContainerCreate { id, cluster: cluster.id, spec, operation, timeout_ms, data_key, ..ContainerCreate::default() };
+    let mut target = ContainerCreate {
+        id,
+        cluster: cluster.id,
+        spec,
+        operation,
+        timeout_ms,
+        data_key,
+        ..ContainerCreate::default()
+    };
     host::protect(call, view, &cluster, &mut target)?;
     Ok(Command::ContainerRollout(ContainerRollout { expected_revision, target }))
 }

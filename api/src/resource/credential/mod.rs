@@ -1,4 +1,5 @@
-//! `/v1/credentials`: rotates a cluster's credentials and keeps its CA. If the cluster uses a trust, the caller becomes the new trustor.
+//! `/v1/credentials`: rotates a cluster's credentials and keeps its CA. If the cluster uses a trust, the
+//! caller becomes the new trustor.
 
 use model::{Command, command::ClusterCredentials, id::OperationId};
 
@@ -23,7 +24,9 @@ pub(crate) async fn rotate(call: &Call<'_>) -> Result<Accepted, Error> {
             let id = details.cluster.id;
             let operation = OperationId::new(call.uuid());
             let secrets = trust::another(call, view, &details.cluster)?;
-            driver::check(call, &details.cluster.driver, |driver| driver.check_credential_rotation(secrets.is_some()))?;
+            driver::check(call, &details.cluster.driver, |driver| {
+                driver.check_credential_rotation(secrets.is_some())
+            })?;
             Ok(Command::ClusterCredentials(ClusterCredentials { id, expected_revision, operation, secrets }))
         });
         match changed.await {

@@ -30,7 +30,11 @@ const COLLECTION: &str = "federations";
 /// The one mandatory property.
 const ZONE: &str = "dns-zone";
 
-const PATCH: Rules = Rules { internal: &["hostcluster_id", "name", "status", "status_reason"], fixed: &[], dictionaries: &["properties"] };
+const PATCH: Rules = Rules {
+    internal: &["hostcluster_id", "name", "status", "status_reason"],
+    fixed: &[],
+    dictionaries: &["properties"],
+};
 
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct FederationRow<'a> {
@@ -192,14 +196,22 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<Accepted, Error> {
         if let Some(change) = &joins {
             return Ok(change.clone());
         }
-        let entries = federation.properties.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect();
+        let entries = federation
+            .properties
+            .iter()
+            .map(|(key, value)| (key.clone(), Value::Text(value.clone())))
+            .collect();
         let document = Object::from([("properties".to_owned(), Value::Map(entries))]);
         let mut fields = patch::apply(document, &call.body, &PATCH)?;
         let properties = properties(&mut fields);
         fields.finish()?;
         Ok(Change::Properties(properties))
     });
-    accepted(&changed.await.map_err(|error| if joins.is_some() { error } else { PATCH.prefer_malformed(&call.body, error) })?)
+    accepted(
+        &changed.await.map_err(|error| {
+            if joins.is_some() { error } else { PATCH.prefer_malformed(&call.body, error) }
+        })?,
+    )
 }
 
 /// `DELETE /v1/federations/{federation}`

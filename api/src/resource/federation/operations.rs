@@ -59,8 +59,14 @@ fn cluster_of(call: &Call<'_>, view: &(impl View + ?Sized), name: &str) -> Resul
 
 /// Finds the federation in the path and checks `rule` on it.
 fn found(call: &Call<'_>, view: &(impl View + ?Sized), rule: &str) -> Result<Federation, Error> {
-    let federation: Federation = require_one(query::find(view, ident(call.param(0)), call.own_scope())?, NOUN, call.param(0))?;
-    call.allow_to(rule, (&federation.project_id, &federation.user_id), federation.id.uuid(), &federation.name)?;
+    let federation: Federation =
+        require_one(query::find(view, ident(call.param(0)), call.own_scope())?, NOUN, call.param(0))?;
+    call.allow_to(
+        rule,
+        (&federation.project_id, &federation.user_id),
+        federation.id.uuid(),
+        &federation.name,
+    )?;
     Ok(federation)
 }
 
@@ -71,7 +77,11 @@ pub(super) async fn list(call: &Call<'_>, rule: &str) -> Result<(Vec<Federation>
     let reading = call.read().await?;
     let view = &*reading.view;
     let marker = match pager.marker {
-        Some(uuid) => Some(require_one(query::find(view, model::Ident::Id(uuid), call.own_scope())?, NOUN, &uuid.to_string())?),
+        Some(uuid) => Some(require_one(
+            query::find(view, model::Ident::Id(uuid), call.own_scope())?,
+            NOUN,
+            &uuid.to_string(),
+        )?),
         None => None,
     };
     let rows = pager
@@ -98,23 +108,37 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
         return read_back(call, &applied, Federation::default()).await;
     }
     let host = cluster_of(call, &*reading.view, &request.host)?.id;
-    let members = request.members.iter().map(|name| Ok(cluster_of(call, &*reading.view, name)?.id)).collect::<Result<Vec<_>, Error>>()?;
+    let members = request
+        .members
+        .iter()
+        .map(|name| Ok(cluster_of(call, &*reading.view, name)?.id))
+        .collect::<Result<Vec<_>, Error>>()?;
     drop(reading);
     let rng = &call.app.handle.platform().rng;
-    let name = if request.name.is_empty() { defaults::name(rng.number(), rng.number(), NOUN) } else { request.name };
+    let name =
+        if request.name.is_empty() { defaults::name(rng.number(), rng.number(), NOUN) } else { request.name };
     let id = FederationId::new(call.uuid());
-    let federation = Federation { id, name, host, members, properties: request.properties, ..Federation::default() };
+    let federation =
+        Federation { id, name, host, members, properties: request.properties, ..Federation::default() };
     write(call, federation, 0, FederationChange::Create).await
 }
 
-async fn write(call: &Call<'_>, federation: Federation, expected_revision: u64, change: FederationChange) -> Result<WriteResult, Error> {
+async fn write(
+    call: &Call<'_>,
+    federation: Federation,
+    expected_revision: u64,
+    change: FederationChange,
+) -> Result<WriteResult, Error> {
     let command = FederationSet { federation: federation.clone(), expected_revision, change: change.into() };
     let applied = call.write(Command::FederationSet(command)).await?;
     read_back(call, &applied, federation).await
 }
 
 /// Updates a federation, retrying after a concurrent write.
-pub(super) async fn update(call: &Call<'_>, change: impl Fn(&Federation) -> Result<Change, Error>) -> Result<WriteResult, Error> {
+pub(super) async fn update(
+    call: &Call<'_>,
+    change: impl Fn(&Federation) -> Result<Change, Error>,
+) -> Result<WriteResult, Error> {
     let mut attempt = 1;
     loop {
         let reading = call.read_newest().await?;
@@ -140,14 +164,22 @@ pub(super) async fn update(call: &Call<'_>, change: impl Fn(&Federation) -> Resu
 
 fn join(mut federation: Federation, cluster: ClusterId) -> Result<Federation, Error> {
     if federation.members.contains(&cluster) {
-        return Err(Error::class(Class::Conflict, format!("cluster {cluster} belongs to the federation already")));
+        return Err(Error::class(
+            Class::Conflict,
+            format!("cluster {cluster} belongs to the federation already"),
+        ));
     }
     federation.members.push(cluster);
     Ok(federation)
 }
 
 /// Removes a member. A deleted cluster must be given by id.
-fn leave(call: &Call<'_>, view: &(impl View + ?Sized), mut federation: Federation, name: &str) -> Result<Federation, Error> {
+fn leave(
+    call: &Call<'_>,
+    view: &(impl View + ?Sized),
+    mut federation: Federation,
+    name: &str,
+) -> Result<Federation, Error> {
     let id = match Uuid::try_parse(name) {
         Ok(uuid) => ClusterId::new(uuid),
         Err(_) => cluster_of(call, view, name)?.id,
@@ -179,7 +211,10 @@ async fn read_back(call: &Call<'_>, applied: &Applied, written: Federation) -> R
     let federation = match query::by_id(&*reading.view, FederationId::new(applied.object()))? {
         Some(present) => present,
         None if applied.replayed => {
-            return Err(Error::missing("the first attempt succeeded, and the federation has since been deleted").replayed(true));
+            return Err(Error::missing(
+                "the first attempt succeeded, and the federation has since been deleted",
+            )
+            .replayed(true));
         }
         None => written,
     };

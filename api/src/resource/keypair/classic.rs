@@ -75,7 +75,10 @@ impl Listed for KeyPairResponse<'_> {
     const KEY: &'static str = COLLECTION;
 }
 
-fn reply<const STATUS: u16>(call: &Call<'_>, with_key: &KeyPairView) -> Result<Reply<KeyPairResponse<'static>, STATUS>, Error> {
+fn reply<const STATUS: u16>(
+    call: &Call<'_>,
+    with_key: &KeyPairView,
+) -> Result<Reply<KeyPairResponse<'static>, STATUS>, Error> {
     let mut response = KeyPairResponse::new(&with_key.pair, &call.base);
     response.row.private_key = with_key.private_key.as_ref().and_then(Secret::text);
     let reply = Reply::json(&response)?.with(header::CACHE_CONTROL, "no-store");
@@ -106,7 +109,8 @@ fn pem(fields: &mut Fields, key: &str) -> Given<String> {
 fn read(fields: &mut Fields) -> CreateRequest {
     fields.read_only(&["links", "created_at", "updated_at", "project_id", "user_id"]);
     fields.ignore(&["uuid"]);
-    let cluster = if fields.has("cluster_uuid") && !fields.has("bay_uuid") { "cluster_uuid" } else { "bay_uuid" };
+    let cluster =
+        if fields.has("cluster_uuid") && !fields.has("bay_uuid") { "cluster_uuid" } else { "bay_uuid" };
     CreateRequest {
         cluster: fields.required(cluster),
         name: fields.text("name").some(),

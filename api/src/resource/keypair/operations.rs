@@ -49,7 +49,9 @@ pub(super) async fn list(call: &Call<'_>, rule: &str) -> Result<(Vec<KeyPair>, P
     let view = &*reading.view;
     let project = call.caller.project_id.as_str();
     let marker = match pager.marker {
-        Some(uuid) => Some(require_one(query::find(view, model::Ident::Id(uuid), project)?, NOUN, &uuid.to_string())?),
+        Some(uuid) => {
+            Some(require_one(query::find(view, model::Ident::Id(uuid), project)?, NOUN, &uuid.to_string())?)
+        }
         None => None,
     };
     let rows = pager
@@ -79,11 +81,18 @@ pub(super) async fn show(call: &Call<'_>, name: &str) -> Result<KeyPairView, Err
 }
 
 /// Decrypts the private key if the caller is its creator or an administrator.
-fn with_key(call: &Call<'_>, view: &(impl View + ?Sized), pair: KeyPair, replayed: bool) -> Result<KeyPairView, Error> {
+fn with_key(
+    call: &Call<'_>,
+    view: &(impl View + ?Sized),
+    pair: KeyPair,
+    replayed: bool,
+) -> Result<KeyPairView, Error> {
     let may = call.admin || pair.user_id == call.caller.user_id;
     let cluster_secrets = if may { cluster_secrets::query::of(view, pair.cluster)? } else { None };
     let private_key = match (&pair.spec.private_key, cluster_secrets) {
-        (Some(encrypted), Some(cluster_secrets)) => Some(encrypt::open(call, &cluster_secrets, &field(pair.id), encrypted)?),
+        (Some(encrypted), Some(cluster_secrets)) => {
+            Some(encrypt::open(call, &cluster_secrets, &field(pair.id), encrypted)?)
+        }
         _ => None,
     };
     Ok(KeyPairView { pair, private_key, replayed })
@@ -97,10 +106,17 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Ke
         if let Some(applied) = call.prior_outcome(&reading)? {
             return read_back(call, &applied).await;
         }
-        let found =
-            require_one(cluster::query::find(&*reading.view, ident(&request.cluster), call.own_scope())?, "cluster", &request.cluster);
+        let found = require_one(
+            cluster::query::find(&*reading.view, ident(&request.cluster), call.own_scope())?,
+            "cluster",
+            &request.cluster,
+        );
         let cluster = found.map_err(|error| error.reclassify(Class::Missing, Class::Invalid))?;
-        let data_key = request.private_key.as_ref().map(|_| encrypt::data_key(call, &*reading.view, cluster.id)).transpose()?;
+        let data_key = request
+            .private_key
+            .as_ref()
+            .map(|_| encrypt::data_key(call, &*reading.view, cluster.id))
+            .transpose()?;
         drop(reading);
         let id = KeyPairId::new(call.uuid());
         let mut spec = KeyPairSpec {
@@ -128,7 +144,8 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Ke
 async fn read_back(call: &Call<'_>, applied: &Applied) -> Result<KeyPairView, Error> {
     let reading = call.read_after(applied.index).await?;
     let pair = query::by_id(&*reading.view, KeyPairId::new(applied.object()))?;
-    let gone = || Error::missing("the key pair was created but has since been deleted").replayed(applied.replayed);
+    let gone =
+        || Error::missing("the key pair was created but has since been deleted").replayed(applied.replayed);
     with_key(call, &*reading.view, pair.ok_or_else(gone)?, applied.replayed)
 }
 

@@ -1,4 +1,5 @@
-//! `/v1/mservices`: the members as Magnum conductor services, one row each, or merged for tools that expect a single conductor.
+//! `/v1/mservices`: the members as Magnum conductor services, one row each, or merged for tools that expect a
+//! single conductor.
 //!
 //! Each member is probed directly with a short timeout, so every member gives the same response.
 
@@ -110,7 +111,8 @@ fn merge(rows: Vec<Service>) -> Option<Service> {
 /// `GET /v1/mservices`
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Services<'static>>, Error> {
     call.allow("magnum-service:get_all")?;
-    let mut rows: Vec<Service> = members(call).await?.into_iter().map(|(member, up)| Service { member, up }).collect();
+    let mut rows: Vec<Service> =
+        members(call).await?.into_iter().map(|(member, up)| Service { member, up }).collect();
     if call.app.settings.one_service {
         rows = merge(rows).into_iter().collect();
     }

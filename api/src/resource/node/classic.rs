@@ -59,7 +59,11 @@ pub(crate) struct NodeResponse<'a> {
 
 impl<'a> NodeResponse<'a> {
     fn new(node: &'a Node, base: &'a str) -> Self {
-        Self { row: NodeRow::new(node, base), created_at: Timestamp(node.created_ms), updated_at: node.updated_ms.map(Timestamp) }
+        Self {
+            row: NodeRow::new(node, base),
+            created_at: Timestamp(node.created_ms),
+            updated_at: node.updated_ms.map(Timestamp),
+        }
     }
 }
 
@@ -67,7 +71,10 @@ impl Listed for NodeResponse<'_> {
     const KEY: &'static str = COLLECTION;
 }
 
-fn reply<const STATUS: u16>(call: &Call<'_>, node: &Node) -> Result<Reply<NodeResponse<'static>, STATUS>, Error> {
+fn reply<const STATUS: u16>(
+    call: &Call<'_>,
+    node: &Node,
+) -> Result<Reply<NodeResponse<'static>, STATUS>, Error> {
     Ok(Reply::json(&NodeResponse::new(node, &call.base))?.revision(node.revision))
 }
 
@@ -121,7 +128,8 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<NodeResponse<'static
 }
 
 fn document(node: &Node) -> Object {
-    let fields = [("type", &node.kind), ("image_id", &node.image_id), ("ironic_node_id", &node.ironic_node_id)];
+    let fields =
+        [("type", &node.kind), ("image_id", &node.image_id), ("ironic_node_id", &node.ironic_node_id)];
     fields.into_iter().map(|(name, value)| (name.to_owned(), Value::text(value.as_deref()))).collect()
 }
 

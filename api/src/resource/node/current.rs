@@ -1,4 +1,5 @@
-//! `GET /v1/clusters/{cluster}/nodes`: a cluster's nodes as its owner last observed them. Not part of Magnum's API.
+//! `GET /v1/clusters/{cluster}/nodes`: a cluster's nodes as its owner last observed them. Not part of
+//! Magnum's API.
 
 use model::{
     cluster,
@@ -61,8 +62,12 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<NodeResponse<'
     let cluster = require_one(cluster::query::find(&*reading.view, ident(name), scope)?, "cluster", name)?;
     call.allow_cluster("cluster:get", &cluster)?;
     let nodes = query::of_cluster(&*reading.view, cluster.id)?;
-    let find =
-        |uuid| nodes.iter().find(|node| node.id.uuid() == uuid).ok_or_else(|| Error::missing(format!("node {uuid} could not be found")));
+    let find = |uuid| {
+        nodes
+            .iter()
+            .find(|node| node.id.uuid() == uuid)
+            .ok_or_else(|| Error::missing(format!("node {uuid} could not be found")))
+    };
     let marker = pager.marker.map(find).transpose()?;
     let page = pager.select(marker, |page| Ok(portion(&nodes, page))).await?;
     pager.reply(call, &page, NodeResponse::from).await

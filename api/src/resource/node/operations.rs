@@ -47,7 +47,10 @@ pub(super) async fn list(call: &Call<'_>, rule: &str) -> Result<(Vec<Node>, Page
     let reading = call.read().await?;
     let view = &*reading.view;
     let marker = match pager.marker {
-        Some(uuid) => Some(query::find(view, NodeId::new(uuid), call.own_scope())?.ok_or_else(|| missing(&uuid.to_string()))?),
+        Some(uuid) => Some(
+            query::find(view, NodeId::new(uuid), call.own_scope())?
+                .ok_or_else(|| missing(&uuid.to_string()))?,
+        ),
         None => None,
     };
     let rows = pager.select(marker.as_ref(), |page: &Page| query::list(view, call.own_scope(), page)).await?;
@@ -70,8 +73,13 @@ pub(super) async fn create(call: &Call<'_>, mut node: Node) -> Result<WriteResul
     read_back(call, &applied, node).await
 }
 
-/// Updates a node. `change` computes the new record from the current one, and runs again after a concurrent write.
-pub(super) async fn update(call: &Call<'_>, name: &str, change: impl Fn(&Node) -> Result<Node, Error>) -> Result<WriteResult, Error> {
+/// Updates a node. `change` computes the new record from the current one, and runs again after a concurrent
+/// write.
+pub(super) async fn update(
+    call: &Call<'_>,
+    name: &str,
+    change: impl Fn(&Node) -> Result<Node, Error>,
+) -> Result<WriteResult, Error> {
     call.allow_any("node:update")?;
     let mut attempt = 1;
     loop {
@@ -110,7 +118,8 @@ async fn read_back(call: &Call<'_>, applied: &Applied, written: Node) -> Result<
     let node = match query::by_id(&*reading.view, NodeId::new(applied.object()))? {
         Some(present) if applied.replayed || present.revision == applied.done.revision => present,
         None if applied.replayed => {
-            return Err(Error::missing("the first attempt succeeded, and the node has since been deleted").replayed(true));
+            return Err(Error::missing("the first attempt succeeded, and the node has since been deleted")
+                .replayed(true));
         }
         _ => Node { revision: applied.done.revision, ..written },
     };

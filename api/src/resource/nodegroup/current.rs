@@ -27,13 +27,25 @@ use crate::{
 };
 
 /// Fields only the server sets.
-const READ_ONLY: [&str; 6] = ["stack_id", "project_id", "node_addresses", "links", "created_at", "updated_at"];
+const READ_ONLY: [&str; 6] =
+    ["stack_id", "project_id", "node_addresses", "links", "created_at", "updated_at"];
 
 /// Fields that are accepted and ignored.
-const IGNORED: [&str; 10] =
-    ["id", "uuid", "cluster_id", "is_default", "status", "status_reason", "version", "labels_overridden", "labels_added", "labels_skipped"];
+const IGNORED: [&str; 10] = [
+    "id",
+    "uuid",
+    "cluster_id",
+    "is_default",
+    "status",
+    "status_reason",
+    "version",
+    "labels_overridden",
+    "labels_added",
+    "labels_skipped",
+];
 
-const PATCH: Rules = Rules { internal: &[], fixed: &[], dictionaries: &["labels", "node_labels", "node_taints"] };
+const PATCH: Rules =
+    Rules { internal: &[], fixed: &[], dictionaries: &["labels", "node_labels", "node_taints"] };
 
 /// A taint. A missing value is omitted, not null.
 #[derive(Serialize, JsonSchema)]
@@ -159,7 +171,10 @@ impl Listed for NodeGroupRow<'_> {
     const KEY: &'static str = "nodegroups";
 }
 
-fn reply<const STATUS: u16>(call: &Call<'_>, details: &NodeGroupDetails) -> Result<Reply<NodeGroupResponse<'static>, STATUS>, Error> {
+fn reply<const STATUS: u16>(
+    call: &Call<'_>,
+    details: &NodeGroupDetails,
+) -> Result<Reply<NodeGroupResponse<'static>, STATUS>, Error> {
     let collection = format!("clusters/{}/nodegroups", details.group.cluster);
     let links = link::links(&call.base, &collection, details.group.id.uuid());
     Ok(Reply::json(&NodeGroupResponse::new(details, links))?.revision(details.group.revision))
@@ -178,7 +193,10 @@ async fn respond<T>(
     }
 }
 
-async fn accepted(call: &Call<'_>, result: WriteResult) -> Result<OrPlanned<Reply<NodeGroupResponse<'static>, 202>>, Error> {
+async fn accepted(
+    call: &Call<'_>,
+    result: WriteResult,
+) -> Result<OrPlanned<Reply<NodeGroupResponse<'static>, 202>>, Error> {
     respond(call, result, |details, replayed| Ok(reply(call, details)?.replayed(replayed))).await
 }
 
@@ -194,7 +212,10 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<NodeGroupResponse<'sta
 }
 
 fn bounds(fields: &mut Fields) -> (u32, Option<u32>) {
-    (fields.integer("min_node_count", 0, NODES_MAX).or(0), fields.integer("max_node_count", 0, NODES_MAX).some())
+    (
+        fields.integer("min_node_count", 0, NODES_MAX).or(0),
+        fields.integer("max_node_count", 0, NODES_MAX).some(),
+    )
 }
 
 /// Reads the node labels and taints.
@@ -233,13 +254,19 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// `POST /v1/clusters/{cluster}/nodegroups`
-pub(crate) async fn create(call: &Call<'_>) -> Result<OrPlanned<Reply<NodeGroupResponse<'static>, 202>>, Error> {
+pub(crate) async fn create(
+    call: &Call<'_>,
+) -> Result<OrPlanned<Reply<NodeGroupResponse<'static>, 202>>, Error> {
     call.allow_any("nodegroup:create")?;
     call.require_version(version::NODE_GROUPS)?;
     let mut fields = call.fields()?;
     let (request, node_metadata) = read(&mut fields);
     fields.finish()?;
-    accepted(call, operations::create(call, CreateRequest { node_metadata: node_metadata?, ..request }).await?).await
+    accepted(
+        call,
+        operations::create(call, CreateRequest { node_metadata: node_metadata?, ..request }).await?,
+    )
+    .await
 }
 
 /// Returns the mutable fields as a patch document.
@@ -260,7 +287,9 @@ fn document(group: &NodeGroup) -> Object {
 }
 
 /// `PATCH /v1/clusters/{cluster}/nodegroups/{nodegroup}`
-pub(crate) async fn update(call: &Call<'_>) -> Result<OrPlanned<Reply<NodeGroupResponse<'static>, 202>>, Error> {
+pub(crate) async fn update(
+    call: &Call<'_>,
+) -> Result<OrPlanned<Reply<NodeGroupResponse<'static>, 202>>, Error> {
     call.allow_any("nodegroup:update")?;
     call.require_version(version::NODE_GROUPS)?;
     let changed = operations::update(call, |group| {
@@ -280,5 +309,6 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<OrPlanned<Reply<NodeGroupR
 
 /// `DELETE /v1/clusters/{cluster}/nodegroups/{nodegroup}`
 pub(crate) async fn delete(call: &Call<'_>) -> Result<OrPlanned<NoContent>, Error> {
-    respond(call, operations::delete(call).await?, |_, replayed| Ok(Reply::nothing().replayed(replayed))).await
+    respond(call, operations::delete(call).await?, |_, replayed| Ok(Reply::nothing().replayed(replayed)))
+        .await
 }

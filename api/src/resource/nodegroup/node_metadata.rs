@@ -37,7 +37,8 @@ const EFFECTS: [&str; 3] = ["NoSchedule", "PreferNoSchedule", "NoExecute"];
 /// The most taints per node group.
 const TAINTS: usize = 256;
 
-/// The longest taint key or value, in bytes: a domain (253), a slash and a name (63). Bounded because all groups are read together.
+/// The longest taint key or value, in bytes: a domain (253), a slash and a name (63). Bounded because all
+/// groups are read together.
 const TEXT_MAX: usize = 317;
 
 fn conflict<T>(message: impl Into<String>) -> Result<T, Error> {
@@ -47,7 +48,9 @@ fn conflict<T>(message: impl Into<String>) -> Result<T, Error> {
 /// Whether a label of this key may be set.
 fn allowed(key: &str) -> bool {
     let Some((prefix, _)) = key.split_once('/') else { return true };
-    let own = OWN.iter().any(|own| prefix == *own || prefix.strip_suffix(own).is_some_and(|rest| rest.ends_with('.')));
+    let own = OWN
+        .iter()
+        .any(|own| prefix == *own || prefix.strip_suffix(own).is_some_and(|rest| rest.ends_with('.')));
     !own || PREFIXES.contains(&prefix) || KEYS.contains(&key)
 }
 
@@ -73,7 +76,9 @@ pub(crate) fn taints(given: Given<Value>) -> Result<Vec<Taint>, Error> {
 }
 
 fn taint(value: Value) -> Result<Taint, Error> {
-    let Value::Map(object) = value else { return conflict("a taint must be an object with key, value and effect") };
+    let Value::Map(object) = value else {
+        return conflict("a taint must be an object with key, value and effect");
+    };
     let mut taint = Taint::default();
     for (name, value) in object {
         match (name.as_str(), value) {
@@ -81,7 +86,9 @@ fn taint(value: Value) -> Result<Taint, Error> {
             ("value", Value::Text(value)) => taint.value = Some(value),
             ("value", Value::Null) => {}
             ("effect", Value::Text(effect)) => taint.effect = effect,
-            ("key" | "value" | "effect", _) => return conflict(format!("{name} of a taint must be a string")),
+            ("key" | "value" | "effect", _) => {
+                return conflict(format!("{name} of a taint must be a string"));
+            }
             _ => return conflict(format!("unknown taint field {:?}", shortened(&name))),
         }
     }
@@ -101,7 +108,8 @@ fn taint(value: Value) -> Result<Taint, Error> {
 pub(super) fn document(taints: &[Taint]) -> Value {
     let text = |text: &str| Value::Text(text.to_owned());
     let entry = |taint: &Taint| {
-        let mut object = Object::from([("key".to_owned(), text(&taint.key)), ("effect".to_owned(), text(&taint.effect))]);
+        let mut object =
+            Object::from([("key".to_owned(), text(&taint.key)), ("effect".to_owned(), text(&taint.effect))]);
         object.extend(taint.value.as_deref().map(|value| ("value".to_owned(), text(value))));
         Value::Map(object)
     };
@@ -114,12 +122,23 @@ mod tests {
 
     #[test]
     fn kubernetes_keeps_its_own_labels() {
-        for key in
-            ["tier", "example.com/tier", "notkubernetes.io/x", "node.kubernetes.io/any", "kubernetes.io/os", "topology.kubernetes.io/zone"]
-        {
+        for key in [
+            "tier",
+            "example.com/tier",
+            "notkubernetes.io/x",
+            "node.kubernetes.io/any",
+            "kubernetes.io/os",
+            "topology.kubernetes.io/zone",
+        ] {
             assert!(allowed(key), "{key}");
         }
-        for key in ["kubernetes.io/role", "node-role.kubernetes.io/master", "k8s.io/x", "a.k8s.io/x", "sub.node.kubernetes.io/x"] {
+        for key in [
+            "kubernetes.io/role",
+            "node-role.kubernetes.io/master",
+            "k8s.io/x",
+            "a.k8s.io/x",
+            "sub.node.kubernetes.io/x",
+        ] {
             assert!(!allowed(key), "{key}");
         }
     }
@@ -147,7 +166,11 @@ mod tests {
         let of = |key: usize, value: usize| {
             let text = |length| Value::Text("x".repeat(length));
             let effect = Value::Text("NoExecute".to_owned());
-            let object = vec![("key".to_owned(), text(key)), ("value".to_owned(), text(value)), ("effect".to_owned(), effect)];
+            let object = vec![
+                ("key".to_owned(), text(key)),
+                ("value".to_owned(), text(value)),
+                ("effect".to_owned(), effect),
+            ];
             taints(Given::Set(Value::List(vec![Value::Map(object)])))
         };
         assert!(of(TEXT_MAX, TEXT_MAX).is_ok());

@@ -47,7 +47,10 @@ impl NodeGroupDetails {
             group.node_addresses.clone()
         } else {
             let nodes = node::query::of_cluster(view, cluster.id)?.into_iter();
-            nodes.filter(|node| node.group.as_ref() == Some(&group.name)).filter_map(|node| node.address).collect()
+            nodes
+                .filter(|node| node.group.as_ref() == Some(&group.name))
+                .filter_map(|node| node.address)
+                .collect()
         };
         let of_cluster = cluster.observed.as_ref().and_then(driver::backend_id).filter(|_| group.is_default);
         Ok(Self {
@@ -98,7 +101,10 @@ impl NodeMetadata {
     /// Fails with 409 for a reserved label, or for any label or taint on masters.
     fn validate(&self, master: bool) -> Result<(), Error> {
         if master && *self != Self::default() {
-            return Err(Error::class(Class::Conflict, "node_labels and node_taints cannot be set on masters"));
+            return Err(Error::class(
+                Class::Conflict,
+                "node_labels and node_taints cannot be set on masters",
+            ));
         }
         node_metadata::labels(&self.labels)
     }
@@ -112,8 +118,14 @@ pub(super) enum WriteResult {
     Previewed(Box<operations::WriteResult>),
 }
 
-fn previewed(call: &Call<'_>, reading: &raft::Reading, cluster: &Cluster, command: Command) -> Result<WriteResult, Error> {
-    operations::previewed(call, reading, cluster.id, command).map(|previewed| WriteResult::Previewed(Box::new(previewed)))
+fn previewed(
+    call: &Call<'_>,
+    reading: &raft::Reading,
+    cluster: &Cluster,
+    command: Command,
+) -> Result<WriteResult, Error> {
+    operations::previewed(call, reading, cluster.id, command)
+        .map(|previewed| WriteResult::Previewed(Box::new(previewed)))
 }
 
 fn cluster_of(call: &Call<'_>, view: &(impl View + ?Sized), scope: Scope<'_>) -> Result<Cluster, Error> {
@@ -125,7 +137,12 @@ fn find(view: &(impl View + ?Sized), cluster: &Cluster, name: &str) -> Result<No
 }
 
 /// Finds the group in the path and checks `rule` on it, with the project and creator of its cluster.
-fn named(call: &Call<'_>, view: &(impl View + ?Sized), cluster: &Cluster, rule: &str) -> Result<NodeGroup, Error> {
+fn named(
+    call: &Call<'_>,
+    view: &(impl View + ?Sized),
+    cluster: &Cluster,
+    rule: &str,
+) -> Result<NodeGroup, Error> {
     let group = find(view, cluster, call.param(1))?;
     call.allow_to(rule, (&cluster.project_id, &cluster.user_id), group.id.uuid(), &group.name)?;
     Ok(group)
@@ -161,7 +178,10 @@ pub(super) async fn list(call: &Call<'_>) -> Result<(Vec<NodeGroupDetails>, Page
     }
     let rows = pager.select(marker.as_ref(), |page: &Page| Ok(page::portion(&groups, page))).await?;
     warn_of_counts(call, &cluster, &rows);
-    let page = rows.into_iter().map(|group| NodeGroupDetails::of(view, &cluster, group)).collect::<Result<_, _>>()?;
+    let page = rows
+        .into_iter()
+        .map(|group| NodeGroupDetails::of(view, &cluster, group))
+        .collect::<Result<_, _>>()?;
     Ok((page, pager))
 }
 
@@ -217,14 +237,28 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
         ..NodeGroup::default()
     };
     let warning = admission::create_group(call, &cluster, &template.spec, &group)?;
-    let addressed = cluster.observed.as_ref().is_some_and(|seen| seen.api_address.as_deref().is_some_and(|address| !address.is_empty()));
+    let addressed = cluster
+        .observed
+        .as_ref()
+        .is_some_and(|seen| seen.api_address.as_deref().is_some_and(|address| !address.is_empty()));
     if !addressed {
-        return Err(Error::class(Class::Conflict, "the cluster has no API address yet; create node groups when it is complete"));
+        return Err(Error::class(
+            Class::Conflict,
+            "the cluster has no API address yet; create node groups when it is complete",
+        ));
     }
     // Labels that replace the cluster's can take away the boot volume that its flavor needs.
-    let loses_volume = lookup::root_volume(&cluster.wanted.labels) > 0 && lookup::root_volume(&group.labels) == 0;
-    let inherited = cluster.resolved.as_ref().and_then(|ids| ids.flavor.as_deref()).or(cluster.wanted.flavor_id.as_deref());
-    let flavor = request.flavor_id.as_deref().or(inherited.filter(|_| loses_volume && driver::creates_servers(call, &cluster.driver)));
+    let loses_volume =
+        lookup::root_volume(&cluster.wanted.labels) > 0 && lookup::root_volume(&group.labels) == 0;
+    let inherited = cluster
+        .resolved
+        .as_ref()
+        .and_then(|ids| ids.flavor.as_deref())
+        .or(cluster.wanted.flavor_id.as_deref());
+    let flavor = request
+        .flavor_id
+        .as_deref()
+        .or(inherited.filter(|_| loses_volume && driver::creates_servers(call, &cluster.driver)));
     let facts = lookup::machines(call, flavor, request.image_id.as_deref(), &group.labels).await?;
     let subject = Subject { cluster: &cluster.wanted, template: &template.spec };
     let candidate = admission::candidate(call, &cluster, subject);
@@ -241,7 +275,11 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
         project_id: cluster.project_id.clone(),
         ..NodeGroupDetails::default()
     };
-    let command = Command::NodeGroupCreate(NodeGroupCreate { group, operation: OperationId::new(call.uuid()), warning });
+    let command = Command::NodeGroupCreate(NodeGroupCreate {
+        group,
+        operation: OperationId::new(call.uuid()),
+        warning,
+    });
     obstacles::check(call, &call.read_local().await?, &cluster, &command).await?;
     if call.options.dry_run {
         return previewed(call, &call.read_newest().await?, &cluster, command);
@@ -251,7 +289,11 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
 }
 
 /// Returns a group's labels: `own`, or `own` over the cluster's if `merge` is set or `own` is empty.
-fn merge_labels(parent: &BTreeMap<String, String>, own: BTreeMap<String, String>, merge: bool) -> BTreeMap<String, String> {
+fn merge_labels(
+    parent: &BTreeMap<String, String>,
+    own: BTreeMap<String, String>,
+    merge: bool,
+) -> BTreeMap<String, String> {
     if own.is_empty() || merge {
         let mut labels = parent.clone();
         labels.extend(own);
@@ -260,8 +302,12 @@ fn merge_labels(parent: &BTreeMap<String, String>, own: BTreeMap<String, String>
     own
 }
 
-/// Updates a group. `change` applies the patch to the current record, and runs again after a concurrent write.
-pub(super) async fn update(call: &Call<'_>, change: impl Fn(&NodeGroup) -> Result<Change, Error>) -> Result<WriteResult, Error> {
+/// Updates a group. `change` applies the patch to the current record, and runs again after a concurrent
+/// write.
+pub(super) async fn update(
+    call: &Call<'_>,
+    change: impl Fn(&NodeGroup) -> Result<Change, Error>,
+) -> Result<WriteResult, Error> {
     let mut attempt = 1;
     loop {
         let reading = call.read_newest().await?;
@@ -292,18 +338,38 @@ async fn update_command(
     previous: &NodeGroup,
     patch: Change,
 ) -> Result<Command, Error> {
-    let Change { bounds: (min_node_count, max_node_count), node_metadata, flavor_id, image_id, labels, names_settings } = patch;
+    let Change {
+        bounds: (min_node_count, max_node_count),
+        node_metadata,
+        flavor_id,
+        image_id,
+        labels,
+        names_settings,
+    } = patch;
     node_metadata.validate(previous.role == model::nodegroup::ROLE_MASTER)?;
-    let relabeled = NodeGroup { node_labels: node_metadata.labels, node_taints: node_metadata.taints, ..previous.clone() };
+    let relabeled = NodeGroup {
+        node_labels: node_metadata.labels,
+        node_taints: node_metadata.taints,
+        ..previous.clone()
+    };
     let group = NodeGroup { flavor_id, image_id, labels, ..relabeled.clone() };
     // After a failure, naming a field with its stored value undoes the failed change.
     let is_unfinished = previous.status() == Status::UpdateFailed || cluster::change::has_diverged(cluster);
     let replaces_nodes = group != *previous || (names_settings && is_unfinished);
     if group != relabeled || (replaces_nodes && driver::maintains_clusters(call, &cluster.driver)) {
         if (min_node_count, max_node_count) != (previous.min_node_count, previous.max_node_count) {
-            return Err(Error::invalid("a change of the nodes' settings needs a request without min_node_count and max_node_count"));
+            return Err(Error::invalid(
+                "a change of the nodes' settings needs a request without min_node_count and max_node_count",
+            ));
         }
-        return change::command(call, view, cluster, target(view, cluster, previous, group)?, change::max_batch_size(call)?).await;
+        return change::command(
+            call,
+            view,
+            cluster,
+            target(view, cluster, previous, group)?,
+            change::max_batch_size(call)?,
+        )
+        .await;
     }
     change::refuse_batch_size(call)?;
     // Magnum would not get the new bounds, labels or taints with a cluster that is handed back.
@@ -311,18 +377,35 @@ async fn update_command(
         return Err(Error::class(Class::Conflict, refusal));
     }
     let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default();
-    let warning = if group == *previous { None } else { admission::relabel_group(call, cluster, &template.spec, &group)? };
+    let warning = if group == *previous {
+        None
+    } else {
+        admission::relabel_group(call, cluster, &template.spec, &group)?
+    };
     let group = NodeGroup { min_node_count, max_node_count, ..group };
     let operation = OperationId::new(call.uuid());
-    Ok(Command::NodeGroupUpdate(NodeGroupUpdate { group, expected_revision: previous.revision, operation, warning }))
+    Ok(Command::NodeGroupUpdate(NodeGroupUpdate {
+        group,
+        expected_revision: previous.revision,
+        operation,
+        warning,
+    }))
 }
 
 /// The flavor of a default group is a field of its cluster.
-fn target(view: &dyn View, cluster: &Cluster, previous: &NodeGroup, group: NodeGroup) -> Result<Target, Error> {
+fn target(
+    view: &dyn View,
+    cluster: &Cluster,
+    previous: &NodeGroup,
+    group: NodeGroup,
+) -> Result<Target, Error> {
     let mut target = Target::of(cluster, &query::of_cluster(view, cluster.id)?);
     if group.is_default {
         if (&group.image_id, &group.labels) != (&previous.image_id, &previous.labels) {
-            return Err(Error::invalid("a default node group has the image and the labels of its cluster; upgrade or update that instead"));
+            return Err(Error::invalid(
+                "a default node group has the image and the labels of its cluster; upgrade or update that \
+                 instead",
+            ));
         }
         let is_master = group.role == model::nodegroup::ROLE_MASTER;
         let flavor = if is_master { &mut target.spec.master_flavor_id } else { &mut target.spec.flavor_id };
@@ -344,7 +427,11 @@ pub(super) async fn delete(call: &Call<'_>) -> Result<WriteResult, Error> {
     let cluster = cluster_of(call, &*reading.view, call.own_scope())?;
     let group = named(call, &*reading.view, &cluster, "nodegroup:delete")?;
     let expected_revision = call.bound_revision(group.revision)?;
-    let command = Command::NodeGroupDelete(NodeGroupDelete { id: group.id, expected_revision, operation: OperationId::new(call.uuid()) });
+    let command = Command::NodeGroupDelete(NodeGroupDelete {
+        id: group.id,
+        expected_revision,
+        operation: OperationId::new(call.uuid()),
+    });
     obstacles::check(call, &reading, &cluster, &command).await?;
     if call.options.dry_run {
         return previewed(call, &reading, &cluster, command);
@@ -354,7 +441,11 @@ pub(super) async fn delete(call: &Call<'_>) -> Result<WriteResult, Error> {
 }
 
 /// Reads the group after a write. Falls back to `before` if it has already been deleted.
-async fn read_back(call: &Call<'_>, applied: &Applied, before: NodeGroupDetails) -> Result<WriteResult, Error> {
+async fn read_back(
+    call: &Call<'_>,
+    applied: &Applied,
+    before: NodeGroupDetails,
+) -> Result<WriteResult, Error> {
     let reading = call.read_after(applied.index).await?;
     let view = &*reading.view;
     // The object of a change is the cluster.
@@ -362,11 +453,15 @@ async fn read_back(call: &Call<'_>, applied: &Applied, before: NodeGroupDetails)
         None => query::find(view, applied.object().into(), ident(call.param(1)))?,
         found => found,
     };
-    let cluster = present.as_ref().map(|group| cluster::query::by_id(view, group.cluster)).transpose()?.flatten();
+    let cluster =
+        present.as_ref().map(|group| cluster::query::by_id(view, group.cluster)).transpose()?.flatten();
     let details = match (present, cluster) {
         (Some(group), Some(cluster)) => NodeGroupDetails::of(view, &cluster, group)?,
         _ if applied.replayed => {
-            return Err(Error::missing("the first attempt succeeded, and the node group has since been deleted").replayed(true));
+            return Err(Error::missing(
+                "the first attempt succeeded, and the node group has since been deleted",
+            )
+            .replayed(true));
         }
         _ => before,
     };

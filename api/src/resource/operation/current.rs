@@ -132,12 +132,19 @@ struct FailedAttemptResponse<'a> {
 
 fn trouble(trouble: &FailedAttempt) -> FailedAttemptResponse<'_> {
     let FailedAttempt { at_ms, wall_ms, attempt, epoch, ref reason, .. } = *trouble;
-    FailedAttemptResponse { at_ms: wall_ms.unwrap_or(at_ms), attempt, epoch, failure: trouble.failure().word(), reason }
+    FailedAttemptResponse {
+        at_ms: wall_ms.unwrap_or(at_ms),
+        attempt,
+        epoch,
+        failure: trouble.failure().word(),
+        reason,
+    }
 }
 
 fn step(step: &Step) -> StepResponse<'_> {
     let begun = Moment::stored(step.begun_ms, step.begun_wall_ms);
-    let ended = step.ended_ms.map(|log_ms| Moment { log_ms, wall_ms: begun.later(log_ms, step.ended_wall_ms) });
+    let ended =
+        step.ended_ms.map(|log_ms| Moment { log_ms, wall_ms: begun.later(log_ms, step.ended_wall_ms) });
     StepResponse {
         name: &step.name,
         target: &step.target,
@@ -167,7 +174,11 @@ fn reason<'a>(view: &(impl View + ?Sized), operation: &'a Operation) -> Result<O
 }
 
 /// Renders an operation. `view` and `now` determine whether it is stuck.
-pub(crate) fn to_response<'a>(view: &(impl View + ?Sized), operation: &'a Operation, now: Moment) -> Result<OperationResponse<'a>, Error> {
+pub(crate) fn to_response<'a>(
+    view: &(impl View + ?Sized),
+    operation: &'a Operation,
+    now: Moment,
+) -> Result<OperationResponse<'a>, Error> {
     let outlook = operation.failure().outlook();
     let accepted_ms = times::accepted(operation).wall_ms;
     let deadline_ms = times::deadline_ms(operation, now);
@@ -204,7 +215,10 @@ pub(crate) fn to_response<'a>(view: &(impl View + ?Sized), operation: &'a Operat
 }
 
 /// Responds with one operation.
-async fn reply<const STATUS: u16>(call: &Call<'_>, operation: &Operation) -> Result<Reply<OperationResponse<'static>, STATUS>, Error> {
+async fn reply<const STATUS: u16>(
+    call: &Call<'_>,
+    operation: &Operation,
+) -> Result<Reply<OperationResponse<'static>, STATUS>, Error> {
     let reading = call.app.handle.read(raft::Consistency::Stale, call.deadline).await?;
     Reply::json(&to_response(&*reading.view, operation, Moment::now(&call.app.handle))?)
 }
@@ -214,7 +228,10 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Operations<'static>>, 
     let operations = operations::of_cluster(call, call.param(0), admin::limit(call)?).await?;
     let reading = call.app.handle.read(raft::Consistency::Stale, call.deadline).await?;
     let now = Moment::now(&call.app.handle);
-    let rows = operations.iter().map(|operation| to_response(&*reading.view, operation, now)).collect::<Result<_, _>>()?;
+    let rows = operations
+        .iter()
+        .map(|operation| to_response(&*reading.view, operation, now))
+        .collect::<Result<_, _>>()?;
     Reply::json(&Operations { operations: rows })
 }
 

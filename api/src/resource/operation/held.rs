@@ -21,36 +21,50 @@ pub fn of_operation(view: &(impl View + ?Sized), operation: &Operation) -> Resul
     Ok(held(view, operation)?.map(|held| words(&held, operation.id)))
 }
 
-/// Returns a cluster's `status_reason`: the reason why its operation is held, the stored one, or else the operation's progress.
+/// Returns a cluster's `status_reason`: the reason why its operation is held, the stored one, or else the
+/// operation's progress.
 pub fn of_cluster(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<Option<String>, Fault> {
-    let Some(operation) = cluster.operation.map(|id| operation::query::by_id(view, id)).transpose()?.flatten() else {
+    let Some(operation) =
+        cluster.operation.map(|id| operation::query::by_id(view, id)).transpose()?.flatten()
+    else {
         return Ok(cluster.status_reason.clone());
     };
     // A rollback keeps the reason of the failure that it undoes.
-    let held = if cluster.status() == Status::UpdateInProgress { of_operation(view, &operation)? } else { None };
+    let held =
+        if cluster.status() == Status::UpdateInProgress { of_operation(view, &operation)? } else { None };
     // Until every member is upgraded, all of them give the response of the earlier release.
     let shown = Gate::StepProgress.is_open(model::meta::cluster_version(view)?);
     Ok(held.or_else(|| cluster.status_reason.clone()).or_else(|| progress(&operation).filter(|_| shown)))
 }
 
-/// Describes why the current step of an operation has not finished, and the failure that it is being repeated for.
+/// Describes why the current step of an operation has not finished, and the failure that it is being repeated
+/// for.
 fn progress(operation: &Operation) -> Option<String> {
     let step = operation.steps.last().filter(|step| step.outcome() != StepOutcome::Done)?;
     // A step keeps the failed attempts of earlier batches too.
     let previous = step.attempts.saturating_sub(u32::from(step.outcome() == StepOutcome::Begun));
-    let retry = step.troubles.last().filter(|failed| failed.attempt == previous).map(|failed| format!("retrying after: {}", failed.reason));
+    let retry = step
+        .troubles
+        .last()
+        .filter(|failed| failed.attempt == previous)
+        .map(|failed| format!("retrying after: {}", failed.reason));
     let cause = match (&step.progress, retry) {
         (Some(progress), Some(retry)) => format!("{progress}; {retry}"),
         (progress, retry) => progress.clone().or(retry)?,
     };
-    let Some(roll) = operation.roll.as_ref().filter(|roll| !roll.batch.is_empty()) else { return Some(cause) };
+    let Some(roll) = operation.roll.as_ref().filter(|roll| !roll.batch.is_empty()) else {
+        return Some(cause);
+    };
     let verb = match operation.kind() {
         Kind::ClusterUpgrade => "upgrading",
         Kind::ClusterHeal => "replacing",
         Kind::ClusterChange => "changing",
         _ => "removing",
     };
-    let names = roll.batch.iter().map(|node| if node.name.is_empty() { node.external_id.as_str() } else { node.name.as_str() });
+    let names = roll
+        .batch
+        .iter()
+        .map(|node| if node.name.is_empty() { node.external_id.as_str() } else { node.name.as_str() });
     Some(format!("{verb} {} ({} done, {} to go): {cause}", named(names), roll.done, roll.waiting.len()))
 }
 
@@ -63,12 +77,19 @@ fn words(held: &Blocked, id: OperationId) -> String {
     match held {
         Blocked::Queued => "queued; it starts when the cluster's running operation ends".to_owned(),
         Blocked::Paused { event, waiting } => {
-            let by = event.as_ref().map(|event| format!(" by {} at {}", event.user_id, Timestamp(event.at_ms))).unwrap_or_default();
+            let by = event
+                .as_ref()
+                .map(|event| format!(" by {} at {}", event.user_id, Timestamp(event.at_ms)))
+                .unwrap_or_default();
             let resume = format!("POST /v1/operations/{id}/resume or `jeroboam operation resume {id}`");
             format!("paused{by}, {} remaining; resume with {resume}", nodes(*waiting))
         }
         Blocked::Full { group, down, most } => {
-            let out = format!("{} of node group {group} out of service ({})", nodes(down.len()), named(down.iter().map(String::as_str)));
+            let out = format!(
+                "{} of node group {group} out of service ({})",
+                nodes(down.len()),
+                named(down.iter().map(String::as_str))
+            );
             format!("waiting for nodes to become ready: {out}, at most {most} allowed; resumes automatically")
         }
     }
@@ -92,35 +113,69 @@ mod tests {
         let id = OperationId::new(uuid::Uuid::from_u128(7));
         let event = Event { user_id: "alice".to_owned(), at_ms: 1_700_000_000_000, ..Event::default() };
         let known = words(&Blocked::Paused { event: Some(Box::new(event)), waiting: 3 }, id);
-        assert!(known.starts_with("paused by alice at 2023-11-14T22:13:20+00:00, 3 nodes remaining; "), "{known}");
-        assert!(known.contains(&format!("/v1/operations/{id}/resume")) && known.contains(&format!("operation resume {id}")), "{known}");
+        assert!(
+            known.starts_with("paused by alice at 2023-11-14T22:13:20+00:00, 3 nodes remaining; "),
+            "{known}"
+        );
+        assert!(
+            known.contains(&format!("/v1/operations/{id}/resume"))
+                && known.contains(&format!("operation resume {id}")),
+            "{known}"
+        );
         let forgotten = words(&Blocked::Paused { event: None, waiting: 1 }, id);
         assert!(forgotten.starts_with("paused, 1 node remaining; "), "{forgotten}");
     }
 
     #[test]
     fn progress_names_the_work_and_only_a_failure_that_is_being_retried() {
-        let shown = |(outcome, attempts): (StepOutcome, u32), reported: Option<&str>, roll: Option<Rollout>| {
-            let troubles = vec![FailedAttempt { attempt: 2, reason: "connection refused".to_owned(), ..FailedAttempt::default() }];
-            let steps =
-                vec![Step { outcome: outcome.into(), attempts, troubles, progress: reported.map(str::to_owned), ..Step::default() }];
+        let shown = |(outcome, attempts): (StepOutcome, u32),
+                     reported: Option<&str>,
+                     roll: Option<Rollout>| {
+            let troubles = vec![FailedAttempt {
+                attempt: 2,
+                reason: "connection refused".to_owned(),
+                ..FailedAttempt::default()
+            }];
+            let steps = vec![Step {
+                outcome: outcome.into(),
+                attempts,
+                troubles,
+                progress: reported.map(str::to_owned),
+                ..Step::default()
+            }];
             progress(&Operation { kind: Kind::ClusterUpgrade.into(), steps, roll, ..Operation::default() })
         };
-        assert_eq!(shown((StepOutcome::Failed, 2), None, None).unwrap(), "retrying after: connection refused");
-        assert_eq!(shown((StepOutcome::Begun, 3), Some("waiting"), None).unwrap(), "waiting; retrying after: connection refused");
-        assert_eq!((shown((StepOutcome::Done, 3), None, None), shown((StepOutcome::Begun, 4), None, None)), (None, None));
+        assert_eq!(
+            shown((StepOutcome::Failed, 2), None, None).unwrap(),
+            "retrying after: connection refused"
+        );
+        assert_eq!(
+            shown((StepOutcome::Begun, 3), Some("waiting"), None).unwrap(),
+            "waiting; retrying after: connection refused"
+        );
+        assert_eq!(
+            (shown((StepOutcome::Done, 3), None, None), shown((StepOutcome::Begun, 4), None, None)),
+            (None, None)
+        );
         let node = |name: &str| Machine { name: name.to_owned(), ..Machine::default() };
         let roll = Rollout { batch: vec![node("b")], done: 1, ..Rollout::new(1, vec![node("c"), node("d")]) };
-        assert_eq!(shown((StepOutcome::Begun, 4), Some("waiting"), Some(roll)).unwrap(), "upgrading b (1 done, 2 to go): waiting");
+        assert_eq!(
+            shown((StepOutcome::Begun, 4), Some("waiting"), Some(roll)).unwrap(),
+            "upgrading b (1 done, 2 to go): waiting"
+        );
     }
 
     #[test]
     fn wait_shows_its_cause() {
         let down: Vec<String> = (1..=7).map(|number| format!("node-{number}")).collect();
-        let full = words(&Blocked::Full { group: "workers".to_owned(), down, most: 2 }, OperationId::default());
-        for part in
-            ["7 nodes of node group workers", "(node-1, node-2, node-3, node-4, node-5, …)", "at most 2 allowed", "resumes automatically"]
-        {
+        let full =
+            words(&Blocked::Full { group: "workers".to_owned(), down, most: 2 }, OperationId::default());
+        for part in [
+            "7 nodes of node group workers",
+            "(node-1, node-2, node-3, node-4, node-5, …)",
+            "at most 2 allowed",
+            "resumes automatically",
+        ] {
             assert!(full.contains(part), "{part}: {full}");
         }
     }

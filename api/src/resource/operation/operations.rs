@@ -30,7 +30,8 @@ pub(super) struct WriteResult {
 /// Parses the `state` filter. Fails with 400 for an unknown state.
 fn states(call: &Call<'_>) -> Result<Option<State>, Error> {
     let Some(text) = call.query.get("state") else { return Ok(None) };
-    let all = [State::Open, State::Succeeded, State::Failed, State::Superseded, State::Unknown, State::Cancelled];
+    let all =
+        [State::Open, State::Succeeded, State::Failed, State::Superseded, State::Unknown, State::Cancelled];
     let found = all.into_iter().find(|state| state.word().eq_ignore_ascii_case(text));
     let words = all.map(State::word).join(", ");
     found.map(Some).ok_or_else(|| Error::invalid(format!("state must be one of {words}")))
@@ -57,15 +58,19 @@ pub(super) async fn of_cluster(call: &Call<'_>, name: &str, limit: usize) -> Res
     Ok(operations)
 }
 
-/// Resolves a deleted cluster whose operations the caller can see. Only its create operation names the creator.
+/// Resolves a deleted cluster whose operations the caller can see. Only its create operation names the
+/// creator.
 fn gone(call: &Call<'_>, view: &(impl View + ?Sized), name: &str) -> Result<ClusterId, Error> {
     let missing = || Error::missing(format!("cluster {} could not be found", shortened(name)));
     let Ident::Id(uuid) = ident(name) else { return Err(missing()) };
     let id = ClusterId::new(uuid);
     match query::of_cluster(view, id, 1)?.first() {
         Some(operation) if query::is_visible(view, operation, call.visible_scope())? => {
-            let maker =
-                if operation.kind() == Kind::ClusterCreate && operation.retry_of.is_none() { operation.user_id.as_str() } else { "" };
+            let maker = if operation.kind() == Kind::ClusterCreate && operation.retry_of.is_none() {
+                operation.user_id.as_str()
+            } else {
+                ""
+            };
             call.allow_to("operation:get_all", (&operation.owner_id, maker), uuid, "").map(|()| id)
         }
         _ => Err(missing()),
@@ -83,8 +88,8 @@ fn missing(name: &str) -> Error {
     Error::missing(format!("operation {} could not be found", shortened(name)))
 }
 
-/// Finds an operation and checks `rule` on it, with its requester as the user. If several projects can see it (a container's project may
-/// differ from its cluster's), the caller's own project is preferred.
+/// Finds an operation and checks `rule` on it, with its requester as the user. If several projects can see it
+/// (a container's project may differ from its cluster's), the caller's own project is preferred.
 fn find(call: &Call<'_>, view: &(impl View + ?Sized), name: &str, rule: &str) -> Result<Operation, Error> {
     let operation = query::by_id(view, id(name)?)?.ok_or_else(|| missing(name))?;
     let own = query::is_visible(view, &operation, call.own_scope())?;
@@ -105,12 +110,18 @@ pub(super) async fn show(call: &Call<'_>, name: &str) -> Result<Operation, Error
 
 /// Cancels an operation.
 pub(super) async fn cancel(call: &Call<'_>, name: &str) -> Result<WriteResult, Error> {
-    control(call, name, "operation:cancel", |operation| Command::OperationCancel(OperationCancel { operation })).await
+    control(call, name, "operation:cancel", |operation| {
+        Command::OperationCancel(OperationCancel { operation })
+    })
+    .await
 }
 
 /// Pauses or resumes a rolling operation.
 pub(super) async fn pause(call: &Call<'_>, name: &str, paused: bool) -> Result<WriteResult, Error> {
-    control(call, name, "operation:pause", |operation| Command::OperationPause(OperationPause { operation, paused })).await
+    control(call, name, "operation:pause", |operation| {
+        Command::OperationPause(OperationPause { operation, paused })
+    })
+    .await
 }
 
 async fn control(

@@ -1,4 +1,5 @@
-//! A retry must pass the policy rule of the original action. Otherwise any user who may retry could complete a failed deletion.
+//! A retry must pass the policy rule of the original action. Otherwise any user who may retry could complete
+//! a failed deletion.
 
 use std::borrow::Cow;
 
@@ -10,7 +11,8 @@ use model::{
 
 use crate::{error::Error, resource::cluster::privileged, rest::call::Call};
 
-/// Returns the policy rule for an operation of `kind`; `workload` is the kind of its target, if that is a workload.
+/// Returns the policy rule for an operation of `kind`; `workload` is the kind of its target, if that is a
+/// workload.
 fn rule(kind: Kind, workload: Option<WorkloadKind>) -> Cow<'static, str> {
     let noun = match workload {
         Some(WorkloadKind::Pod) => "pod",
@@ -28,8 +30,13 @@ fn rule(kind: Kind, workload: Option<WorkloadKind>) -> Cow<'static, str> {
     }
 }
 
-/// Fails with 403 unless the caller may perform the operation on its target. A deleted target is left for apply to report.
-pub(super) fn allow(call: &Call<'_>, view: &(impl View + ?Sized), operation: &Operation) -> Result<(), Error> {
+/// Fails with 403 unless the caller may perform the operation on its target. A deleted target is left for
+/// apply to report.
+pub(super) fn allow(
+    call: &Call<'_>,
+    view: &(impl View + ?Sized),
+    operation: &Operation,
+) -> Result<(), Error> {
     let kind = operation.kind();
     match operation.subject() {
         Subject::Cluster => {
@@ -46,7 +53,12 @@ pub(super) fn allow(call: &Call<'_>, view: &(impl View + ?Sized), operation: &Op
         }
         Subject::Container(id) => {
             let Some(container) = container::query::by_id(view, id)? else { return Ok(()) };
-            call.allow_to(&rule(kind, None), (&container.project_id, &container.user_id), id.uuid(), &container.spec.name)
+            call.allow_to(
+                &rule(kind, None),
+                (&container.project_id, &container.user_id),
+                id.uuid(),
+                &container.spec.name,
+            )
         }
         Subject::Workload(id) => {
             let Some(workload) = workload::query::by_id(view, id)? else { return Ok(()) };
@@ -69,7 +81,9 @@ mod tests {
             let things = match kind {
                 // Only pods run commands.
                 Kind::WorkloadExecute => vec![Some(WorkloadKind::Pod)],
-                Kind::WorkloadCreate | Kind::WorkloadUpdate | Kind::WorkloadDelete => WorkloadKind::ALL.map(Some).to_vec(),
+                Kind::WorkloadCreate | Kind::WorkloadUpdate | Kind::WorkloadDelete => {
+                    WorkloadKind::ALL.map(Some).to_vec()
+                }
                 _ => vec![None],
             };
             for workload in things {

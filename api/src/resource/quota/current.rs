@@ -64,7 +64,9 @@ pub(crate) struct DefaultQuotaResponse<'a> {
 }
 
 fn reply<const STATUS: u16>(found: &Found) -> Result<Reply<QuotaResponse<'static>, STATUS>, Error> {
-    Ok(Reply::json(&QuotaResponse::new(&found.quota))?.revision(found.quota.revision).replayed(found.replayed))
+    Ok(Reply::json(&QuotaResponse::new(&found.quota))?
+        .revision(found.quota.revision)
+        .replayed(found.replayed))
 }
 
 /// `GET /v1/quotas`
@@ -80,14 +82,20 @@ pub(crate) async fn incomplete(call: &Call<'_>) -> Result<Infallible, Error> {
 }
 
 /// `GET /v1/quotas/{project}/{resource}`
-pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<QuotaResponse<'static>>, Reply<DefaultQuotaResponse<'static>>>, Error> {
+pub(crate) async fn show(
+    call: &Call<'_>,
+) -> Result<Either<Reply<QuotaResponse<'static>>, Reply<DefaultQuotaResponse<'static>>>, Error> {
     let project_id = call.param(0);
     match operations::show(call, project_id, call.param(1)).await? {
         Some(quota) => Ok(Either::Left(Reply::json(&QuotaResponse::new(&quota))?.revision(quota.revision))),
         None => {
             // Magnum returns the default for clusters under any name that it does not know.
             let resource = Resource::named(call.param(1)).unwrap_or(Resource::Cluster);
-            let default = DefaultQuotaResponse { hard_limit: defaults::shown(call, resource), project_id, resource: resource.name() };
+            let default = DefaultQuotaResponse {
+                hard_limit: defaults::shown(call, resource),
+                project_id,
+                resource: resource.name(),
+            };
             Reply::json(&default).map(Either::Right)
         }
     }
@@ -100,7 +108,11 @@ fn limit(fields: &mut Fields) -> u32 {
 
 /// Reads the limit, the project and the resource.
 pub(super) fn read_new(fields: &mut Fields) -> (u32, String, String) {
-    (limit(fields), fields.required("project_id"), fields.choice("resource", &Resource::ALL.map(Resource::name)).or(CLUSTER.to_owned()))
+    (
+        limit(fields),
+        fields.required("project_id"),
+        fields.choice("resource", &Resource::ALL.map(Resource::name)).or(CLUSTER.to_owned()),
+    )
 }
 
 /// The new limit, and the resource that the body names; empty if it names none.
@@ -138,7 +150,9 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<Reply<QuotaResponse<'stati
     let (hard_limit, resource) = read_changed(&mut fields);
     fields.finish()?;
     if !resource.is_empty() && resource != call.param(1) {
-        return Err(Error::invalid(format!("the body names the resource {resource}, but the path names another")));
+        return Err(Error::invalid(format!(
+            "the body names the resource {resource}, but the path names another"
+        )));
     }
     reply(&operations::update(call, call.param(0), call.param(1), hard_limit).await?)
 }

@@ -4,7 +4,8 @@ use model::quota::Resource;
 
 use crate::rest::call::Call;
 
-/// The default limit as `GET /v1/quotas/{project}/{resource}` reports it: -1 means unlimited, as in other OpenStack services.
+/// The default limit as `GET /v1/quotas/{project}/{resource}` reports it: -1 means unlimited, as in other
+/// OpenStack services.
 pub(super) fn shown(call: &Call<'_>, resource: Resource) -> i64 {
     match resource {
         Resource::Cluster => call.app.settings.default_quota.into(),

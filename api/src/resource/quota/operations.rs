@@ -37,7 +37,11 @@ pub(super) async fn list(call: &Call<'_>, all: bool) -> Result<(Vec<Quota>, Page
     let view = &*reading.view;
     let marker = match pager.marker {
         Some(uuid) => {
-            let found = u64::try_from(uuid.as_u128()).ok().map(|serial| query::by_serial(view, serial)).transpose()?.flatten();
+            let found = u64::try_from(uuid.as_u128())
+                .ok()
+                .map(|serial| query::by_serial(view, serial))
+                .transpose()?
+                .flatten();
             let seen = found.filter(|quota| scope.sees(&quota.project_id));
             Some(seen.ok_or_else(|| Error::missing("the marker could not be found"))?)
         }
@@ -59,11 +63,15 @@ pub(super) async fn show(call: &Call<'_>, project: &str, resource: &str) -> Resu
 
 /// Checks that the project exists, and that all members know quotas for the resource.
 pub(super) async fn validate_new(call: &Call<'_>, project_id: &str, resource: &str) -> Result<(), Error> {
-    let known = call.app.identity.has_project(project_id).await.map_err(|error| Error::busy(error.to_string()))?;
+    let known =
+        call.app.identity.has_project(project_id).await.map_err(|error| Error::busy(error.to_string()))?;
     if !known {
         return Err(Error::missing(format!("project {} could not be found", shortened(project_id))));
     }
-    if resource != CLUSTER && !Gate::QuotasForAllResources.is_open(model::meta::cluster_version(&*call.read_newest().await?.view)?) {
+    if resource != CLUSTER
+        && !Gate::QuotasForAllResources
+            .is_open(model::meta::cluster_version(&*call.read_newest().await?.view)?)
+    {
         return Err(Error::class(
             Class::Conflict,
             format!("a quota for {resource} needs cluster version 6; run `jeroboam upgrade finalize`"),
@@ -73,13 +81,23 @@ pub(super) async fn validate_new(call: &Call<'_>, project_id: &str, resource: &s
 }
 
 /// Creates a quota. The handler has already authorized the caller.
-pub(super) async fn create(call: &Call<'_>, project_id: String, resource: String, hard_limit: u32) -> Result<Found, Error> {
+pub(super) async fn create(
+    call: &Call<'_>,
+    project_id: String,
+    resource: String,
+    hard_limit: u32,
+) -> Result<Found, Error> {
     validate_new(call, &project_id, &resource).await?;
     set(call, QuotaSet { project_id, resource, hard_limit, create: Some(true) }).await
 }
 
 /// Updates a quota. The handler has already authorized the caller.
-pub(super) async fn update(call: &Call<'_>, project: &str, resource: &str, hard_limit: u32) -> Result<Found, Error> {
+pub(super) async fn update(
+    call: &Call<'_>,
+    project: &str,
+    resource: &str,
+    hard_limit: u32,
+) -> Result<Found, Error> {
     let project_id = project.to_owned();
     let resource = resource.to_owned();
     set(call, QuotaSet { project_id, resource, hard_limit, create: Some(false) }).await
@@ -90,7 +108,8 @@ async fn set(call: &Call<'_>, command: QuotaSet) -> Result<Found, Error> {
     let resource = command.resource.clone();
     let Applied { index, replayed, .. } = call.write(Command::QuotaSet(command)).await?;
     let reading = call.read_after(index).await?;
-    let quota = query::of(&*reading.view, &project, &resource)?.ok_or_else(|| missing(&project).replayed(replayed))?;
+    let quota = query::of(&*reading.view, &project, &resource)?
+        .ok_or_else(|| missing(&project).replayed(replayed))?;
     Ok(Found { quota, replayed })
 }
 
@@ -112,7 +131,10 @@ impl Row for Quota {
         self.serial.to_string()
     }
     fn named(marker: &str) -> Result<Uuid, &'static str> {
-        scalar::digits(marker).and_then(|serial| u128::try_from(serial).ok()).map(Uuid::from_u128).ok_or("an integer")
+        scalar::digits(marker)
+            .and_then(|serial| u128::try_from(serial).ok())
+            .map(Uuid::from_u128)
+            .ok_or("an integer")
     }
     fn column(&self, name: &str) -> Option<Key> {
         Some(match name {

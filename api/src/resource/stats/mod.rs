@@ -30,7 +30,9 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Counted>, Error> {
     let scope = match project {
         None => call.visible_scope(),
         Some(project) if call.admin || project == call.caller.project_id => Scope::Project(project),
-        Some(_) => return Err(Error::forbidden("only administrators may read the statistics of other projects")),
+        Some(_) => {
+            return Err(Error::forbidden("only administrators may read the statistics of other projects"));
+        }
     };
     Reply::json(&count(call, scope).await?)
 }

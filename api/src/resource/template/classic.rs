@@ -81,7 +81,10 @@ impl Listed for BayModelResponse<'_> {
     const TYPICAL_BYTES: usize = 1280;
 }
 
-fn reply<const STATUS: u16>(call: &Call<'_>, template: &Template) -> Result<Reply<BayModelResponse<'static>, STATUS>, Error> {
+fn reply<const STATUS: u16>(
+    call: &Call<'_>,
+    template: &Template,
+) -> Result<Reply<BayModelResponse<'static>, STATUS>, Error> {
     Ok(Reply::json(&BayModelResponse::new(template, &call.base))?.revision(template.revision))
 }
 

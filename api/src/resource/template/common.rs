@@ -128,7 +128,9 @@ pub(super) fn read(fields: &mut Fields) -> TemplateSpec {
         ssh_authorized_key: fields.text_within("ssh_authorized_key", 1, 16_384).some(),
         coe,
     };
-    if spec.docker_storage_driver.as_deref() == Some("devicemapper") && spec.docker_volume_size.is_some_and(|size| size < 3) {
+    if spec.docker_storage_driver.as_deref() == Some("devicemapper")
+        && spec.docker_volume_size.is_some_and(|size| size < 3)
+    {
         fields.add_error("docker_volume_size must be at least 3 with the storage driver devicemapper");
     }
     spec
@@ -365,8 +367,14 @@ mod tests {
             (r#"{"coe":"swarm","image_id":"i","volume_driver":"lvm"}"#, "volume_driver"),
             (r#"{"coe":"mesos","image_id":"i","volume_driver":"cinder"}"#, "volume_driver"),
             (r#"{"coe":"swarm","image_id":"i","docker_volume_size":0}"#, "docker_volume_size"),
-            (r#"{"coe":"swarm","image_id":"i","docker_volume_size":9223372036854775808}"#, "docker_volume_size"),
-            (r#"{"coe":"swarm","image_id":"i","docker_storage_driver":"devicemapper","docker_volume_size":2}"#, "at least 3"),
+            (
+                r#"{"coe":"swarm","image_id":"i","docker_volume_size":9223372036854775808}"#,
+                "docker_volume_size",
+            ),
+            (
+                r#"{"coe":"swarm","image_id":"i","docker_storage_driver":"devicemapper","docker_volume_size":2}"#,
+                "at least 3",
+            ),
             (r#"{"coe":"swarm","image_id":"i","apiserver_port":80}"#, "apiserver_port"),
             (r#"{"coe":"swarm","image_id":"i","labels":{"a":null}}"#, "labels"),
             (r#"{"coe":"swarm","image_id":"i","server_type":"pod"}"#, "server_type"),

@@ -56,8 +56,14 @@ impl Listed for TemplateResponse<'_> {
     const TYPICAL_BYTES: usize = 1280;
 }
 
-fn reply<const STATUS: u16>(call: &Call<'_>, template: &Template) -> Result<Reply<TemplateResponse<'static>, STATUS>, Error> {
-    Ok(dry_run::mark(call, Reply::json(&TemplateResponse::new(template, &call.base))?.revision(template.revision)))
+fn reply<const STATUS: u16>(
+    call: &Call<'_>,
+    template: &Template,
+) -> Result<Reply<TemplateResponse<'static>, STATUS>, Error> {
+    Ok(dry_run::mark(
+        call,
+        Reply::json(&TemplateResponse::new(template, &call.base))?.revision(template.revision),
+    ))
 }
 
 async fn listing(call: &Call<'_>, rule: &str) -> Result<Reply<Listing<TemplateResponse<'static>>>, Error> {

@@ -1,4 +1,5 @@
-//! `POST /v1/jeroboam/import/clustertemplate`: creates a template with its original UUID, owner and timestamps.
+//! `POST /v1/jeroboam/import/clustertemplate`: creates a template with its original UUID, owner and
+//! timestamps.
 
 use model::{
     Command,
@@ -22,7 +23,8 @@ struct Request {
     user_id: String,
     timestamps: Timestamps,
     spec: TemplateSpec,
-    /// Do not look up the image, flavors and networks: a name that is unique in the owner's project may not be for an administrator.
+    /// Do not look up the image, flavors and networks: a name that is unique in the owner's project may not
+    /// be for an administrator.
     skip_lookups: bool,
 }
 
@@ -76,12 +78,27 @@ async fn insert(call: &Call<'_>, request: &Request) -> Result<Imported, Error> {
     let project_id = request.project_id.clone();
     let user_id = request.user_id.clone();
     let Timestamps { created_ms, updated_ms } = request.timestamps;
-    import::write(call, Command::TemplateImport(TemplateImport { id: request.id, spec, project_id, user_id, created_ms, updated_ms })).await
+    import::write(
+        call,
+        Command::TemplateImport(TemplateImport {
+            id: request.id,
+            spec,
+            project_id,
+            user_id,
+            created_ms,
+            updated_ms,
+        }),
+    )
+    .await
 }
 
-/// Names the fields that differ. Timestamps do not count, nor does the name generated for a template that had none.
+/// Names the fields that differ. Timestamps do not count, nor does the name generated for a template that had
+/// none.
 fn differences(request: &Request, existing: &Template) -> Vec<String> {
-    let owners = [("project_id", request.project_id != existing.project_id), ("user_id", request.user_id != existing.user_id)];
+    let owners = [
+        ("project_id", request.project_id != existing.project_id),
+        ("user_id", request.user_id != existing.user_id),
+    ];
     let owners = owners.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name.to_owned());
     let pairs = common::document(&request.spec).into_iter().zip(common::document(&existing.spec));
     let changed = pairs.filter(|(wanted, present)| wanted != present).map(|((name, _), _)| name);

@@ -33,12 +33,17 @@ pub(super) struct WriteResult {
 /// Returns one page of the templates visible to the caller.
 pub(super) async fn list(call: &Call<'_>, rule: &str) -> Result<(Vec<Template>, Pager), Error> {
     let detail = rule.ends_with("detail");
-    let all = if detail { "clustertemplate:detail_all_projects" } else { "clustertemplate:get_all_all_projects" };
+    let all =
+        if detail { "clustertemplate:detail_all_projects" } else { "clustertemplate:get_all_all_projects" };
     let scope = call.allow_scoped(rule, all)?;
     let mut pager = Pager::of::<Template>(call)?;
     let reading = call.read().await?;
     let marker = match pager.marker {
-        Some(uuid) => Some(require_one(query::find(&*reading.view, model::Ident::Id(uuid), scope)?, NOUN, &uuid.to_string())?),
+        Some(uuid) => Some(require_one(
+            query::find(&*reading.view, model::Ident::Id(uuid), scope)?,
+            NOUN,
+            &uuid.to_string(),
+        )?),
         None => None,
     };
     let rows = pager
@@ -72,9 +77,10 @@ pub(super) async fn show(call: &Call<'_>, name: &str) -> Result<Template, Error>
 fn check_network_driver(call: &Call<'_>, spec: &TemplateSpec) -> Result<(), Error> {
     let driver = spec.network_driver.as_deref().unwrap_or_else(|| defaults::network_driver(&spec.coe));
     match call.app.settings.network_drivers.get(&spec.coe) {
-        Some(allowed) if !allowed.iter().any(|name| name == driver) => {
-            Err(Error::invalid(format!("network_driver {driver} is not allowed on this cloud; use one of {}", allowed.join(", "))))
-        }
+        Some(allowed) if !allowed.iter().any(|name| name == driver) => Err(Error::invalid(format!(
+            "network_driver {driver} is not allowed on this cloud; use one of {}",
+            allowed.join(", ")
+        ))),
         _ => Ok(()),
     }
 }
@@ -91,7 +97,12 @@ pub(super) async fn validate_new(call: &Call<'_>, spec: &TemplateSpec) -> Result
 }
 
 /// Creates a template.
-pub(super) async fn create(call: &Call<'_>, id: Option<Uuid>, mut spec: TemplateSpec, kind: &str) -> Result<WriteResult, Error> {
+pub(super) async fn create(
+    call: &Call<'_>,
+    id: Option<Uuid>,
+    mut spec: TemplateSpec,
+    kind: &str,
+) -> Result<WriteResult, Error> {
     call.allow("clustertemplate:create")?;
     if spec.public || spec.hidden {
         call.allow("clustertemplate:publish")?;
@@ -126,7 +137,8 @@ pub(super) async fn create(call: &Call<'_>, id: Option<Uuid>, mut spec: Template
     Ok(WriteResult { template, replayed: false })
 }
 
-/// Updates a template. `change` computes the new spec from the current one, and runs again after a concurrent write.
+/// Updates a template. `change` computes the new spec from the current one, and runs again after a concurrent
+/// write.
 pub(super) async fn update(
     call: &Call<'_>,
     name: &str,
@@ -151,7 +163,9 @@ pub(super) async fn update(
         if (&spec.coe, &spec.network_driver) != (&template.spec.coe, &template.spec.network_driver) {
             check_network_driver(call, &spec)?;
         }
-        if let Some(driver) = spec.driver.as_ref().filter(|driver| Some(*driver) != template.spec.driver.as_ref()) {
+        if let Some(driver) =
+            spec.driver.as_ref().filter(|driver| Some(*driver) != template.spec.driver.as_ref())
+        {
             driver::check_exists(call, &*reading.view, driver)?;
         }
         drop(reading);
@@ -162,13 +176,24 @@ pub(super) async fn update(
             allow(call, "clustertemplate:publish", &template)?;
         }
         lookup::template(call, &mut spec, Some(&template.spec)).await?;
-        let command = TemplateUpdate { id: template.id, expected_revision: template.revision, spec: spec.clone() };
+        let command =
+            TemplateUpdate { id: template.id, expected_revision: template.revision, spec: spec.clone() };
         if call.options.dry_run {
-            return previewed(call, &call.read_newest().await?, template.id, Command::TemplateUpdate(command));
+            return previewed(
+                call,
+                &call.read_newest().await?,
+                template.id,
+                Command::TemplateUpdate(command),
+            );
         }
         match call.write(Command::TemplateUpdate(command)).await {
             Ok(applied) => {
-                let changed = Template { revision: applied.done.revision, spec, updated_ms: applied.wall_ms, ..template };
+                let changed = Template {
+                    revision: applied.done.revision,
+                    spec,
+                    updated_ms: applied.wall_ms,
+                    ..template
+                };
                 return read_back(call, &applied, Some(&changed)).await;
             }
             Err(error) if call.should_retry(attempt, &error) => attempt += 1,
@@ -189,27 +214,41 @@ pub(super) async fn delete(call: &Call<'_>, name: &str) -> Result<bool, Error> {
     drop(reading);
     allow(call, "clustertemplate:delete", &template)?;
     let expected_revision = call.bound_revision(template.revision)?;
-    let applied = call.write(Command::TemplateDelete(TemplateDelete { id: template.id, expected_revision })).await?;
+    let applied =
+        call.write(Command::TemplateDelete(TemplateDelete { id: template.id, expected_revision })).await?;
     Ok(applied.replayed)
 }
 
 /// Returns the template as `command` would leave it.
-fn previewed(call: &Call<'_>, reading: &raft::Reading, id: TemplateId, command: Command) -> Result<WriteResult, Error> {
+fn previewed(
+    call: &Call<'_>,
+    reading: &raft::Reading,
+    id: TemplateId,
+    command: Command,
+) -> Result<WriteResult, Error> {
     let (_, state) = dry_run::preview(call, &*reading.view, reading, command)?;
-    let template = query::by_id(&state, id)?.ok_or_else(|| Error::internal("a dry run produced no template"))?;
+    let template =
+        query::by_id(&state, id)?.ok_or_else(|| Error::internal("a dry run produced no template"))?;
     Ok(WriteResult { template, replayed: false })
 }
 
-/// Reads the template after a write. If another request has changed or deleted it since, returns `written` instead; a replay always gets
-/// the current record.
-async fn read_back(call: &Call<'_>, applied: &Applied, written: Option<&Template>) -> Result<WriteResult, Error> {
+/// Reads the template after a write. If another request has changed or deleted it since, returns `written`
+/// instead; a replay always gets the current record.
+async fn read_back(
+    call: &Call<'_>,
+    applied: &Applied,
+    written: Option<&Template>,
+) -> Result<WriteResult, Error> {
     let reading = call.read_after(applied.index).await?;
     let present = query::by_id(&*reading.view, TemplateId::new(applied.object()))?;
     let template = match (present, written.filter(|_| !applied.replayed)) {
         (Some(present), written) if written.is_none() || present.revision == applied.done.revision => present,
         (_, Some(written)) => written.clone(),
         (_, None) => {
-            return Err(Error::missing("the first attempt succeeded, and the template has since been deleted").replayed(true));
+            return Err(Error::missing(
+                "the first attempt succeeded, and the template has since been deleted",
+            )
+            .replayed(true));
         }
     };
     Ok(WriteResult { template, replayed: applied.replayed })

@@ -102,7 +102,8 @@ const IGNORED: [&str; 18] = [
 /// The replica count if the manifest sets none.
 const REPLICAS: u32 = 1;
 
-/// The response fields that only one kind of workload has. The type also selects a handler's collection, and names its schemas.
+/// The response fields that only one kind of workload has. The type also selects a handler's collection, and
+/// names its schemas.
 pub(crate) trait KindFields: Serialize {
     const COLLECTION: &'static Collection;
 
@@ -122,7 +123,12 @@ impl KindFields for Pod {
 
     fn new(workload: &Workload) -> Self {
         let spec = &workload.spec;
-        Self { desc: None, images: spec.images.clone(), status: workload.status().word(), host: workload.host.clone() }
+        Self {
+            desc: None,
+            images: spec.images.clone(),
+            status: workload.status().word(),
+            host: workload.host.clone(),
+        }
     }
 }
 
@@ -227,38 +233,58 @@ fn reply<K: KindFields, const STATUS: u16>(
     Ok(Reply::json(&WorkloadResponse::new(workload, &call.base))?.revision(workload.revision))
 }
 
-/// Identifies the workload in a request. Depending on its age, a client omits the bay or sends it in the path or the query.
+/// Identifies the workload in a request. Depending on its age, a client omits the bay or sends it in the path
+/// or the query.
 fn reference<'c>(call: &'c Call<'_>) -> WorkloadRef<'c> {
     let second = Some(call.param(1)).filter(|bay| !bay.is_empty());
     WorkloadRef { name: call.param(0), cluster: second.or_else(|| call.named_cluster()) }
 }
 
 /// Returns the pod of a route whose second parameter is no bay.
-pub(crate) fn find_pod(call: &Call<'_>, view: &(impl model::View + ?Sized), rule: &str) -> Result<Workload, Error> {
-    operations::named(call, &PODS, &WorkloadRef { name: call.param(0), cluster: call.named_cluster() }, view, rule)
+pub(crate) fn find_pod(
+    call: &Call<'_>,
+    view: &(impl model::View + ?Sized),
+    rule: &str,
+) -> Result<Workload, Error> {
+    operations::named(
+        call,
+        &PODS,
+        &WorkloadRef { name: call.param(0), cluster: call.named_cluster() },
+        view,
+        rule,
+    )
 }
 
 /// `GET /v1/<collection>`
-pub(crate) async fn list<K: KindFields>(call: &Call<'_>) -> Result<Reply<Listing<WorkloadRow<'static, K>>>, Error> {
-    let (workloads, pager) = operations::list(call, K::COLLECTION, K::COLLECTION.rules.get_all, call.named_cluster()).await?;
+pub(crate) async fn list<K: KindFields>(
+    call: &Call<'_>,
+) -> Result<Reply<Listing<WorkloadRow<'static, K>>>, Error> {
+    let (workloads, pager) =
+        operations::list(call, K::COLLECTION, K::COLLECTION.rules.get_all, call.named_cluster()).await?;
     pager.reply(call, &workloads, |workload| WorkloadRow::new(workload, &call.base)).await
 }
 
 /// `GET /v1/<collection>/detail`
-pub(crate) async fn detail<K: KindFields>(call: &Call<'_>) -> Result<Reply<Listing<WorkloadResponse<'static, K>>>, Error> {
-    let (workloads, pager) = operations::list(call, K::COLLECTION, K::COLLECTION.rules.detail, call.named_cluster()).await?;
+pub(crate) async fn detail<K: KindFields>(
+    call: &Call<'_>,
+) -> Result<Reply<Listing<WorkloadResponse<'static, K>>>, Error> {
+    let (workloads, pager) =
+        operations::list(call, K::COLLECTION, K::COLLECTION.rules.detail, call.named_cluster()).await?;
     pager.reply(call, &workloads, |workload| WorkloadResponse::new(workload, &call.base)).await
 }
 
 /// `GET /v1/<collection>/{id}` and `GET /v1/<collection>/{id}/{bay}`
-pub(crate) async fn show<K: KindFields>(call: &Call<'_>) -> Result<Reply<WorkloadResponse<'static, K>>, Error> {
+pub(crate) async fn show<K: KindFields>(
+    call: &Call<'_>,
+) -> Result<Reply<WorkloadResponse<'static, K>>, Error> {
     reply(call, &operations::show(call, K::COLLECTION, &reference(call)).await?)
 }
 
 /// Reads the cluster and the manifest of a new workload.
 fn read_new(fields: &mut Fields) -> (String, Option<Source>) {
     fields.ignore(&IGNORED);
-    let cluster = if fields.has("cluster_uuid") && !fields.has("bay_uuid") { "cluster_uuid" } else { "bay_uuid" };
+    let cluster =
+        if fields.has("cluster_uuid") && !fields.has("bay_uuid") { "cluster_uuid" } else { "bay_uuid" };
     (fields.required(cluster), source(fields))
 }
 
@@ -268,7 +294,9 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// `POST /v1/<collection>`
-pub(crate) async fn create<K: KindFields>(call: &Call<'_>) -> Result<Reply<WorkloadResponse<'static, K>, 201>, Error> {
+pub(crate) async fn create<K: KindFields>(
+    call: &Call<'_>,
+) -> Result<Reply<WorkloadResponse<'static, K>, 201>, Error> {
     let mut fields = call.fields()?;
     let (cluster, source) = read_new(&mut fields);
     fields.finish()?;
@@ -279,8 +307,12 @@ pub(crate) async fn create<K: KindFields>(call: &Call<'_>) -> Result<Reply<Workl
 }
 
 /// `PATCH /v1/<collection>/{id}`: only the manifest can change.
-pub(crate) async fn update<K: KindFields>(call: &Call<'_>) -> Result<Reply<WorkloadResponse<'static, K>>, Error> {
-    let changed = operations::update(call, K::COLLECTION, &reference(call), |spec| patched(call, K::COLLECTION, spec)).await;
+pub(crate) async fn update<K: KindFields>(
+    call: &Call<'_>,
+) -> Result<Reply<WorkloadResponse<'static, K>>, Error> {
+    let changed =
+        operations::update(call, K::COLLECTION, &reference(call), |spec| patched(call, K::COLLECTION, spec))
+            .await;
     let changed = changed.map_err(|error| rules(K::COLLECTION).prefer_malformed(&call.body, error))?;
     Ok(reply(call, &changed.workload)?.replayed(changed.replayed))
 }
@@ -293,15 +325,20 @@ pub(crate) async fn delete<K: KindFields>(call: &Call<'_>) -> Result<NoContent, 
 
 /// `GET /v1/pods/{pod}/logs?container=`
 pub(crate) async fn logs(call: &Call<'_>) -> Result<Reply<Output>, Error> {
-    Reply::json(&Output { output: output::logs(call, &PODS, &reference(call), call.query.get("container")).await? })
+    Reply::json(&Output {
+        output: output::logs(call, &PODS, &reference(call), call.query.get("container")).await?,
+    })
 }
 
 /// `PUT /v1/pods/{pod}/execute?command=&container=`
 pub(crate) async fn execute(call: &Call<'_>) -> Result<Reply<Executed>, Error> {
     call.no_body()?;
     let command = call.query.get("command").filter(|command| !command.trim().is_empty());
-    let command = command.ok_or_else(|| Error::invalid("command is mandatory: ?command=<command line>"))?.to_owned();
-    Reply::json(&output::execute(call, &PODS, &reference(call), (call.query.get("container"), command)).await?)
+    let command =
+        command.ok_or_else(|| Error::invalid("command is mandatory: ?command=<command line>"))?.to_owned();
+    Reply::json(
+        &output::execute(call, &PODS, &reference(call), (call.query.get("container"), command)).await?,
+    )
 }
 
 fn rules(collection: &Collection) -> Rules {
@@ -326,5 +363,7 @@ fn patched(call: &Call<'_>, collection: &Collection, spec: &WorkloadSpec) -> Res
 
 fn document(spec: &WorkloadSpec) -> Object {
     let url = Value::text(spec.manifest_url.as_deref());
-    [("manifest", Value::Text(spec.manifest.clone())), ("manifest_url", url)].map(|(name, value)| (name.to_owned(), value)).into()
+    [("manifest", Value::Text(spec.manifest.clone())), ("manifest_url", url)]
+        .map(|(name, value)| (name.to_owned(), value))
+        .into()
 }

@@ -1,10 +1,11 @@
 //! Pods, services and replication controllers. Only the classic API has them.
 //!
-//! A request never contacts an engine. It parses or fetches the manifest, proposes a command and waits for the resulting operation, so an
-//! invalid manifest is a 400 and creates no operation. Statuses are the owner's last observation; the owner watches the engine and polls
-//! as soon as it reports a change.
+//! A request never contacts an engine. It parses or fetches the manifest, proposes a command and waits for
+//! the resulting operation, so an invalid manifest is a 400 and creates no operation. Statuses are the
+//! owner's last observation; the owner watches the engine and polls as soon as it reports a change.
 //!
-//! A bare name is searched in all of the caller's clusters. If it is ambiguous, the client must name the cluster.
+//! A bare name is searched in all of the caller's clusters. If it is ambiguous, the client must name the
+//! cluster.
 
 pub(crate) mod classic;
 mod operations;

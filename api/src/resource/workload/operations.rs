@@ -52,13 +52,18 @@ pub(super) async fn list(
     call.allow(rule)?;
     let mut pager = Pager::of::<Workload>(call)?;
     let problem = call.query.flag("problem")?;
-    let matches = |workload: &Workload| problem.is_none_or(|wanted| Problem::of(workload).is_some() == wanted);
+    let matches =
+        |workload: &Workload| problem.is_none_or(|wanted| Problem::of(workload).is_some() == wanted);
     let reading = call.read().await?;
     let view = &*reading.view;
     let scope = call.own_scope();
     let kind = collection.kind;
     let marker = match pager.marker {
-        Some(uuid) => Some(require_one(query::find(view, kind, None, model::Ident::Id(uuid), scope)?, collection.noun, &uuid.to_string())?),
+        Some(uuid) => Some(require_one(
+            query::find(view, kind, None, model::Ident::Id(uuid), scope)?,
+            collection.noun,
+            &uuid.to_string(),
+        )?),
         None => None,
     };
     let rows = match cluster {
@@ -76,14 +81,20 @@ pub(super) async fn list(
             let cluster = require_one(cluster::query::find(view, ident(name), scope)?, "cluster", name)?;
             // An administrator may have created workloads of another project in this cluster.
             let own = |workload: &Workload| workload.project_id == cluster.project_id && matches(workload);
-            pager.select_where(marker.as_ref(), own, |page: &Page| query::of_kind(view, cluster.id, kind, page)).await?
+            pager
+                .select_where(marker.as_ref(), own, |page: &Page| {
+                    query::of_kind(view, cluster.id, kind, page)
+                })
+                .await?
         }
     };
     if rule != collection.rules.detail {
         return Ok((rows, pager));
     }
     // Only that list shows manifests.
-    let decrypt = || rows.into_iter().map(|workload| encrypt::decrypted(call, view, workload)).collect::<Result<_, _>>();
+    let decrypt = || {
+        rows.into_iter().map(|workload| encrypt::decrypted(call, view, workload)).collect::<Result<_, _>>()
+    };
     Ok((pager.process(decrypt).await??, pager))
 }
 
@@ -96,7 +107,9 @@ pub(super) fn named(
     rule: &str,
 ) -> Result<Workload, Error> {
     let cluster: Option<ClusterId> = match reference.cluster {
-        Some(name) => Some(require_one(cluster::query::find(view, ident(name), call.own_scope())?, "cluster", name)?.id),
+        Some(name) => {
+            Some(require_one(cluster::query::find(view, ident(name), call.own_scope())?, "cluster", name)?.id)
+        }
         None => None,
     };
     let workload: Workload = require_one(
@@ -111,22 +124,39 @@ pub(super) fn named(
 }
 
 /// Returns a workload with its last observed status.
-pub(super) async fn show(call: &Call<'_>, collection: &Collection, reference: &WorkloadRef<'_>) -> Result<Workload, Error> {
+pub(super) async fn show(
+    call: &Call<'_>,
+    collection: &Collection,
+    reference: &WorkloadRef<'_>,
+) -> Result<Workload, Error> {
     call.allow_any(collection.rules.get)?;
     let reading = call.read().await?;
-    encrypt::decrypted(call, &*reading.view, named(call, collection, reference, &*reading.view, collection.rules.get)?)
+    encrypt::decrypted(
+        call,
+        &*reading.view,
+        named(call, collection, reference, &*reading.view, collection.rules.get)?,
+    )
 }
 
-/// Creates a workload and waits until the engine has it. On timeout, returns the workload in its current state. A replay does not fetch
-/// the manifest again.
-pub(super) async fn create(call: &Call<'_>, collection: &Collection, cluster: &str, source: Source) -> Result<WriteResult, Error> {
+/// Creates a workload and waits until the engine has it. On timeout, returns the workload in its current
+/// state. A replay does not fetch the manifest again.
+pub(super) async fn create(
+    call: &Call<'_>,
+    collection: &Collection,
+    cluster: &str,
+    source: Source,
+) -> Result<WriteResult, Error> {
     call.allow(collection.rules.create)?;
     let changes = call.app.handle.changes();
     let reading = call.read_newest().await?;
     let applied = match call.prior_outcome(&reading)? {
         Some(applied) => applied,
         None => {
-            let found = require_one(cluster::query::find(&*reading.view, ident(cluster), call.own_scope())?, "cluster", cluster);
+            let found = require_one(
+                cluster::query::find(&*reading.view, ident(cluster), call.own_scope())?,
+                "cluster",
+                cluster,
+            );
             let cluster = found.map_err(|error| error.reclassify(Class::Missing, Class::Invalid))?;
             drop(reading);
             let id = WorkloadId::new(call.uuid());
@@ -136,8 +166,14 @@ pub(super) async fn create(call: &Call<'_>, collection: &Collection, cluster: &s
             let timeout_ms = defaults::WORKLOAD_TIMEOUT_MS;
             let mut attempt = 1;
             loop {
-                let mut command = WorkloadCreate { id, cluster, spec: spec.clone(), operation, timeout_ms, data_key: None };
-                command.data_key = encrypt::encrypt_spec(call, &*call.read_local().await?.view, (cluster, id.bytes()), &mut command.spec)?;
+                let mut command =
+                    WorkloadCreate { id, cluster, spec: spec.clone(), operation, timeout_ms, data_key: None };
+                command.data_key = encrypt::encrypt_spec(
+                    call,
+                    &*call.read_local().await?.view,
+                    (cluster, id.bytes()),
+                    &mut command.spec,
+                )?;
                 match call.write(Command::WorkloadCreate(command)).await {
                     // The cluster's data key has changed.
                     Err(error) if call.should_retry(attempt, &error) => attempt += 1,
@@ -161,8 +197,12 @@ async fn ended(call: &Call<'_>, changes: raft::Changes, applied: &Applied) -> Re
 async fn read_back(call: &Call<'_>, applied: &Applied) -> Result<WriteResult, Error> {
     let reading = call.read_after(applied.index).await?;
     let workload = query::by_id(&*reading.view, WorkloadId::new(applied.object()))?;
-    let gone = || Error::missing("the workload was created but has since been deleted").replayed(applied.replayed);
-    Ok(WriteResult { workload: encrypt::decrypted(call, &*reading.view, workload.ok_or_else(gone)?)?, replayed: applied.replayed })
+    let gone =
+        || Error::missing("the workload was created but has since been deleted").replayed(applied.replayed);
+    Ok(WriteResult {
+        workload: encrypt::decrypted(call, &*reading.view, workload.ok_or_else(gone)?)?,
+        replayed: applied.replayed,
+    })
 }
 
 /// Replaces a workload's manifest and waits until the engine has applied it.
@@ -188,7 +228,12 @@ pub(super) async fn update(
         drop(reading);
         call.check_revision(workload.revision)?;
         let mut spec = source::read(call, collection, change(&workload.spec)?).await?;
-        let data_key = encrypt::encrypt_spec(call, &*call.read_local().await?.view, (workload.cluster, workload.id.bytes()), &mut spec)?;
+        let data_key = encrypt::encrypt_spec(
+            call,
+            &*call.read_local().await?.view,
+            (workload.cluster, workload.id.bytes()),
+            &mut spec,
+        )?;
         let command = WorkloadUpdate {
             id: workload.id,
             expected_revision: workload.revision,
@@ -208,8 +253,13 @@ pub(super) async fn update(
     }
 }
 
-/// Deletes a workload and waits until the engine has removed it or the wait times out. Returns whether the request was a replay.
-pub(super) async fn delete(call: &Call<'_>, collection: &Collection, reference: &WorkloadRef<'_>) -> Result<bool, Error> {
+/// Deletes a workload and waits until the engine has removed it or the wait times out. Returns whether the
+/// request was a replay.
+pub(super) async fn delete(
+    call: &Call<'_>,
+    collection: &Collection,
+    reference: &WorkloadRef<'_>,
+) -> Result<bool, Error> {
     call.allow_any(collection.rules.delete)?;
     let changes = call.app.handle.changes();
     let reading = call.read_newest().await?;

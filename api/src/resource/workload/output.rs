@@ -30,7 +30,8 @@ pub(super) async fn logs(
     let reading = call.read().await?;
     let pod = named(call, collection, reference, &*reading.view, "pod:logs")?;
     drop(reading);
-    let request = PodLogsRequest { workload: pod.id, container: container.map(str::to_owned) }.encode_to_vec();
+    let request =
+        PodLogsRequest { workload: pod.id, container: container.map(str::to_owned) }.encode_to_vec();
     let stream = owner::stream(call, pod.cluster, method::POD_LOGS, &request).await?;
     let collected = owner::collect(call, stream).await?;
     match &collected.ended {

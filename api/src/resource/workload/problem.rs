@@ -1,4 +1,5 @@
-//! Judges a workload for its user. A pod's `status` cannot: it is `Running` in a crash loop. The other kinds show no status at all.
+//! Judges a workload for its user. A pod's `status` cannot: it is `Running` in a crash loop. The other kinds
+//! show no status at all.
 
 use model::workload::{Workload, WorkloadStatus};
 use schemars::JsonSchema;
@@ -19,10 +20,15 @@ impl Problem {
             (WorkloadStatus::Succeeded, ..) => return None,
             (_, Some(reason), _) => reason.clone(),
             (WorkloadStatus::Failed, None, _) => "it has failed".to_owned(),
-            (WorkloadStatus::Pending, None, Some(ready)) if ready < wanted => format!("{ready} of {wanted} pods are ready"),
+            (WorkloadStatus::Pending, None, Some(ready)) if ready < wanted => {
+                format!("{ready} of {wanted} pods are ready")
+            }
             _ => return None,
         };
-        Some(Self { cause, remedy: "If this lasts, read the pods' logs and check the nodes, then update the manifest." })
+        Some(Self {
+            cause,
+            remedy: "If this lasts, read the pods' logs and check the nodes, then update the manifest.",
+        })
     }
 }
 
@@ -37,7 +43,12 @@ fn a_reason_a_failure_and_missing_pods_are_problems() {
         (Pending, None, None, None),
         (Succeeded, Some("Completed"), None, None),
     ] {
-        let workload = Workload { status: status.into(), status_reason: reason.map(str::to_owned), ready, ..Workload::default() };
+        let workload = Workload {
+            status: status.into(),
+            status_reason: reason.map(str::to_owned),
+            ready,
+            ..Workload::default()
+        };
         assert_eq!(Problem::of(&workload).map(|problem| problem.cause).as_deref(), expected);
     }
 }

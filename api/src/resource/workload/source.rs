@@ -20,17 +20,24 @@ pub(super) enum Source {
     Url(String),
 }
 
-/// Reads the manifest source. Inline text takes precedence over a URL; `*_definition_url` is the 2014 name of `manifest_url`.
+/// Reads the manifest source. Inline text takes precedence over a URL; `*_definition_url` is the 2014 name of
+/// `manifest_url`.
 pub(super) fn source(fields: &mut Fields) -> Option<Source> {
     let text = fields.text_within("manifest", 1, MANIFEST_MAX).some();
-    let old = ["pod_definition_url", "service_definition_url", "rc_definition_url"].into_iter().find(|name| fields.has(name));
+    let old = ["pod_definition_url", "service_definition_url", "rc_definition_url"]
+        .into_iter()
+        .find(|name| fields.has(name));
     let old = old.and_then(|name| fields.text_within(name, 1, URL_MAX).some());
     let url = fields.text_within("manifest_url", 1, URL_MAX).some().or(old);
     text.map(Source::Text).or(url.map(Source::Url))
 }
 
 /// Fetches the manifest if necessary, and parses it.
-pub(super) async fn read(call: &Call<'_>, collection: &Collection, source: Source) -> Result<WorkloadSpec, Error> {
+pub(super) async fn read(
+    call: &Call<'_>,
+    collection: &Collection,
+    source: Source,
+) -> Result<WorkloadSpec, Error> {
     let invalid = |error: manifest::Error| Error::invalid(error.to_string());
     let (text, url) = match source {
         Source::Text(text) => (text, None),

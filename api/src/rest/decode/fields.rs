@@ -11,7 +11,8 @@ const ERRORS_MAX: usize = 20;
 /// The most entries in labels or an environment.
 const ENTRIES_MAX: usize = 4096;
 
-/// The most bytes of their keys and values together: the size of Magnum's columns. Lists repeat them in every row.
+/// The most bytes of their keys and values together: the size of Magnum's columns. Lists repeat them in every
+/// row.
 const ENTRIES_BYTES: usize = 65_535;
 
 /// The default length limit of a string.
@@ -115,7 +116,8 @@ impl Fields {
         Self { object, errors: ValidationErrors::default(), notes: None }
     }
 
-    /// Runs `read` on an empty object and records the fields it reads, so that the OpenAPI document matches the code.
+    /// Runs `read` on an empty object and records the fields it reads, so that the OpenAPI document matches
+    /// the code.
     pub(crate) fn known(read: impl FnOnce(&mut Self)) -> Vec<Note> {
         let mut fields = Self { notes: Some(Vec::new()), ..Self::new(Object::new()) };
         read(&mut fields);
@@ -158,7 +160,12 @@ impl Fields {
     }
 
     /// Takes and converts a field; `wanted` names the expected type in the error.
-    fn convert<T>(&mut self, key: &str, wanted: &str, convert: impl FnOnce(Value) -> Result<T, Value>) -> Given<T> {
+    fn convert<T>(
+        &mut self,
+        key: &str,
+        wanted: &str,
+        convert: impl FnOnce(Value) -> Result<T, Value>,
+    ) -> Given<T> {
         match self.pull(key) {
             Given::Absent => Given::Absent,
             Given::Null => Given::Null,
@@ -218,7 +225,9 @@ impl Fields {
 
     /// Like [`Self::integer`], but refuses a fraction or a boolean, which Magnum converts.
     pub(crate) fn exact_integer(&mut self, key: &str, min: u32, max: u32) -> Given<u32> {
-        let is_inexact = |value: &Value| matches!(value, Value::Bool(_)) || matches!(value, Value::Float(number) if number.fract() != 0.0);
+        let is_inexact = |value: &Value| {
+            matches!(value, Value::Bool(_)) || matches!(value, Value::Float(number) if number.fract() != 0.0)
+        };
         if self.object.iter().any(|(name, value)| name == key && is_inexact(value)) {
             self.add_error(format!("{key} must be a whole number"));
         }
@@ -273,7 +282,9 @@ impl Fields {
                 None => {
                     let name = shortened(&name);
                     let kind = value.kind();
-                    self.add_error(format!("the value of {name:?} in {key} must be a string or a number, not {kind}"));
+                    self.add_error(format!(
+                        "the value of {name:?} in {key} must be a string or a number, not {kind}"
+                    ));
                 }
             }
         }
@@ -311,7 +322,8 @@ impl Fields {
         Given::Set(all)
     }
 
-    /// Takes an object and reads it with `read`. Another value is not repeated in the error, because it may be a password.
+    /// Takes an object and reads it with `read`. Another value is not repeated in the error, because it may
+    /// be a password.
     pub(crate) fn object<T>(&mut self, key: &str, read: fn(&mut Self) -> T) -> Option<T> {
         self.note(key, || Kind::Object(Self::known(|fields| drop(read(fields)))));
         match self.pull(key).some()? {
@@ -332,7 +344,8 @@ impl Fields {
         value
     }
 
-    /// Records an error if a mandatory field is absent or null, and returns a default so that validation can continue.
+    /// Records an error if a mandatory field is absent or null, and returns a default so that validation can
+    /// continue.
     pub(crate) fn mandatory<T: Default>(&mut self, key: &str, given: Given<T>, complained: bool) -> T {
         if let Some(note) = self.notes.iter_mut().flatten().find(|note| note.key == key) {
             note.mandatory = true;
@@ -423,7 +436,9 @@ mod tests {
 
     #[test]
     fn all_field_errors_are_reported_together() {
-        let mut fields = fields(r#"{"name": 7, "count": "x", "flag": "maybe", "uuid": null, "labels": {"a": [1]}, "nonsense": 1}"#);
+        let mut fields = fields(
+            r#"{"name": 7, "count": "x", "flag": "maybe", "uuid": null, "labels": {"a": [1]}, "nonsense": 1}"#,
+        );
         fields.text("name");
         fields.integer("count", 1, 9);
         fields.boolean("flag");
@@ -446,7 +461,9 @@ mod tests {
             fields.boolean("public");
             fields.dictionary("labels");
         });
-        let of = |key: &str| notes.iter().find(|note| note.key == key).map(|note| (note.kind.clone(), note.mandatory)).unwrap();
+        let of = |key: &str| {
+            notes.iter().find(|note| note.key == key).map(|note| (note.kind.clone(), note.mandatory)).unwrap()
+        };
         assert_eq!(of("status"), (Kind::Any, false));
         assert_eq!(of("image_id"), (Kind::Text { min: 1, max: TEXT_MAX }, true));
         assert_eq!(of("coe"), (Kind::Choice(vec!["swarm".to_owned(), "mesos".to_owned()]), false));
@@ -461,13 +478,19 @@ mod tests {
             (fields.required("path"), fields.integer("size", 1, 9).some())
         }
         let mut good = fields(r#"{"all": [{"path": "/a", "size": "3"}, {"path": "/b"}]}"#);
-        assert_eq!(good.objects("all", 2, read), Given::Set(vec![("/a".to_owned(), Some(3)), ("/b".to_owned(), None)]));
+        assert_eq!(
+            good.objects("all", 2, read),
+            Given::Set(vec![("/a".to_owned(), Some(3)), ("/b".to_owned(), None)])
+        );
         good.finish().unwrap();
         for (bad, words) in [
             (r#"{"all": {}}"#, "all must be a list"),
             (r#"{"all": [{}, {}, {}]}"#, "all may have 2 entries"),
             (r#"{"all": [{"path": "/a"}, 7]}"#, "all[1] must be an object, not a number"),
-            (r#"{"all": [{"path": "/a"}, {"size": 10}]}"#, "all[1]: path is mandatory; size must be between 1 and 9"),
+            (
+                r#"{"all": [{"path": "/a"}, {"size": 10}]}"#,
+                "all[1]: path is mandatory; size must be between 1 and 9",
+            ),
             (r#"{"all": [{"path": "/a", "id": 1, "x": 1}]}"#, "id is not for you"),
         ] {
             let mut fields = fields(bad);
@@ -476,8 +499,13 @@ mod tests {
             assert!(complaint.contains(words), "{bad}: {complaint}");
         }
         let notes = Fields::known(|fields| drop(fields.objects("all", 2, read)));
-        let [Note { kind: Kind::Objects { max: 2, fields }, .. }] = notes.as_slice() else { panic!("{notes:?}") };
-        assert_eq!(fields.iter().map(|note| (note.key.as_str(), note.mandatory)).collect::<Vec<_>>(), [("path", true), ("size", false)]);
+        let [Note { kind: Kind::Objects { max: 2, fields }, .. }] = notes.as_slice() else {
+            panic!("{notes:?}")
+        };
+        assert_eq!(
+            fields.iter().map(|note| (note.key.as_str(), note.mandatory)).collect::<Vec<_>>(),
+            [("path", true), ("size", false)]
+        );
     }
 
     #[test]

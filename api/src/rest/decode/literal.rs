@@ -1,7 +1,7 @@
 //! Parses the Python literals in which clients send dictionaries in a patch (`"{'a': 'b', 'n': 3}"`).
 //!
-//! Supports dictionaries, lists, tuples, strings (either quote, usual escapes), numbers and the constants of Python and JSON, so JSON
-//! parses too. Depth is bounded as for JSON. Nothing is evaluated.
+//! Supports dictionaries, lists, tuples, strings (either quote, usual escapes), numbers and the constants of
+//! Python and JSON, so JSON parses too. Depth is bounded as for JSON. Nothing is evaluated.
 
 use std::collections::HashSet;
 
@@ -128,7 +128,9 @@ impl Reader<'_> {
             "True" | "true" => Some(Value::Bool(true)),
             "False" | "false" => Some(Value::Bool(false)),
             _ => super::scalar::digits(word).map(Value::Integer).or_else(|| {
-                let number: f64 = word.starts_with(|char: char| char.is_ascii_digit() || char == '-').then(|| word.parse().ok())??;
+                let number: f64 = word
+                    .starts_with(|char: char| char.is_ascii_digit() || char == '-')
+                    .then(|| word.parse().ok())??;
                 number.is_finite().then_some(Value::Float(number))
             }),
         }
@@ -180,7 +182,8 @@ mod tests {
 
     #[test]
     fn python_and_json_are_read() {
-        let python = parse("{'api': 'ok', 'n': 3, 'flag': True, 'none': None, 'list': ['x', 1.5], }").unwrap();
+        let python =
+            parse("{'api': 'ok', 'n': 3, 'flag': True, 'none': None, 'list': ['x', 1.5], }").unwrap();
         let json = parse(r#"{"api": "ok", "n": 3, "flag": true, "none": null, "list": ["x", 1.5]}"#).unwrap();
         assert_eq!(python, json);
         assert_eq!(parse("'it\\'s \\u00e9'"), Some(text("it's é")));
@@ -191,7 +194,9 @@ mod tests {
     #[test]
     fn all_escapes_of_json_and_of_repr_are_read() {
         assert_eq!(parse(r#""\b\f\ud83d\ude00\U0001f600""#), Some(text("\u{8}\u{c}\u{1f600}\u{1f600}")));
-        for bad in [r"'\ud83d'", r"'\ud83d\u0041'", r"'\ude00'", r"'\U00110000'", r"'\Uffffffff'", r"'\U00000000'"] {
+        for bad in
+            [r"'\ud83d'", r"'\ud83d\u0041'", r"'\ude00'", r"'\U00110000'", r"'\Uffffffff'", r"'\U00000000'"]
+        {
             assert_eq!(parse(bad), None, "{bad}");
         }
     }
@@ -201,10 +206,20 @@ mod tests {
     fn parse_time_is_linear_in_entries() {
         let many = |entry: fn(u32) -> String| (0..100_000).map(entry).collect::<Vec<_>>().join(",");
         // This thread's time on a CPU, which other tests do not lengthen.
-        let nanoseconds =
-            || std::fs::read_to_string("/proc/thread-self/schedstat").unwrap().split(' ').next().unwrap().parse::<u64>().unwrap();
+        let nanoseconds = || {
+            std::fs::read_to_string("/proc/thread-self/schedstat")
+                .unwrap()
+                .split(' ')
+                .next()
+                .unwrap()
+                .parse::<u64>()
+                .unwrap()
+        };
         let began = nanoseconds();
-        for read in [parse(&format!("{{{}}}", many(|number| format!("'{number}':1")))), pairs(&many(|number| format!("{number}=1")))] {
+        for read in [
+            parse(&format!("{{{}}}", many(|number| format!("'{number}':1")))),
+            pairs(&many(|number| format!("{number}=1"))),
+        ] {
             assert!(matches!(read, Some(Value::Map(object)) if object.len() == 100_000));
         }
         assert!((1..5_000_000_000).contains(&(nanoseconds() - began)), "{} ns", nanoseconds() - began);
@@ -212,7 +227,20 @@ mod tests {
 
     #[test]
     fn nothing_is_evaluated_or_guessed() {
-        for bad in ["", "{", "{'a'}", "{'a': 1", "__import__('os')", "1 + 1", "{'a': b}", "'open", "{1: 2}", "[1] x", "inf", "'\\x00'"] {
+        for bad in [
+            "",
+            "{",
+            "{'a'}",
+            "{'a': 1",
+            "__import__('os')",
+            "1 + 1",
+            "{'a': b}",
+            "'open",
+            "{1: 2}",
+            "[1] x",
+            "inf",
+            "'\\x00'",
+        ] {
             assert_eq!(parse(bad), None, "{bad}");
         }
         assert_eq!(parse(&"[".repeat(100_000)), None);
@@ -220,7 +248,10 @@ mod tests {
 
     #[test]
     fn key_value_pairs_parse_as_labels() {
-        assert_eq!(pairs("a=1,b=x=y"), Some(Value::Map(vec![("a".into(), text("1")), ("b".into(), text("x=y"))])));
+        assert_eq!(
+            pairs("a=1,b=x=y"),
+            Some(Value::Map(vec![("a".into(), text("1")), ("b".into(), text("x=y"))]))
+        );
         for bad in ["", "a", "a=1,a=2", "=1", "{'a=1'}"] {
             assert_eq!(pairs(bad), None, "{bad}");
         }

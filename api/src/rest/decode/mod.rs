@@ -1,8 +1,9 @@
 //! Decodes JSON bodies into typed fields and reports all errors at once.
 //!
-//! The rules are those of Magnum's web framework: unknown and read-only keys are rejected, `null` differs from absent, numbers and booleans
-//! may be strings, and label values may be any scalar. A handler takes each field it knows from [`Fields`] and must call
-//! [`Fields::finish`] before it uses them. [`scalar`] has the conversions, [`value`] the JSON tree, and [`literal`] the Python literals.
+//! The rules are those of Magnum's web framework: unknown and read-only keys are rejected, `null` differs
+//! from absent, numbers and booleans may be strings, and label values may be any scalar. A handler takes each
+//! field it knows from [`Fields`] and must call [`Fields::finish`] before it uses them. [`scalar`] has the
+//! conversions, [`value`] the JSON tree, and [`literal`] the Python literals.
 
 pub(crate) mod fields;
 pub(crate) mod literal;
@@ -42,6 +43,9 @@ mod tests {
         let expected = json("{\"name\": \"ä\"}".as_bytes()).ok();
         assert!(expected.is_some());
         assert_eq!(json(marked.as_bytes()).ok(), expected);
-        assert_eq!(json(&marked.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).ok(), expected);
+        assert_eq!(
+            json(&marked.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).ok(),
+            expected
+        );
     }
 }

@@ -1,7 +1,8 @@
 //! A JSON tree that rejects any input on which two parsers could disagree.
 //!
-//! Object keys keep their order and must be unique. Depth is bounded, strings may not contain NUL (it terminates strings in storage keys),
-//! and numbers must fit a 64-bit type. The tree is small and short-lived: handlers move their fields out of it.
+//! Object keys keep their order and must be unique. Depth is bounded, strings may not contain NUL (it
+//! terminates strings in storage keys), and numbers must fit a 64-bit type. The tree is small and
+//! short-lived: handlers move their fields out of it.
 
 use std::{collections::HashSet, fmt};
 
@@ -12,7 +13,8 @@ use super::fields::shortened;
 /// The deepest nesting of objects and lists.
 pub(crate) const DEPTH_MAX: usize = 64;
 
-/// From this many keys on, duplicates are detected with a set instead of a linear search. A template with all its fields has fewer.
+/// From this many keys on, duplicates are detected with a set instead of a linear search. A template with all
+/// its fields has fewer.
 const FEW_KEYS: usize = 48;
 
 /// A JSON value.
@@ -158,7 +160,10 @@ mod tests {
         let Value::Map(object) = value else { panic!("not an object") };
         assert_eq!(object.iter().map(|(key, _)| key.as_str()).collect::<Vec<_>>(), ["b", "a", "c"]);
         assert_eq!(object[0].1, Value::Integer(1));
-        assert_eq!(object[1].1, Value::List(vec![Value::Null, Value::Bool(true), Value::Float(1.5), Value::Text("x".into())]));
+        assert_eq!(
+            object[1].1,
+            Value::List(vec![Value::Null, Value::Bool(true), Value::Float(1.5), Value::Text("x".into())])
+        );
     }
 
     #[test]

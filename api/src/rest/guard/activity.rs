@@ -1,4 +1,5 @@
-//! What a connection is doing, and for whom. When connections run out, the listener uses this to choose the ones to close.
+//! What a connection is doing, and for whom. When connections run out, the listener uses this to choose the
+//! ones to close.
 
 use std::sync::{
     Arc,

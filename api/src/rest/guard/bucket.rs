@@ -1,7 +1,8 @@
 //! Token-bucket rate limiting.
 //!
-//! A bucket is stored as the instant at which it is full again. Each request advances it by one refill interval, and is rejected if that
-//! would put it more than a whole burst ahead. So there is no refill task, and full buckets need not be stored.
+//! A bucket is stored as the instant at which it is full again. Each request advances it by one refill
+//! interval, and is rejected if that would put it more than a whole burst ahead. So there is no refill task,
+//! and full buckets need not be stored.
 
 use std::{
     hash::Hash,
@@ -44,7 +45,8 @@ impl<K: Hash + Eq + Clone> Buckets<K> {
         Self { rate, full_at: Arc::new(Mutex::new(LruCache::new(BUCKETS_MAX))) }
     }
 
-    /// Returns the same buckets if the rate is unchanged, and full ones otherwise: a debt at a low rate would outlast a raised limit.
+    /// Returns the same buckets if the rate is unchanged, and full ones otherwise: a debt at a low rate would
+    /// outlast a raised limit.
     pub(super) fn with_rate(&self, rate: Option<Rate>) -> Self {
         if rate == self.rate { self.clone() } else { Self::new(rate) }
     }

@@ -1,7 +1,7 @@
 //! CORS, disabled unless origins are configured.
 //!
-//! Without an origin, no preflight is answered and no CORS header is sent, so browsers block cross-origin reads. Cookies are not used, so
-//! credentials are never allowed: a page must send a token.
+//! Without an origin, no preflight is answered and no CORS header is sent, so browsers block cross-origin
+//! reads. Cookies are not used, so credentials are never allowed: a page must send a token.
 
 use std::time::Duration;
 
@@ -43,19 +43,25 @@ const EXPOSED_HEADERS: [HeaderName; 12] = [
 /// Whether `text` is an origin as browsers send it, or `*`.
 pub fn is_origin(text: &str) -> bool {
     let host = ["http://", "https://"].iter().find_map(|scheme| text.strip_prefix(scheme));
-    let plain = |host: &str| !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte));
+    let plain = |host: &str| {
+        !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte))
+    };
     text == "*" || host.is_some_and(plain)
 }
 
 /// Returns the CORS layer if any origin is allowed.
 pub(crate) fn layer(origins: &[String]) -> Option<CorsLayer> {
-    let known: Vec<HeaderValue> = origins.iter().filter(|origin| is_origin(origin)).filter_map(|origin| origin.parse().ok()).collect();
+    let known: Vec<HeaderValue> =
+        origins.iter().filter(|origin| is_origin(origin)).filter_map(|origin| origin.parse().ok()).collect();
     if known.is_empty() {
         return None;
     }
     let methods = [Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE];
-    let layer =
-        CorsLayer::new().allow_methods(methods).allow_headers(ALLOWED_HEADERS).expose_headers(EXPOSED_HEADERS).max_age(PREFLIGHT_MAX_AGE);
+    let layer = CorsLayer::new()
+        .allow_methods(methods)
+        .allow_headers(ALLOWED_HEADERS)
+        .expose_headers(EXPOSED_HEADERS)
+        .max_age(PREFLIGHT_MAX_AGE);
     let all = known.iter().any(|origin| origin == "*");
     let layer = if all { layer.allow_origin(Any) } else { layer.allow_origin(AllowOrigin::list(known)) };
     // Released responses name all three headers, even those on which they do not depend.
@@ -71,7 +77,9 @@ mod tests {
         for good in ["*", "https://horizon.example", "http://localhost:8080", "https://[::1]:9"] {
             assert!(is_origin(good), "{good}");
         }
-        for bad in ["", "horizon.example", "https://", "https://a/", "https://a b", "null", "ftp://a", "https://*"] {
+        for bad in
+            ["", "horizon.example", "https://", "https://a/", "https://a b", "null", "ftp://a", "https://*"]
+        {
             assert!(!is_origin(bad), "{bad}");
         }
     }

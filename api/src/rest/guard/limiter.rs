@@ -1,7 +1,7 @@
 //! A fair concurrency limit for watches.
 //!
-//! A project gets more permits only while it holds no more than are free. So one project can take half of them, and the next still finds
-//! some. A small reserve lets administrators investigate when all are taken.
+//! A project gets more permits only while it holds no more than are free. So one project can take half of
+//! them, and the next still finds some. A small reserve lets administrators investigate when all are taken.
 
 use std::{
     collections::HashMap,
@@ -82,7 +82,8 @@ mod tests {
         let greedy = taken(&limiter, "a", false);
         let next = taken(&limiter, "b", false);
         assert_eq!((greedy.len(), next.len()), (50, 25));
-        let others: Vec<_> = (0..50).flat_map(|number| taken(&limiter, &format!("c{number}"), false)).collect();
+        let others: Vec<_> =
+            (0..50).flat_map(|number| taken(&limiter, &format!("c{number}"), false)).collect();
         assert_eq!(others.len(), 25, "all are taken in the end");
         assert!(limiter.take("d", false).is_none());
         assert_eq!(taken(&limiter, "d", true).len(), 16);

@@ -1,17 +1,19 @@
 //! Rate limits and wire-level checks that run before a request is handled.
 //!
-//! [`wire`] rejects ambiguous requests, [`bucket`] rate-limits sources and projects, [`limiter`] bounds the watches, [`activity`] tells the
-//! listener whose connections it holds, and [`cors`] admits browser origins. Sizes and durations are limited where they arise: heads and
-//! connections by the listener, bodies by `body`, JSON by `decode`, pages by `page`. `memory` bounds their sum.
+//! [`wire`] rejects ambiguous requests, [`bucket`] rate-limits sources and projects, [`limiter`] bounds the
+//! watches, [`activity`] tells the listener whose connections it holds, and [`cors`] admits browser origins.
+//! Sizes and durations are limited where they arise: heads and connections by the listener, bodies by `body`,
+//! JSON by `decode`, pages by `page`. `memory` bounds their sum.
 //!
 //! # Invariants
-//! * Traffic that keeps the Raft group alive is never limited: Raft has its own port, and administrators and health checks are exempt. A
-//!   flood can therefore neither cause an election nor lock out the operator.
-//! * Recognizing an administrator may take a Keystone call. A source over its limit gets few of those ([`UNKNOWN_TOKEN_RATE`]), however
-//!   many tokens it invents.
+//! * Traffic that keeps the Raft group alive is never limited: Raft has its own port, and administrators and
+//!   health checks are exempt. A flood can therefore neither cause an election nor lock out the operator.
+//! * Recognizing an administrator may take a Keystone call. A source over its limit gets few of those
+//!   ([`UNKNOWN_TOKEN_RATE`]), however many tokens it invents.
 //! * Memory per source and project is bounded; an evicted key starts with a full bucket.
 //!
-//! Each member counts separately, so a project's total limit is the rate times the number of members it reaches.
+//! Each member counts separately, so a project's total limit is the rate times the number of members it
+//! reaches.
 
 pub(crate) mod activity;
 pub(crate) mod bucket;
@@ -35,7 +37,8 @@ pub use wire::{Framing, Peer};
 /// The rate at which a source over its limit may present uncached tokens.
 const UNKNOWN_TOKEN_RATE: Rate = Rate { per_second: 1, burst: 10 };
 
-/// The rates of console logins, per source and in total. Each login makes Keystone hash a password, so they cannot be turned off.
+/// The rates of console logins, per source and in total. Each login makes Keystone hash a password, so they
+/// cannot be turned off.
 const LOGIN_RATE: Rate = Rate { per_second: 1, burst: 10 };
 const ALL_LOGINS_RATE: Rate = Rate { per_second: 10, burst: 50 };
 
@@ -94,8 +97,10 @@ impl Guard {
 
     /// Counts a console login. Fails with 429.
     pub(crate) fn login(&self, parts: &Parts) -> Result<(), Error> {
-        let counted = self.logins.take(&source(parts, self.trust_forwarded)).and_then(|()| self.all_logins.take(&()));
-        counted.map_err(|after| Error::too_many(after, "too many login attempts; wait a moment and try again"))
+        let counted =
+            self.logins.take(&source(parts, self.trust_forwarded)).and_then(|()| self.all_logins.take(&()));
+        counted
+            .map_err(|after| Error::too_many(after, "too many login attempts; wait a moment and try again"))
     }
 
     /// Counts a booting node's request. Fails with 429.
@@ -108,23 +113,29 @@ impl Guard {
     /// Counts a request against its project, or its user if the token has no project. Fails with 429.
     pub(crate) fn project(&self, caller: &Caller) -> Result<(), Error> {
         let counted = if caller.project_id.is_empty() { &caller.user_id } else { &caller.project_id };
-        self.projects
-            .take(counted)
-            .map_err(|after| Error::too_many(after, "rate limit exceeded for this project; retry after the time in Retry-After"))
+        self.projects.take(counted).map_err(|after| {
+            Error::too_many(
+                after,
+                "rate limit exceeded for this project; retry after the time in Retry-After",
+            )
+        })
     }
 }
 
-/// Returns the source address: the nearest proxy's `X-Forwarded-For` entry if trusted, otherwise the connection's peer.
+/// Returns the source address: the nearest proxy's `X-Forwarded-For` entry if trusted, otherwise the
+/// connection's peer.
 fn source(parts: &Parts, trust_forwarded: bool) -> Option<IpAddr> {
     let forwarded = || {
         let last = parts.headers.get_all(FORWARDED_FOR).iter().next_back()?.to_str().ok()?;
         last.rsplit(',').next()?.trim().parse().ok()
     };
-    let address = trust_forwarded.then(forwarded).flatten().or_else(|| parts.extensions.get::<Peer>()?.address)?;
+    let address =
+        trust_forwarded.then(forwarded).flatten().or_else(|| parts.extensions.get::<Peer>()?.address)?;
     Some(grouped(address))
 }
 
-/// Maps an address to its rate-limiting key. IPv6 addresses are grouped by /64, because one client controls the whole prefix.
+/// Maps an address to its rate-limiting key. IPv6 addresses are grouped by /64, because one client controls
+/// the whole prefix.
 pub fn grouped(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => IpAddr::V6(Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64))),

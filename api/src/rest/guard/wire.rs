@@ -1,7 +1,8 @@
 //! Guards against request smuggling.
 //!
-//! If a proxy and this server disagree on where a request ends or which host it targets, one client's request can be served as another's.
-//! So every construct on which HTTP/1 parsers are known to differ is rejected, and the connection is closed after the response.
+//! If a proxy and this server disagree on where a request ends or which host it targets, one client's request
+//! can be served as another's. So every construct on which HTTP/1 parsers are known to differ is rejected,
+//! and the connection is closed after the response.
 
 use std::{
     net::IpAddr,
@@ -27,8 +28,8 @@ pub struct Peer {
     pub activity: Activity,
 }
 
-/// Records whether a connection has carried ambiguous framing. The HTTP library resolves some cases silently (it drops `Content-Length`
-/// next to `Transfer-Encoding`), so the listener inspects the raw bytes.
+/// Records whether a connection has carried ambiguous framing. The HTTP library resolves some cases silently
+/// (it drops `Content-Length` next to `Transfer-Encoding`), so the listener inspects the raw bytes.
 #[derive(Clone, Debug, Default)]
 pub struct Framing(Arc<AtomicBool>);
 
@@ -47,7 +48,9 @@ impl Framing {
 /// Fails with 400 if the request's framing or host is ambiguous.
 pub(crate) fn check_framing(parts: &Parts) -> Result<(), Error> {
     if parts.extensions.get::<Peer>().is_some_and(|peer| peer.framing.is_ambiguous()) {
-        return Err(Error::malformed("ambiguous HTTP framing in this or an earlier request on the connection"));
+        return Err(Error::malformed(
+            "ambiguous HTTP framing in this or an earlier request on the connection",
+        ));
     }
     let mut hosts = parts.headers.get_all(header::HOST).iter();
     let host = hosts.next();
@@ -65,7 +68,9 @@ pub(crate) fn check_framing(parts: &Parts) -> Result<(), Error> {
         let mut codings = parts.headers.get_all(header::TRANSFER_ENCODING).iter();
         let plain = codings.next().is_some_and(|coding| coding.as_bytes().eq_ignore_ascii_case(b"chunked"));
         if !plain || codings.next().is_some() || parts.headers.contains_key(header::CONTENT_LENGTH) {
-            return Err(Error::malformed("Transfer-Encoding must be chunked, once, and without Content-Length"));
+            return Err(Error::malformed(
+                "Transfer-Encoding must be chunked, once, and without Content-Length",
+            ));
         }
     }
     Ok(())

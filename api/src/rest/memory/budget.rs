@@ -1,8 +1,8 @@
 //! Shares a number of bytes fairly among projects.
 //!
-//! A project may hold as much as it leaves free. One busy project therefore gets half of the bytes, and as their requests end, `n` busy
-//! ones converge on `1 / (n + 1)` each. An eighth of the budget is a reserve for those that hold very little, so a newcomer's small request
-//! passes however much the others ask for.
+//! A project may hold as much as it leaves free. One busy project therefore gets half of the bytes, and as
+//! their requests end, `n` busy ones converge on `1 / (n + 1)` each. An eighth of the budget is a reserve for
+//! those that hold very little, so a newcomer's small request passes however much the others ask for.
 
 use std::{
     fmt,
@@ -22,7 +22,8 @@ use crate::{
 /// The reserve is the budget divided by this.
 const RESERVE_DIVISOR: usize = 8;
 
-/// A project may hold the free bytes, including the reserve, divided by this. It takes some 200 projects to use up the default reserve.
+/// A project may hold the free bytes, including the reserve, divided by this. It takes some 200 projects to
+/// use up the default reserve.
 const NEWCOMER_DIVISOR: usize = 64;
 
 /// The same for administrators, who must be able to investigate an overload.
@@ -43,7 +44,8 @@ impl Holder {
     /// Returns the holder for a caller: its project, or its user if the token has no project.
     pub(crate) fn of(caller: &Caller, admin: bool) -> Self {
         let mut hasher = DefaultHasher::new();
-        (if caller.project_id.is_empty() { &caller.user_id } else { &caller.project_id }, admin).hash(&mut hasher);
+        (if caller.project_id.is_empty() { &caller.user_id } else { &caller.project_id }, admin)
+            .hash(&mut hasher);
         if admin { Self::Admins(hasher.finish()) } else { Self::Project(hasher.finish()) }
     }
 
@@ -75,9 +77,12 @@ impl From<Shortage> for Error {
         match shortage {
             Shortage::Project => Self::too_many(
                 Duration::from_secs(1),
-                "this project's requests in flight use its whole share of the member's memory; finish them, read their responses, or retry later",
+                "this project's requests in flight use its whole share of the member's memory; finish them, \
+                 read their responses, or retry later",
             ),
-            Shortage::Member => Self::busy("this member has no memory for the request at the moment; retry later or on another member"),
+            Shortage::Member => Self::busy(
+                "this member has no memory for the request at the moment; retry later or on another member",
+            ),
         }
     }
 }
@@ -106,10 +111,12 @@ impl Budget {
         self.ledger().capacity = capacity;
     }
 
-    /// Changes one request's charge `from` its present size `to` a new one, and returns the size that was recorded.
+    /// Changes one request's charge `from` its present size `to` a new one, and returns the size that was
+    /// recorded.
     pub(super) fn change(&self, holder: Holder, from: usize, to: usize) -> Result<usize, Shortage> {
         let mut ledger = self.ledger();
-        // Without this limit, the largest requests would never pass a small budget. With it, they run one at a time per project.
+        // Without this limit, the largest requests would never pass a small budget. With it, they run one at
+        // a time per project.
         let to = to.min((ledger.shared() / 2).max(from));
         if to > from {
             ledger.admit(holder, from, to)?;
@@ -130,10 +137,22 @@ impl Budget {
 
     pub(crate) fn write_metrics(&self, out: &mut Families<'_>) -> fmt::Result {
         let Ledger { capacity, used, refused_by_project, refused_by_member, .. } = *self.ledger();
-        out.gauge(New("http_request_memory_bytes"), "Memory charged to the requests in flight.", used as u64)?;
-        out.gauge(New("http_request_memory_limit_bytes"), "The memory budget of the requests in flight.", capacity as u64)?;
+        out.gauge(
+            New("http_request_memory_bytes"),
+            "Memory charged to the requests in flight.",
+            used as u64,
+        )?;
+        out.gauge(
+            New("http_request_memory_limit_bytes"),
+            "The memory budget of the requests in flight.",
+            capacity as u64,
+        )?;
         let refusals = [([("by", "project")], refused_by_project), ([("by", "member")], refused_by_member)];
-        out.counters(New("http_request_memory_refusals"), "Memory refused at the limit of a project or of the member.", refusals)
+        out.counters(
+            New("http_request_memory_refusals"),
+            "Memory refused at the limit of a project or of the member.",
+            refusals,
+        )
     }
 
     fn ledger(&self) -> MutexGuard<'_, Ledger> {
@@ -147,7 +166,8 @@ impl Ledger {
         self.capacity - self.capacity / RESERVE_DIVISOR
     }
 
-    /// Decides as if the request had returned its present charge and asked anew, so that growing in steps gains and costs nothing.
+    /// Decides as if the request had returned its present charge and asked anew, so that growing in steps
+    /// gains and costs nothing.
     fn admit(&mut self, holder: Holder, from: usize, to: usize) -> Result<(), Shortage> {
         let used = self.used - from;
         let own = self.held.get(&holder).map_or(0, |held| held - from);
@@ -188,7 +208,9 @@ mod tests {
 
     /// Takes `size` bytes until they are refused. Returns how often they were granted, and the refusal.
     fn fill(budget: &Budget, holder: Holder, size: usize) -> (usize, Shortage) {
-        (0..).find_map(|granted| budget.change(holder, 0, size).err().map(|shortage| (granted, shortage))).unwrap()
+        (0..)
+            .find_map(|granted| budget.change(holder, 0, size).err().map(|shortage| (granted, shortage)))
+            .unwrap()
     }
 
     #[test]

@@ -21,7 +21,12 @@ pub(crate) struct Charge {
 impl Charge {
     /// Creates a charge of zero bytes.
     pub(crate) fn new(budget: &Arc<Budget>, holder: Holder) -> Self {
-        Self { budget: Arc::clone(budget), holder, bytes: AtomicUsize::new(0), committed: AtomicBool::new(false) }
+        Self {
+            budget: Arc::clone(budget),
+            holder,
+            bytes: AtomicUsize::new(0),
+            committed: AtomicBool::new(false),
+        }
     }
 
     /// Creates another charge of zero bytes for the same holder, for memory with its own lifetime.
@@ -47,7 +52,8 @@ impl Charge {
         if bytes > self.bytes() { self.set(bytes) } else { Ok(()) }
     }
 
-    /// Sets the charge to `bytes`. Never fails after [`commit`](Self::commit), or if the charge does not grow.
+    /// Sets the charge to `bytes`. Never fails after [`commit`](Self::commit), or if the charge does not
+    /// grow.
     pub(crate) fn set(&self, bytes: usize) -> Result<(), Shortage> {
         if !self.is_committed() {
             return self.try_set(bytes);

@@ -3,7 +3,8 @@
 /// Any request: its handler's state, and a few records of ordinary size.
 pub(crate) const REQUEST: usize = 32 << 10;
 
-/// Data that passes through a request exists in several forms at once: as text, decoded, in a command, and encoded for the log.
+/// Data that passes through a request exists in several forms at once: as text, decoded, in a command, and
+/// encoded for the log.
 const COPIES: usize = 4;
 
 /// A list or an object in a tree, which allocates room for four members.
@@ -23,12 +24,14 @@ pub(crate) const fn request(bytes: usize) -> usize {
     REQUEST.saturating_add(bytes.saturating_mul(COPIES))
 }
 
-/// The nodes of the tree that `text` parses to. Punctuation in strings counts too, and so do escapes, because a string may hold a Python
-/// literal that is parsed in turn.
+/// The nodes of the tree that `text` parses to. Punctuation in strings counts too, and so do escapes, because
+/// a string may hold a Python literal that is parsed in turn.
 pub(crate) fn tree(text: &[u8]) -> usize {
     // Sums that fit a byte, and comparisons without a branch, let the compiler count many bytes at once.
     let nodes = |chunk: &[u8]| {
-        let count = |wanted: u8| usize::from(chunk.iter().fold(0_u8, |count, byte| count.wrapping_add(u8::from(*byte == wanted))));
+        let count = |wanted: u8| {
+            usize::from(chunk.iter().fold(0_u8, |count, byte| count.wrapping_add(u8::from(*byte == wanted))))
+        };
         (count(b'[') + count(b'{') + count(b'(') + count(b'\\')) * CONTAINER + count(b',') * MEMBER
     };
     text.chunks(224).map(nodes).sum::<usize>().min(text.len().saturating_mul(TREE_PER_BYTE))
@@ -60,7 +63,9 @@ mod tests {
     fn allocated(value: &Value) -> usize {
         match value {
             Value::Text(text) => text.capacity(),
-            Value::List(list) => list.capacity() * size_of::<Value>() + list.iter().map(allocated).sum::<usize>(),
+            Value::List(list) => {
+                list.capacity() * size_of::<Value>() + list.iter().map(allocated).sum::<usize>()
+            }
             Value::Map(map) => {
                 map.capacity() * size_of::<(String, Value)>()
                     + map.iter().map(|(key, value)| key.capacity() + allocated(value)).sum::<usize>()

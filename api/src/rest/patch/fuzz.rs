@@ -36,13 +36,19 @@ struct Model {
 impl Model {
     fn new() -> Self {
         let fields = ["name", "image_id", "status", "uuid"].map(|name| (name, Some("old".to_owned())));
-        Self { fields: fields.into_iter().chain([("flavor_id", None)]).collect(), labels: [("a".to_owned(), "old".to_owned())].into() }
+        Self {
+            fields: fields.into_iter().chain([("flavor_id", None)]).collect(),
+            labels: [("a".to_owned(), "old".to_owned())].into(),
+        }
     }
 
     fn patch(&self, body: &[u8]) -> Result<Self, Error> {
-        let labels = self.labels.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect();
-        let fields = self.fields.iter().map(|(name, value)| ((*name).to_owned(), Value::text(value.as_deref())));
-        let mut patched: Fields = apply(fields.chain([("labels".to_owned(), Value::Map(labels))]).collect(), body, &RULES)?;
+        let labels =
+            self.labels.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect();
+        let fields =
+            self.fields.iter().map(|(name, value)| ((*name).to_owned(), Value::text(value.as_deref())));
+        let mut patched: Fields =
+            apply(fields.chain([("labels".to_owned(), Value::Map(labels))]).collect(), body, &RULES)?;
         let fields = self.fields.keys().map(|name| (*name, patched.text(name).some())).collect();
         let labels = patched.dictionary("labels").or(Labels::new());
         patched.finish().map(|()| Self { fields, labels })
@@ -51,9 +57,12 @@ impl Model {
     /// Applies one operation; `None` if it is invalid.
     fn step(mut self, (op, target): &(&str, Target)) -> Option<Self> {
         match (*op, target.clone()) {
-            (_, Target::Field("status" | "uuid" | "unknown", _)) | ("remove", Target::Field("image_id", _)) => return None,
+            (_, Target::Field("status" | "uuid" | "unknown", _))
+            | ("remove", Target::Field("image_id", _)) => return None,
             ("add", Target::Field(name, _)) if self.fields[name].is_some() => return None,
-            (op, Target::Field(name, value)) => *self.fields.get_mut(name)? = (op != "remove").then_some(value),
+            (op, Target::Field(name, value)) => {
+                *self.fields.get_mut(name)? = (op != "remove").then_some(value)
+            }
             ("add", Target::Label(key, value)) => self.labels.extend([(key, value)]),
             ("replace", Target::Label(key, value)) => *self.labels.get_mut(&key)? = value,
             (_, Target::Label(key, _)) => drop(self.labels.remove(&key)?),
@@ -86,13 +95,20 @@ fn body(operations: &[(&str, Target)]) -> String {
             }
             Target::Labels(labels) => ("/labels".to_owned(), json!(labels)),
         };
-        if *op == "remove" { json!({"op": op, "path": path}) } else { json!({"op": op, "path": path, "value": value}) }
+        if *op == "remove" {
+            json!({"op": op, "path": path})
+        } else {
+            json!({"op": op, "path": path, "value": value})
+        }
     };
     operations.iter().enumerate().map(operation).collect::<serde_json::Value>().to_string()
 }
 
 fn fragment() -> impl Strategy<Value = String> {
-    let short = select(vec!["", "/", "/labels", "/uuid", "~1", "\"", "'", "[", "{", "null", "1.5", "1", "\\u0000", "é", ",", "remove"]);
+    let short = select(vec![
+        "", "/", "/labels", "/uuid", "~1", "\"", "'", "[", "{", "null", "1.5", "1", "\\u0000", "é", ",",
+        "remove",
+    ]);
     prop_oneof![8 => short.prop_map(str::to_owned), 1 => Just("x".repeat(2 * MESSAGE_MAX))]
 }
 

@@ -17,7 +17,9 @@ async fn rate_limited_source_causes_few_validations() {
         settings.source_rate = Some(Rate { per_second: 1, burst: 1 });
     })
     .await;
-    let ask = |from: &str, token: &str| server.get("/v1/jeroboam/status").header("x-forwarded-for", from).as_(token).send();
+    let ask = |from: &str, token: &str| {
+        server.get("/v1/jeroboam/status").header("x-forwarded-for", from).as_(token).send()
+    };
     ask("192.0.2.1", "root").await.is(200);
     requests();
     let began = Instant::now();

@@ -1,7 +1,8 @@
 //! The responses under load while Keystone is killed, slow, garbled, failing or hung.
 //!
-//! Clients, the API and the mock Keystone talk over real HTTP. Four kinds of requests run throughout: with cached tokens, with valid but
-//! uncached tokens, with invalid tokens, and without a token. Timeouts are shortened, so that tokens are revalidated during each fault.
+//! Clients, the API and the mock Keystone talk over real HTTP. Four kinds of requests run throughout: with
+//! cached tokens, with valid but uncached tokens, with invalid tokens, and without a token. Timeouts are
+//! shortened, so that tokens are revalidated during each fault.
 
 use std::{
     collections::BTreeMap,
@@ -26,8 +27,11 @@ use tokio::{net::TcpListener, task::JoinSet, time::Instant};
 use crate::{cloud, server::Server};
 
 /// As in production, but shorter.
-const SETTINGS: KeystoneSettings =
-    KeystoneSettings { cache_ttl: Duration::from_secs(4), grace: Duration::from_secs(60), wait: Duration::from_secs(3) };
+const SETTINGS: KeystoneSettings = KeystoneSettings {
+    cache_ttl: Duration::from_secs(4),
+    grace: Duration::from_secs(60),
+    wait: Duration::from_secs(3),
+};
 
 /// The latency of a slow Keystone.
 const SLOW: Duration = Duration::from_secs(2);
@@ -91,7 +95,8 @@ impl Received {
     }
 
     fn line(&mut self, phase: &str, kind: &str) -> String {
-        let statuses: Vec<String> = self.statuses.iter().map(|(status, times)| format!("{status} × {times}")).collect();
+        let statuses: Vec<String> =
+            self.statuses.iter().map(|(status, times)| format!("{status} × {times}")).collect();
         let half = self.quantile(50);
         let most = self.quantile(99);
         let all = self.quantile(100);
@@ -120,14 +125,22 @@ impl Load {
         let mut request = Request::get(format!("http://{}/v1/clusters", self.api));
         if let Some(token) = kind.token(self.number.fetch_add(1, Ordering::Relaxed)) {
             if kind != Kind::MadeUp {
-                self.cloud.cloud(|cloud| cloud.identity.add_token(&token, describe_token("alice", Scope::Project("a"), cloud::MEMBER)));
+                self.cloud.cloud(|cloud| {
+                    cloud
+                        .identity
+                        .add_token(&token, describe_token("alice", Scope::Project("a"), cloud::MEMBER))
+                });
             }
             request = request.header("x-auth-token", token);
         }
         let at = Instant::now();
         let answer = self.wire.send("the API", request.body(Bytes::new()).unwrap()).await.unwrap();
         let later = answer.headers.contains_key("retry-after");
-        Sent { at, status: format!("{}{}", answer.status.as_u16(), if later { "+" } else { "" }), took: at.elapsed() }
+        Sent {
+            at,
+            status: format!("{}{}", answer.status.as_u16(), if later { "+" } else { "" }),
+            took: at.elapsed(),
+        }
     }
 
     /// Sends requests of one kind until the test ends.
@@ -163,7 +176,8 @@ async fn bed() -> Fixture {
     let load = Load {
         cloud: backend,
         api: listener.local_addr().unwrap(),
-        wire: HttpTransport::new(Limits { whole: Duration::from_secs(30), ..Limits::default() }, None).unwrap(),
+        wire: HttpTransport::new(Limits { whole: Duration::from_secs(30), ..Limits::default() }, None)
+            .unwrap(),
         number: AtomicUsize::new(0),
         ended: AtomicBool::new(false),
     };
@@ -180,7 +194,8 @@ impl Fixture {
         self.phases.push(Phase { name, from, to: from + long - EDGE });
     }
 
-    /// A healthy phase. Requests sent during or just after a fault are not counted, because they may have waited for Keystone.
+    /// A healthy phase. Requests sent during or just after a fault are not counted, because they may have
+    /// waited for Keystone.
     async fn well(&mut self, after: Duration) {
         tokio::time::sleep(after).await;
         self.last("well", Duration::from_secs(2)).await;
@@ -219,7 +234,10 @@ fn table(phases: &[Phase], came: Vec<(Kind, Vec<Sent>)>) -> Table {
 }
 
 fn printed(table: &mut Table) -> String {
-    let mut text = format!("{:<10} {:<8} {:<28} {:>9} {:>9} {:>9}\n", "Keystone", "token", "answers", "p50", "p99", "longest");
+    let mut text = format!(
+        "{:<10} {:<8} {:<28} {:>9} {:>9} {:>9}\n",
+        "Keystone", "token", "answers", "p50", "p99", "longest"
+    );
     for ((phase, kind), came) in table {
         text.push_str(&came.line(phase, kind));
     }
@@ -264,7 +282,9 @@ async fn outage(name: &'static str, fault: Option<Fault>) {
     println!("{text}");
     for phase in [name, "well"] {
         for kind in ["known", "new", "made up", "none"] {
-            let Some(came) = table.get_mut(&(phase, kind)) else { panic!("{phase}: nothing came with {kind}\n{text}") };
+            let Some(came) = table.get_mut(&(phase, kind)) else {
+                panic!("{phase}: nothing came with {kind}\n{text}")
+            };
             let got: Vec<&str> = came.statuses.keys().map(String::as_str).collect();
             assert_eq!(got, expected(phase, kind), "{phase}, {kind}\n{text}");
             assert!(came.quantile(100) < SETTINGS.wait * 2, "{phase}, {kind}\n{text}");

@@ -17,8 +17,8 @@ use crate::{
     keystone::{Accounts, Cloud, project, revoke, rule_domain, token},
 };
 
-/// The columns. The admin has its own project. All but `other`, `system` and `domain` belong to the project of the objects, which `member`
-/// created. `trust` and `application` act for `member`.
+/// The columns. The admin has its own project. All but `other`, `system` and `domain` belong to the project
+/// of the objects, which `member` created. `trust` and `application` act for `member`.
 pub(super) const CALLERS: [&str; 13] = [
     "admin",
     "project-admin",
@@ -83,8 +83,12 @@ pub(super) async fn doubled() -> Callers {
     expired["issued_at"] = json!("2020-01-01T00:00:00.000000Z");
     expired["expires_at"] = json!("2020-01-01T01:00:00.000000Z");
     add("expired", expired);
-    trust["OS-TRUST:trust"] =
-        json!({ "id": "t1", "impersonation": true, "trustor_user": { "id": "alice" }, "trustee_user": { "id": "svc" } });
+    trust["OS-TRUST:trust"] = json!({
+        "id": "t1",
+        "impersonation": true,
+        "trustor_user": { "id": "alice" },
+        "trustee_user": { "id": "svc" },
+    });
     add("trust", trust);
     application["methods"] = json!(["application_credential"]);
     application["application_credential"] = json!({ "id": "c1", "name": "ci", "restricted": true });
@@ -119,7 +123,9 @@ pub(super) async fn real(cloud: &Cloud) -> Callers {
             "project-admin" => Some(token(&of("admin")).await),
             "other" => Some(token(&people.session(cloud, "beta", "member")).await),
             "trust" => Some(token(&people.trusted(cloud, &member).await.1).await),
-            "application" => Some(token(&people.application(cloud, &member, json!({ "name": "ci" })).await).await),
+            "application" => {
+                Some(token(&people.application(cloud, &member, json!({ "name": "ci" })).await).await)
+            }
             "system" => Some(token(&cloud.admin(Scope::System)).await),
             "domain" => Some(token(&cloud.admin(Scope::Domain(DomainRef::Id("default".to_owned())))).await),
             who => Some(token(&of(who)).await),
@@ -127,5 +133,10 @@ pub(super) async fn real(cloud: &Cloud) -> Callers {
     }
     let left = Duration::try_from(ends.duration_since(now())).unwrap_or_default();
     tokio::time::sleep(left + Duration::from_secs(1)).await;
-    Callers { identity: people.identity(cloud, Duration::from_secs(60)), tokens, project: people.alpha, _fake: None }
+    Callers {
+        identity: people.identity(cloud, Duration::from_secs(60)),
+        tokens,
+        project: people.alpha,
+        _fake: None,
+    }
 }

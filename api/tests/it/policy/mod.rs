@@ -1,8 +1,10 @@
-//! Exercises every default rule with every kind of caller, and compares the statuses with `tests/policy/defaults.txt`.
+//! Exercises every default rule with every kind of caller, and compares the statuses with
+//! `tests/policy/defaults.txt`.
 //!
-//! Tokens come over HTTP from a mock Keystone, and from a real one if available. A cell is `yes` (authorized, whatever the outcome), 403
-//! (denied by policy), 404 (not visible) or 401 (unauthenticated). The table states each rule's intent and is not generated. A default rule
-//! without a row and a request fails the test, unless it is listed as having no route yet.
+//! Tokens come over HTTP from a mock Keystone, and from a real one if available. A cell is `yes` (authorized,
+//! whatever the outcome), 403 (denied by policy), 404 (not visible) or 401 (unauthenticated). The table
+//! states each rule's intent and is not generated. A default rule without a row and a request fails the test,
+//! unless it is listed as having no route yet.
 
 mod callers;
 mod props;
@@ -99,7 +101,8 @@ async fn play(cast: Callers) {
             let (status, text) = send(&stage, &router, request, caller).await;
             cells += 1;
             if verdict(status) != *expected {
-                writeln!(wrong, "{}: {caller} gets {status} and not {expected}: {text}", request.rule).unwrap();
+                writeln!(wrong, "{}: {caller} gets {status} and not {expected}: {text}", request.rule)
+                    .unwrap();
             }
         }
     }
@@ -110,10 +113,19 @@ async fn play(cast: Callers) {
 #[test]
 fn every_checked_rule_has_a_table_row_and_a_request() {
     assert!(REQUESTS.iter().all(Request::is_served));
-    let asked: Vec<&str> = DEFAULTS.iter().filter(|rule| !rule.asked.is_empty()).map(|rule| rule.name).collect();
+    let asked: Vec<&str> =
+        DEFAULTS.iter().filter(|rule| !rule.asked.is_empty()).map(|rule| rule.name).collect();
     let table = table();
-    assert_eq!(table.keys().copied().collect::<Vec<_>>(), asked, "tests/policy/defaults.txt has a line for each rule");
-    assert_eq!(REQUESTS.iter().map(|request| request.rule).collect::<Vec<_>>(), asked, "tests/it/policy/request.rs has a request for each");
+    assert_eq!(
+        table.keys().copied().collect::<Vec<_>>(),
+        asked,
+        "tests/policy/defaults.txt has a line for each rule"
+    );
+    assert_eq!(
+        REQUESTS.iter().map(|request| request.rule).collect::<Vec<_>>(),
+        asked,
+        "tests/it/policy/request.rs has a request for each"
+    );
     for (rule, cells) in table {
         assert_eq!(cells.len(), CALLERS.len(), "{rule}");
     }
@@ -153,7 +165,11 @@ async fn deny_rule_blocks_its_request() {
         let router = under(&stage, request.rule, "!");
         let (status, text) = send(&stage, &router, request, "project-admin").await;
         let felt = status == 403 && text.contains(&format!("does not allow {} ", request.rule));
-        assert_eq!(felt, !UNASKED.contains(&request.rule), "{request:?}: {status} {text}; is UNASKED still true?");
+        assert_eq!(
+            felt,
+            !UNASKED.contains(&request.rule),
+            "{request:?}: {status} {text}; is UNASKED still true?"
+        );
     }
 }
 
@@ -181,10 +197,18 @@ async fn object_rules_use_the_objects_attributes() {
 async fn bulk_delete_applies_the_rule_to_each_cluster() {
     let stage = Fixture::set(callers::doubled().await).await;
     let by_maker = under(&stage, "cluster:delete", "user_id:%(user_id)s");
-    for (caller, dry, fit) in [("colleague", "true", 0), ("colleague", "false", 0), ("member", "true", 1), ("member", "false", 1)] {
-        let ask = stage.server.ask("DELETE", "/v1/clusters?name=x*&limit=1").as_(stage.cast.token(caller).unwrap());
+    for (caller, dry, fit) in
+        [("colleague", "true", 0), ("colleague", "false", 0), ("member", "true", 1), ("member", "false", 1)]
+    {
+        let ask =
+            stage.server.ask("DELETE", "/v1/clusters?name=x*&limit=1").as_(stage.cast.token(caller).unwrap());
         let answer = ask.header("jeroboam-dry-run", dry).send_to(&by_maker).await;
-        assert_eq!(answer.json()["clusters"].as_array().map(Vec::len), Some(fit), "{caller}, dry run {dry}: {}", answer.text);
+        assert_eq!(
+            answer.json()["clusters"].as_array().map(Vec::len),
+            Some(fit),
+            "{caller}, dry run {dry}: {}",
+            answer.text
+        );
     }
 }
 
@@ -207,7 +231,13 @@ async fn retry_needs_the_original_permission() {
     let body = stage.fill(r#"{"image":"missing","bay_uuid":"<home>"}"#).await;
     stage.server.post("/v1/containers", &body).as_(alice).send().await.is(400);
     let path = stage.fill("/v1/operations/<operation>/retry").await;
-    let refused = stage.server.ask("POST", &path).as_(alice).send_to(&under(&stage, "container:create", "!")).await.is(403);
+    let refused = stage
+        .server
+        .ask("POST", &path)
+        .as_(alice)
+        .send_to(&under(&stage, "container:create", "!"))
+        .await
+        .is(403);
     assert!(refused.text.contains("does not allow container:create"), "{}", refused.text);
     stage.server.ask("POST", &path).as_(alice).send().await.is(202);
 }

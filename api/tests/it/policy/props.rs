@@ -11,7 +11,8 @@ use crate::{
     workloads,
 };
 
-/// A member with a cluster, a container and a cluster for pods. Its owner completes every operation immediately.
+/// A member with a cluster, a container and a cluster for pods. Its owner completes every operation
+/// immediately.
 pub(super) struct Fixture {
     pub(super) server: Server,
     pub(super) cast: Callers,
@@ -29,7 +30,14 @@ impl Fixture {
         })
         .await;
         owner::start(&server);
-        let mut stage = Self { server, cast, made: AtomicUsize::new(0), home: String::new(), kept: String::new(), pods: String::new() };
+        let mut stage = Self {
+            server,
+            cast,
+            made: AtomicUsize::new(0),
+            home: String::new(),
+            kept: String::new(),
+            pods: String::new(),
+        };
         let shared = r#"{"name":"shared","coe":"swarm","image_id":"i","public":true}"#;
         stage.make("project-admin", "/v1/clustertemplates", shared).await;
         stage.home = stage.cluster("member").await;
@@ -38,7 +46,8 @@ impl Fixture {
         stage.kept = stage.make("member", "/v1/containers", &body).await;
         let pods = r#"{"name":"pods","coe":"kubernetes","image_id":"i","driver":"racks","public":true}"#;
         stage.make("project-admin", "/v1/clustertemplates", pods).await;
-        stage.pods = stage.make("member", "/v1/clusters", r#"{"name":"pods","cluster_template_id":"pods"}"#).await;
+        stage.pods =
+            stage.make("member", "/v1/clusters", r#"{"name":"pods","cluster_template_id":"pods"}"#).await;
         stage
     }
 
@@ -46,7 +55,8 @@ impl Fixture {
     async fn complete(&self) {
         let path = format!("/v1/clusters/{}", self.home);
         for _ in 0..300 {
-            let shown = self.server.get(&path).as_(self.cast.token("member").unwrap()).send().await.is(200).json();
+            let shown =
+                self.server.get(&path).as_(self.cast.token("member").unwrap()).send().await.is(200).json();
             if shown["status"] == "CREATE_COMPLETE" {
                 return;
             }
@@ -83,12 +93,20 @@ impl Fixture {
                 let body = json!({ "bay_uuid": self.pods, "manifest": workloads::manifest(&self.name()) });
                 return self.make("member", &format!("/v1/{name}s"), &body.to_string()).await;
             }
-            "pattern" => return self.make("other", "/v1/clustertemplates", r#"{"coe":"swarm","image_id":"i"}"#).await,
+            "pattern" => {
+                return self.make("other", "/v1/clustertemplates", r#"{"coe":"swarm","image_id":"i"}"#).await;
+            }
             "template" => ("/v1/clustertemplates", r#"{"coe":"swarm","image_id":"i"}"#.to_owned()),
             "container" => ("/v1/containers", format!(r#"{{"image":"i","bay_uuid":"{home}"}}"#)),
             "node" => ("/v1/nodes", r#"{"type":"virt"}"#.to_owned()),
-            "federation" => ("/v1/federations", format!(r#"{{"hostcluster_id":"{home}","properties":{{"dns-zone":"z"}}}}"#)),
-            "keypair" => ("/v1/x509keypairs", format!(r#"{{"bay_uuid":"{home}","certificate":"b","private_key":"c"}}"#)),
+            "federation" => (
+                "/v1/federations",
+                format!(r#"{{"hostcluster_id":"{home}","properties":{{"dns-zone":"z"}}}}"#),
+            ),
+            "keypair" => (
+                "/v1/x509keypairs",
+                format!(r#"{{"bay_uuid":"{home}","certificate":"b","private_key":"c"}}"#),
+            ),
             other => panic!("nobody makes a {other} yet"),
         };
         self.make("member", path, &body).await
@@ -124,7 +142,8 @@ impl Fixture {
 
     async fn operation(&self) -> String {
         let path = format!("/v1/clusters/{}/operations", self.home);
-        let shown = self.server.get(&path).as_(self.cast.token("member").unwrap()).send().await.is(200).json();
+        let shown =
+            self.server.get(&path).as_(self.cast.token("member").unwrap()).send().await.is(200).json();
         shown["operations"][0]["operation"].as_str().unwrap().to_owned()
     }
 }

@@ -15,9 +15,11 @@ impl Request {
         let path = self.path.split('?').next().unwrap_or_default();
         let fits = |pattern: &str| {
             let mut parts = path.split('/');
-            let all = pattern
-                .split('/')
-                .all(|part| parts.next().is_some_and(|mine| if part.starts_with('{') { mine != "detail" } else { part == mine }));
+            let all = pattern.split('/').all(|part| {
+                parts
+                    .next()
+                    .is_some_and(|mine| if part.starts_with('{') { mine != "detail" } else { part == mine })
+            });
             all && parts.next().is_none()
         };
         api::routes().into_iter().any(|(verb, pattern)| verb == self.verb && fits(pattern))

@@ -1,4 +1,5 @@
-//! The fixtures of the rows: one server whose owner completes everything immediately, and fresh objects for writes.
+//! The fixtures of the rows: one server whose owner completes everything immediately, and fresh objects for
+//! writes.
 
 use std::{
     collections::BTreeMap,
@@ -24,7 +25,9 @@ impl Fixture {
     pub(crate) async fn set() -> Self {
         let server = Server::start_with(|settings| settings.default_quota = 10_000).await;
         owner::start(&server);
-        for (name, coe, driver) in [("base", "swarm", "local"), ("racks", "swarm", "racks"), ("pods", "kubernetes", "racks")] {
+        for (name, coe, driver) in
+            [("base", "swarm", "local"), ("racks", "swarm", "racks"), ("pods", "kubernetes", "racks")]
+        {
             let body = format!(r#"{{"name":"{name}","coe":"{coe}","image_id":"i","driver":"{driver}"}}"#);
             server.post("/v1/clustertemplates", &body).send().await.is(201);
         }
@@ -34,7 +37,12 @@ impl Fixture {
         for _ in 0..2 {
             let body = r#"{"name":"twins","coe":"swarm","image_id":"i"}"#;
             stage.server.post("/v1/clustertemplates", body).send().await.is(201);
-            stage.server.post("/v1/clusters", r#"{"name":"twins","cluster_template_id":"base"}"#).send().await.is(202);
+            stage
+                .server
+                .post("/v1/clusters", r#"{"name":"twins","cluster_template_id":"base"}"#)
+                .send()
+                .await
+                .is(202);
         }
         let hidden = r#"{"name":"hidden","coe":"swarm","image_id":"i","public":true,"hidden":true}"#;
         stage.server.post("/v1/clustertemplates", hidden).as_("admin").send().await.is(201);
@@ -72,7 +80,10 @@ impl Fixture {
             return value.clone();
         }
         let value = match word {
-            "template" | "baymodel" => self.made("/v1/clustertemplates", r#"{"name":"NAME","coe":"swarm","image_id":"i"}"#, "member").await,
+            "template" | "baymodel" => {
+                self.made("/v1/clustertemplates", r#"{"name":"NAME","coe":"swarm","image_id":"i"}"#, "member")
+                    .await
+            }
             "cluster" | "bay" if on == Subject::Grouped => self.cluster("racks").await,
             "cluster" | "bay" => self.cluster("base").await,
             "home" => self.home.clone(),
@@ -102,7 +113,8 @@ impl Fixture {
 
     /// Creates an object and returns its id.
     async fn made(&self, path: &str, body: &str, token: &str) -> String {
-        let answer = self.server.post(path, &body.replace("NAME", &self.name())).as_(token).at("latest").send().await;
+        let answer =
+            self.server.post(path, &body.replace("NAME", &self.name())).as_(token).at("latest").send().await;
         assert!(answer.status.is_success(), "{path}: {}", answer.text);
         answer.json()["uuid"].as_str().unwrap_or_default().to_owned()
     }
@@ -115,7 +127,13 @@ impl Fixture {
     }
 
     async fn nodegroup(&self, cluster: &str) -> String {
-        let id = self.made(&format!("/v1/clusters/{cluster}/nodegroups"), r#"{"name":"NAME","node_count":2}"#, "member").await;
+        let id = self
+            .made(
+                &format!("/v1/clusters/{cluster}/nodegroups"),
+                r#"{"name":"NAME","node_count":2}"#,
+                "member",
+            )
+            .await;
         settled(&self.server, &format!("/v1/clusters/{cluster}"), "UPDATE_COMPLETE").await;
         id
     }
@@ -146,17 +164,26 @@ impl Fixture {
 
     async fn quota(&self) -> String {
         let project = self.name();
-        self.server.post("/v1/quotas", &format!(r#"{{"project_id":"{project}"}}"#)).as_("admin").send().await.is(201);
+        self.server
+            .post("/v1/quotas", &format!(r#"{{"project_id":"{project}"}}"#))
+            .as_("admin")
+            .send()
+            .await
+            .is(201);
         project
     }
 
     async fn keypair(&self) -> String {
-        let body = format!(r#"{{"name":"NAME","bay_uuid":"{}","ca_cert":"a","certificate":"b","private_key":"c"}}"#, self.home);
+        let body = format!(
+            r#"{{"name":"NAME","bay_uuid":"{}","ca_cert":"a","certificate":"b","private_key":"c"}}"#,
+            self.home
+        );
         self.made("/v1/x509keypairs", &body, "member").await
     }
 
     async fn federation(&self) -> String {
-        let body = format!(r#"{{"name":"NAME","hostcluster_id":"{}","properties":{{"dns-zone":"z"}}}}"#, self.home);
+        let body =
+            format!(r#"{{"name":"NAME","hostcluster_id":"{}","properties":{{"dns-zone":"z"}}}}"#, self.home);
         self.made("/v1/federations", &body, "member").await
     }
 }

@@ -1,11 +1,12 @@
 //! The API conformance table: Magnum's behavior and our extensions, each with its evidence.
 //!
-//! A row with a request is *played* (`play`): at and around every microversion that changes its status, with a trailing slash, without
-//! `/v1`, as another project, as another project's administrator, with an insufficient role, without a token, for missing objects, and with
-//! an invalid method, parameter, content type and body. `table` holds only what differs between rows. Other rows name their tests.
+//! A row with a request is *played* (`play`): at and around every microversion that changes its status, with
+//! a trailing slash, without `/v1`, as another project, as another project's administrator, with an
+//! insufficient role, without a token, for missing objects, and with an invalid method, parameter, content
+//! type and body. `table` holds only what differs between rows. Other rows name their tests.
 //!
-//! Rows, routes and test names must agree: a route without a row fails, as does a row with an unknown route or without a test. The results
-//! are compared with `api/ROWS.md`; `JEROBOAM_PAGES=write` regenerates it.
+//! Rows, routes and test names must agree: a route without a row fails, as does a row with an unknown route
+//! or without a test. The results are compared with `api/ROWS.md`; `JEROBOAM_PAGES=write` regenerates it.
 
 pub(crate) mod fixture;
 mod page;
@@ -63,21 +64,30 @@ fn every_proof_is_a_test() {
         row.tests.iter().for_each(|test| assert!(is_test(test), "{}: there is no test {test}", row.id));
     }
     for (number, surprise) in (1..).zip(quirks::QUIRKS) {
-        surprise.tests.iter().for_each(|test| assert!(is_test(test), "surprise {number}: there is no test {test}"));
-        assert!(surprise.tests.is_empty() != surprise.why.is_empty(), "surprise {number} is either held by tests, or says why not");
+        surprise
+            .tests
+            .iter()
+            .for_each(|test| assert!(is_test(test), "surprise {number}: there is no test {test}"));
+        assert!(
+            surprise.tests.is_empty() != surprise.why.is_empty(),
+            "surprise {number} is either held by tests, or says why not"
+        );
     }
     assert_eq!(quirks::QUIRKS.len(), 50);
 }
 
-/// Whether the sources contain this test: `clusters::name` in `tests/it`, or the unit test `src/rest/patch::name`.
+/// Whether the sources contain this test: `clusters::name` in `tests/it`, or the unit test
+/// `src/rest/patch::name`.
 fn is_test(name: &str) -> bool {
     let Some((module, function)) = name.rsplit_once("::") else { return false };
     let file = Path::new(if module.contains('/') { "." } else { "tests/it" }).join(module);
-    let text = std::fs::read_to_string(file.with_extension("rs")).or_else(|_| std::fs::read_to_string(file.join("mod.rs")));
+    let text = std::fs::read_to_string(file.with_extension("rs"))
+        .or_else(|_| std::fs::read_to_string(file.join("mod.rs")));
     let text = text.unwrap_or_else(|error| panic!("{name}: {error}"));
     let lines: Vec<&str> = text.lines().map(str::trim).collect();
     lines.windows(2).any(|pair| {
-        let declared = pair[1].trim_start_matches("async ").strip_prefix("fn ").and_then(|rest| rest.split('(').next());
+        let declared =
+            pair[1].trim_start_matches("async ").strip_prefix("fn ").and_then(|rest| rest.split('(').next());
         (pair[0].starts_with("#[test]") || pair[0].starts_with("#[tokio::test")) && declared == Some(function)
     })
 }

@@ -116,12 +116,21 @@ pub(super) const fn thing(verb: &'static str, path: &'static str, versions: &'st
 }
 
 /// A call without a target object.
-pub(super) const fn collection(verb: &'static str, path: &'static str, versions: &'static [(u8, u16)]) -> Call {
+pub(super) const fn collection(
+    verb: &'static str,
+    path: &'static str,
+    versions: &'static [(u8, u16)],
+) -> Call {
     Call { foreign: None, chief: None, ..thing(verb, path, versions) }
 }
 
 /// A list: also checks pagination errors and visibility.
-pub(super) const fn list(path: &'static str, versions: &'static [(u8, u16)], of: &'static str, wide: bool) -> Call {
+pub(super) const fn list(
+    path: &'static str,
+    versions: &'static [(u8, u16)],
+    of: &'static str,
+    wide: bool,
+) -> Call {
     Call { lists: Some((of, wide)), small: Some("nobody"), ..collection("GET", path, versions) }
 }
 

@@ -42,7 +42,11 @@ struct Sent<'a> {
 impl Observations {
     fn expect(&mut self, what: &str, answer: &Answer, status: u16) {
         if answer.status != status {
-            self.wrong.push(format!("{what}: {} instead of {status}: {}", answer.status.as_u16(), answer.text));
+            self.wrong.push(format!(
+                "{what}: {} instead of {status}: {}",
+                answer.status.as_u16(),
+                answer.text
+            ));
         }
     }
 
@@ -92,7 +96,8 @@ pub(super) async fn play(stage: &Fixture, call: &Call) -> Observations {
 
 /// Tries the versions below, at and above each change of status.
 async fn versions(stage: &Fixture, call: &Call, played: &mut Observations) {
-    let mut minors: BTreeSet<u8> = call.versions.iter().flat_map(|(from, _)| [from.saturating_sub(1), *from]).collect();
+    let mut minors: BTreeSet<u8> =
+        call.versions.iter().flat_map(|(from, _)| [from.saturating_sub(1), *from]).collect();
     minors.insert(NEWEST);
     minors.retain(|minor| *minor > 0);
     for minor in minors {
@@ -124,7 +129,8 @@ async fn spellings(stage: &Fixture, call: &Call, played: &mut Observations) {
     played.expect("without /v1", &answer, call.status(NEWEST));
     let (proxied, _) = fresh(stage, call, call.token, NEWEST).await;
     let key = stage.server.handle.platform().id().to_string();
-    let headers = [("idempotency-key", key.as_str()), ("x-forwarded-for", "192.0.2.1"), ("x-forwarded-proto", "https")];
+    let headers =
+        [("idempotency-key", key.as_str()), ("x-forwarded-for", "192.0.2.1"), ("x-forwarded-proto", "https")];
     played.expect("behind a load balancer", &send(stage, &proxied, headers).await, call.status(NEWEST));
 }
 
@@ -157,14 +163,25 @@ async fn others(stage: &Fixture, call: &Call, played: &mut Observations) {
 /// Tries the invalid requests common to all routes, and the row's own.
 async fn refusals(stage: &Fixture, call: &Call, played: &mut Observations) {
     let (own, cast) = fresh(stage, call, call.token, NEWEST).await;
-    let ask = |verb: &'static str, path: String, body: &str| Sent { verb, path, body: body.to_owned(), token: own.token, version: NEWEST };
+    let ask = |verb: &'static str, path: String, body: &str| Sent {
+        verb,
+        path,
+        body: body.to_owned(),
+        token: own.token,
+        version: NEWEST,
+    };
     let bare = own.path.split('?').next().unwrap_or_default().to_owned();
 
     let odd = send(stage, &ask(call.verb, format!("{bare}?nonsense=1"), &own.body), None).await;
     played.refuse("with an unknown parameter", &odd, 400);
     let html = send(stage, &ask(call.verb, own.path.clone(), &own.body), Some(("accept", "text/html"))).await;
     played.refuse("where only HTML is accepted", &html, 406);
-    let far = send(stage, &ask(call.verb, own.path.clone(), &own.body), Some(("openstack-api-version", "container-infra 1.99"))).await;
+    let far = send(
+        stage,
+        &ask(call.verb, own.path.clone(), &own.body),
+        Some(("openstack-api-version", "container-infra 1.99")),
+    )
+    .await;
     played.refuse("at version 1.99", &far, 406);
     match call.verb {
         "GET" => {
@@ -173,12 +190,16 @@ async fn refusals(stage: &Fixture, call: &Call, played: &mut Observations) {
         }
         "DELETE" => {}
         verb => {
-            let answer = send(stage, &ask(verb, own.path.clone(), "[]"), Some(("content-type", "text/plain"))).await;
+            let answer =
+                send(stage, &ask(verb, own.path.clone(), "[]"), Some(("content-type", "text/plain"))).await;
             played.refuse("with a body of another type", &answer, 415);
         }
     }
-    let verbs: Vec<_> = api::routes().into_iter().filter(|(_, path)| *path == call.path).map(|(verb, _)| verb).collect();
-    if let Some(verb) = ["PUT", "POST", "PATCH", "DELETE", "GET"].into_iter().find(|verb| !verbs.contains(verb)) {
+    let verbs: Vec<_> =
+        api::routes().into_iter().filter(|(_, path)| *path == call.path).map(|(verb, _)| verb).collect();
+    if let Some(verb) =
+        ["PUT", "POST", "PATCH", "DELETE", "GET"].into_iter().find(|verb| !verbs.contains(verb))
+    {
         let answer = send(stage, &ask(verb, bare.clone(), ""), None).await;
         played.refuse(&format!("as {verb}"), &answer, 405);
         if answer.header("allow").is_none_or(|allow| !allow.contains(call.verb)) {
@@ -192,14 +213,21 @@ async fn refusals(stage: &Fixture, call: &Call, played: &mut Observations) {
 }
 
 /// Tries a missing object for each path parameter.
-async fn absent(stage: &Fixture, call: &Call, own: &Sent<'_>, cast: &Placeholders, played: &mut Observations) {
+async fn absent(
+    stage: &Fixture,
+    call: &Call,
+    own: &Sent<'_>,
+    cast: &Placeholders,
+    played: &mut Observations,
+) {
     let words = call.path.split('{').skip(1).filter_map(|rest| rest.split('}').next());
     for word in words.filter(|word| *word != "resource") {
         for nothing in NOTHING {
             let mut cast = cast.clone();
             cast.insert(word.to_owned(), nothing.to_owned());
             let path = stage.fill(&format!("{}{}", call.path, call.query), call.on, &mut cast).await;
-            let sent = Sent { verb: call.verb, path, body: own.body.clone(), token: own.token, version: NEWEST };
+            let sent =
+                Sent { verb: call.verb, path, body: own.body.clone(), token: own.token, version: NEWEST };
             let what = format!("for a {word} {nothing}");
             let answer = send(stage, &sent, None).await;
             if call.unknown < 300 {
@@ -211,9 +239,20 @@ async fn absent(stage: &Fixture, call: &Call, own: &Sent<'_>, cast: &Placeholder
     }
 }
 
-async fn one(stage: &Fixture, call: &Call, wrong: &InvalidRequest, own: &Sent<'_>, cast: &Placeholders, played: &mut Observations) {
+async fn one(
+    stage: &Fixture,
+    call: &Call,
+    wrong: &InvalidRequest,
+    own: &Sent<'_>,
+    cast: &Placeholders,
+    played: &mut Observations,
+) {
     let mut cast = cast.clone();
-    let path = if wrong.path.is_empty() { own.path.clone() } else { stage.fill(wrong.path, call.on, &mut cast).await };
+    let path = if wrong.path.is_empty() {
+        own.path.clone()
+    } else {
+        stage.fill(wrong.path, call.on, &mut cast).await
+    };
     let body = stage.fill(wrong.body, call.on, &mut cast).await;
     let token = if wrong.token.is_empty() { own.token } else { Some(wrong.token) };
     let version = if wrong.version == 0 { NEWEST } else { wrong.version };
@@ -228,8 +267,13 @@ async fn pages(stage: &Fixture, call: &Call, played: &mut Observations) {
     let mut cast = Placeholders::new();
     let path = stage.fill(call.path, call.on, &mut cast).await;
     let marked = stage.fill(&format!("{{{word}}}"), call.on, &mut cast).await;
-    let ask =
-        |token, query: &str| Sent { verb: "GET", path: format!("{path}{query}"), body: String::new(), token: Some(token), version: NEWEST };
+    let ask = |token, query: &str| Sent {
+        verb: "GET",
+        path: format!("{path}{query}"),
+        body: String::new(),
+        token: Some(token),
+        version: NEWEST,
+    };
     for (status, query) in [
         (400, "?limit=0"),
         (400, "?limit=-1"),
@@ -246,7 +290,12 @@ async fn pages(stage: &Fixture, call: &Call, played: &mut Observations) {
     }
     let all = if word == "project" { "&all_tenants=True" } else { "" };
     let page = send(stage, &ask(call.token, &format!("?limit=1&sort_dir=desc{all}")), None).await;
-    if page.json().get("next").and_then(|next| next.as_str()).is_none_or(|next| !next.contains("sort_dir=desc&limit=1&marker=")) {
+    if page
+        .json()
+        .get("next")
+        .and_then(|next| next.as_str())
+        .is_none_or(|next| !next.contains("sort_dir=desc&limit=1&marker="))
+    {
         played.wrong.push(format!("a full page has no link to the next: {}", page.text));
     }
     let hidden = if call.token == "admin" { vec![] } else { vec![("other", false), ("chief", wide)] };

@@ -25,15 +25,23 @@ pub(super) struct Step {
 }
 
 impl Step {
-    /// Returns the line of the first field of the request that a refusal names, by itself or by one of its keys.
+    /// Returns the line of the first field of the request that a refusal names, by itself or by one of its
+    /// keys.
     fn line_of(&self, cause: &str) -> usize {
         let body = &self.request["body"];
-        let is_patched = |name: &str| body.as_array().into_iter().flatten().any(|operation| operation["path"] == format!("/{name}"));
-        let sent = || entries(&self.entry.value).filter(|(name, _)| *name != "name" && (!body[*name].is_null() || is_patched(name)));
+        let is_patched = |name: &str| {
+            body.as_array().into_iter().flatten().any(|operation| operation["path"] == format!("/{name}"))
+        };
+        let sent = || {
+            entries(&self.entry.value)
+                .filter(|(name, _)| *name != "name" && (!body[*name].is_null() || is_patched(name)))
+        };
         let field = cause.split(|char: char| !char.is_alphanumeric() && char != '_').find_map(|word| {
             let is_named = |name: &str| matches!(name.strip_prefix(word), Some("" | "s" | "_id"));
             // A key without an underscore may be an ordinary word.
-            sent().find(|(name, value)| is_named(name) || (word.contains('_') && value.get(0).unwrap_or(value).get(word).is_some()))
+            sent().find(|(name, value)| {
+                is_named(name) || (word.contains('_') && value.get(0).unwrap_or(value).get(word).is_some())
+            })
         });
         field.map_or(self.line, |(name, _)| self.entry.line(name))
     }
@@ -50,7 +58,9 @@ pub(super) fn run(api: &Api, steps: &[Step], report: &mut Report) -> Result<(), 
     let results = results.ok_or_else(|| invalid_response("a dry run has no result"))?;
     // The refusal of a new object also explains those of the objects that need it.
     let mut missing = BTreeSet::new();
-    for (step, cause) in steps.iter().zip(results).filter_map(|(step, result)| Some((step, result["error"].as_str()?))) {
+    for (step, cause) in
+        steps.iter().zip(results).filter_map(|(step, result)| Some((step, result["error"].as_str()?)))
+    {
         if !missing.contains(&step.parent) {
             report.mistakes.push((step.line_of(cause), format!("{}: {cause}", step.subject)));
         }
@@ -59,8 +69,10 @@ pub(super) fn run(api: &Api, steps: &[Step], report: &mut Report) -> Result<(), 
         }
     }
     for (step, result) in steps.iter().zip(results).rev() {
-        let servers = entries(&result["servers"]).map(|(action, count)| format!("#     servers to {action}: {count}"));
-        let pause = (result["api_pause"] == true).then(|| "#     the cluster's API stops for some minutes".to_owned());
+        let servers =
+            entries(&result["servers"]).map(|(action, count)| format!("#     servers to {action}: {count}"));
+        let pause = (result["api_pause"] == true)
+            .then(|| "#     the cluster's API stops for some minutes".to_owned());
         report.diff.splice(step.position..step.position, servers.chain(pause));
     }
     Ok(())

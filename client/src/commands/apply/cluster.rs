@@ -23,10 +23,13 @@ impl Pass<'_> {
         self.note_problem(&live);
         self.line = entry.line(TEMPLATE_ID);
         let reference = entry.value[TEMPLATE_ID].as_str().or(live[TEMPLATE_ID].as_str());
-        let reference = reference.ok_or_else(|| Error::Refused(format!("it does not exist, and a new one needs {TEMPLATE_ID}")))?;
+        let reference = reference
+            .ok_or_else(|| Error::Refused(format!("it does not exist, and a new one needs {TEMPLATE_ID}")))?;
         let template = self.project.template(api, reference)?;
         if template.is_null() && live[TEMPLATE_ID] != reference {
-            return Err(Error::Refused(format!("template {reference:?} is not in the file, not in the project and not public")));
+            return Err(Error::Refused(format!(
+                "template {reference:?} is not in the file, not in the project and not public"
+            )));
         }
         self.parent = format!("template {}", template["name"].as_str().unwrap_or_default());
         if live.is_null() {
@@ -39,7 +42,9 @@ impl Pass<'_> {
             let shown = if old["name"] == template["name"] { "uuid" } else { "name" };
             self.show(entry, TEMPLATE_ID, &old[shown], &entry.value[TEMPLATE_ID]);
             let body = json!({"cluster_template": template["uuid"]});
-            live = self.submit(&live, |id| Ok(Request::new(Method::POST, &["clusters", id, "actions", "upgrade"])?.json(body)))?;
+            live = self.submit(&live, |id| {
+                Ok(Request::new(Method::POST, &["clusters", id, "actions", "upgrade"])?.json(body))
+            })?;
         }
         // A patch has all labels, and the inherited ones are known only after the upgrade.
         if let Some(changes) = self.changes(CLUSTER, Change::Patch, entry, &live)
@@ -56,14 +61,20 @@ impl Pass<'_> {
         let is_busy = |cluster: &Value| inline(&cluster["status"]).ends_with("_IN_PROGRESS");
         if is_busy(&live) && !self.flags.plan && live["status"] != "DELETE_IN_PROGRESS" {
             // The status tells of a failure or a timeout.
-            let _outcome = Progress::new(api, &self.client.cluster(uuid(&live))?, self.flags.timeout).of_cluster();
+            let _outcome =
+                Progress::new(api, &self.client.cluster(uuid(&live))?, self.flags.timeout).of_cluster();
             live = api.send(&Request::get(&["clusters", uuid(&live)])?)?.body;
         }
         if is_busy(&live) {
-            return Err(Error::Refused(format!("its status is {}; try again after `jeroboam cluster wait`", inline(&live["status"]))));
+            return Err(Error::Refused(format!(
+                "its status is {}; try again after `jeroboam cluster wait`",
+                inline(&live["status"])
+            )));
         }
         if live["status"] == "CREATE_FAILED" || live["status"] == "DELETE_FAILED" {
-            return Err(Error::Refused(problem(&live).unwrap_or_default() + "; retry that operation, or delete the cluster"));
+            return Err(Error::Refused(
+                problem(&live).unwrap_or_default() + "; retry that operation, or delete the cluster",
+            ));
         }
         Ok(live)
     }

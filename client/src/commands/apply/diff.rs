@@ -11,7 +11,9 @@ pub(super) fn declared(fields: &[Field], object: &Value) -> Value {
     let value = |field: &Field| match (field.kind, &object[field.name]) {
         (_, value) if value.is_null() || *value == json!({}) || *value == json!([]) => None,
         (Type::Text, value) if value == "" => None,
-        (Type::List(fields), Value::Array(items)) => Some(items.iter().map(|item| declared(fields, item)).collect()),
+        (Type::List(fields), Value::Array(items)) => {
+            Some(items.iter().map(|item| declared(fields, item)).collect())
+        }
         (_, value) => Some(value.clone()),
     };
     fields.iter().filter_map(|field| Some((field.name, value(field)?))).collect()
@@ -19,10 +21,17 @@ pub(super) fn declared(fields: &[Field], object: &Value) -> Value {
 
 /// Returns the fields that the file gives and that differ, with their new values.
 pub(super) fn differences<'a>(fields: &'a [Field], wanted: &Value, live: &Value) -> Vec<(&'a Field, Value)> {
-    let given = fields.iter().filter(|field| field.change != Change::Ignored && !wanted[field.name].is_null());
+    let given =
+        fields.iter().filter(|field| field.change != Change::Ignored && !wanted[field.name].is_null());
     let targets = given.map(|field| match field.name {
         // Labels are inherited, so the file need not have all.
-        "labels" => (field, entries(&live["labels"]).chain(entries(&wanted["labels"])).map(|(key, text)| (key, text.clone())).collect()),
+        "labels" => (
+            field,
+            entries(&live["labels"])
+                .chain(entries(&wanted["labels"]))
+                .map(|(key, text)| (key, text.clone()))
+                .collect(),
+        ),
         name => (field, wanted[name].clone()),
     });
     targets.filter(|(field, new)| !is_met(field, new, &live[field.name])).collect()
@@ -36,8 +45,10 @@ fn is_met(field: &Field, wanted: &Value, live: &Value) -> bool {
     match (field.kind, field.name) {
         (Type::Object(fields), _) => differences(fields, wanted, live).is_empty(),
         (Type::List(fields), _) => {
-            let [wanted, live] = [wanted, live].map(|list| list.as_array().map(Vec::as_slice).unwrap_or_default());
-            wanted.len() == live.len() && wanted.iter().zip(live).all(|(wanted, live)| differences(fields, wanted, live).is_empty())
+            let [wanted, live] =
+                [wanted, live].map(|list| list.as_array().map(Vec::as_slice).unwrap_or_default());
+            wanted.len() == live.len()
+                && wanted.iter().zip(live).all(|(wanted, live)| differences(fields, wanted, live).is_empty())
         }
         // The API leaves these defaults out, and stores a synonym as the main word.
         (Type::Dictionary, _) if live.is_null() => *wanted == json!({}),
@@ -54,12 +65,22 @@ pub(super) fn lines(path: &str, old: &Value, new: &Value) -> Vec<String> {
     if old.is_object() || new.is_object() {
         let replaced = entries(old).filter(|_| path != "health_check");
         let keys = BTreeSet::from_iter(replaced.chain(entries(new)).map(|(key, _)| key));
-        return keys.into_iter().flat_map(|key| lines(&format!("{path}.{key}"), &old[key], &new[key])).collect();
+        return keys
+            .into_iter()
+            .flat_map(|key| lines(&format!("{path}.{key}"), &old[key], &new[key]))
+            .collect();
     }
     let line = |(sign, value): (char, &Value)| {
         let has_login = path.ends_with("_proxy") && value.as_str().is_some_and(|url| url.contains('@'));
-        let is_secret = has_login || path.starts_with("environment.") || path.ends_with("password") || path.ends_with("passwd");
+        let is_secret = has_login
+            || path.starts_with("environment.")
+            || path.ends_with("password")
+            || path.ends_with("passwd");
         format!("{sign}     {path}: {}", if is_secret { "(hidden)".to_owned() } else { value.to_string() })
     };
-    [('-', old), ('+', new)].into_iter().filter(|(_, value)| old != new && !value.is_null()).map(line).collect()
+    [('-', old), ('+', new)]
+        .into_iter()
+        .filter(|(_, value)| old != new && !value.is_null())
+        .map(line)
+        .collect()
 }

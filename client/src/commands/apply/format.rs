@@ -1,4 +1,5 @@
-//! Declares the file's fields. The reader, the comparison, the export and the JSON Schema all follow this declaration.
+//! Declares the file's fields. The reader, the comparison, the export and the JSON Schema all follow this
+//! declaration.
 
 use self::{
     Change::{Bounds, Fixed, Ignored, Patch, Resize, Upgrade},
@@ -8,7 +9,8 @@ use self::{
 pub(super) const DEFAULT_WORKER: &str = "default-worker";
 pub(super) const DEFAULT_GROUPS: [&str; 2] = ["default-master", DEFAULT_WORKER];
 /// A default group's other fields are its cluster's.
-pub(super) const DEFAULT_GROUP_FIELDS: [&str; 5] = ["name", "min_node_count", "max_node_count", "node_labels", "node_taints"];
+pub(super) const DEFAULT_GROUP_FIELDS: [&str; 5] =
+    ["name", "min_node_count", "max_node_count", "node_labels", "node_taints"];
 pub(super) const TEMPLATE_ID: &str = "cluster_template_id";
 
 #[derive(Clone, Copy, Debug)]
@@ -55,8 +57,11 @@ const NODES: Type = Integer(0, 100_000);
 const POSITIVE: Type = Integer(1, i32::MAX.unsigned_abs());
 const PORT_NUMBER: Type = Integer(1, 65_535);
 
-pub(super) const FILE: &[Field] =
-    &[field("$schema", Text, Ignored), field("templates", List(TEMPLATE), Ignored), field("clusters", List(CLUSTER), Ignored)];
+pub(super) const FILE: &[Field] = &[
+    field("$schema", Text, Ignored),
+    field("templates", List(TEMPLATE), Ignored),
+    field("clusters", List(CLUSTER), Ignored),
+];
 
 pub(super) const TEMPLATE: &[Field] = &[
     required("name", Text),
@@ -151,8 +156,11 @@ pub(super) const CONTAINER: &[Field] = &[
     field("registry", Object(&[required("username", Text), field("password", Text, Ignored)]), Patch),
 ];
 
-const PORT: &[Field] =
-    &[required("container_port", PORT_NUMBER), field("host_port", PORT_NUMBER, Fixed), field("protocol", Choice(&["tcp", "udp"]), Fixed)];
+const PORT: &[Field] = &[
+    required("container_port", PORT_NUMBER),
+    field("host_port", PORT_NUMBER, Fixed),
+    field("protocol", Choice(&["tcp", "udp"]), Fixed),
+];
 
 const VOLUME: &[Field] = &[
     required("mount_path", Text),

@@ -1,6 +1,7 @@
 //! `jeroboam apply` and `jeroboam export`
 //!
-//! The same code passes over the file twice: first it collects the requests for a dry run, and then it sends them.
+//! The same code passes over the file twice: first it collects the requests for a dry run, and then it sends
+//! them.
 
 mod check;
 mod cluster;
@@ -64,7 +65,9 @@ impl Apply {
         let mut problems = plan.problems.clone();
         if is_applied {
             if !plan.deletions.is_empty() {
-                self.confirm(&Vec::from_iter(plan.deletions.values().map(|subject| printable(subject))).join(", "))?;
+                self.confirm(
+                    &Vec::from_iter(plan.deletions.values().map(|subject| printable(subject))).join(", "),
+                )?;
             }
             Pass::run(&client, self, &file, Some(&plan))?;
             let after = Pass::run(&client, self, &file, None)?;
@@ -82,7 +85,9 @@ impl Apply {
             _ => "Nothing was changed.\n",
         };
         let problems = self.locate(problems);
-        client.output.print(&json!({"diff": plan.diff, "applied": is_applied, "problems": problems}), summary)?;
+        client
+            .output
+            .print(&json!({"diff": plan.diff, "applied": is_applied, "problems": problems}), summary)?;
         if has_failed {
             return Err(Error::Refused(problems.join("\n")));
         }
@@ -93,7 +98,9 @@ impl Apply {
     fn confirm(&self, subjects: &str) -> Result<(), Error> {
         use std::io::IsTerminal as _;
         if !self.consent.yes && self.file.as_os_str() == "-" && std::io::stderr().is_terminal() {
-            return Err(Error::Usage("standard input has the file, so it cannot confirm the deletions; add --yes".to_owned()));
+            return Err(Error::Usage(
+                "standard input has the file, so it cannot confirm the deletions; add --yes".to_owned(),
+            ));
         }
         self.consent.ask(&format!("Delete {subjects}, with their nodes and own volumes?"))
     }
@@ -101,7 +108,10 @@ impl Apply {
     fn locate(&self, mut mistakes: Vec<Mistake>) -> Vec<String> {
         mistakes.sort();
         mistakes.dedup();
-        mistakes.iter().map(|(line, cause)| printable(&format!("{}:{line}: {cause}", self.file.display()))).collect()
+        mistakes
+            .iter()
+            .map(|(line, cause)| printable(&format!("{}:{line}: {cause}", self.file.display())))
+            .collect()
     }
 
     fn refusal(&self, mistakes: Vec<Mistake>) -> Error {

@@ -24,14 +24,21 @@ fn excluding_bound(live: &Value, count: Option<u64>) -> Option<&'static str> {
 
 impl Pass<'_> {
     pub(super) fn groups(&mut self, parent: &Entry, cluster: &Value) -> Result<(), Error> {
-        let planned = |(name, count): (&str, &str)| json!({"uuid": name, "name": name, "node_count": parent.value[count]});
+        let planned = |(name, count): (&str, &str)| {
+            json!({
+                "uuid": name,
+                "name": name,
+                "node_count": parent.value[count],
+            })
+        };
         let groups = if is_planned(cluster) {
             DEFAULT_GROUPS.into_iter().zip(["master_count", "node_count"]).map(planned).collect()
         } else {
             project::groups(&self.client.api, cluster)?
         };
         let mut wanted = parent.children(GROUPS);
-        if !parent.value["node_count"].is_null() && wanted.iter().all(|entry| entry.name() != DEFAULT_WORKER) {
+        if !parent.value["node_count"].is_null() && wanted.iter().all(|entry| entry.name() != DEFAULT_WORKER)
+        {
             wanted.push(Entry { value: json!({"name": DEFAULT_WORKER}), node: parent.node.clone() });
         }
         for entry in &wanted {
@@ -49,10 +56,14 @@ impl Pass<'_> {
             })?;
         }
         // Last, so that the workloads have the new groups to move to.
-        for live in groups.iter().filter(|live| live["is_default"] == false && wanted.iter().all(|entry| live["name"] != entry.name())) {
+        for live in groups.iter().filter(|live| {
+            live["is_default"] == false && wanted.iter().all(|entry| live["name"] != entry.name())
+        }) {
             self.visit(format!("nodegroup {}/{}", parent.name(), inline(&live["name"])), parent, |pass| {
                 if pass.flags.prune && pass.deletion(live) {
-                    pass.submit(cluster, |id| Request::new(Method::DELETE, &["clusters", id, GROUPS, uuid(live)]))?;
+                    pass.submit(cluster, |id| {
+                        Request::new(Method::DELETE, &["clusters", id, GROUPS, uuid(live)])
+                    })?;
                 }
                 Ok(())
             })?;
@@ -65,10 +76,14 @@ impl Pass<'_> {
         if live.is_null() {
             let mut body = self.creation(entry, &[])?;
             body["merge_labels"] = (body["merge_labels"] != false).into();
-            return self.submit(cluster, |id| Ok(Request::new(Method::POST, &["clusters", id, GROUPS])?.json(body))).map(drop);
+            return self
+                .submit(cluster, |id| Ok(Request::new(Method::POST, &["clusters", id, GROUPS])?.json(body)))
+                .map(drop);
         }
         self.refuse_fixed(GROUP, entry, live)?;
-        let update = |pass: &mut Self, changes: &Value| pass.submit(cluster, |id| patch(&["clusters", id, GROUPS, uuid(live)], changes));
+        let update = |pass: &mut Self, changes: &Value| {
+            pass.submit(cluster, |id| patch(&["clusters", id, GROUPS, uuid(live)], changes))
+        };
         if let Some(changes) = self.changes(GROUP, Change::Patch, entry, live) {
             update(self, &changes)?;
         }
@@ -79,7 +94,9 @@ impl Pass<'_> {
                 update(self, &json!({bound: entry.value[bound]}))?;
             }
             let body = json!({"node_count": count, "nodegroup": live["uuid"]});
-            self.submit(cluster, |id| Ok(Request::new(Method::POST, &["clusters", id, "actions", "resize"])?.json(body)))?;
+            self.submit(cluster, |id| {
+                Ok(Request::new(Method::POST, &["clusters", id, "actions", "resize"])?.json(body))
+            })?;
         }
         if let Some(changes) = self.changes(GROUP, Change::Bounds, entry, live) {
             update(self, &changes)?;

@@ -53,12 +53,18 @@ pub(super) struct Pass<'a> {
 
 /// Builds the request that sets the fields of `changes`.
 pub(super) fn patch(path: &[&str], changes: &Value) -> Result<Request, Error> {
-    let operations = diff::entries(changes).map(|(name, value)| json!({"op": "replace", "path": format!("/{name}"), "value": value}));
+    let operations = diff::entries(changes)
+        .map(|(name, value)| json!({"op": "replace", "path": format!("/{name}"), "value": value}));
     Ok(Request::new(Method::PATCH, path)?.json(operations.collect()))
 }
 
 impl<'a> Pass<'a> {
-    pub(super) fn run(client: &'a Client, flags: &'a Apply, file: &Entry, approved: Option<&'a Report>) -> Result<Report, Error> {
+    pub(super) fn run(
+        client: &'a Client,
+        flags: &'a Apply,
+        file: &Entry,
+        approved: Option<&'a Report>,
+    ) -> Result<Report, Error> {
         let mut pass = Self {
             client,
             flags,
@@ -77,7 +83,9 @@ impl<'a> Pass<'a> {
             pass.visit(format!("template {}", entry.name()), &entry, |pass| pass.template(&entry))?;
         }
         for entry in file.children("clusters") {
-            if let Some(cluster) = pass.visit(format!("cluster {}", entry.name()), &entry, |pass| pass.cluster(&entry))? {
+            if let Some(cluster) =
+                pass.visit(format!("cluster {}", entry.name()), &entry, |pass| pass.cluster(&entry))?
+            {
                 pass.parent.clone_from(&pass.subject);
                 pass.groups(&entry, &cluster)?;
                 pass.containers(&entry, &cluster)?;
@@ -108,12 +116,15 @@ impl<'a> Pass<'a> {
         self.line = entry.node.line;
         self.has_heading = false;
         let mistake = match work(self) {
-            Err(Error::Refused(cause) | Error::Usage(cause)) => (self.line, format!("{}: {cause}", self.subject)),
+            Err(Error::Refused(cause) | Error::Usage(cause)) => {
+                (self.line, format!("{}: {cause}", self.subject))
+            }
             result => return result.map(Some),
         };
         if !self.is_dry() {
             return Err(Error::Refused(
-                self.flags.locate(vec![mistake]).concat() + "\nEarlier changes are kept; later ones were not made.",
+                self.flags.locate(vec![mistake]).concat()
+                    + "\nEarlier changes are kept; later ones were not made.",
             ));
         }
         self.report.mistakes.push(mistake);
@@ -121,7 +132,9 @@ impl<'a> Pass<'a> {
     }
 
     pub(super) fn note_problem(&mut self, live: &Value) {
-        self.report.problems.extend(project::problem(live).map(|cause| (self.line, format!("{}: {cause}", self.subject))));
+        self.report
+            .problems
+            .extend(project::problem(live).map(|cause| (self.line, format!("{}: {cause}", self.subject))));
     }
 
     /// Shows a new object, and returns its own fields.
@@ -129,9 +142,14 @@ impl<'a> Pass<'a> {
         if let Some(field) = needed.iter().find(|field| entry.value[**field].is_null()) {
             return Err(Error::Refused(format!("it does not exist, and a new one needs {field}")));
         }
-        let own = || diff::entries(&entry.value).filter(|(name, _)| !matches!(*name, "nodegroups" | "containers"));
+        let own =
+            || diff::entries(&entry.value).filter(|(name, _)| !matches!(*name, "nodegroups" | "containers"));
         self.report.diff.push(format!("+ {}", self.subject));
-        self.report.diff.extend(own().filter(|(name, _)| *name != "name").flat_map(|(name, new)| diff::lines(name, &Value::Null, new)));
+        self.report.diff.extend(
+            own()
+                .filter(|(name, _)| *name != "name")
+                .flat_map(|(name, new)| diff::lines(name, &Value::Null, new)),
+        );
         Ok(own().map(|(name, value)| (name, value.clone())).collect())
     }
 
@@ -144,7 +162,13 @@ impl<'a> Pass<'a> {
     }
 
     /// Shows the differences that one kind of request removes, and returns their new values.
-    pub(super) fn changes(&mut self, fields: &[Field], change: Change, entry: &Entry, live: &Value) -> Option<Value> {
+    pub(super) fn changes(
+        &mut self,
+        fields: &[Field],
+        change: Change,
+        entry: &Entry,
+        live: &Value,
+    ) -> Option<Value> {
         let live = diff::declared(fields, live);
         let mut found = diff::differences(fields, &entry.value, &live);
         found.retain(|(field, _)| field.change == change);
@@ -153,24 +177,45 @@ impl<'a> Pass<'a> {
         Some(found.into_iter().map(|(field, new)| (field.name, new)).collect())
     }
 
-    pub(super) fn refuse_fixed(&mut self, fields: &[Field], entry: &Entry, live: &Value) -> Result<(), Error> {
+    pub(super) fn refuse_fixed(
+        &mut self,
+        fields: &[Field],
+        entry: &Entry,
+        live: &Value,
+    ) -> Result<(), Error> {
         let Some(changes) = self.changes(fields, Change::Fixed, entry, live) else { return Ok(()) };
         let names = Vec::from_iter(diff::entries(&changes).map(|(name, _)| name)).join(", ");
-        Err(Error::Refused(format!("{names} cannot be changed by apply; restore the value, or use a new name")))
+        Err(Error::Refused(format!(
+            "{names} cannot be changed by apply; restore the value, or use a new name"
+        )))
     }
 
     /// Shows a deletion, and returns false for one that the user has not seen in the plan.
     pub(super) fn deletion(&mut self, live: &Value) -> bool {
         self.report.diff.push(format!("- {}", self.subject));
-        let own = live["volumes"].as_array().into_iter().flatten().filter(|volume| volume["name"].is_null() && volume["id"].is_null());
-        self.report.diff.extend(own.map(|volume| format!("#     the data in its volume {} is deleted", volume["mount_path"])));
+        let own = live["volumes"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter(|volume| volume["name"].is_null() && volume["id"].is_null());
+        self.report.diff.extend(
+            own.map(|volume| format!("#     the data in its volume {} is deleted", volume["mount_path"])),
+        );
         self.report.deletions.insert(uuid(live).to_owned(), self.subject.clone());
         self.approved.is_none_or(|plan| plan.deletions.contains_key(uuid(live)))
     }
 
-    /// Names are not unique, so two runs at once may both create an object. The later one deletes its own, which is still unused.
-    pub(super) fn yield_to_earlier(&self, collection: &str, all: &[Value], created: &str) -> Result<(), Error> {
-        let first = all.iter().find(|other| other["name"] == self.entry.name() && other["status"] != "DELETE_IN_PROGRESS");
+    /// Names are not unique, so two runs at once may both create an object. The later one deletes its own,
+    /// which is still unused.
+    pub(super) fn yield_to_earlier(
+        &self,
+        collection: &str,
+        all: &[Value],
+        created: &str,
+    ) -> Result<(), Error> {
+        let first = all
+            .iter()
+            .find(|other| other["name"] == self.entry.name() && other["status"] != "DELETE_IN_PROGRESS");
         if first.is_none_or(|first| uuid(first) == created) {
             return Ok(());
         }
@@ -194,7 +239,11 @@ impl<'a> Pass<'a> {
     }
 
     /// Changes a cluster or its groups, waits, and returns the cluster.
-    pub(super) fn submit(&mut self, cluster: &Value, request: impl FnOnce(&str) -> Result<Request, Error>) -> Result<Value, Error> {
+    pub(super) fn submit(
+        &mut self,
+        cluster: &Value,
+        request: impl FnOnce(&str) -> Result<Request, Error>,
+    ) -> Result<Value, Error> {
         let api = &self.client.api;
         let request = request(uuid(cluster))?;
         if self.defer(&request) {

@@ -1,4 +1,5 @@
-//! Reads the objects of the caller's project. An administrator's lists, and lookups by name, span all projects.
+//! Reads the objects of the caller's project. An administrator's lists, and lookups by name, span all
+//! projects.
 
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
@@ -63,18 +64,24 @@ impl Project {
         }
         // A hidden one is in no list.
         let response = api.send_unless(&Request::get(&[TEMPLATES, reference])?, &[StatusCode::NOT_FOUND])?;
-        Ok(response.map(|response| response.body).filter(|template| template["public"] == true).unwrap_or_default())
+        Ok(response
+            .map(|response| response.body)
+            .filter(|template| template["public"] == true)
+            .unwrap_or_default())
     }
 }
 
 /// Reads each group, because the list lacks labels and taints.
 pub(super) fn groups(api: &Api, cluster: &Value) -> Result<Vec<Value>, Error> {
     let rows = api.list(&Request::get(&["clusters", uuid(cluster), "nodegroups"])?, "nodegroups")?;
-    rows.iter().map(|row| Ok(api.send(&Request::get(&["clusters", uuid(cluster), "nodegroups", uuid(row)])?)?.body)).collect()
+    rows.iter()
+        .map(|row| Ok(api.send(&Request::get(&["clusters", uuid(cluster), "nodegroups", uuid(row)])?)?.body))
+        .collect()
 }
 
 pub(super) fn containers(api: &Api, cluster: &Value) -> Result<Vec<Value>, Error> {
-    let mut rows = api.list(&Request::get(&["containers"])?.query("bay_ident", Some(uuid(cluster))), "containers")?;
+    let mut rows =
+        api.list(&Request::get(&["containers"])?.query("bay_ident", Some(uuid(cluster))), "containers")?;
     for row in rows.iter_mut().filter(|row| row["registry_username"].is_string()) {
         row["registry"] = json!({"username": row["registry_username"]});
     }
@@ -90,9 +97,11 @@ pub(super) fn problem(object: &Value) -> Option<String> {
     if object["state"] == "created" {
         return Some("it has never been started; run `jeroboam container start`".to_owned());
     }
-    if status.ends_with("_FAILED") || status.starts_with("ROLLBACK") || matches!(status, "Error" | "Unknown") {
+    if status.ends_with("_FAILED") || status.starts_with("ROLLBACK") || matches!(status, "Error" | "Unknown")
+    {
         let reason = object["status_reason"].as_str().map(|reason| format!(": {reason}")).unwrap_or_default();
         return Some(format!("its status is {status}{reason}"));
     }
-    (object["health_status"] == "UNHEALTHY" || object["health"] == "unhealthy").then(|| "it is unhealthy".to_owned())
+    (object["health_status"] == "UNHEALTHY" || object["health"] == "unhealthy")
+        .then(|| "it is unhealthy".to_owned())
 }

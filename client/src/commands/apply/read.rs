@@ -29,7 +29,11 @@ impl Entry {
     }
 
     pub(super) fn children(&self, field: &str) -> Vec<Self> {
-        let pairs = self.value[field].as_array().into_iter().flatten().zip(self.node.get(field).and_then(Node::items).unwrap_or_default());
+        let pairs = self.value[field]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .zip(self.node.get(field).and_then(Node::items).unwrap_or_default());
         pairs.map(|(value, node)| Self { value: value.clone(), node: node.clone() }).collect()
     }
 }
@@ -58,18 +62,32 @@ impl Reader<'_> {
     fn typed(&mut self, name: &str, node: &Node, kind: Type) -> Result<Value, String> {
         let text = node.text().unwrap_or_default();
         match kind {
-            _ if node.custom_tag().is_some() => Err("starts with a YAML tag (!); put the value in quotes".into()),
-            Type::TextOrEmpty if node.is_null() => Err("has no value; give one, or \"\" for an empty one".into()),
+            _ if node.custom_tag().is_some() => {
+                Err("starts with a YAML tag (!); put the value in quotes".into())
+            }
+            Type::TextOrEmpty if node.is_null() => {
+                Err("has no value; give one, or \"\" for an empty one".into())
+            }
             _ if node.is_null() => Err("has no value; give one, or remove the key".into()),
             Type::Text if node.text() == Some("") => Err("must not be empty".into()),
             Type::Text | Type::TextOrEmpty => self.text(node),
-            Type::Choice(words) => words.contains(&text).then(|| text.into()).ok_or_else(|| format!("must be one of {}", words.join(", "))),
-            Type::Flag => node.to_json().ok().filter(Value::is_boolean).ok_or_else(|| "must be true or false, without quotes".into()),
+            Type::Choice(words) => words
+                .contains(&text)
+                .then(|| text.into())
+                .ok_or_else(|| format!("must be one of {}", words.join(", "))),
+            Type::Flag => node
+                .to_json()
+                .ok()
+                .filter(Value::is_boolean)
+                .ok_or_else(|| "must be true or false, without quotes".into()),
             Type::Integer(min, max) => {
                 // 010 is 8 or 10, depending on the version of YAML.
-                let number = text.parse::<u32>().ok().filter(|number| (min..=max).contains(number)).map(Value::from);
+                let number =
+                    text.parse::<u32>().ok().filter(|number| (min..=max).contains(number)).map(Value::from);
                 let number = number.filter(|number| node.to_json().as_ref() == Ok(number));
-                number.ok_or_else(|| format!("must be an integer from {min} to {max}, without quotes or leading zeros"))
+                number.ok_or_else(|| {
+                    format!("must be an integer from {min} to {max}, without quotes or leading zeros")
+                })
             }
             Type::List(fields) => Ok(self.list(name, node.items().ok_or("must be a list")?, fields)),
             _ if node.pairs().is_none() => Err("must be a mapping, as in `key: value`".into()),
@@ -77,7 +95,11 @@ impl Reader<'_> {
             Type::Dictionary => {
                 self.check_keys(node, None);
                 let name = format!("an entry of {name}");
-                Ok(node.entries().into_iter().map(|(key, value)| (key, self.value(&name, value, Type::TextOrEmpty))).collect())
+                Ok(node
+                    .entries()
+                    .into_iter()
+                    .map(|(key, value)| (key, self.value(&name, value, Type::TextOrEmpty)))
+                    .collect())
             }
         }
     }
@@ -85,24 +107,39 @@ impl Reader<'_> {
     fn text(&self, node: &Node) -> Result<Value, String> {
         let text = node.text().ok_or("must be text")?;
         // YAML takes typographic quotes and odd spaces around an unquoted value as part of it.
-        let mut ends = text.chars().next().into_iter().chain(text.chars().last().filter(|last| last.is_whitespace()));
-        if let Some(hint) = ends.find_map(|end| Some(input::syntax_hint(&end.to_string())).filter(|hint| !hint.is_empty())) {
+        let mut ends =
+            text.chars().next().into_iter().chain(text.chars().last().filter(|last| last.is_whitespace()));
+        if let Some(hint) =
+            ends.find_map(|end| Some(input::syntax_hint(&end.to_string())).filter(|hint| !hint.is_empty()))
+        {
             let line = self.text.lines().nth(node.line.saturating_sub(1)).unwrap_or_default();
-            let quoted = [format!("'{text}'"), Value::from(text).to_string(), super::write::json(&text.into())];
+            let quoted =
+                [format!("'{text}'"), Value::from(text).to_string(), super::write::json(&text.into())];
             if line.contains(&format!(" {text}")) && !quoted.iter().any(|quoted| line.contains(quoted)) {
-                return Err(format!("starts or ends with an unexpected character{hint}, or put the value in quotes"));
+                return Err(format!(
+                    "starts or ends with an unexpected character{hint}, or put the value in quotes"
+                ));
             }
         }
-        node.to_json().ok().filter(Value::is_string).ok_or_else(|| "must be text, not a number or a boolean; put it in quotes".into())
+        node.to_json()
+            .ok()
+            .filter(Value::is_string)
+            .ok_or_else(|| "must be text, not a number or a boolean; put it in quotes".into())
     }
 
     fn list(&mut self, name: &str, items: &[Node], fields: &'static [Field]) -> Value {
         if fields.iter().any(|field| field.name == "name" && field.is_required) {
             let mut seen = BTreeSet::new();
-            let repeated = items.iter().filter_map(|item| item.get("name")).filter(|name| !seen.insert(name.text()));
-            self.mistakes.extend(repeated.map(|node| (node.line, format!("an earlier item of {name} has the same name"))));
+            let repeated =
+                items.iter().filter_map(|item| item.get("name")).filter(|name| !seen.insert(name.text()));
+            self.mistakes.extend(
+                repeated.map(|node| (node.line, format!("an earlier item of {name} has the same name"))),
+            );
         }
-        items.iter().map(|item| self.value(&format!("an item of {name}"), item, Type::Object(fields))).collect()
+        items
+            .iter()
+            .map(|item| self.value(&format!("an item of {name}"), item, Type::Object(fields)))
+            .collect()
     }
 
     fn object(&mut self, node: &Node, fields: &[Field]) -> Value {
@@ -126,11 +163,18 @@ impl Reader<'_> {
                 (None | Some(""), _) => "a key must be text".to_owned(),
                 (Some(name), _) if !seen.insert(name) => format!("{name} is given twice"),
                 (Some("<<"), _) if !node.entries().contains_key("<<") => {
-                    value.items().unwrap_or(std::slice::from_ref(value)).iter().for_each(|merged| self.check_keys(merged, fields));
+                    value
+                        .items()
+                        .unwrap_or(std::slice::from_ref(value))
+                        .iter()
+                        .for_each(|merged| self.check_keys(merged, fields));
                     continue;
                 }
                 (Some(name), Some(fields)) if fields.iter().all(|field| field.name != name) => {
-                    format!("unknown field {name:?}; the fields are {}", Vec::from_iter(fields.iter().map(|field| field.name)).join(", "))
+                    format!(
+                        "unknown field {name:?}; the fields are {}",
+                        Vec::from_iter(fields.iter().map(|field| field.name)).join(", ")
+                    )
                 }
                 _ => continue,
             };
@@ -145,7 +189,10 @@ mod tests {
 
     #[test]
     fn a_quoted_value_may_also_be_a_part_of_its_neighbor() {
-        assert_eq!(file(r#"{"clusters": [{"name": "a “b", "keypair": "“b"}]}"#).unwrap().value["clusters"][0]["keypair"], "“b");
+        assert_eq!(
+            file(r#"{"clusters": [{"name": "a “b", "keypair": "“b"}]}"#).unwrap().value["clusters"][0]["keypair"],
+            "“b"
+        );
     }
 
     #[test]
@@ -167,7 +214,10 @@ mod tests {
             ("  master_lb_enabled: 'no'", "true or false"),
         ] {
             let mistakes = file(&format!("clusters:\n- name: a\n{line}\n")).unwrap_err();
-            assert!(matches!(&mistakes[..], [(3, message)] if message.contains(cause)), "{line}: {mistakes:?}");
+            assert!(
+                matches!(&mistakes[..], [(3, message)] if message.contains(cause)),
+                "{line}: {mistakes:?}"
+            );
         }
     }
 }

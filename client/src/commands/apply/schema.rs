@@ -25,11 +25,17 @@ fn schema(kind: Type) -> Value {
 #[test]
 fn the_published_schema_is_current() {
     const PATH: &str = "../docs/reference/apply.schema.json";
-    let mut root = json!({"$schema": "https://json-schema.org/draft/2020-12/schema", "title": "A file for jeroboam apply"});
+    let mut root = json!({
+        "$schema": "https://json-schema.org/draft/2020-12/schema",
+        "title": "A file for jeroboam apply",
+    });
     root.as_object_mut().unwrap().append(schema(Type::Object(FILE)).as_object_mut().unwrap());
     let text = format!("{root:#}\n");
     if std::env::var("JEROBOAM_PAGES").is_ok_and(|mode| mode == "write") {
         std::fs::write(PATH, &text).unwrap();
     }
-    assert!(std::fs::read_to_string(PATH).unwrap() == text, "run: JEROBOAM_PAGES=write cargo xtask cargo test -p jeroboam-client");
+    assert!(
+        std::fs::read_to_string(PATH).unwrap() == text,
+        "run: JEROBOAM_PAGES=write cargo xtask cargo test -p jeroboam-client"
+    );
 }

@@ -41,14 +41,17 @@ fn parse_volume(text: &str) -> Result<Value, String> {
     let read_only = words.pop_if(|mode| matches!(*mode, "ro" | "rw")).map(|mode| mode == "ro");
     let (name, path) = match words[..] {
         [source, target, ..] if source.starts_with(['/', '.', '~']) && target.starts_with('/') => {
-            return Err(format!("a directory of the host cannot be mounted; use {target} or NAME:{target} for a volume"));
+            return Err(format!(
+                "a directory of the host cannot be mounted; use {target} or NAME:{target} for a volume"
+            ));
         }
         [name, path] if path.starts_with('/') => (Some(name), path.to_owned()),
         [path, ..] if path.starts_with('/') => (None, words.join(":")),
         _ => return Err("must be /PATH or NAME:/PATH, optionally with :ro or :rw".to_owned()),
     };
     let volume = json!({"mount_path": path, "name": name, "read_only": read_only});
-    fields::extend(volume, &parts.map(parse_pair).collect::<Result<Vec<_>, _>>()?).map_err(|error| error.to_string())
+    fields::extend(volume, &parts.map(parse_pair).collect::<Result<Vec<_>, _>>()?)
+        .map_err(|error| error.to_string())
 }
 
 impl Create {
@@ -73,9 +76,25 @@ mod tests {
 
     #[test]
     fn a_volume_is_read_as_docker_reads_it_or_refused() {
-        assert_eq!(parse_volume("db:/data:ro,size=5"), Ok(json!({"mount_path": "/data", "name": "db", "read_only": true, "size": "5"})));
-        assert_eq!(parse_volume("/a:b,name=c"), Ok(json!({"mount_path": "/a:b", "name": "c", "read_only": null})));
-        for text in ["/srv:/data", "./srv:/data:ro", "/srv:/data:z", "db:/data:z", "db:data", "ro", "", "C:\\srv:/data", "a:/data,name=b"] {
+        assert_eq!(
+            parse_volume("db:/data:ro,size=5"),
+            Ok(json!({"mount_path": "/data", "name": "db", "read_only": true, "size": "5"}))
+        );
+        assert_eq!(
+            parse_volume("/a:b,name=c"),
+            Ok(json!({"mount_path": "/a:b", "name": "c", "read_only": null}))
+        );
+        for text in [
+            "/srv:/data",
+            "./srv:/data:ro",
+            "/srv:/data:z",
+            "db:/data:z",
+            "db:data",
+            "ro",
+            "",
+            "C:\\srv:/data",
+            "a:/data,name=b",
+        ] {
             assert!(parse_volume(text).is_err(), "{text}");
         }
     }

@@ -37,7 +37,9 @@ fn parse_line(line: &str) -> Result<Option<Pair>, String> {
     }
     let (name, value) = parse_variable(line)?;
     if !name.bytes().all(|byte| byte.is_ascii_graphic() && !b"\"'".contains(&byte)) {
-        return Err("a name must be ASCII without spaces or quotes; write KEY=VALUE, without \"export\"".to_owned());
+        return Err(
+            "a name must be ASCII without spaces or quotes; write KEY=VALUE, without \"export\"".to_owned()
+        );
     }
     Ok(Some((name, value)))
 }
@@ -58,7 +60,11 @@ fn read_file(file: &Path) -> Result<Map<String, Value>, Error> {
     let mut variables = Map::new();
     for (line, number) in text.lines().zip(1..) {
         let place = printable(&format!("{}, line {number}", file.display()));
-        let Some((name, value)) = parse_line(line).map_err(|error| Error::Usage(format!("{place}: {error}")))? else { continue };
+        let Some((name, value)) =
+            parse_line(line).map_err(|error| Error::Usage(format!("{place}: {error}")))?
+        else {
+            continue;
+        };
         if let Some(part) = surprise(&value) {
             note!("jeroboam: warning: {place}: as with Docker, the value of {name} keeps {part}");
         }
@@ -92,7 +98,10 @@ mod tests {
     fn read(text: &str) -> Result<Value, String> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
-        let environment = Environment { env: vec![("C".to_owned(), "flag".to_owned())], env_file: vec![file.path().to_owned()] };
+        let environment = Environment {
+            env: vec![("C".to_owned(), "flag".to_owned())],
+            env_file: vec![file.path().to_owned()],
+        };
         environment.read().map(|variables| json!(variables)).map_err(|error| error.to_string())
     }
 
@@ -100,9 +109,24 @@ mod tests {
     fn values_are_literal_and_errors_name_only_the_line() {
         let expected = json!({"A": "'b=$c'", "B": "", "C": "flag", "PATH": std::env::var("PATH").unwrap()});
         assert_eq!(read("\u{feff}A='b=$c'\r\n\r\n # note\r\n  B=\r\nC=file\r\nPATH"), Ok(expected));
-        for line in ["export A=secret", "A = secret", "A: secret", "=secret", "secret", "\"A=secret\"", "\u{200b}A=secret"] {
-            assert!(read(&format!("\n{line}")).is_err_and(|error| error.contains("line 2") && !error.contains("secret")), "{line}");
+        for line in [
+            "export A=secret",
+            "A = secret",
+            "A: secret",
+            "=secret",
+            "secret",
+            "\"A=secret\"",
+            "\u{200b}A=secret",
+        ] {
+            assert!(
+                read(&format!("\n{line}"))
+                    .is_err_and(|error| error.contains("line 2") && !error.contains("secret")),
+                "{line}"
+            );
         }
-        assert_eq!(["\"a\"", "a ", "a # b", "a#b"].map(|value| surprise(value).is_some()), [true, true, true, false]);
+        assert_eq!(
+            ["\"a\"", "a ", "a # b", "a#b"].map(|value| surprise(value).is_some()),
+            [true, true, true, false]
+        );
     }
 }

@@ -108,11 +108,13 @@ impl Target {
     }
 
     fn at(&self, client: &Client, method: Method, action: &str) -> Result<Request, Error> {
-        Ok(Request::new(method, &[CONTAINERS, &client.resolve(&self.request()?)?.uuid, action])?.waits_for_engine())
+        Ok(Request::new(method, &[CONTAINERS, &client.resolve(&self.request()?)?.uuid, action])?
+            .waits_for_engine())
     }
 }
 
-/// Sends the request that creates a container. The API retries a failing pull for minutes, so the cause is printed meanwhile.
+/// Sends the request that creates a container. The API retries a failing pull for minutes, so the cause is
+/// printed meanwhile.
 pub(super) fn await_creation(client: &Client, request: &Request) -> Result<Value, Error> {
     let problems = Request::get(&[CONTAINERS])?.query("problem", Some(true));
     let image = &request.to_step()["body"]["image"];
@@ -120,8 +122,16 @@ pub(super) fn await_creation(client: &Client, request: &Request) -> Result<Value
         loop {
             tokio::time::sleep(4 * super::events::POLL).await;
             let listed = client.api.send_async(&problems).await.ok()?.body;
-            if let Some(own) = listed[CONTAINERS].as_array()?.iter().find(|row| row["state"] == "creating" && row["image"] == *image) {
-                note!("jeroboam: container {}: {}; retrying", inline(&own["name"]), inline(&own["problem"]["cause"]));
+            if let Some(own) = listed[CONTAINERS]
+                .as_array()?
+                .iter()
+                .find(|row| row["state"] == "creating" && row["image"] == *image)
+            {
+                note!(
+                    "jeroboam: container {}: {}; retrying",
+                    inline(&own["name"]),
+                    inline(&own["problem"]["cause"])
+                );
                 return None::<Infallible>;
             }
         }
@@ -136,9 +146,16 @@ pub(super) fn await_creation(client: &Client, request: &Request) -> Result<Value
 }
 
 /// Sends an action, and returns when it has ended.
-pub(super) fn perform(client: &Client, container: &Value, action: &str, timeout: std::time::Duration) -> Result<(), Error> {
+pub(super) fn perform(
+    client: &Client,
+    container: &Value,
+    action: &str,
+    timeout: std::time::Duration,
+) -> Result<(), Error> {
     let resolved = Resolved::new(container, 0)?;
-    let response = client.api.send(&Request::new(Method::PUT, &[CONTAINERS, &resolved.uuid, action])?.waits_for_engine())?;
+    let response = client
+        .api
+        .send(&Request::new(Method::PUT, &[CONTAINERS, &resolved.uuid, action])?.waits_for_engine())?;
     if response.status == StatusCode::ACCEPTED {
         let cluster = client.cluster_of_container(&inline(&container["bay_uuid"]))?;
         Progress::new(&client.api, &cluster, timeout).of_container(&inline(&response.body["operation"]))?;
@@ -162,13 +179,18 @@ fn report(client: &Client, container: &Value, state: &str) -> Result<(), Error> 
 
 fn shortened(value: &Value) -> Value {
     let text = value.as_str().unwrap_or_default();
-    text.char_indices().nth(COLUMN_WIDTH).map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end])).into()
+    text.char_indices()
+        .nth(COLUMN_WIDTH)
+        .map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
+        .into()
 }
 
 /// Returns a container as a row of the list.
 fn row(container: &Value, is_wide: bool) -> Value {
     let details = [
-        container.get("rollout").map(|rollout| if rollout["failure"].is_null() { "updating" } else { "update failed" }.to_owned()),
+        container.get("rollout").map(|rollout| {
+            if rollout["failure"].is_null() { "updating" } else { "update failed" }.to_owned()
+        }),
         container["health"].as_str().map(str::to_owned),
         container["replicas"].as_u64().map(|count| format!("{}/{count}", container["running_replicas"])),
         container["exit_code"].as_i64().map(|code| format!("exit status {code}")),
@@ -190,10 +212,14 @@ fn row(container: &Value, is_wide: bool) -> Value {
 }
 
 fn list(client: &Client, cluster: Option<&str>, width: &Width) -> Result<(), Error> {
-    let containers = client.api.list(&Request::get(&[CONTAINERS])?.query("bay_ident", cluster), CONTAINERS)?;
+    let containers =
+        client.api.list(&Request::get(&[CONTAINERS])?.query("bay_ident", cluster), CONTAINERS)?;
     let is_wide = width.is_wide();
     let rows = Vec::from_iter(containers.iter().map(|container| row(container, is_wide)));
-    client.output.print(&containers, &width.list(&rows, &["name", "status", "image", "command", "ports", "problem", "uuid"], "problem"))?;
+    client.output.print(
+        &containers,
+        &width.list(&rows, &["name", "status", "image", "command", "ports", "problem", "uuid"], "problem"),
+    )?;
     if !is_wide && !client.output.json {
         containers.iter().for_each(print_problem);
     }
@@ -202,7 +228,11 @@ fn list(client: &Client, cluster: Option<&str>, width: &Width) -> Result<(), Err
 
 fn print_problem(container: &Value) {
     if !container["problem"].is_null() {
-        note!("jeroboam: container {}: {}", inline(&container["name"]), inline(&container["problem"]["cause"]));
+        note!(
+            "jeroboam: container {}: {}",
+            inline(&container["name"]),
+            inline(&container["problem"]["cause"])
+        );
     }
 }
 
@@ -211,15 +241,18 @@ impl Container {
     pub(super) fn run(&self, client: &Client) -> Result<u8, Error> {
         let act_on = |target: &Target, action, state| {
             let container = client.api.send(&target.request()?)?.body;
-            perform(client, &container, action, DEFAULT_TIMEOUT).and_then(|()| report(client, &container, state))
+            perform(client, &container, action, DEFAULT_TIMEOUT)
+                .and_then(|()| report(client, &container, state))
         };
         match self {
             Self::List { cluster, width } => list(client, cluster.as_deref(), width),
             Self::Show(target) => client.show(&target.request()?),
             Self::Run(run) => return run.run(client),
-            Self::Create(create) => {
-                client.confirm("container", &Resolved::new(&await_creation(client, &create.request(client)?)?, 0)?, "created")
-            }
+            Self::Create(create) => client.confirm(
+                "container",
+                &Resolved::new(&await_creation(client, &create.request(client)?)?, 0)?,
+                "created",
+            ),
             Self::Update(update) => update.run(client),
             Self::Scale { rollout, count } => rollout.scale(client, *count),
             Self::Rollback(rollout) => rollout.roll_back(client),
@@ -230,7 +263,11 @@ impl Container {
             Self::Unpause(target) => act_on(target, "unpause", "unpaused"),
             Self::Logs { target, logs } => logs.run(client, target.at(client, Method::GET, "logs")?),
             Self::Exec { target, interaction, words } => {
-                return interaction.run(client, &client.resolve(&target.request()?)?.uuid, fields::command_line(words)?);
+                return interaction.run(
+                    client,
+                    &client.resolve(&target.request()?)?.uuid,
+                    fields::command_line(words)?,
+                );
             }
             Self::Delete(target) => client.delete("container", CONTAINERS, &target.request()?),
         }

@@ -34,14 +34,18 @@ impl Run {
     pub(super) fn run(&self, client: &Client) -> Result<u8, Error> {
         let request = self.create.request(client)?;
         let cluster = client.cluster_of_container(&self.create.cluster)?;
-        let container = await_creation(client, &request).inspect_err(|error| clean_up(error, || discard(client, &cluster, &request)))?;
+        let container = await_creation(client, &request)
+            .inspect_err(|error| clean_up(error, || discard(client, &cluster, &request)))?;
         let uuid = inline(&container["uuid"]);
-        perform(client, &container, "start", super::DEFAULT_TIMEOUT).inspect_err(|error| clean_up(error, || delete(client, &uuid)))?;
+        perform(client, &container, "start", super::DEFAULT_TIMEOUT)
+            .inspect_err(|error| clean_up(error, || delete(client, &uuid)))?;
         if !self.wait && !self.rm {
             return report(client, &container, "started").map(|()| 0);
         }
         let status = client.api.block_on(attend(client, &uuid));
-        let status = status.inspect_err(|_| note!("jeroboam: warning: container {uuid} is kept, and may still be running"))?;
+        let status = status.inspect_err(|_| {
+            note!("jeroboam: warning: container {uuid} is kept, and may still be running")
+        })?;
         if self.rm {
             delete(client, &uuid)?;
         }
@@ -62,7 +66,9 @@ async fn attend(client: &Client, uuid: &str) -> Result<u8, Error> {
 }
 
 async fn await_exit(client: &Client, uuid: &str) -> Result<u8, Error> {
-    if logs::follow(client, Request::get(&[CONTAINERS, uuid, "logs"])?.waits_for_engine()).await? == logs::End::ClosedPipe {
+    if logs::follow(client, Request::get(&[CONTAINERS, uuid, "logs"])?.waits_for_engine()).await?
+        == logs::End::ClosedPipe
+    {
         return Ok(128 + 13);
     }
     let mut container = Value::Null;
@@ -86,10 +92,13 @@ fn clean_up(failure: &Error, remove: impl FnOnce() -> Result<(), Error>) {
     }
 }
 
-/// Deletes the container that `request` has created, if any. An error's response does not name it, and its name may be another's too.
+/// Deletes the container that `request` has created, if any. An error's response does not name it, and its
+/// name may be another's too.
 fn discard(client: &Client, cluster: &Resolved, request: &Request) -> Result<(), Error> {
     let events = Cursor { cluster: &cluster.uuid, after: cluster.index.to_string() }.advance(&client.api)?;
-    let created = events.iter().find(|event| event["type"] == "container.created" && event["global_request_id"] == request.global_id());
+    let created = events.iter().find(|event| {
+        event["type"] == "container.created" && event["global_request_id"] == request.global_id()
+    });
     created.map_or(Ok(()), |event| delete(client, &inline(&event["object_id"])))
 }
 

@@ -43,13 +43,18 @@ pub(crate) struct Update {
 }
 
 /// Waits for the rollout that a container's response names, if any.
-pub(in crate::commands) fn await_rollout(client: &Client, container: &Value, timeout: Duration) -> Result<(), Error> {
+pub(in crate::commands) fn await_rollout(
+    client: &Client,
+    container: &Value,
+    timeout: Duration,
+) -> Result<(), Error> {
     let Some(operation) = container["rollout"]["operation"].as_str() else { return Ok(()) };
     let cluster = client.cluster_of_container(&inline(&container["bay_uuid"]))?;
     Progress::new(&client.api, &cluster, timeout).of_container(operation)
 }
 
-/// Adds the entries of `old` that `new` does not give, because a patch replaces an environment or a health check whole.
+/// Adds the entries of `old` that `new` does not give, because a patch replaces an environment or a health
+/// check whole.
 pub(in crate::commands) fn keep_omitted(new: &mut Value, old: &Value) {
     for (key, kept) in old.as_object().into_iter().flatten() {
         if new[key].is_null() {
@@ -73,7 +78,8 @@ impl Rollout {
     }
 
     pub(super) fn scale(&self, client: &Client, count: u32) -> Result<(), Error> {
-        let request = Request::new(Method::PATCH, &[CONTAINERS, &client.resolve(&self.target.request()?)?.uuid])?;
+        let request =
+            Request::new(Method::PATCH, &[CONTAINERS, &client.resolve(&self.target.request()?)?.uuid])?;
         self.send(client, &request.body(json!([replacement("replicas", &count.into())])), "scaled")
     }
 
@@ -88,16 +94,21 @@ impl Update {
         self.settings.add_to(&mut given)?;
         let container = client.api.send(&self.rollout.target.request()?)?.body;
         let mut patch = Vec::new();
-        for (field, value) in given.as_object_mut().into_iter().flatten().filter(|(_, value)| !value.is_null()) {
+        for (field, value) in
+            given.as_object_mut().into_iter().flatten().filter(|(_, value)| !value.is_null())
+        {
             keep_omitted(value, &container[field]);
             patch.push(replacement(field, value));
         }
         serving::require_health_command(&given["health_check"])?;
         patch.extend(self.remove.iter().map(|field| json!({"op": "remove", "path": format!("/{field}")})));
         if patch.is_empty() && !self.force {
-            return Err(Error::Usage("name a setting to change, such as --image, or give --force".to_owned()));
+            return Err(Error::Usage(
+                "name a setting to change, such as --image, or give --force".to_owned(),
+            ));
         }
-        let request = Request::new(Method::PATCH, &[CONTAINERS, &inline(&container["uuid"])])?.query("force", self.force.then_some(true));
+        let request = Request::new(Method::PATCH, &[CONTAINERS, &inline(&container["uuid"])])?
+            .query("force", self.force.then_some(true));
         self.rollout.send(client, &request.body(patch.into()), "updated")
     }
 }

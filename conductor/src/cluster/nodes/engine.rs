@@ -1,6 +1,7 @@
 //! The engine's part in a change of nodes.
 //!
-//! An engine that fails or is silent is waited for like a node that is not ready: its API is down whenever a master is rebuilt.
+//! An engine that fails or is silent is waited for like a node that is not ready: its API is down whenever a
+//! master is rebuilt.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,7 +15,8 @@ use tokio::time::Instant;
 use super::{NodeChange, survey, wait::Wait};
 use crate::{cluster::job::Job, shared::Shared};
 
-/// The time that volumes get to detach from drained nodes. Deleting the server detaches the rest, but their pods then start minutes later.
+/// The time that volumes get to detach from drained nodes. Deleting the server detaches the rest, but their
+/// pods then start minutes later.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The behaviour of a wait while the cluster's API is unavailable.
@@ -25,17 +27,23 @@ enum OnOutage {
 }
 
 /// Connects to the cluster's recorded endpoint, which a change of nodes does not move.
-pub(super) async fn connect(shared: &Shared, desired: &DesiredCluster, job: &Job) -> Result<Arc<dyn Engine>, Error> {
+pub(super) async fn connect(
+    shared: &Shared,
+    desired: &DesiredCluster,
+    job: &Job,
+) -> Result<Arc<dyn Engine>, Error> {
     let unknown = || Error::Broken("the address of the cluster's API is not known yet".to_owned());
     shared.connect(desired, job.provisioned.as_ref().ok_or_else(unknown)?).await
 }
 
-/// Whether the cluster's engine drains nodes. If connecting fails the answer is yes, so that the error stops any removal.
+/// Whether the cluster's engine drains nodes. If connecting fails the answer is yes, so that the error stops
+/// any removal.
 pub(super) async fn drains(shared: &Shared, desired: &DesiredCluster, job: &Job) -> bool {
     job.provisioned.is_some() && connect(shared, desired, job).await.ok().is_none_or(|engine| engine.drains())
 }
 
-/// Deletes the engine's nodes whose servers are gone. Uncordons those that were not changed after their drain, or have come back since.
+/// Deletes the engine's nodes whose servers are gone. Uncordons those that were not changed after their
+/// drain, or have come back since.
 pub(super) async fn tidy(
     engine: &dyn Engine,
     mark: &Mark,
@@ -79,7 +87,9 @@ impl NodeChange<'_> {
                     None => return Ok(report),
                     Some(reason) => reason,
                 },
-                Err(reason) if on_outage == OnOutage::Repair => self.repair_access().await.map(|()| reason)?,
+                Err(reason) if on_outage == OnOutage::Repair => {
+                    self.repair_access().await.map(|()| reason)?
+                }
                 Err(reason) => reason,
             };
             self.wait(&wait, &reason).await?;
@@ -103,22 +113,37 @@ impl NodeChange<'_> {
     }
 
     /// Waits until the API and all masters outside the batch are ready.
-    pub(super) async fn await_masters(&mut self, listed: &[ObservedNode], batch: &[Machine]) -> Result<(), Error> {
-        let outside = |node: &&ObservedNode| node.master && !batch.iter().any(|machine| machine.name == node.name);
+    pub(super) async fn await_masters(
+        &mut self,
+        listed: &[ObservedNode],
+        batch: &[Machine],
+    ) -> Result<(), Error> {
+        let outside =
+            |node: &&ObservedNode| node.master && !batch.iter().any(|machine| machine.name == node.name);
         let masters: Vec<ObservedNode> = listed.iter().filter(outside).cloned().collect();
         let goal = match batch {
             [] => "a healthy control plane".to_owned(),
-            _ => format!("a healthy control plane before changing {}", survey::named(batch.iter().map(|machine| &machine.name))),
+            _ => format!(
+                "a healthy control plane before changing {}",
+                survey::named(batch.iter().map(|machine| &machine.name))
+            ),
         };
-        let problem = |report: &NodeReport| survey::api_problem(report).or_else(|| survey::not_up(listed, &masters, report, true));
+        let problem = |report: &NodeReport| {
+            survey::api_problem(report).or_else(|| survey::not_up(listed, &masters, report, true))
+        };
         self.await_no(goal, OnOutage::Repair, problem).await.map(drop)
     }
 
     /// Waits until these nodes can take the workloads of others.
-    pub(super) async fn await_ready(&mut self, listed: &[ObservedNode], nodes: &[ObservedNode]) -> Result<(), Error> {
+    pub(super) async fn await_ready(
+        &mut self,
+        listed: &[ObservedNode],
+        nodes: &[ObservedNode],
+    ) -> Result<(), Error> {
         if !nodes.is_empty() {
-            let problem =
-                |report: &NodeReport| survey::not_up(listed, nodes, report, true).or_else(|| survey::not_initialized(nodes, report));
+            let problem = |report: &NodeReport| {
+                survey::not_up(listed, nodes, report, true).or_else(|| survey::not_initialized(nodes, report))
+            };
             self.await_no(ready_goal(nodes), OnOutage::Wait, problem).await?;
         }
         Ok(())
@@ -130,19 +155,29 @@ impl NodeChange<'_> {
             return Ok(());
         }
         let view = self.shared.view().await.map_err(|error| Error::Broken(error.to_string()))?;
-        let leaves_balancers = meta::cluster_version(&*view).map_err(|fault| Error::Broken(fault.to_string()))? >= LEAVES_BALANCERS;
+        let leaves_balancers = meta::cluster_version(&*view)
+            .map_err(|fault| Error::Broken(fault.to_string()))?
+            >= LEAVES_BALANCERS;
         drop(view);
-        let request = |node: &ObservedNode| NodeDrain { name: node.name.clone(), server: survey::server(node), leaves_balancers };
+        let request = |node: &ObservedNode| NodeDrain {
+            name: node.name.clone(),
+            server: survey::server(node),
+            leaves_balancers,
+        };
         let requests: Vec<NodeDrain> = nodes.iter().map(request).collect();
-        let wait = Wait::for_drain(self.desired, format!("{} to drain", survey::named(nodes.iter().map(|node| &node.name))));
+        let wait = Wait::for_drain(
+            self.desired,
+            format!("{} to drain", survey::named(nodes.iter().map(|node| &node.name))),
+        );
         self.pacer.renew().await?;
         let mut emptied = None;
         loop {
-            let drained = match self.provisioner.require_nodes(self.desired)?.check_control(self.desired).await {
-                Ok(()) => self.engine().await?.drain(self.mark, &requests).await,
-                Err(held @ Error::Refused(_)) => return Err(held),
-                Err(unknown) => Err(unknown),
-            };
+            let drained =
+                match self.provisioner.require_nodes(self.desired)?.check_control(self.desired).await {
+                    Ok(()) => self.engine().await?.drain(self.mark, &requests).await,
+                    Err(held @ Error::Refused(_)) => return Err(held),
+                    Err(unknown) => Err(unknown),
+                };
             let drained = drained.unwrap_or_else(|error| Drain::Waiting(unavailable(&error)));
             let has_volumes = matches!(drained, Drain::Detaching(_));
             let (reason, patience) = match drained {
@@ -151,12 +186,18 @@ impl NodeChange<'_> {
                     self.wait(&wait, &reason).await?;
                     continue;
                 }
-                Drain::Detaching(reason) => (format!("waiting for volumes to detach: {reason}"), DETACH_TIMEOUT),
-                Drain::LeavingBalancers(delay) => ("the load balancers of its services are dropping the nodes".to_owned(), delay),
+                Drain::Detaching(reason) => {
+                    (format!("waiting for volumes to detach: {reason}"), DETACH_TIMEOUT)
+                }
+                Drain::LeavingBalancers(delay) => {
+                    ("the load balancers of its services are dropping the nodes".to_owned(), delay)
+                }
             };
             // The nodes are empty, so the end of this wait is no failure.
             let is_patient = emptied.get_or_insert_with(Instant::now).elapsed() < patience;
-            let Some(pause) = wait.next_pause(self.shared, self.mark.operation, &reason).await.ok().filter(|_| is_patient) else {
+            let Some(pause) =
+                wait.next_pause(self.shared, self.mark.operation, &reason).await.ok().filter(|_| is_patient)
+            else {
                 if has_volumes {
                     tracing::warn!(cluster = %self.desired.id, reason, "ending a drain although a volume has not detached");
                 }
@@ -167,19 +208,28 @@ impl NodeChange<'_> {
         }
     }
 
-    /// Ends a batch that the provisioner has finished: deletes the old nodes from the engine, and waits until the `new` ones are ready.
-    pub(super) async fn settle(&mut self, listed: &[ObservedNode], batch: &[Machine], new: &[ObservedNode]) -> Result<(), Error> {
+    /// Ends a batch that the provisioner has finished: deletes the old nodes from the engine, and waits until
+    /// the `new` ones are ready.
+    pub(super) async fn settle(
+        &mut self,
+        listed: &[ObservedNode],
+        batch: &[Machine],
+        new: &[ObservedNode],
+    ) -> Result<(), Error> {
         let wait = Wait::for_readiness(
             self.desired,
-            if new.is_empty() { "the engine to delete the removed nodes".to_owned() } else { ready_goal(new) },
+            if new.is_empty() {
+                "the engine to delete the removed nodes".to_owned()
+            } else {
+                ready_goal(new)
+            },
         );
         let masters = batch.iter().any(|machine| machine.master);
         self.pacer.renew().await?;
         loop {
             let reason = match self.tidy(&*self.engine().await?, listed, batch).await {
-                Ok(report) => {
-                    survey::not_up(listed, new, &report, self.drains).or_else(|| survey::api_problem(&report).filter(|_| masters))
-                }
+                Ok(report) => survey::not_up(listed, new, &report, self.drains)
+                    .or_else(|| survey::api_problem(&report).filter(|_| masters)),
                 Err(error) => Some(unavailable(&error)),
             };
             let Some(reason) = reason else { return Ok(()) };
@@ -195,7 +245,12 @@ impl NodeChange<'_> {
     }
 
     /// Calls [`tidy`] if the engine drains. Returns the report from before.
-    async fn tidy(&self, engine: &dyn Engine, listed: &[ObservedNode], batch: &[Machine]) -> Result<NodeReport, Error> {
+    async fn tidy(
+        &self,
+        engine: &dyn Engine,
+        listed: &[ObservedNode],
+        batch: &[Machine],
+    ) -> Result<NodeReport, Error> {
         let report = engine.node_report().await?;
         if self.drains {
             tidy(engine, self.mark, (listed, batch), &report).await?;

@@ -1,4 +1,5 @@
-//! The steps of a [change](model::cluster::change) and of a restore, and the snapshot that precedes a change of masters.
+//! The steps of a [change](model::cluster::change) and of a restore, and the snapshot that precedes a change
+//! of masters.
 
 use std::time::Duration;
 
@@ -22,7 +23,10 @@ impl NodeChange<'_> {
     /// Whether the API and these nodes are ready.
     async fn are_ready(&self, nodes: &[Machine]) -> Result<bool, Error> {
         let Ok(report) = self.report().await? else { return Ok(false) };
-        Ok(report.api_problem.is_none() && nodes.iter().all(|node| report.nodes.iter().any(|known| known.name == node.name && known.ready)))
+        Ok(report.api_problem.is_none()
+            && nodes
+                .iter()
+                .all(|node| report.nodes.iter().any(|known| known.name == node.name && known.ready)))
     }
 
     /// The remedy for a broken cluster never depends on its snapshot.
@@ -49,7 +53,9 @@ impl NodeChange<'_> {
         let leaving = survey::of_batch(&listed, batch);
         let masters = listed.iter().filter(|node| node.master).count();
         // A master that has not booted serves nothing, and the API may be down because it is the only one.
-        let is_rescue = masters == 1 && batch.iter().any(|node| node.master && node.pinned) && !self.are_ready(batch).await?;
+        let is_rescue = masters == 1
+            && batch.iter().any(|node| node.master && node.pinned)
+            && !self.are_ready(batch).await?;
         if is_rescue && !leaving.is_empty() {
             self.try_back_up_if_ready().await?;
         }
@@ -104,7 +110,11 @@ impl NodeChange<'_> {
         let mark = self.mark;
         let desired = self.desired;
         let snapshots = snapshots.ok_or_else(|| desired.unsupported("restore a snapshot"))?;
-        let snapshot = self.job.snapshot.as_ref().ok_or_else(|| Error::Refused("the snapshot has been deleted".to_owned()))?;
+        let snapshot = self
+            .job
+            .snapshot
+            .as_ref()
+            .ok_or_else(|| Error::Refused("the snapshot has been deleted".to_owned()))?;
         self.try_back_up_if_ready().await?;
         self.until_done(|| snapshots.restore(mark, desired, snapshot)).await?;
         let listed = self.list().await?;
@@ -115,7 +125,8 @@ impl NodeChange<'_> {
         self.provisioner.require_nodes(desired)?.publish_settings(desired).await
     }
 
-    /// Waits for this operation's snapshot, if the provisioner takes any. The limits of its attempts bound the wait.
+    /// Waits for this operation's snapshot, if the provisioner takes any. The limits of its attempts bound
+    /// the wait.
     pub(super) async fn back_up(&mut self) -> Result<(), Error> {
         if !self.provisioner.snapshots().is_some_and(Snapshots::has_store) {
             return Ok(());
@@ -123,8 +134,11 @@ impl NodeChange<'_> {
         let shared = self.shared;
         let cluster = self.desired.id;
         let id = self.mark.operation.uuid().into();
-        let failed = |reason: String| format!("failed to take a snapshot before changing the masters: {reason}");
-        snapshots::request(shared, cluster, id, Trigger::MasterChange).await.map_err(|reason| Error::Broken(failed(reason)))?;
+        let failed =
+            |reason: String| format!("failed to take a snapshot before changing the masters: {reason}");
+        snapshots::request(shared, cluster, id, Trigger::MasterChange)
+            .await
+            .map_err(|reason| Error::Broken(failed(reason)))?;
         loop {
             let read = async { Ok::<_, TaskError>(snapshot::by_id(&*shared.view().await?, cluster, id)?) };
             match read.await.map_err(|error| Error::Broken(failed(error.to_string())))? {

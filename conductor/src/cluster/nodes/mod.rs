@@ -1,11 +1,14 @@
-//! The steps that remove, replace or upgrade nodes, with the engine's part: drain before, delete and wait for readiness afterwards.
+//! The steps that remove, replace or upgrade nodes, with the engine's part: drain before, delete and wait for
+//! readiness afterwards.
 //!
-//! A step is one sequence of idempotent calls, and nothing records how far it has come. A new owner or attempt starts from the top and
-//! skips what the backends show as done: only a node that the provisioner still lists with its old ID and image is drained, and the cordon
-//! that the engine keeps tells a rebuilt node from its stale status. The provisioner's nodes are listed a few times per batch; waiting polls
-//! only the engine.
+//! A step is one sequence of idempotent calls, and nothing records how far it has come. A new owner or
+//! attempt starts from the top and skips what the backends show as done: only a node that the provisioner
+//! still lists with its old ID and image is drained, and the cordon that the engine keeps tells a rebuilt
+//! node from its stale status. The provisioner's nodes are listed a few times per batch; waiting polls only
+//! the engine.
 //!
-//! `maintenance` has the steps of changes and restores, `survey` the pure decisions, `engine` the waits for the engine, and `wait` their time limits.
+//! `maintenance` has the steps of changes and restores, `survey` the pure decisions, `engine` the waits for
+//! the engine, and `wait` their time limits.
 
 mod engine;
 mod maintenance;
@@ -31,12 +34,14 @@ use crate::{
 /// The shortest pause before a busy provisioner is asked again.
 const MIN_PAUSE: Duration = Duration::from_millis(100);
 
-/// The time that workloads evicted from the only master, such as the cluster's DNS, get to start elsewhere. Without an API they could not.
+/// The time that workloads evicted from the only master, such as the cluster's DNS, get to start elsewhere.
+/// Without an API they could not.
 const RESCHEDULING: Duration = Duration::from_secs(30);
 
 /// Whether a step may take nodes out of service.
 pub(crate) fn changes_nodes(step: &str) -> bool {
-    [REMOVE_NODES, REPLACE_NODE, UPGRADE_NODES, UPDATE, UPGRADE, CHANGE_NODES, CHANGE, RESTORE].contains(&step)
+    [REMOVE_NODES, REPLACE_NODE, UPGRADE_NODES, UPDATE, UPGRADE, CHANGE_NODES, CHANGE, RESTORE]
+        .contains(&step)
 }
 
 /// One attempt at a step that changes nodes.
@@ -75,11 +80,18 @@ pub(crate) async fn run(
     Ok(Effect::default())
 }
 
-/// Cleans up after a failed or cancelled operation: uncordons the nodes that it has drained but not changed, and deletes those whose servers
-/// it has removed. Returns the remaining nodes.
-pub(crate) async fn release(shared: &Shared, job: &Job, mark: &Mark, desired: &DesiredCluster) -> Result<Option<Vec<Node>>, Error> {
+/// Cleans up after a failed or cancelled operation: uncordons the nodes that it has drained but not changed,
+/// and deletes those whose servers it has removed. Returns the remaining nodes.
+pub(crate) async fn release(
+    shared: &Shared,
+    job: &Job,
+    mark: &Mark,
+    desired: &DesiredCluster,
+) -> Result<Option<Vec<Node>>, Error> {
     if engine::drains(shared, desired, job).await {
-        let Some(listed) = shared.registry.provisioner(desired)?.list_nodes(desired).await? else { return Ok(None) };
+        let Some(listed) = shared.registry.provisioner(desired)?.list_nodes(desired).await? else {
+            return Ok(None);
+        };
         let engine = engine::connect(shared, desired, job).await?;
         let report = engine.node_report().await?;
         engine::tidy(&*engine, mark, (&listed, &job.batch), &report).await?;
@@ -108,7 +120,9 @@ impl<'a> NodeChange<'a> {
 
     async fn replace(&mut self) -> Result<(), Error> {
         let job = self.job;
-        let [machine] = job.batch.as_slice() else { return Err(Error::Refused("only one node can be replaced at a time".to_owned())) };
+        let [machine] = job.batch.as_slice() else {
+            return Err(Error::Refused("only one node can be replaced at a time".to_owned()));
+        };
         if self.drains {
             let listed = self.list().await?;
             let leaving = survey::of_batch(&listed, &job.batch);
@@ -126,7 +140,8 @@ impl<'a> NodeChange<'a> {
         }
         self.edit(NodeEdit::Replace(&machine.external_id)).await?;
         let listed = self.list().await?;
-        self.settle(&listed, &job.batch, survey::replacement(&listed, machine, &job.recorded).as_slice()).await
+        self.settle(&listed, &job.batch, survey::replacement(&listed, machine, &job.recorded).as_slice())
+            .await
     }
 
     async fn upgrade(&mut self, batch: &[Machine]) -> Result<(), Error> {
@@ -142,7 +157,8 @@ impl<'a> NodeChange<'a> {
         self.settle(&listed, batch, &survey::upgraded(&listed, batch, &self.job.waiting, &to.image_id)).await
     }
 
-    /// Adds the batch's new nodes, and drains the old ones once the new ones are ready. A broken image thus costs no running worker.
+    /// Adds the batch's new nodes, and drains the old ones once the new ones are ready. A broken image thus
+    /// costs no running worker.
     async fn prepare_upgrade(&mut self, batch: &[Machine], to: &TemplateSpec) -> Result<(), Error> {
         let ids = ids(batch);
         let listed = self.list().await?;
@@ -150,8 +166,10 @@ impl<'a> NodeChange<'a> {
         outdated.retain(|node| !survey::has_image(node, &to.image_id));
         let Some(first) = outdated.first() else { return Ok(()) };
         let only_master = first.master && listed.iter().filter(|node| node.master).count() == 1;
-        // An earlier upgrade has broken the only master. Its API cannot respond until another image is installed.
-        if only_master && survey::left_by_failed_upgrade(self.desired, first) && self.report().await?.is_err() {
+        // An earlier upgrade has broken the only master. Its API cannot respond until another image is
+        // installed.
+        if only_master && survey::left_by_failed_upgrade(self.desired, first) && self.report().await?.is_err()
+        {
             return Ok(());
         }
         self.await_masters(&listed, batch).await?;
@@ -172,7 +190,8 @@ impl<'a> NodeChange<'a> {
         self.await_masters(&listed, batch).await
     }
 
-    /// Ends an upgrade. The provisioner would rebuild nodes that no batch covered all at once, so they get a batch each first.
+    /// Ends an upgrade. The provisioner would rebuild nodes that no batch covered all at once, so they get a
+    /// batch each first.
     async fn upgrade_rest(&mut self) -> Result<(), Error> {
         let desired = self.desired;
         let to = self.target()?;
@@ -187,8 +206,9 @@ impl<'a> NodeChange<'a> {
         self.provisioner.require_nodes(desired)?.publish_settings(desired).await
     }
 
-    /// Reconciles the cluster with its spec. A group can have more nodes than the records showed when the batches were planned, as after
-    /// a failed upgrade. The provisioner would remove some of its own choice, so they are drained and removed first.
+    /// Reconciles the cluster with its spec. A group can have more nodes than the records showed when the
+    /// batches were planned, as after a failed upgrade. The provisioner would remove some of its own choice,
+    /// so they are drained and removed first.
     async fn update(&mut self) -> Result<Effect, Error> {
         let provisioner = self.provisioner;
         let mark = self.mark;
@@ -200,8 +220,10 @@ impl<'a> NodeChange<'a> {
                 self.remove(&survey::surplus(desired, &listed, &report)).await?;
             }
         }
-        let effect = provisioned_effect(Progress::Done(self.until_done(|| provisioner.update(mark, desired)).await?))?;
-        // No node was taken out of service here, so a failure need not fail the step. The next change tries again.
+        let effect =
+            provisioned_effect(Progress::Done(self.until_done(|| provisioner.update(mark, desired)).await?))?;
+        // No node was taken out of service here, so a failure need not fail the step. The next change tries
+        // again.
         if self.drains
             && let Err(error) = self.sweep().await
         {
@@ -211,7 +233,10 @@ impl<'a> NodeChange<'a> {
     }
 
     fn target(&self) -> Result<&'a TemplateSpec, Error> {
-        self.job.to.as_ref().ok_or_else(|| Error::Refused("the upgrade's target template has been deleted".to_owned()))
+        self.job
+            .to
+            .as_ref()
+            .ok_or_else(|| Error::Refused("the upgrade's target template has been deleted".to_owned()))
     }
 
     async fn edit(&mut self, edit: NodeEdit<'_>) -> Result<(), Error> {
@@ -222,7 +247,10 @@ impl<'a> NodeChange<'a> {
     }
 
     /// Repeats a provisioner's call until it is done. The operation's deadline bounds this.
-    async fn until_done<T, F: Future<Output = Result<Progress<T>, Error>>>(&mut self, call: impl Fn() -> F) -> Result<T, Error> {
+    async fn until_done<T, F: Future<Output = Result<Progress<T>, Error>>>(
+        &mut self,
+        call: impl Fn() -> F,
+    ) -> Result<T, Error> {
         self.pacer.renew().await?;
         loop {
             match call().await? {
@@ -249,7 +277,12 @@ impl<'a> NodeChange<'a> {
                 listed => return listed.map(Option::unwrap_or_default),
             };
             // A failed backend may list nothing until the next call has repaired it.
-            if self.provisioner.look(self.desired).await?.is_some_and(|found| matches!(found.phase, Phase::Failed(_))) {
+            if self
+                .provisioner
+                .look(self.desired)
+                .await?
+                .is_some_and(|found| matches!(found.phase, Phase::Failed(_)))
+            {
                 return Ok(self.job.recorded.iter().filter_map(observe::from_record).collect());
             }
             self.pacer.pause(retry_after.max(MIN_PAUSE)).await?;

@@ -1,6 +1,7 @@
 //! The time limits of the waits for an engine.
 //!
-//! A limit counts from the start of the wait in this attempt, so a new owner starts it again. The operation's deadline bounds the total.
+//! A limit counts from the start of the wait in this attempt, so a new owner starts it again. The operation's
+//! deadline bounds the total.
 
 use std::time::Duration;
 
@@ -34,7 +35,8 @@ impl Wait {
     }
 
     fn new(desired: &DesiredCluster, goal: String, label: Label) -> Self {
-        // The API rejects other values, but labels cannot be corrected on a cluster that an earlier version accepted.
+        // The API rejects other values, but labels cannot be corrected on a cluster that an earlier version
+        // accepted.
         let seconds = label.number(&desired.spec.labels).unwrap_or_else(|error| {
             tracing::warn!(cluster = %desired.id, label = label.name, %error, "the label is not a number of seconds; using the default");
             label.number(&Labels::new()).unwrap_or_default()
@@ -43,7 +45,12 @@ impl Wait {
     }
 
     /// Returns the pause before the next poll. If the time is up, it returns a final error with `reason`.
-    pub(super) async fn next_pause(&self, shared: &Shared, operation: OperationId, reason: &str) -> Result<Duration, Error> {
+    pub(super) async fn next_pause(
+        &self,
+        shared: &Shared,
+        operation: OperationId,
+        reason: &str,
+    ) -> Result<Duration, Error> {
         let waited = self.began.elapsed();
         let limit = if !self.limit.is_zero() && waited >= self.limit {
             self.label
@@ -52,7 +59,11 @@ impl Wait {
         } else {
             return Ok(POLL);
         };
-        Err(Error::State(format!("timed out after {} s ({limit}) waiting for {}: {reason}", waited.as_secs(), self.goal)))
+        Err(Error::State(format!(
+            "timed out after {} s ({limit}) waiting for {}: {reason}",
+            waited.as_secs(),
+            self.goal
+        )))
     }
 }
 
@@ -60,6 +71,7 @@ impl Wait {
 async fn near_deadline(shared: &Shared, id: OperationId) -> bool {
     let Ok(view) = shared.view().await else { return false };
     // A poll may make two calls.
-    let is_near = |operation| deadline::is_near(&operation, shared.handle.now_ms(), drivers_core::limit::LOOK);
+    let is_near =
+        |operation| deadline::is_near(&operation, shared.handle.now_ms(), drivers_core::limit::LOOK);
     operation::query::by_id(&*view, id).ok().flatten().is_some_and(is_near)
 }

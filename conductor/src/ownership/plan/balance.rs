@@ -1,8 +1,8 @@
 //! Finds few moves that relieve the most loaded member.
 //!
-//! That member gives the least loaded eligible member the lightest cluster that suffices; else the heaviest that fits; else the lightest
-//! that still improves the balance. Ties go to the most recently assigned cluster, which has the least to lose. No cluster moves twice in
-//! one plan, so the loop terminates.
+//! That member gives the least loaded eligible member the lightest cluster that suffices; else the heaviest
+//! that fits; else the lightest that still improves the balance. Ties go to the most recently assigned
+//! cluster, which has the least to lose. No cluster moves twice in one plan, so the loop terminates.
 
 use std::{
     cmp::Reverse,

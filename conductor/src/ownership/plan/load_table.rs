@@ -63,7 +63,11 @@ impl<'a> LoadTable<'a> {
     pub(super) fn of(candidates: &'a [Candidate]) -> Self {
         let row = |candidate| Row { candidate, before: Load::default(), now: Load::default() };
         let members = candidates.iter().map(|candidate| (candidate.member, row(candidate))).collect();
-        Self { members, total: 0, weight: candidates.iter().filter(|candidate| accepts_clusters(candidate)).map(weight).sum() }
+        Self {
+            members,
+            total: 0,
+            weight: candidates.iter().filter(|candidate| accepts_clusters(candidate)).map(weight).sum(),
+        }
     }
 
     pub(super) fn member(&self, member: MemberId) -> Option<&'a Candidate> {
@@ -86,7 +90,8 @@ impl<'a> LoadTable<'a> {
         }
     }
 
-    /// Fixes the total for the mean. Call it after all staying clusters are counted; `coming` is the work still to be placed.
+    /// Fixes the total for the mean. Call it after all staying clusters are counted; `coming` is the work
+    /// still to be placed.
     pub(super) fn fix_total(&mut self, coming: u64) {
         let eligible = self.members.values().filter(|row| accepts_clusters(row.candidate));
         self.total = coming + eligible.map(|row| row.now.work).sum::<u64>();
@@ -108,10 +113,12 @@ impl<'a> LoadTable<'a> {
         accepts_clusters(candidate) && self.has(candidate, driver)
     }
 
-    /// Whether a member has the driver and its Docker Engine. An engine that no member announces is not required.
+    /// Whether a member has the driver and its Docker Engine. An engine that no member announces is not
+    /// required.
     fn has(&self, candidate: &Candidate, driver: &str) -> bool {
         let announced = || self.members.values().any(|row| row.candidate.drivers.contains(driver));
-        candidate.drivers.contains(engine_id::split(driver).0) && (candidate.drivers.contains(driver) || !announced())
+        candidate.drivers.contains(engine_id::split(driver).0)
+            && (candidate.drivers.contains(driver) || !announced())
     }
 
     /// Whether the owner lacks the cluster's driver or Docker Engine, and a member that has it can take over.
@@ -119,7 +126,10 @@ impl<'a> LoadTable<'a> {
         let driver = entry.driver.as_str();
         let owner = entry.owner.and_then(|(owner, _)| self.member(owner));
         owner.is_some_and(|owner| !owner.drivers.contains(driver))
-            && self.members.values().any(|row| row.candidate.drivers.contains(driver) && self.can(row.candidate, driver))
+            && self
+                .members
+                .values()
+                .any(|row| row.candidate.drivers.contains(driver) && self.can(row.candidate, driver))
     }
 
     /// Whether the cluster must go to its pinned member or its restarted owner.
@@ -130,7 +140,11 @@ impl<'a> LoadTable<'a> {
     fn fixed_owner(&self, entry: &ClusterEntry) -> Option<(MemberId, Choice)> {
         let can = |member: &MemberId| self.ineligible(*member, &entry.driver).is_none();
         let own = entry.owner.map(|(member, _)| (member, Choice::Own));
-        entry.pin.map(|pin| (pin, Choice::Pin)).filter(|(pin, _)| can(pin)).or_else(|| own.filter(|(own, _)| can(own)))
+        entry
+            .pin
+            .map(|pin| (pin, Choice::Pin))
+            .filter(|(pin, _)| can(pin))
+            .or_else(|| own.filter(|(own, _)| can(own)))
     }
 
     /// Chooses the next owner of a cluster.
@@ -144,13 +158,17 @@ impl<'a> LoadTable<'a> {
             let elsewhere = entry.zone.is_empty() || candidate.zone != entry.zone;
             (self.share(row, entry.work), elsewhere, self.zone_share(&candidate.zone), candidate.member)
         };
-        let near = fits().filter(|row| !entry.zone.is_empty() && row.candidate.zone == entry.zone).min_by_key(by_share);
-        let lacking = if engine_id::split(&entry.driver).1.is_some() { Choice::Engine } else { Choice::Driver };
+        let near = fits()
+            .filter(|row| !entry.zone.is_empty() && row.candidate.zone == entry.zone)
+            .min_by_key(by_share);
+        let lacking =
+            if engine_id::split(&entry.driver).1.is_some() { Choice::Engine } else { Choice::Driver };
         let choice = |usual| if self.misplaced(entry) { lacking } else { usual };
         if let Some(near) = near.filter(|near| !self.exceeds(self.share(near, entry.work), BOUND)) {
             return Ok((near.candidate.member, choice(Choice::Zone)));
         }
-        let least_loaded = fits().min_by_key(by_share).ok_or_else(|| self.common_ineligibility(&entry.driver))?;
+        let least_loaded =
+            fits().min_by_key(by_share).ok_or_else(|| self.common_ineligibility(&entry.driver))?;
         Ok((least_loaded.candidate.member, choice(Choice::Least)))
     }
 
@@ -176,11 +194,18 @@ impl<'a> LoadTable<'a> {
 
     /// Whether a share exceeds this percentage of the mean.
     fn exceeds(&self, share: Share, per_cent: u64) -> bool {
-        u128::from(share.work) * u128::from(self.weight) * 100 > u128::from(per_cent) * u128::from(self.total) * u128::from(share.weight)
+        u128::from(share.work) * u128::from(self.weight) * 100
+            > u128::from(per_cent) * u128::from(self.total) * u128::from(share.weight)
     }
 
     /// Moves a cluster.
-    pub(super) fn move_to(&mut self, entry: &ClusterEntry, to: MemberId, reason: Reason, choice: Choice) -> Move {
+    pub(super) fn move_to(
+        &mut self,
+        entry: &ClusterEntry,
+        to: MemberId,
+        reason: Reason,
+        choice: Choice,
+    ) -> Move {
         let from = entry.owner.map(|(member, _)| member);
         // A cluster that must be assigned was not counted for its last owner.
         let kept = reason.planned() && from.is_some();
@@ -208,16 +233,25 @@ impl<'a> LoadTable<'a> {
 
     /// Returns the most loaded eligible member above this percentage of the mean.
     pub(super) fn most_loaded(&self, per_cent: u64, except: &[MemberId]) -> Option<MemberId> {
-        let over = self.members.values().filter(|row| accepts_clusters(row.candidate) && !except.contains(&row.candidate.member));
+        let over = self
+            .members
+            .values()
+            .filter(|row| accepts_clusters(row.candidate) && !except.contains(&row.candidate.member));
         let over = over.filter(|row| self.exceeds(self.share(row, 0), per_cent));
-        over.max_by_key(|row| (self.share(row, 0), std::cmp::Reverse(row.candidate.member))).map(|row| row.candidate.member)
+        over.max_by_key(|row| (self.share(row, 0), std::cmp::Reverse(row.candidate.member)))
+            .map(|row| row.candidate.member)
     }
 
     /// Returns the eligible members other than `except`, least loaded first.
     pub(super) fn least_loaded(&self, except: MemberId) -> Vec<MemberId> {
-        let mut all: Vec<&Row<'_>> =
-            self.members.values().filter(|row| accepts_clusters(row.candidate) && row.candidate.member != except).collect();
-        all.sort_by_key(|row| (self.share(row, 0), self.zone_share(&row.candidate.zone), row.candidate.member));
+        let mut all: Vec<&Row<'_>> = self
+            .members
+            .values()
+            .filter(|row| accepts_clusters(row.candidate) && row.candidate.member != except)
+            .collect();
+        all.sort_by_key(|row| {
+            (self.share(row, 0), self.zone_share(&row.candidate.zone), row.candidate.member)
+        });
         all.iter().map(|row| row.candidate.member).collect()
     }
 
@@ -236,7 +270,11 @@ impl<'a> LoadTable<'a> {
     }
 
     pub(super) fn loads(&self) -> Vec<MemberLoad> {
-        let member_load = |row: &Row<'_>| MemberLoad { candidate: row.candidate.clone(), before: row.before, after: row.now };
+        let member_load = |row: &Row<'_>| MemberLoad {
+            candidate: row.candidate.clone(),
+            before: row.before,
+            after: row.now,
+        };
         self.members.values().map(member_load).collect()
     }
 }

@@ -22,12 +22,19 @@ fn candidates() -> impl Strategy<Value = Vec<Candidate>> {
         prop_oneof![Just(""), Just("a"), Just("b")],
     );
     proptest::collection::vec(one, 1..7).prop_map(|all| {
-        let number = |(index, (lease_status, weight, heat, draining, incarnation, zone)): (usize, (_, _, bool, _, _, &str))| Candidate {
+        let number = |(index, (lease_status, weight, heat, draining, incarnation, zone)): (
+            usize,
+            (_, _, bool, _, _, &str),
+        )| Candidate {
             weight,
             draining,
             incarnation,
             zone: zone.to_owned(),
-            drivers: DRIVERS.iter().take(if heat { 2 } else { 1 }).map(|driver| (*driver).to_owned()).collect(),
+            drivers: DRIVERS
+                .iter()
+                .take(if heat { 2 } else { 1 })
+                .map(|driver| (*driver).to_owned())
+                .collect(),
             ..member(u64::try_from(index).unwrap_or(0) + 1, lease_status)
         };
         all.into_iter().enumerate().map(number).collect()
@@ -51,7 +58,14 @@ fn entries(most: usize) -> impl Strategy<Value = Vec<ClusterEntry>> {
             let number = u128::try_from(index).unwrap_or(0);
             let base = owner.map_or_else(|| new(number), |owner| held(number, owner));
             let wait = wait && owner.is_none();
-            ClusterEntry { work, driver: driver.to_owned(), pin: pin.map(MemberId), zone: zone.to_owned(), wait, ..base }
+            ClusterEntry {
+                work,
+                driver: driver.to_owned(),
+                pin: pin.map(MemberId),
+                zone: zone.to_owned(),
+                wait,
+                ..base
+            }
         };
         all.into_iter().enumerate().map(number).collect()
     })
@@ -60,7 +74,8 @@ fn entries(most: usize) -> impl Strategy<Value = Vec<ClusterEntry>> {
 /// Identical eligible members, and clusters that any of them may own.
 fn peaceful(most: usize) -> impl Strategy<Value = (Vec<Candidate>, Vec<ClusterEntry>)> {
     (2_u64..7, entries(most)).prop_map(|(count, entries)| {
-        let members: Vec<Candidate> = (1..=count).map(|number| member(number, LeaseStatus::Present)).collect();
+        let members: Vec<Candidate> =
+            (1..=count).map(|number| member(number, LeaseStatus::Present)).collect();
         let tame = |entry: ClusterEntry| ClusterEntry {
             owner: entry.owner.map(|(owner, _)| (MemberId(owner.0 % count + 1), 1)),
             driver: "local".to_owned(),
@@ -73,11 +88,15 @@ fn peaceful(most: usize) -> impl Strategy<Value = (Vec<Candidate>, Vec<ClusterEn
 
 /// The clusters after the plan was carried out.
 fn after(entries: &[ClusterEntry], plan: &Plan) -> Vec<ClusterEntry> {
-    let moved: BTreeMap<ClusterId, &Move> = plan.assign.iter().chain(&plan.handover).map(|one| (one.cluster, one)).collect();
+    let moved: BTreeMap<ClusterId, &Move> =
+        plan.assign.iter().chain(&plan.handover).map(|one| (one.cluster, one)).collect();
     let carried = |entry: &ClusterEntry| match moved.get(&entry.cluster) {
-        Some(one) => {
-            ClusterEntry { owner: Some((one.to, one.incarnation)), epoch: entry.epoch + 1000, reason: one.reason, ..entry.clone() }
-        }
+        Some(one) => ClusterEntry {
+            owner: Some((one.to, one.incarnation)),
+            epoch: entry.epoch + 1000,
+            reason: one.reason,
+            ..entry.clone()
+        },
         None => entry.clone(),
     };
     entries.iter().map(carried).collect()
@@ -118,7 +137,8 @@ proptest! {
         let goal = [Goal::Urgent, Goal::Requested, Goal::Bounded, Goal::Even][goal];
         let mut kept: ClusterIndex = entries.iter().cloned().collect();
         prop_assert_eq!(kept.plan(&members, goal), plan(&members, &entries, goal));
-        // The same holds after the index is updated: the plan is applied, a cluster is removed, all are weighed, one grows.
+        // The same holds after the index is updated: the plan is applied, a cluster is removed, all are
+        // weighed, one grows.
         let planned = plan(&members, &entries, goal);
         let mut later = after(&entries, &planned);
         later.iter().for_each(|entry| kept.insert(entry.clone()));
@@ -239,7 +259,8 @@ proptest! {
         let entries: Vec<ClusterEntry> = (0..).zip(owners).map(|(number, owner)| held(number, owner)).collect();
         let planned = plan(&members, &entries, Goal::Bounded);
         let (total, size) = (counts.iter().sum::<u64>(), u64::try_from(counts.len()).unwrap());
-        // With equal clusters, each member above the limit must give up its excess, and no plan needs fewer moves.
+        // With equal clusters, each member above the limit must give up its excess, and no plan needs fewer
+        // moves.
         let limit = |per_cent: u64| (per_cent * total).checked_div(100 * size).unwrap_or(0);
         let begins = counts.iter().any(|count| count * size * 100 > BOUND * total);
         let settled = limit(SETTLED).max(total.div_ceil(size));
@@ -250,7 +271,8 @@ proptest! {
         } else if limit(SETTLED) >= total.div_ceil(size) {
             prop_assert_eq!(moves, fewest);
         } else {
-            // If one cluster exceeds the gap, each member may give one to a member that is still less loaded afterwards.
+            // If one cluster exceeds the gap, each member may give one to a member that is still less loaded
+            // afterwards.
             prop_assert!((fewest..=fewest + size).contains(&moves), "{moves} moves, {fewest} would do");
         }
     }

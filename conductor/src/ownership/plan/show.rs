@@ -1,6 +1,7 @@
 //! Formats a plan: the members' loads before and after, then every move with its reason.
 //!
-//! `{plan}` explains all moves, `{plan:.20}` the first twenty of each kind. [`Plan::summary`] is one line for the program's log.
+//! `{plan}` explains all moves, `{plan:.20}` the first twenty of each kind. [`Plan::summary`] is one line for
+//! the program's log.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -17,7 +18,12 @@ const BAR_MAX: u64 = 20;
 impl Plan {
     /// Returns one line such as `assign 3 (lost 2, new 1), hand over 1 (drain 1), stuck 0`.
     pub fn summary(&self) -> String {
-        format!("assign {}, hand over {}, stuck {}", counted(&self.assign), counted(&self.handover), self.stuck.len())
+        format!(
+            "assign {}, hand over {}, stuck {}",
+            counted(&self.assign),
+            counted(&self.handover),
+            self.stuck.len()
+        )
     }
 }
 
@@ -44,7 +50,13 @@ impl fmt::Display for Plan {
     }
 }
 
-fn section<T>(f: &mut fmt::Formatter<'_>, title: &str, all: &[T], limit: usize, line: impl Fn(&T) -> String) -> fmt::Result {
+fn section<T>(
+    f: &mut fmt::Formatter<'_>,
+    title: &str,
+    all: &[T],
+    limit: usize,
+    line: impl Fn(&T) -> String,
+) -> fmt::Result {
     if all.is_empty() {
         return Ok(());
     }
@@ -64,7 +76,8 @@ fn write_loads(f: &mut fmt::Formatter<'_>, loads: &[MemberLoad]) -> fmt::Result 
         clusters: sum.clusters + member_load.after.clusters,
         work: sum.work + member_load.after.work,
     });
-    let weight: u64 = loads.iter().filter(|member_load| member_load.accepts_clusters()).map(MemberLoad::weight).sum();
+    let weight: u64 =
+        loads.iter().filter(|member_load| member_load.accepts_clusters()).map(MemberLoad::weight).sum();
     writeln!(f, "member  zone        weight  bays            work            share of the mean")?;
     for member_load in loads {
         let share = member_load.after.work * weight.max(1) * 100 / (total.work * member_load.weight()).max(1);
@@ -129,7 +142,13 @@ impl Move {
     fn line(&self) -> String {
         let from = self.from.map_or_else(|| "-".to_owned(), |from| from.0.to_string());
         let route = format!("{from} -> {}", self.to.0);
-        format!("{:<20} {} {route:<9} {:<9} {}", named(&self.name), self.cluster, self.reason.word(), self.why())
+        format!(
+            "{:<20} {} {route:<9} {:<9} {}",
+            named(&self.name),
+            self.cluster,
+            self.reason.word(),
+            self.why()
+        )
     }
 
     /// Explains the move and the choice of the new owner.
@@ -151,7 +170,9 @@ impl Move {
             Choice::Own => format!("{why}; it returns to the same member"),
             Choice::Zone => format!("{why}; member {to} is in its zone"),
             Choice::Least => format!("{why}; member {to} has the lowest load for its weight"),
-            Choice::Driver => format!("member {to} can serve it, and {from} lacks its driver or the master key"),
+            Choice::Driver => {
+                format!("member {to} can serve it, and {from} lacks its driver or the master key")
+            }
             Choice::Engine => format!("member {to} has its Docker Engine, and {from} does not"),
         }
     }
@@ -164,7 +185,9 @@ fn named(name: &str) -> &str {
 impl Stuck {
     /// Explains why no member can take the cluster.
     pub fn why(&self) -> String {
-        let owner = self.owner.map_or_else(|| "it has no owner".to_owned(), |owner| format!("it stays with member {owner}"));
+        let owner = self
+            .owner
+            .map_or_else(|| "it has no owner".to_owned(), |owner| format!("it stays with member {owner}"));
         let why = match &self.ineligible {
             Ineligible::Member => "there are no members".to_owned(),
             Ineligible::Driver(driver) => format!("no member has the driver {driver:?}"),

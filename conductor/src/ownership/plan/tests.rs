@@ -40,7 +40,11 @@ pub(super) fn new(number: u128) -> ClusterEntry {
 }
 
 pub(super) fn held(number: u128, owner: u64) -> ClusterEntry {
-    ClusterEntry { epoch: 10 + u64::try_from(number).unwrap_or(0), owner: Some((MemberId(owner), 1)), ..new(number) }
+    ClusterEntry {
+        epoch: 10 + u64::try_from(number).unwrap_or(0),
+        owner: Some((MemberId(owner), 1)),
+        ..new(number)
+    }
 }
 
 fn pinned(entry: ClusterEntry, to: u64) -> ClusterEntry {
@@ -87,10 +91,15 @@ fn balance_uses_load_not_cluster_count() {
 fn only_a_lost_members_clusters_move() {
     let mut members = three();
     members[2].lease_status = LeaseStatus::Lost;
-    let entries: Vec<_> = (0..9).map(|number| held(number, 1 + u64::try_from(number % 3).unwrap_or(0))).collect();
+    let entries: Vec<_> =
+        (0..9).map(|number| held(number, 1 + u64::try_from(number % 3).unwrap_or(0))).collect();
     let plan = plan(&members, &entries, Goal::Bounded);
     assert_eq!(plan.assign.len(), 3);
-    assert!(plan.assign.iter().all(|one| one.reason == Reason::Lost && one.to != MemberId(3) && one.from == Some(MemberId(3))));
+    assert!(
+        plan.assign
+            .iter()
+            .all(|one| one.reason == Reason::Lost && one.to != MemberId(3) && one.from == Some(MemberId(3)))
+    );
     assert!(plan.handover.is_empty(), "no balance before all have an owner");
 }
 
@@ -109,7 +118,10 @@ fn restarted_member_regains_its_clusters_under_a_new_epoch() {
     let plan = plan(&members, &[held(1, 1), held(2, 1), held(3, 2)], Goal::Urgent);
     assert_eq!(plan.assign.len(), 2);
     for one in &plan.assign {
-        assert_eq!((one.to.0, one.incarnation, one.reason, one.choice), (1, 2, Reason::Restarted, Choice::Own));
+        assert_eq!(
+            (one.to.0, one.incarnation, one.reason, one.choice),
+            (1, 2, Reason::Restarted, Choice::Own)
+        );
     }
 }
 
@@ -150,8 +162,14 @@ fn a_member_without_the_driver_gets_none() {
     let other = ClusterEntry { driver: "none".to_owned(), ..held(2, 2) };
     members[1].lease_status = LeaseStatus::Lost;
     let planned = plan(&members, &[other], Goal::Urgent);
-    assert_eq!((&planned.stuck[0].ineligible, planned.stuck[0].owner), (&Ineligible::Driver("none".to_owned()), Some(MemberId(2))));
-    assert!(planned.to_string().contains("no member has the driver \"none\"; it stays with member 2"), "{planned}");
+    assert_eq!(
+        (&planned.stuck[0].ineligible, planned.stuck[0].owner),
+        (&Ineligible::Driver("none".to_owned()), Some(MemberId(2)))
+    );
+    assert!(
+        planned.to_string().contains("no member has the driver \"none\"; it stays with member 2"),
+        "{planned}"
+    );
 }
 
 #[test]
@@ -213,7 +231,8 @@ fn no_moves_within_the_bound_unless_requested() {
 #[test]
 fn lightest_sufficient_cluster_moves_and_newest_breaks_ties() {
     let heavy = |number, work| ClusterEntry { work, ..held(number, 1) };
-    let entries = [heavy(1, 100), heavy(2, 40), heavy(3, 40), heavy(4, 20), ClusterEntry { work: 100, ..held(5, 2) }];
+    let entries =
+        [heavy(1, 100), heavy(2, 40), heavy(3, 40), heavy(4, 20), ClusterEntry { work: 100, ..held(5, 2) }];
     let planned = plan(&three()[..2], &entries, Goal::Bounded);
     // 200 against 100, mean 150: 35 must go, 65 may come.
     assert_eq!(planned.handover.iter().map(|one| one.cluster).collect::<Vec<_>>(), [id(3)]);
@@ -221,7 +240,8 @@ fn lightest_sufficient_cluster_moves_and_newest_breaks_ties() {
 
 #[test]
 fn a_pin_is_obeyed() {
-    let planned = plan(&three(), &[pinned(new(1), 3), pinned(held(2, 1), 2), pinned(held(3, 3), 3)], Goal::Requested);
+    let planned =
+        plan(&three(), &[pinned(new(1), 3), pinned(held(2, 1), 2), pinned(held(3, 3), 3)], Goal::Requested);
     assert_eq!((planned.assign[0].to.0, planned.assign[0].choice), (3, Choice::Pin));
     assert_eq!(routes(&planned.handover), [(Some(1), 2, Reason::Pinned)]);
     assert!(planned.unmet.is_empty());
@@ -229,7 +249,8 @@ fn a_pin_is_obeyed() {
 
 #[test]
 fn pinned_clusters_do_not_move_for_balance() {
-    let entries: Vec<_> = (0..6).map(|number| if number < 4 { pinned(held(number, 1), 1) } else { held(number, 1) }).collect();
+    let entries: Vec<_> =
+        (0..6).map(|number| if number < 4 { pinned(held(number, 1), 1) } else { held(number, 1) }).collect();
     let planned = plan(&three(), &entries, Goal::Even);
     assert_eq!(planned.handover.len(), 2, "the two that are free");
 }
@@ -244,10 +265,15 @@ fn a_pin_to_a_member_that_cannot_serve_is_explained() {
     assert_eq!(planned.assign[0].to.0, 1, "somebody serves it meanwhile");
     assert_eq!(routes(&planned.handover), [(Some(2), 1, Reason::Drain)], "a drain is stronger than a pin");
     let text = planned.to_string();
-    for words in
-        ["member 2, which is draining", "member 3, which has no driver \"local\" or no master key", "member 9, which does not exist"]
-    {
-        assert!(text.contains(&format!("pinned to {words}; the pin takes effect when that changes")), "{text}");
+    for words in [
+        "member 2, which is draining",
+        "member 3, which has no driver \"local\" or no master key",
+        "member 9, which does not exist",
+    ] {
+        assert!(
+            text.contains(&format!("pinned to {words}; the pin takes effect when that changes")),
+            "{text}"
+        );
     }
 }
 
@@ -276,7 +302,10 @@ fn less_loaded_zone_wins_ties() {
 #[test]
 fn a_large_plan_goes_in_batches() {
     let plan = plan(&three(), &(0..2500).map(new).collect::<Vec<_>>(), Goal::Urgent);
-    assert_eq!(plan.commands(1).iter().map(|command| command.assignments.len()).collect::<Vec<_>>(), [1000, 1000, 500]);
+    assert_eq!(
+        plan.commands(1).iter().map(|command| command.assignments.len()).collect::<Vec<_>>(),
+        [1000, 1000, 500]
+    );
 }
 
 #[test]
@@ -286,7 +315,11 @@ fn busy_clusters_go_in_the_first_batch() {
     let busy = [id(7), id(2400)];
     plan.put_first(|cluster| busy.contains(&cluster));
     let first: Vec<_> = plan.commands(1)[0].assignments.iter().map(|one| one.cluster).collect();
-    assert_eq!((first.len(), &first[..2], first[2]), (BATCH, &busy[..], id(0)), "the others stay in their order");
+    assert_eq!(
+        (first.len(), &first[..2], first[2]),
+        (BATCH, &busy[..], id(0)),
+        "the others stay in their order"
+    );
 }
 
 #[test]
@@ -304,12 +337,15 @@ fn a_plan_explains_itself() {
 3       -              100  2 -> 0          20 -> 0         ··········|········· 0.00 lost
 
 to assign now: 3
-  bay3                 {} 3 -> 1    lost      member 3 is unresponsive and its lease has expired; member 1 has the lowest load for its weight
-  bay4                 {} 3 -> 1    lost      member 3 is unresponsive and its lease has expired; member 1 has the lowest load for its weight
+  bay3                 {} 3 -> 1    lost      member 3 is unresponsive and its lease has expired; member 1 \
+         has the lowest load for its weight
+  bay4                 {} 3 -> 1    lost      member 3 is unresponsive and its lease has expired; member 1 \
+         has the lowest load for its weight
   … and 1 more
 
 to hand over: 1
-  bay2                 {} 2 -> 1    drain     member 2 is draining; member 1 has the lowest load for its weight
+  bay2                 {} 2 -> 1    drain     member 2 is draining; member 1 has the lowest load for its \
+         weight
 ",
         uuid(3),
         uuid(4),
@@ -347,7 +383,8 @@ fn a_cluster_moves_only_between_members_with_its_engine() {
 
 #[test]
 fn a_pin_to_a_member_with_another_engine_is_not_obeyed() {
-    let planned = plan(&with_engines(["a", "b", "a"]), &[on_engine(pinned(held(1, 1), 2), "a")], Goal::Requested);
+    let planned =
+        plan(&with_engines(["a", "b", "a"]), &[on_engine(pinned(held(1, 1), 2), "a")], Goal::Requested);
     assert!(planned.is_empty());
     assert_eq!(planned.unmet[0].ineligible, Ineligible::Driver("local@a".to_owned()));
 }
@@ -359,13 +396,18 @@ fn a_cluster_whose_engine_is_missing_gets_an_owner_until_the_engine_is_back() {
     let owned = [on_engine(held(1, 1), "a")];
     assert!(plan(&members, &owned, Goal::Bounded).is_empty());
     let back = plan(&with_engines(["b", "b", "a"]), &owned, Goal::Bounded).handover;
-    assert_eq!(back.iter().map(Move::why).collect::<Vec<_>>(), ["member 3 has its Docker Engine, and member 1 does not"]);
+    assert_eq!(
+        back.iter().map(Move::why).collect::<Vec<_>>(),
+        ["member 3 has its Docker Engine, and member 1 does not"]
+    );
 }
 
 #[test]
 fn the_balance_check_of_a_balanced_group_still_finds_a_cluster_on_the_wrong_engine() {
     let members = with_engines(["a", "a", "b"]);
-    let entries = (0..30).map(|number| on_engine(held(number.into(), number % 3 + 1), if number % 3 == 2 { "b" } else { "a" }));
+    let entries = (0..30).map(|number| {
+        on_engine(held(number.into(), number % 3 + 1), if number % 3 == 2 { "b" } else { "a" })
+    });
     let mut index: ClusterIndex = entries.collect();
     assert!(index.plan(&members, Goal::Bounded).is_empty());
     index.insert(on_engine(held(0, 1), "b"));

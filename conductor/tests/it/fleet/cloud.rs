@@ -1,4 +1,5 @@
-//! Clusters of the real driver `openstack` on the fake cloud. Their servers join on the members' route, and then run in a [`Fleet`].
+//! Clusters of the real driver `openstack` on the fake cloud. Their servers join on the members' route, and
+//! then run in a [`Fleet`].
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -40,15 +41,20 @@ pub(crate) struct Cloud {
 
 impl Cloud {
     pub(crate) fn registry(&self) -> Registry {
-        drivers::registry(&drivers::Settings { openstack: Some(fake::settings(&self.backend)), ..Default::default() })
-            .unwrap()
-            .with_dialer(Arc::new(fake::NoRoute))
+        drivers::registry(&drivers::Settings {
+            openstack: Some(fake::settings(&self.backend)),
+            ..Default::default()
+        })
+        .unwrap()
+        .with_dialer(Arc::new(fake::NoRoute))
     }
 
     /// Takes the servers that the cloud has deleted out of a fleet.
     pub(super) fn update(&self, fleet: &mut Fleet) {
-        let is_gone =
-            |server: &Server| self.backend.look(|world, _| world.cloud.resources.find("servers", &server.node.external_id).is_none());
+        let is_gone = |server: &Server| {
+            self.backend
+                .look(|world, _| world.cloud.resources.find("servers", &server.node.external_id).is_none())
+        };
         while let Some(index) = fleet.servers.iter().position(is_gone) {
             fleet.remove(index);
         }
@@ -88,10 +94,17 @@ impl Region {
         let authority = |purpose: &Purpose| cluster_secrets::CertificateAuthority {
             purpose: (*purpose).into(),
             certificate: ca.certificate_pem().to_owned(),
-            key: Encrypted { bytes: key.encrypt(&purpose.field(), &ca.key().pem().to_owned().into()).unwrap() },
+            key: Encrypted {
+                bytes: key.encrypt(&purpose.field(), &ca.key().pem().to_owned().into()).unwrap(),
+            },
         };
-        let data_key = cluster_secrets::DataKey { wrapped_by: wrapped.by, key: Encrypted { bytes: wrapped.bytes } };
-        create.secrets = Some(Secrets { data_key, authorities: Purpose::of("kubernetes").iter().map(authority).collect(), trustor: None });
+        let data_key =
+            cluster_secrets::DataKey { wrapped_by: wrapped.by, key: Encrypted { bytes: wrapped.bytes } };
+        create.secrets = Some(Secrets {
+            data_key,
+            authorities: Purpose::of("kubernetes").iter().map(authority).collect(),
+            trustor: None,
+        });
         create.spec.labels.insert("etcd_volume_size".to_owned(), "1".to_owned());
         self.outside.world(|world| world.fleets.insert(create.id, Fleet::default()));
         create
@@ -100,8 +113,16 @@ impl Region {
     /// Counts the servers of an image.
     pub(crate) fn servers(&self, image: &str) -> u32 {
         self.cloud.backend.cloud(|cloud| {
-            let id = &cloud.resources.list("images").iter().find(|found| found["name"] == image).unwrap()["id"];
-            cloud.resources.list("servers").iter().filter(|server| server["imageRef"] == *id).count().try_into().unwrap()
+            let id =
+                &cloud.resources.list("images").iter().find(|found| found["name"] == image).unwrap()["id"];
+            cloud
+                .resources
+                .list("servers")
+                .iter()
+                .filter(|server| server["imageRef"] == *id)
+                .count()
+                .try_into()
+                .unwrap()
         })
     }
 
@@ -111,7 +132,11 @@ impl Region {
         while Instant::now() < end {
             sleep(TICK).await;
             let is_new = |server: &&Value| !self.booted.contains(server["id"].as_str().unwrap());
-            for server in self.cloud.backend.cloud(|cloud| Vec::from_iter(cloud.resources.list("servers").iter().filter(is_new).cloned())) {
+            for server in self
+                .cloud
+                .backend
+                .cloud(|cloud| Vec::from_iter(cloud.resources.list("servers").iter().filter(is_new).cloned()))
+            {
                 self.boot(&server).await;
             }
         }
@@ -122,17 +147,27 @@ impl Region {
         let id = server["id"].as_str().unwrap();
         self.join(&request).await.filter(|response| response.outcome() == JoinOutcome::Script)?;
         let image = server["imageRef"].as_str().unwrap();
-        let works = self.cloud.backend.cloud(|cloud| cloud.resources.find("images", image).unwrap()["name"] != BROKEN);
+        let works = self
+            .cloud
+            .backend
+            .cloud(|cloud| cloud.resources.find("images", image).unwrap()["name"] != BROKEN);
         self.join(&JoinRequest { succeeded: Some(works), ..request.clone() }).await?;
         self.booted.insert(id.to_owned());
-        let [index, prefix, ..] = Vec::from_iter(server["name"].as_str().unwrap().rsplit('-'))[..] else { panic!("{server}") };
+        let [index, prefix, ..] = Vec::from_iter(server["name"].as_str().unwrap().rsplit('-'))[..] else {
+            panic!("{server}")
+        };
         let node = ObservedNode {
             external_id: id.to_owned(),
             name: format!("{prefix}-{index:0>6}"),
             master: prefix == "master",
             ..Default::default()
         };
-        let server = Server { node, boot: self.booted.len() as u64, up_at: works.then(Instant::now), ..Server::default() };
+        let server = Server {
+            node,
+            boot: self.booted.len() as u64,
+            up_at: works.then(Instant::now),
+            ..Server::default()
+        };
         self.outside.fleet(request.cluster, |fleet| fleet.servers.push(server));
         Some(())
     }
@@ -140,6 +175,12 @@ impl Region {
     async fn join(&self, request: &JoinRequest) -> Option<JoinResponse> {
         let owner = MemberId(self.group.owner(request.cluster).await?.member);
         let handle = self.group.handle();
-        JoinResponse::decode(handle.call(owner, method::JOIN, request.encode_to_vec().into(), Instant::now() + TICK).await.ok()?).ok()
+        JoinResponse::decode(
+            handle
+                .call(owner, method::JOIN, request.encode_to_vec().into(), Instant::now() + TICK)
+                .await
+                .ok()?,
+        )
+        .ok()
     }
 }

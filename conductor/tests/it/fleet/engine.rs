@@ -1,4 +1,5 @@
-//! The Kubernetes of a fleet. A Node appears when its server has booted, and stays ready for a while after the server has gone.
+//! The Kubernetes of a fleet. A Node appears when its server has booted, and stays ready for a while after
+//! the server has gone.
 
 use std::time::Duration;
 
@@ -29,7 +30,9 @@ pub(super) struct NodeObject {
 
 impl Fleet {
     pub(super) fn report_heartbeats(&mut self) {
-        for server in self.servers.iter().filter(|server| server.runs() && !self.cut_off.contains(&server.node.name)) {
+        for server in
+            self.servers.iter().filter(|server| server.runs() && !self.cut_off.contains(&server.node.name))
+        {
             let new = NodeObject { boot: server.boot, heard: Instant::now(), cordon: None, pods: PODS };
             let object = self.objects.entry(server.node.name.clone()).or_insert(new);
             object.boot = server.boot;
@@ -40,7 +43,11 @@ impl Fleet {
     fn api(&self) -> Result<(), Error> {
         let masters = self.servers.iter().filter(|server| server.node.master);
         let quorum = masters.clone().filter(|server| server.runs()).count() * 2 > masters.count();
-        if quorum && !self.silent { Ok(()) } else { Err(Error::Timeout("the API did not respond".to_owned())) }
+        if quorum && !self.silent {
+            Ok(())
+        } else {
+            Err(Error::Timeout("the API did not respond".to_owned()))
+        }
     }
 
     fn report(&self) -> Result<NodeReport, Error> {
@@ -51,7 +58,10 @@ impl Fleet {
             address: None,
             ready: object.heard.elapsed() < GRACE,
             is_uninitialized: self.uninitialized.as_ref() == Some(name),
-            cordon: object.cordon.clone().map(|(server, boot)| Cordon { server, restarted: boot != object.boot }),
+            cordon: object
+                .cordon
+                .clone()
+                .map(|(server, boot)| Cordon { server, restarted: boot != object.boot }),
         };
         Ok(NodeReport { api_problem: None, nodes: self.objects.iter().map(node).collect() })
     }
@@ -62,7 +72,9 @@ impl Fleet {
         let mut progress = if is_attached {
             Drain::Detaching("volume data is still attached".to_owned())
         } else {
-            self.balancers.filter(|_| requests.iter().all(|request| request.leaves_balancers)).map_or(Drain::Done, Drain::LeavingBalancers)
+            self.balancers
+                .filter(|_| requests.iter().all(|request| request.leaves_balancers))
+                .map_or(Drain::Done, Drain::LeavingBalancers)
         };
         for NodeDrain { name, server, .. } in requests {
             let Some(object) = self.objects.get_mut(name) else { continue };
@@ -88,7 +100,10 @@ impl Fleet {
 
     /// Returns the names of the Node objects, with `!` after those that are cordoned.
     pub(crate) fn objects(&self) -> Vec<String> {
-        self.objects.iter().map(|(name, object)| format!("{name}{}", if object.cordon.is_some() { "!" } else { "" })).collect()
+        self.objects
+            .iter()
+            .map(|(name, object)| format!("{name}{}", if object.cordon.is_some() { "!" } else { "" }))
+            .collect()
     }
 }
 
@@ -102,10 +117,20 @@ impl Engine for FleetEngine {
     async fn look(&self) -> Result<ObservedEngine, Error> {
         let nodes = self.backend.fleet(self.cluster, |fleet| fleet.report())?.nodes.into_iter();
         let nodes: Vec<ObservedNode> = nodes
-            .map(|node| ObservedNode { external_id: node.id, name: node.name, ready: node.ready, ..ObservedNode::default() })
+            .map(|node| ObservedNode {
+                external_id: node.id,
+                name: node.name,
+                ready: node.ready,
+                ..ObservedNode::default()
+            })
             .collect();
         let health = if nodes.iter().all(|node| node.ready) { Health::Healthy } else { Health::Unhealthy };
-        Ok(ObservedEngine { health: Some(health), nodes, coe_version: Some("v1.34.0".to_owned()), ..ObservedEngine::default() })
+        Ok(ObservedEngine {
+            health: Some(health),
+            nodes,
+            coe_version: Some("v1.34.0".to_owned()),
+            ..ObservedEngine::default()
+        })
     }
     fn drains(&self) -> bool {
         true

@@ -1,7 +1,7 @@
 //! The fake servers of a cluster, with their [`provisioner`] and a Kubernetes [`engine`].
 //!
-//! A [`Profile`] sets the timing and the few choices in which provisioners differ; each is registered as a driver. The fleet records every
-//! change, and every server that was taken away with its pods.
+//! A [`Profile`] sets the timing and the few choices in which provisioners differ; each is registered as a
+//! driver. The fleet records every change, and every server that was taken away with its pods.
 
 pub(crate) mod cloud;
 pub(crate) mod engine;
@@ -36,7 +36,8 @@ pub(crate) struct Profile {
     boot: Duration,
     /// The time for which a server is listed as not ready before it is removed or rebuilt.
     pub(crate) outage: Duration,
-    /// Whether names have the whole group name and the server's number, as in `default-worker-002`, instead of `worker-0`.
+    /// Whether names have the whole group name and the server's number, as in `default-worker-002`, instead
+    /// of `worker-0`.
     long_names: bool,
     /// Whether a removal adds the servers that a group needs to keep its size.
     replaces_removed: bool,
@@ -73,8 +74,13 @@ pub(crate) const RACKS: Profile = Profile {
 };
 
 /// Like Heat: an action ends before its servers have booted. Only these clusters have the [`engine`].
-pub(crate) const KUBERNETES: Profile =
-    Profile { driver: "fleet", action: Duration::from_secs(5), boot: Duration::from_secs(20), upgrades_rest: true, ..INSTANT };
+pub(crate) const KUBERNETES: Profile = Profile {
+    driver: "fleet",
+    action: Duration::from_secs(5),
+    boot: Duration::from_secs(20),
+    upgrades_rest: true,
+    ..INSTANT
+};
 
 #[derive(Clone, Debug)]
 enum Change {
@@ -165,8 +171,11 @@ impl Fleet {
 
     fn finish_changes(&mut self) {
         let due = |(at, _): &mut (Instant, Change)| *at <= Instant::now();
-        while let Some((index, (_, change))) =
-            self.servers.iter_mut().enumerate().find_map(|(index, server)| Some((index, server.pending.take_if(due)?)))
+        while let Some((index, (_, change))) = self
+            .servers
+            .iter_mut()
+            .enumerate()
+            .find_map(|(index, server)| Some((index, server.pending.take_if(due)?)))
         {
             match change {
                 Change::Remove => {
@@ -192,7 +201,8 @@ impl Fleet {
         self.busy_until.is_some_and(|until| Instant::now() < until)
     }
 
-    /// Runs `change` as a stack action, unless one is running. It is done once it has nothing to do and `nodes` have no pending change.
+    /// Runs `change` as a stack action, unless one is running. It is done once it has nothing to do and
+    /// `nodes` have no pending change.
     fn action(&mut self, nodes: &[String], change: impl FnOnce(&mut Self)) -> Progress<()> {
         if !self.busy() {
             let before = self.events.len();
@@ -201,7 +211,11 @@ impl Fleet {
         }
         if self.busy() {
             Progress::Working { poll_after: Duration::from_secs(2) }
-        } else if self.servers.iter().any(|server| server.pending.is_some() && nodes.contains(&server.node.external_id)) {
+        } else if self
+            .servers
+            .iter()
+            .any(|server| server.pending.is_some() && nodes.contains(&server.node.external_id))
+        {
             Progress::Working { poll_after: Duration::from_millis(500) }
         } else {
             Progress::Done(())
@@ -218,7 +232,9 @@ impl Fleet {
         server.boot = server.boot + 1;
         server.node.image = Some(image.to_owned());
         server.node.ready = true;
-        let broken = image == BROKEN || (!server.node.master && (self.boots_fail || self.broken_for_workers.as_deref() == Some(image)));
+        let broken = image == BROKEN
+            || (!server.node.master
+                && (self.boots_fail || self.broken_for_workers.as_deref() == Some(image)));
         server.up_at = (!broken).then(|| Instant::now() + self.profile.boot);
     }
 
@@ -232,8 +248,13 @@ impl Fleet {
         };
         *index += 1;
         self.events.push(format!("add {name}"));
-        let node =
-            ObservedNode { external_id, name, group: Some(group.to_owned()), master: group == DEFAULT_MASTER, ..ObservedNode::default() };
+        let node = ObservedNode {
+            external_id,
+            name,
+            group: Some(group.to_owned()),
+            master: group == DEFAULT_MASTER,
+            ..ObservedNode::default()
+        };
         self.servers.push(Server { node, surged_for, ..Server::default() });
         self.boot(self.servers.len() - 1, image);
     }
@@ -246,7 +267,8 @@ impl Fleet {
     fn interrupt(&mut self, index: usize, how: &str) {
         let server = &self.servers[index];
         let name = &server.node.name;
-        let other_masters: Vec<&Server> = self.servers.iter().filter(|other| other.node.master && other.node.name != *name).collect();
+        let other_masters: Vec<&Server> =
+            self.servers.iter().filter(|other| other.node.master && other.node.name != *name).collect();
         if server.runs() && self.objects.get(name).is_some_and(|object| object.pods > 0) {
             self.harm.push(format!("{how} {name} with its pods"));
         }
@@ -267,7 +289,9 @@ impl Fleet {
 
     /// Finds a server that an upgrade to this image has to change. That also repairs one that has failed.
     fn find_outdated(&self, id: &str, image: &str) -> Option<usize> {
-        self.find(id).filter(|index| self.servers[*index].node.image.as_deref() != Some(image) || !self.servers[*index].node.ready)
+        self.find(id).filter(|index| {
+            self.servers[*index].node.image.as_deref() != Some(image) || !self.servers[*index].node.ready
+        })
     }
 
     fn has_successor(&self, id: &str) -> bool {
@@ -291,9 +315,12 @@ impl Fleet {
     fn remove_nodes(&mut self, desired: &DesiredCluster, nodes: &[String]) {
         let refilled = if self.profile.replaces_removed { desired.groups.as_slice() } else { &[] };
         for group in refilled {
-            let present = self.servers.iter().filter(|server| server.is_in(group) && server.pending.is_none());
-            let (leave, stay): (Vec<_>, Vec<_>) = present.partition(|server| nodes.contains(&server.node.external_id));
-            for _ in 0..usize::try_from(group.node_count).unwrap().saturating_sub(stay.len()).min(leave.len()) {
+            let present =
+                self.servers.iter().filter(|server| server.is_in(group) && server.pending.is_none());
+            let (leave, stay): (Vec<_>, Vec<_>) =
+                present.partition(|server| nodes.contains(&server.node.external_id));
+            for _ in 0..usize::try_from(group.node_count).unwrap().saturating_sub(stay.len()).min(leave.len())
+            {
                 self.add(&group.name, &self.new_image(desired, group), None);
             }
         }
@@ -323,7 +350,10 @@ impl Fleet {
 
     fn surge(&mut self, nodes: &[String], image: &str) {
         for id in nodes {
-            let Some(old) = self.find_outdated(id, image).map(|index| self.servers[index].node.clone()) else { continue };
+            let Some(old) = self.find_outdated(id, image).map(|index| self.servers[index].node.clone())
+            else {
+                continue;
+            };
             if !(self.profile.in_place || old.master || self.has_successor(id)) {
                 self.add(&old.group.unwrap(), image, Some(id.clone()));
             }
@@ -334,11 +364,20 @@ impl Fleet {
         let mut nodes = nodes.to_vec();
         if nodes.is_empty() {
             self.image = Some(image.to_owned());
-            nodes.extend(self.listed().into_iter().map(|node| node.external_id).filter(|_| self.profile.upgrades_rest));
+            nodes.extend(
+                self.listed().into_iter().map(|node| node.external_id).filter(|_| self.profile.upgrades_rest),
+            );
         }
         for id in &nodes {
             let Some(index) = self.find_outdated(id, image) else { continue };
-            self.begin(index, if self.has_successor(id) { Change::Remove } else { Change::Rebuild { image: image.to_owned() } });
+            self.begin(
+                index,
+                if self.has_successor(id) {
+                    Change::Remove
+                } else {
+                    Change::Rebuild { image: image.to_owned() }
+                },
+            );
         }
     }
 
@@ -355,7 +394,11 @@ impl Fleet {
 
     /// Returns the names of the workers whose servers run.
     pub(crate) fn running_workers(&self) -> Vec<String> {
-        self.servers.iter().filter(|server| server.runs() && !server.node.master).map(|server| server.node.name.clone()).collect()
+        self.servers
+            .iter()
+            .filter(|server| server.runs() && !server.node.master)
+            .map(|server| server.node.name.clone())
+            .collect()
     }
 
     /// Returns each server as `name:image`.
@@ -368,8 +411,11 @@ impl Fleet {
     }
 
     fn listed(&self) -> Vec<ObservedNode> {
-        let mut nodes: Vec<_> =
-            self.servers.iter().map(|server| ObservedNode { ready: server.in_service(), ..server.node.clone() }).collect();
+        let mut nodes: Vec<_> = self
+            .servers
+            .iter()
+            .map(|server| ObservedNode { ready: server.in_service(), ..server.node.clone() })
+            .collect();
         nodes.sort_by(|one, other| one.name.cmp(&other.name));
         nodes
     }
@@ -402,7 +448,11 @@ impl ScriptedBackend {
     /// Makes the cloud report a server as failed, or as recovered.
     pub(crate) fn set_ready(&self, cluster: ClusterId, name: &str, ready: bool) {
         self.fleet(cluster, |fleet| {
-            fleet.servers.iter_mut().filter(|server| server.node.name == name).for_each(|server| server.node.ready = ready)
+            fleet
+                .servers
+                .iter_mut()
+                .filter(|server| server.node.name == name)
+                .for_each(|server| server.node.ready = ready)
         });
     }
 }

@@ -1,10 +1,12 @@
-//! The [`Provisioner`] of fleets. Its calls are recorded, and take faults, like those of the [`ScriptedBackend`] that it wraps.
+//! The [`Provisioner`] of fleets. Its calls are recorded, and take faults, like those of the
+//! [`ScriptedBackend`] that it wraps.
 
 use std::time::Duration;
 
 use async_trait::async_trait;
 use drivers_core::{
-    Credentials, DesiredCluster, Error, Mark, NodeEdit, Nodes, ObservedNode, Pending, Progress, Provisioned, Provisioner, TaggedResource,
+    Credentials, DesiredCluster, Error, Mark, NodeEdit, Nodes, ObservedNode, Pending, Progress, Provisioned,
+    Provisioner, TaggedResource,
 };
 use model::{cluster::obstacle::Obstacle, nodegroup::ROLE_MASTER, operation::Kind};
 
@@ -51,7 +53,9 @@ impl FleetProvisioner {
     /// Fails a change that has ended without the servers that it needs.
     fn unless_full(&self, cluster: &DesiredCluster, progress: Progress<()>) -> Result<Progress<()>, Error> {
         match progress {
-            Progress::Done(()) if self.read(cluster, |fleet| fleet.full) => Err(Error::Refused("no valid host was found".to_owned())),
+            Progress::Done(()) if self.read(cluster, |fleet| fleet.full) => {
+                Err(Error::Refused("no valid host was found".to_owned()))
+            }
             progress => Ok(progress),
         }
     }
@@ -60,17 +64,30 @@ impl FleetProvisioner {
         if self.read(cluster, |fleet| fleet.stalled.is_some()) {
             return Ok(Progress::Working { poll_after: Duration::from_secs(2) });
         }
-        self.unless_full(cluster, self.change("fleet.resize", mark, cluster, &[], |fleet, cluster, _| fleet.resize(cluster)).await?)
+        self.unless_full(
+            cluster,
+            self.change("fleet.resize", mark, cluster, &[], |fleet, cluster, _| fleet.resize(cluster))
+                .await?,
+        )
     }
 }
 
 fn with_group_ids(cluster: &DesiredCluster, provisioned: Provisioned) -> Provisioned {
     let workers = cluster.groups.iter().filter(|group| group.role != ROLE_MASTER);
-    Provisioned { group_backend_ids: workers.map(|group| (group.name.clone(), format!("stack-{}", group.name))).collect(), ..provisioned }
+    Provisioned {
+        group_backend_ids: workers
+            .map(|group| (group.name.clone(), format!("stack-{}", group.name)))
+            .collect(),
+        ..provisioned
+    }
 }
 
 fn finished(cluster: &DesiredCluster, progress: Progress<Provisioned>) -> Progress<Provisioned> {
-    if let Progress::Done(provisioned) = progress { Progress::Done(with_group_ids(cluster, provisioned)) } else { progress }
+    if let Progress::Done(provisioned) = progress {
+        Progress::Done(with_group_ids(cluster, provisioned))
+    } else {
+        progress
+    }
 }
 
 #[async_trait]
@@ -129,31 +146,46 @@ impl Nodes for FleetProvisioner {
         self.backend.call("nodes", 0, |_| Ok(())).await?;
         self.read(cluster, |fleet| {
             if fleet.busy() {
-                return Err(Error::Busy { reason: "an action is in progress".to_owned(), retry_after: Duration::from_secs(2) });
+                return Err(Error::Busy {
+                    reason: "an action is in progress".to_owned(),
+                    retry_after: Duration::from_secs(2),
+                });
             }
             fleet.listings += 1;
             Ok(Some(fleet.listed()))
         })
     }
 
-    async fn edit(&self, mark: &Mark, cluster: &DesiredCluster, edit: NodeEdit<'_>) -> Result<Progress<()>, Error> {
+    async fn edit(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        edit: NodeEdit<'_>,
+    ) -> Result<Progress<()>, Error> {
         match edit {
-            NodeEdit::Remove(nodes) => self.change("nodes.remove", mark, cluster, nodes, Fleet::remove_nodes).await,
+            NodeEdit::Remove(nodes) => {
+                self.change("nodes.remove", mark, cluster, nodes, Fleet::remove_nodes).await
+            }
             NodeEdit::Replace(node) => {
                 let nodes = [node.to_owned()];
-                let progress =
-                    self.change("nodes.replace", mark, cluster, &nodes, |fleet, cluster, nodes| fleet.replace(cluster, &nodes[0])).await?;
+                let progress = self
+                    .change("nodes.replace", mark, cluster, &nodes, |fleet, cluster, nodes| {
+                        fleet.replace(cluster, &nodes[0])
+                    })
+                    .await?;
                 self.unless_full(cluster, progress)
             }
             NodeEdit::Surge(to, nodes) => {
                 let nodes = nodes.to_vec();
                 let image = to.image_id.clone();
-                self.change("nodes.surge", mark, cluster, &[], move |fleet, _, _| fleet.surge(&nodes, &image)).await
+                self.change("nodes.surge", mark, cluster, &[], move |fleet, _, _| fleet.surge(&nodes, &image))
+                    .await
             }
             NodeEdit::Upgrade(to, nodes) => {
                 let what = if nodes.is_empty() { "fleet.upgrade" } else { "nodes.upgrade" };
                 let image = to.image_id.clone();
-                self.change(what, mark, cluster, nodes, move |fleet, _, nodes| fleet.upgrade(nodes, &image)).await
+                self.change(what, mark, cluster, nodes, move |fleet, _, nodes| fleet.upgrade(nodes, &image))
+                    .await
             }
             NodeEdit::AddSuccessors(_) => Ok(Progress::Done(())),
             NodeEdit::Retire(_) => Err(cluster.unsupported("change a running cluster")),
@@ -167,7 +199,12 @@ impl Nodes for FleetProvisioner {
 
 #[async_trait]
 impl Credentials for FleetProvisioner {
-    async fn rotate(&self, mark: &Mark, cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
+    async fn rotate(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        _credentials: u64,
+    ) -> Result<Progress<()>, Error> {
         self.change("rotate", mark, cluster, &[], |_, _, _| {}).await
     }
 

@@ -13,8 +13,9 @@ const BUILT_IN: &str = include_str!("catalog.yaml");
 const MAX_NAME: usize = 53;
 
 #[expect(clippy::expect_used, reason = "the file is compiled in, and every test reads it")]
-pub(super) static DEFAULT: LazyLock<Catalog> =
-    LazyLock::new(|| File::parse(BUILT_IN).and_then(File::into_catalog).expect("the built-in add-on catalog is valid"));
+pub(super) static DEFAULT: LazyLock<Catalog> = LazyLock::new(|| {
+    File::parse(BUILT_IN).and_then(File::into_catalog).expect("the built-in add-on catalog is valid")
+});
 
 /// The Helm charts that labels can turn on, and the source of the Helm client.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,7 +94,8 @@ impl Default for Catalog {
 }
 
 impl Catalog {
-    /// Reads the operator's YAML file, which overrides the built-in catalog or, with `replace: true`, replaces it.
+    /// Reads the operator's YAML file, which overrides the built-in catalog or, with `replace: true`,
+    /// replaces it.
     ///
     /// # Errors
     /// A message that names the line or the entry at fault.
@@ -110,12 +112,20 @@ impl Catalog {
             }
         }
         // A version that the operator has chosen holds for every version of Kubernetes.
-        for (name, _) in overrides.addons.iter().filter(|(_, addon)| addon.get("version").or(addon.get("chart")).is_some()) {
+        for (name, _) in
+            overrides.addons.iter().filter(|(_, addon)| addon.get("version").or(addon.get("chart")).is_some())
+        {
             file.addons.get_mut(name).and_then(Value::as_object_mut).map(|addon| addon.remove("versions"));
         }
-        for (section, base, entries) in [("helm", &mut file.helm, overrides.helm), ("addons", &mut file.addons, overrides.addons)] {
-            if let Some((name, _)) = entries.iter().find(|(name, entry)| entry.is_null() && !base.contains_key(*name)) {
-                return Err(format!("{section}.{name} is empty, and there is no built-in entry of that name to remove"));
+        for (section, base, entries) in
+            [("helm", &mut file.helm, overrides.helm), ("addons", &mut file.addons, overrides.addons)]
+        {
+            if let Some((name, _)) =
+                entries.iter().find(|(name, entry)| entry.is_null() && !base.contains_key(*name))
+            {
+                return Err(format!(
+                    "{section}.{name} is empty, and there is no built-in entry of that name to remove"
+                ));
             }
             values::merge(base, entries);
             base.retain(|_, entry| !entry.is_null());
@@ -131,7 +141,8 @@ impl Catalog {
 
 impl File {
     fn parse(text: &str) -> Result<Self, String> {
-        let document = input::yaml::document(text).map_err(|error| error.to_string())?.ok_or("the file is empty")?;
+        let document =
+            input::yaml::document(text).map_err(|error| error.to_string())?.ok_or("the file is empty")?;
         match document.to_json().map_err(|error| error.to_string())? {
             mapping @ Value::Object(_) => decode(mapping),
             _ => Err("the file must be a mapping with keys such as mirror, helm and addons".to_owned()),
@@ -159,7 +170,9 @@ fn entries<T: DeserializeOwned>(
     entries: Map<String, Value>,
     validate: fn(&T, &str) -> Result<(), String>,
 ) -> Result<BTreeMap<String, T>, String> {
-    let read = |(name, entry): (String, Value)| match decode(entry).and_then(|entry| validate(&entry, &name).map(|()| entry)) {
+    let read = |(name, entry): (String, Value)| match decode(entry)
+        .and_then(|entry| validate(&entry, &name).map(|()| entry))
+    {
         Ok(entry) => Ok((name, entry)),
         Err(reason) => Err(format!("{section}.{name}: {reason}")),
     };
@@ -169,7 +182,9 @@ fn entries<T: DeserializeOwned>(
 impl Download {
     fn validate(&self, machine: &str) -> Result<(), String> {
         if !["x86_64", "aarch64", "ppc64le", "s390x", "riscv64"].contains(&machine) {
-            return Err("the key must be what `uname -m` prints on the masters, such as x86_64 or aarch64".to_owned());
+            return Err(
+                "the key must be what `uname -m` prints on the masters, such as x86_64 or aarch64".to_owned()
+            );
         }
         if self.sha256.len() != 64 || !self.sha256.chars().all(|digit| digit.is_ascii_hexdigit()) {
             return Err("sha256 must be 64 hexadecimal digits".to_owned());
@@ -184,15 +199,23 @@ impl Addon {
     fn validate(&self, name: &str) -> Result<(), String> {
         check_name("the name", name)?;
         check_name("namespace", &self.namespace)?;
-        self.workload_namespace.iter().try_for_each(|namespace| check_name("workload_namespace", namespace))?;
+        self.workload_namespace
+            .iter()
+            .try_for_each(|namespace| check_name("workload_namespace", namespace))?;
         check_url("repository", &self.repository, &REPOSITORY_SCHEMES)?;
-        if self.versions.keys().any(|minor| minor.strip_prefix("v1.").is_none_or(|number| number.parse::<u8>().is_err())) {
+        if self
+            .versions
+            .keys()
+            .any(|minor| minor.strip_prefix("v1.").is_none_or(|number| number.parse::<u8>().is_err()))
+        {
             return Err("the keys of versions must be minor versions of Kubernetes, such as v1.33".to_owned());
         }
         let versions = self.versions.values().map(|version| ("versions", version));
         for (key, word) in [("chart", &self.chart), ("version", &self.version)].into_iter().chain(versions) {
             if !values::is_word(word) {
-                return Err(format!("{key} must start with a letter or digit and contain only those and . _ + -"));
+                return Err(format!(
+                    "{key} must start with a letter or digit and contain only those and . _ + -"
+                ));
             }
         }
         match (&self.label, self.network_driver.as_deref()) {
@@ -205,9 +228,11 @@ impl Addon {
         }
         let mut known: BTreeMap<&str, &str> = PLACEHOLDERS.iter().map(|name| (*name, "")).collect();
         values::expand(&self.values, &known).map_err(|reason| format!("values: {reason}"))?;
-        values::expand(&self.keepalived_values, &known).map_err(|reason| format!("keepalived_values: {reason}"))?;
+        values::expand(&self.keepalived_values, &known)
+            .map_err(|reason| format!("keepalived_values: {reason}"))?;
         known.insert(VALUE, "");
-        values::expand(&self.dual_stack_values, &known).map_err(|reason| format!("dual_stack_values: {reason}"))?;
+        values::expand(&self.dual_stack_values, &known)
+            .map_err(|reason| format!("dual_stack_values: {reason}"))?;
         for (label, values) in &self.label_values {
             values::expand(values, &known).map_err(|reason| format!("label_values.{label}: {reason}"))?;
         }
@@ -221,7 +246,8 @@ impl Addon {
 }
 
 fn check_name(key: &str, name: &str) -> Result<(), String> {
-    let plain = name.chars().all(|letter| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == '-');
+    let plain =
+        name.chars().all(|letter| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == '-');
     if plain && (1..=MAX_NAME).contains(&name.len()) && !name.starts_with('-') && !name.ends_with('-') {
         return Ok(());
     }

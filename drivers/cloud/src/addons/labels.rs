@@ -17,7 +17,9 @@ const REGISTRY: &str = labels::CONTAINER_INFRA_PREFIX.name;
 /// Returns the value of a boolean label, if it is set.
 pub(super) fn flag(desired: &DesiredCluster, name: &str) -> Result<Option<bool>, Error> {
     let invalid = || Error::Refused(format!("label {name} must be true or false"));
-    labels::get(&desired.spec.labels, name).map(|value| defaults::boolean(value).ok_or_else(invalid)).transpose()
+    labels::get(&desired.spec.labels, name)
+        .map(|value| defaults::boolean(value).ok_or_else(invalid))
+        .transpose()
 }
 
 /// Returns the value of a label that is a version, an image tag or a name.
@@ -30,19 +32,28 @@ pub(super) fn value<'a>(desired: &'a DesiredCluster, name: &str) -> Result<Optio
     if name.ends_with("_tag") {
         return word(desired, name);
     }
-    let value = labels::get(&desired.spec.labels, name).map(|value| if name == REGISTRY { value.trim_end_matches('/') } else { value });
+    let value = labels::get(&desired.spec.labels, name)
+        .map(|value| if name == REGISTRY { value.trim_end_matches('/') } else { value });
     if name == REGISTRY && value.is_some_and(|value| value.contains("//")) {
-        return Err(Error::Refused(format!("label {name} must be a registry and path without a scheme, such as registry.example/k8s/")));
+        return Err(Error::Refused(format!(
+            "label {name} must be a registry and path without a scheme, such as registry.example/k8s/"
+        )));
     }
     checked(name, value, is_inert, ". _ + - : / @")
 }
 
-fn checked<'a>(name: &str, value: Option<&'a str>, valid: fn(&str) -> bool, symbols: &str) -> Result<Option<&'a str>, Error> {
+fn checked<'a>(
+    name: &str,
+    value: Option<&'a str>,
+    valid: fn(&str) -> bool,
+    symbols: &str,
+) -> Result<Option<&'a str>, Error> {
     if value.is_none_or(valid) {
         return Ok(value);
     }
     Err(Error::Refused(format!(
-        "label {name} must start with a letter or digit, contain only those and {symbols} and have at most {MAX_VALUE} characters"
+        "label {name} must start with a letter or digit, contain only those and {symbols} and have at most \
+         {MAX_VALUE} characters"
     )))
 }
 
@@ -57,20 +68,31 @@ pub(super) fn selects(desired: &DesiredCluster, addon: &Addon) -> Result<bool, E
     let other_driver = addon.network_driver.as_deref().filter(|own| *own != driver);
     let Some(label) = &addon.label else { return Ok(other_driver.is_none()) };
     match (flag(desired, label)?.unwrap_or(false), other_driver) {
-        (true, Some(own)) => Err(Error::Refused(format!("label {label} needs network_driver {own}, not {driver}"))),
+        (true, Some(own)) => {
+            Err(Error::Refused(format!("label {label} needs network_driver {own}, not {driver}")))
+        }
         (on, _) => Ok(on),
     }
 }
 
-/// Returns the lines that follow `[Global]` in `cloud.conf`. The autoscaler rejects keys that it does not know, so there are few.
+/// Returns the lines that follow `[Global]` in `cloud.conf`. The autoscaler rejects keys that it does not
+/// know, so there are few.
 pub(super) fn load_balancer_section(desired: &DesiredCluster) -> Result<Vec<String>, Error> {
     let provider = word(desired, labels::OCTAVIA_PROVIDER.name)?;
     // The controller's default, ROUND_ROBIN, is one that OVN rejects.
-    let method = word(desired, labels::OCTAVIA_LB_ALGORITHM.name)?.or_else(|| (provider == Some("ovn")).then_some("SOURCE_IP_PORT"));
-    let monitor = labels::OCTAVIA_LB_HEALTHCHECK.boolean(&desired.spec.labels)?.unwrap_or_default().to_string();
+    let method = word(desired, labels::OCTAVIA_LB_ALGORITHM.name)?
+        .or_else(|| (provider == Some("ovn")).then_some("SOURCE_IP_PORT"));
+    let monitor =
+        labels::OCTAVIA_LB_HEALTHCHECK.boolean(&desired.spec.labels)?.unwrap_or_default().to_string();
     // Given a name instead, the controller looks for an external network itself.
-    let network = desired.template.external_network_id.as_deref().filter(|id| uuid::Uuid::try_parse(id).is_ok());
-    let keys = [("lb-provider", provider), ("lb-method", method), ("create-monitor", Some(&monitor)), ("floating-network-id", network)];
+    let network =
+        desired.template.external_network_id.as_deref().filter(|id| uuid::Uuid::try_parse(id).is_ok());
+    let keys = [
+        ("lb-provider", provider),
+        ("lb-method", method),
+        ("create-monitor", Some(&monitor)),
+        ("floating-network-id", network),
+    ];
     let lines = keys.into_iter().filter_map(|(key, value)| Some(format!("{key}={}", value?)));
     Ok(std::iter::once("[LoadBalancer]".to_owned()).chain(lines).collect())
 }

@@ -1,6 +1,7 @@
 //! Kubernetes add-ons: Helm charts from a [`Catalog`], selected by the cluster's labels.
 //!
-//! The driver only plans. The plan's manifest goes to the masters, and `boot/addons.sh` installs it. Its lines are:
+//! The driver only plans. The plan's manifest goes to the masters, and `boot/addons.sh` installs it. Its
+//! lines are:
 //!
 //! ```text
 //! helm MACHINE URL SHA256
@@ -57,14 +58,19 @@ impl Plan {
         let line = |line: &str| {
             let mut fields = Vec::from_iter(line.splitn(9, ' '));
             if let ["addon", name, .., version, _] = fields.as_mut_slice() {
-                *version = self.versions.get(*name).and_then(|versions| versions.get(&minor)).map_or(*version, String::as_str);
+                *version = self
+                    .versions
+                    .get(*name)
+                    .and_then(|versions| versions.get(&minor))
+                    .map_or(*version, String::as_str);
             }
             fields.join(" ")
         };
         Vec::from_iter(self.manifest.lines().map(line)).join("\n")
     }
 
-    /// Returns the plan that also uninstalls the add-ons that only `earlier` has. It keeps the earlier removals, which may not have run.
+    /// Returns the plan that also uninstalls the add-ons that only `earlier` has. It keeps the earlier
+    /// removals, which may not have run.
     pub fn after(self, earlier: &Self) -> Self {
         fn release(line: &str) -> Option<(&str, &str)> {
             let mut words = line.split(' ');
@@ -74,7 +80,12 @@ impl Plan {
         let gone = earlier.manifest.lines().filter_map(release).filter(|(name, _)| !is_kept(name));
         let mut lines = Vec::from_iter(gone.map(|(name, namespace)| format!("remove {name} {namespace}")));
         let sources = if self.manifest.is_empty() { &earlier.manifest } else { &self.manifest };
-        lines.extend(sources.lines().filter(|line| !self.manifest.is_empty() || line.starts_with("helm ")).map(str::to_owned));
+        lines.extend(
+            sources
+                .lines()
+                .filter(|line| !self.manifest.is_empty() || line.starts_with("helm "))
+                .map(str::to_owned),
+        );
         Self { manifest: lines.join("\n"), ..self }
     }
 }
@@ -86,13 +97,19 @@ pub fn honours(label: &str) -> bool {
         || DEFAULT.addons.values().flat_map(Addon::labels).any(|known| known == label)
 }
 
-/// Returns whether a label belongs to an add-on that an adopted cluster has from its old driver, and that is left as it is.
+/// Returns whether a label belongs to an add-on that an adopted cluster has from its old driver, and that is
+/// left as it is.
 pub fn is_foreign(label: &str) -> bool {
-    let mut others = DEFAULT.addons.values().filter(|addon| addon.label.as_deref() != Some(AUTO_SCALING)).flat_map(Addon::labels);
+    let mut others = DEFAULT
+        .addons
+        .values()
+        .filter(|addon| addon.label.as_deref() != Some(AUTO_SCALING))
+        .flat_map(Addon::labels);
     label == "octavia_lb_healthcheck" || others.any(|known| known == label)
 }
 
-/// Validates the labels of the built-in add-ons. The API calls this without knowing the catalog of the cluster's future owner.
+/// Validates the labels of the built-in add-ons. The API calls this without knowing the catalog of the
+/// cluster's future owner.
 pub(crate) fn check(desired: &DesiredCluster) -> Result<(), Error> {
     for (_, addon) in DEFAULT.selected(desired)? {
         for label in addon.label_values.keys() {
@@ -101,14 +118,21 @@ pub(crate) fn check(desired: &DesiredCluster) -> Result<(), Error> {
         if let Some(label) = &addon.version_label {
             let version = labels::word(desired, label)?.and_then(KubeVersion::parse);
             if label == "calico_tag" && version.is_some_and(|version| version.is_at_least(3, 32)) {
-                return Err(Error::Refused(format!("label {label} must be below v3.32, whose chart no longer has Calico's CRDs")));
+                return Err(Error::Refused(format!(
+                    "label {label} must be below v3.32, whose chart no longer has Calico's CRDs"
+                )));
             }
         }
         if addon.cloud_config {
             labels::load_balancer_section(desired)?;
         }
-        if addon.label.as_deref() == Some(KEYSTONE_AUTH) && desired.template.apiserver_port == Some(KEYSTONE_AUTH_PORT) {
-            let message = format!("label {KEYSTONE_AUTH} needs port {KEYSTONE_AUTH_PORT} of the masters; use another apiserver_port");
+        if addon.label.as_deref() == Some(KEYSTONE_AUTH)
+            && desired.template.apiserver_port == Some(KEYSTONE_AUTH_PORT)
+        {
+            let message = format!(
+                "label {KEYSTONE_AUTH} needs port {KEYSTONE_AUTH_PORT} of the masters; use another \
+                 apiserver_port"
+            );
             return Err(Error::Refused(message));
         }
     }
@@ -116,19 +140,33 @@ pub(crate) fn check(desired: &DesiredCluster) -> Result<(), Error> {
 }
 
 impl Catalog {
-    /// Plans the add-ons of a new cluster. Fails if a label is invalid, or asks for something that this installation cannot provide.
-    pub fn plan(&self, desired: &DesiredCluster, settings: &Settings, pod_cidr: &str, volume_zones: &[String]) -> Result<Plan, Error> {
+    /// Plans the add-ons of a new cluster. Fails if a label is invalid, or asks for something that this
+    /// installation cannot provide.
+    pub fn plan(
+        &self,
+        desired: &DesiredCluster,
+        settings: &Settings,
+        pod_cidr: &str,
+        volume_zones: &[String],
+    ) -> Result<Plan, Error> {
         check(desired)?;
         let mut selected = self.selected(desired)?;
         check_complete(desired, &selected)?;
         if selected.is_empty() {
             return Ok(Plan::default());
         }
-        let mut lines: Vec<_> = self.helm.iter().map(|(machine, helm)| format!("helm {machine} {} {}", helm.url, helm.sha256)).collect();
-        // Many templates have these labels. Their clusters work without the add-on, and report its absence in their health.
+        let mut lines: Vec<_> = self
+            .helm
+            .iter()
+            .map(|(machine, helm)| format!("helm {machine} {} {}", helm.url, helm.sha256))
+            .collect();
+        // Many templates have these labels. Their clusters work without the add-on, and report its absence in
+        // their health.
         selected.retain(|(name, addon)| {
             let missing = self.missing(addon, desired, settings);
-            lines.extend(missing.map(|missing| format!("addon {name} - - unavailable - - - {} needs {missing}", addon.trigger())));
+            lines.extend(missing.map(|missing| {
+                format!("addon {name} - - unavailable - - - {} needs {missing}", addon.trigger())
+            }));
             missing.is_none()
         });
         if let AutoscalerProvider::ExternalGrpc(Some(address)) = &self.autoscaler
@@ -139,12 +177,15 @@ impl Catalog {
         if selected.iter().any(|(_, addon)| addon.cloud_config) {
             lines.extend(labels::load_balancer_section(desired)?.iter().map(|line| format!("config {line}")));
         }
-        // With one zone in Cinder, every server uses it, whatever Nova's zones are called. With several, the names have to agree.
+        // With one zone in Cinder, every server uses it, whatever Nova's zones are called. With several, the
+        // names have to agree.
         let volume_zone = match volume_zones {
             [only] if values::is_word(only) => only.as_str(),
             _ => "",
         };
-        if !volume_zone.is_empty() && selected.iter().any(|(_, addon)| addon.label.as_deref() == Some(CINDER_CSI)) {
+        if !volume_zone.is_empty()
+            && selected.iter().any(|(_, addon)| addon.label.as_deref() == Some(CINDER_CSI))
+        {
             lines.extend(["config [BlockStorage]", "config ignore-volume-az=true"].map(str::to_owned));
         }
         let cluster_id = desired.id.to_string();
@@ -162,14 +203,21 @@ impl Catalog {
         let manifest = lines.join("\n");
         if manifest.len() > MAX_MANIFEST_BYTES {
             return Err(Error::Refused(format!(
-                "the add-ons' settings take {} bytes of the masters' user data, and the limit is {MAX_MANIFEST_BYTES}; turn an add-on off, \
-                 or shorten its labels or its values in drivers.{}.addon_catalog",
+                "the add-ons' settings take {} bytes of the masters' user data, and the limit is \
+                 {MAX_MANIFEST_BYTES}; turn an add-on off, or shorten its labels or its values in \
+                 drivers.{}.addon_catalog",
                 manifest.len(),
                 desired.driver
             )));
         }
         let has = |label| selected.iter().any(|(_, addon)| addon.label.as_deref() == Some(label));
-        let is_chosen = |addon: &Addon| addon.version_label.as_ref().and_then(|label| ::labels::get(&desired.spec.labels, label)).is_some();
+        let is_chosen = |addon: &Addon| {
+            addon
+                .version_label
+                .as_ref()
+                .and_then(|label| ::labels::get(&desired.spec.labels, label))
+                .is_some()
+        };
         let following = selected.iter().filter(|(_, addon)| !addon.versions.is_empty() && !is_chosen(addon));
         Ok(Plan {
             manifest,
@@ -180,8 +228,14 @@ impl Catalog {
         })
     }
 
-    /// Plans the add-ons of an adopted cluster. It keeps its pod network and all others, but its autoscaler ran in the management cluster.
-    pub fn plan_adopted(&self, desired: &DesiredCluster, settings: &Settings, pod_cidr: &str) -> Result<Plan, Error> {
+    /// Plans the add-ons of an adopted cluster. It keeps its pod network and all others, but its autoscaler
+    /// ran in the management cluster.
+    pub fn plan_adopted(
+        &self,
+        desired: &DesiredCluster,
+        settings: &Settings,
+        pod_cidr: &str,
+    ) -> Result<Plan, Error> {
         let mut catalog = self.clone();
         let mut desired = desired.clone();
         catalog.addons.retain(|_, addon| addon.label.as_deref() == Some(AUTO_SCALING));
@@ -192,7 +246,9 @@ impl Catalog {
 
     /// Returns whether an add-on of a new cluster will call the cloud with the cluster's trust.
     pub fn calls_cloud(&self, desired: &DesiredCluster, settings: &Settings) -> Result<bool, Error> {
-        let calls = |addon: &Addon| addon.cloud_config && !self.uses_grpc(addon) && self.missing(addon, desired, settings).is_none();
+        let calls = |addon: &Addon| {
+            addon.cloud_config && !self.uses_grpc(addon) && self.missing(addon, desired, settings).is_none()
+        };
         Ok(self.selected(desired)?.iter().any(|(_, addon)| calls(addon)))
     }
 
@@ -203,12 +259,15 @@ impl Catalog {
     /// Returns the requirement of an add-on that this installation does not meet, if any.
     fn missing(&self, addon: &Addon, desired: &DesiredCluster, settings: &Settings) -> Option<&'static str> {
         if self.uses_grpc(addon) {
-            return (self.autoscaler == AutoscalerProvider::ExternalGrpc(None)).then_some("the setting autoscaler.advertise");
+            return (self.autoscaler == AutoscalerProvider::ExternalGrpc(None))
+                .then_some("the setting autoscaler.advertise");
         }
-        missing_cloud_access(desired, settings).filter(|_| addon.cloud_config && addon.network_driver.is_none())
+        missing_cloud_access(desired, settings)
+            .filter(|_| addon.cloud_config && addon.network_driver.is_none())
     }
 
-    /// Returns the add-ons that a cluster asks for. The pod network and the cloud controller come first, because pods wait for them.
+    /// Returns the add-ons that a cluster asks for. The pod network and the cloud controller come first,
+    /// because pods wait for them.
     fn selected(&self, desired: &DesiredCluster) -> Result<Vec<(&str, &Addon)>, Error> {
         let mut selected = Vec::new();
         for (name, addon) in self.addons.iter().filter(|_| desired.coe == "kubernetes") {
@@ -216,7 +275,9 @@ impl Catalog {
                 selected.push((name.as_str(), addon));
             }
         }
-        selected.sort_by_key(|(_, addon)| (addon.network_driver.is_none(), addon.label.as_deref() != Some(CLOUD_PROVIDER)));
+        selected.sort_by_key(|(_, addon)| {
+            (addon.network_driver.is_none(), addon.label.as_deref() != Some(CLOUD_PROVIDER))
+        });
         Ok(selected)
     }
 }
@@ -229,7 +290,11 @@ fn check_complete(desired: &DesiredCluster, selected: &[(&str, &Addon)]) -> Resu
             None => addon.label == wanted.label,
         };
         if !selected.iter().any(|(_, addon)| provides(addon)) {
-            return Err(Error::Refused(format!("drivers.{}.addon_catalog has no add-on for {}", desired.driver, wanted.trigger())));
+            return Err(Error::Refused(format!(
+                "drivers.{}.addon_catalog has no add-on for {}",
+                desired.driver,
+                wanted.trigger()
+            )));
         }
     }
     Ok(())
@@ -239,7 +304,9 @@ fn check_complete(desired: &DesiredCluster, selected: &[(&str, &Addon)]) -> Resu
 fn missing_cloud_access(desired: &DesiredCluster, settings: &Settings) -> Option<&'static str> {
     match (&desired.trust, settings.tenant_projects) {
         (Some(_), true) => None,
-        (_, false) => Some("the servers in the project of the cluster (setting drivers.heat.tenant_projects)"),
+        (_, false) => {
+            Some("the servers in the project of the cluster (setting drivers.heat.tenant_projects)")
+        }
         (None, true) => Some("a Keystone trust (setting keystone.trustee_domain_name)"),
     }
 }
@@ -254,16 +321,28 @@ impl Addon {
     }
 
     /// Returns its line of the manifest.
-    fn line(&self, name: &str, desired: &DesiredCluster, known: &BTreeMap<&str, &str>, uses_grpc: bool) -> Result<String, Error> {
+    fn line(
+        &self,
+        name: &str,
+        desired: &DesiredCluster,
+        known: &BTreeMap<&str, &str>,
+        uses_grpc: bool,
+    ) -> Result<String, Error> {
         let mut merged = values::expand(&self.values, known).map_err(Error::Refused)?;
         if ::labels::is_dual_stack(&desired.spec) {
             let pods = ::labels::POD_IPV6_CIDR.ipv6_cidr(&desired.spec.labels)?.to_string();
             let mut known = known.clone();
             known.insert(values::VALUE, &pods);
-            values::merge(&mut merged, values::expand(&self.dual_stack_values, &known).map_err(Error::Refused)?);
+            values::merge(
+                &mut merged,
+                values::expand(&self.dual_stack_values, &known).map_err(Error::Refused)?,
+            );
         }
         if ::labels::uses_keepalived(&desired.spec) {
-            values::merge(&mut merged, values::expand(&self.keepalived_values, known).map_err(Error::Refused)?);
+            values::merge(
+                &mut merged,
+                values::expand(&self.keepalived_values, known).map_err(Error::Refused)?,
+            );
         }
         for (label, more) in &self.label_values {
             let Some(value) = labels::value(desired, label)? else { continue };
@@ -274,8 +353,11 @@ impl Addon {
         if uses_grpc {
             merged.insert("cloudProvider".to_owned(), "externalgrpc".into());
         }
-        let secret = [(uses_grpc, "grpc"), (self.cloud_config, "cloud")].into_iter().find_map(|(applies, kind)| applies.then_some(kind));
-        let version = self.version_label.as_ref().map(|label| labels::word(desired, label)).transpose()?.flatten();
+        let secret = [(uses_grpc, "grpc"), (self.cloud_config, "cloud")]
+            .into_iter()
+            .find_map(|(applies, kind)| applies.then_some(kind));
+        let version =
+            self.version_label.as_ref().map(|label| labels::word(desired, label)).transpose()?.flatten();
         let fields = [
             "addon",
             name,

@@ -26,7 +26,8 @@ echo "9 release.v9 uid superseded old" >>revisions
 "#;
 
 const HELLO: [(&str, &str); 2] = [("hello_enabled", "true"), ("hello_greeting", "hi")];
-const INSTALL: &str = "helm upgrade --install hello --repo http://charts.example hello --version 1.0.0 -n hello";
+const INSTALL: &str =
+    "helm upgrade --install hello --repo http://charts.example hello --version 1.0.0 -n hello";
 
 /// The files of `stand_ins.sh`.
 struct Cluster(PathBuf);
@@ -46,7 +47,12 @@ impl Cluster {
     }
 
     fn plan(&self, network: &str, labels: &[(&str, &str)]) {
-        let plan = Catalog::with_overrides(&test_catalog()).unwrap().plan(&cluster(network, labels), &settings(), "10.100.0.0/16", &[]);
+        let plan = Catalog::with_overrides(&test_catalog()).unwrap().plan(
+            &cluster(network, labels),
+            &settings(),
+            "10.100.0.0/16",
+            &[],
+        );
         self.write("addons", &plan.unwrap().manifest);
     }
 
@@ -69,7 +75,11 @@ impl Cluster {
         let mut bash = Command::new(self.0.join("bin/bash"));
         bash.args(["-c", &script]).env_clear().env("PATH", self.0.join("bin")).env("CLUSTER_FILES", &self.0);
         succeeded(bash.env("MASTER", master).env("UPTIME", uptime.to_string()).output().unwrap());
-        self.read("calls").lines().filter(|call| *call != "report").map(|call| call.trim_end().to_owned()).collect()
+        self.read("calls")
+            .lines()
+            .filter(|call| *call != "report")
+            .map(|call| call.trim_end().to_owned())
+            .collect()
     }
 
     fn pass(&self) -> Vec<String> {
@@ -104,7 +114,11 @@ fn a_release_is_installed_once_and_again_when_its_spec_changes_or_a_workload_is_
     assert_eq!(cluster.state(), "hello=waiting: Deployment/hello has 1 of 2 pods available");
     cluster.write("workloads", "Deployment/hello:2:2:1:1:hello/hello\nDeployment/other:1::1:1:hello/hello-2");
     assert_eq!(cluster.state(), "hello=ok");
-    assert_eq!((cluster.state().as_str(), cluster.read("calls").as_str()), ("hello=ok", ""), "an idle pass writes no report");
+    assert_eq!(
+        (cluster.state().as_str(), cluster.read("calls").as_str()),
+        ("hello=ok", ""),
+        "an idle pass writes no report"
+    );
     cluster.plan("flannel", &HELLO[..1]);
     cluster.write("proxy", "HTTPS_PROXY=http://proxy.example");
     assert_eq!(cluster.pass(), [format!("{INSTALL} http://proxy.example")]);
@@ -131,7 +145,10 @@ fn an_operator_alone_is_not_a_working_add_on() {
 fn a_failure_is_reported_as_text_and_retried() {
     let cluster = Cluster::new("failure", "flannel", &[HELLO[0], ("metrics_server_enabled", "true")]);
     cluster.write("helm-error", "WARNING: noise\nError: chart \"hello\" \\ not found\nmore");
-    assert_eq!(cluster.state(), "hello=failed: Error: chart hello not found\nmetrics-server=failed: Error: chart hello not found");
+    assert_eq!(
+        cluster.state(),
+        "hello=failed: Error: chart hello not found\nmetrics-server=failed: Error: chart hello not found"
+    );
     cluster.shell("rm helm-error");
     assert_eq!(cluster.pass().first().unwrap(), INSTALL);
 }
@@ -146,7 +163,10 @@ fn another_master_takes_over_only_from_a_dead_one_and_recovers_its_pending_relea
         assert!(cluster.read("lease").ends_with(" master-0"));
     }
     for (uptime, holder) in [(500, " master-0"), (679, " master-0"), (680, " master-1"), (859, " master-1")] {
-        assert!(cluster.pass_on("master-1", uptime).is_empty() && cluster.read("lease").ends_with(holder), "{uptime}");
+        assert!(
+            cluster.pass_on("master-1", uptime).is_empty() && cluster.read("lease").ends_with(holder),
+            "{uptime}"
+        );
     }
     assert_eq!(cluster.pass_on("master-1", 860), ["delete release.v10", INSTALL]);
     assert!(cluster.pass().is_empty() && cluster.read("lease").ends_with(" master-1"));
@@ -162,7 +182,10 @@ fn a_new_trust_reaches_the_secret_and_restarts_its_consumers_once() {
         cluster.read("secret"),
         "[Global]\ntrust-id=first\nca-file=/etc/config/ca.crt\nregion=here\n[LoadBalancer]\ncreate-monitor=true"
     );
-    cluster.write("workloads", "DaemonSet/controller:1:1:1:1:kube-system/cloud-controller\nDeployment/x:1:1:1:1:kube-system/other");
+    cluster.write(
+        "workloads",
+        "DaemonSet/controller:1:1:1:1:kube-system/cloud-controller\nDeployment/x:1:1:1:1:kube-system/other",
+    );
     assert_eq!(cluster.state(), "cloud-controller=ok");
     cluster.write("cloud.conf", "[Global]\ntrust-id=second");
     cluster.write("refuse-patch", "");
@@ -176,11 +199,18 @@ fn a_new_trust_reaches_the_secret_and_restarts_its_consumers_once() {
 #[test]
 fn a_downloaded_helm_runs_only_with_the_right_checksum() {
     let cluster = Cluster::new("download", "flannel", &HELLO);
-    let sum = cluster.shell("mkdir linux; mv downloaded/helm linux; tar -czf helm.tgz linux; sha256sum <helm.tgz | cut -c -64");
-    let source =
-        |sum: &str| cluster.shell(&format!("sed -i '/^helm /d' addons; echo \"helm $(uname -m) file://$PWD/helm.tgz {sum}\" >>addons"));
+    let sum = cluster.shell(
+        "mkdir linux; mv downloaded/helm linux; tar -czf helm.tgz linux; sha256sum <helm.tgz | cut -c -64",
+    );
+    let source = |sum: &str| {
+        cluster.shell(&format!(
+            "sed -i '/^helm /d' addons; echo \"helm $(uname -m) file://$PWD/helm.tgz {sum}\" >>addons"
+        ))
+    };
     cluster.shell("sed -i '/^helm /d' addons");
-    assert!(cluster.state().starts_with("hello=failed: the image lacks helm, and the add-on catalog names none"));
+    assert!(
+        cluster.state().starts_with("hello=failed: the image lacks helm, and the add-on catalog names none")
+    );
     source(&"0".repeat(64));
     assert!(cluster.state().ends_with("does not have the SHA-256 of the add-on catalog"));
     source(sum.trim());

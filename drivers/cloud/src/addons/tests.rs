@@ -28,14 +28,21 @@ pub(super) fn cluster(network: &str, labels: &[(&str, &str)]) -> DesiredCluster 
         project_id: "0123456789abcdef0123456789abcdef".to_owned(),
         spec: ClusterSpec { labels, ..ClusterSpec::default() },
         template: TemplateSpec { network_driver: Some(network.to_owned()), ..TemplateSpec::default() },
-        trust: Some(Trust { auth_url, trustee_user_id: secret(), trustee_password: secret(), trust_id: secret() }),
+        trust: Some(Trust {
+            auth_url,
+            trustee_user_id: secret(),
+            trustee_password: secret(),
+            trust_id: secret(),
+        }),
         ..DesiredCluster::default()
     }
 }
 
 /// The catalog of the tests on real clusters.
 pub(super) fn test_catalog() -> String {
-    std::fs::read_to_string("../../tests/machines/chart/catalog.yaml").unwrap().replace("@REPOSITORY@", "http://charts.example/")
+    std::fs::read_to_string("../../tests/machines/chart/catalog.yaml")
+        .unwrap()
+        .replace("@REPOSITORY@", "http://charts.example/")
 }
 
 fn plan(desired: &DesiredCluster) -> Plan {
@@ -43,7 +50,10 @@ fn plan(desired: &DesiredCluster) -> Plan {
 }
 
 fn plan_with(catalog: &str, desired: &DesiredCluster) -> Result<Plan, String> {
-    Catalog::with_overrides(catalog).unwrap().plan(desired, &settings(), PODS, &[]).map_err(|error| error.to_string())
+    Catalog::with_overrides(catalog)
+        .unwrap()
+        .plan(desired, &settings(), PODS, &[])
+        .map_err(|error| error.to_string())
 }
 
 fn names(plan: &Plan) -> Vec<&str> {
@@ -69,14 +79,24 @@ fn nothing_is_installed_unless_it_is_asked_for() {
 
 #[test]
 fn each_network_chart_gets_the_pod_range_and_uses_vxlan() {
-    let [flannel, calico, cilium] =
-        [cluster("flannel", &[("flannel_chart_enabled", "true")]), cluster("calico", &[]), cluster("cilium", &[])].map(|one| plan(&one));
+    let [flannel, calico, cilium] = [
+        cluster("flannel", &[("flannel_chart_enabled", "true")]),
+        cluster("calico", &[]),
+        cluster("cilium", &[]),
+    ]
+    .map(|one| plan(&one));
     for (plan, name) in [(&flannel, "flannel"), (&calico, "calico"), (&cilium, "cilium")] {
-        assert_eq!((names(plan), plan.own_network, plan.external_cloud_provider, plan.keystone_auth), (vec![name], true, false, false));
+        assert_eq!(
+            (names(plan), plan.own_network, plan.external_cloud_provider, plan.keystone_auth),
+            (vec![name], true, false, false)
+        );
     }
     assert_eq!(release(&flannel, "flannel").1, json!({"podCidr": PODS, "flannel": {"backend": "vxlan"}}));
     let network = &release(&calico, "calico").1["installation"]["calicoNetwork"];
-    assert_eq!(network["ipPools"], json!([{"cidr": PODS, "encapsulation": "VXLAN", "natOutgoing": "Enabled"}]));
+    assert_eq!(
+        network["ipPools"],
+        json!([{"cidr": PODS, "encapsulation": "VXLAN", "natOutgoing": "Enabled"}])
+    );
     assert_eq!(release(&cilium, "cilium").1["ipam"]["mode"], "kubernetes");
 }
 
@@ -89,7 +109,10 @@ fn each_network_chart_gets_ipv6_unless_its_cluster_is_older_than_the_label() {
         ("cilium", "/ipv6/enabled", &json!(true)),
     ];
     for (name, path, expected) in charts {
-        let mut desired = cluster(name, &[("dual_stack", "true"), ("flannel_chart_enabled", &(name == "flannel").to_string())]);
+        let mut desired = cluster(
+            name,
+            &[("dual_stack", "true"), ("flannel_chart_enabled", &(name == "flannel").to_string())],
+        );
         assert_eq!(release(&plan(&desired), name).1.pointer(path), None);
         desired.spec.created_version = model::VERSION;
         assert_eq!(release(&plan(&desired), name).1.pointer(path), Some(expected));
@@ -98,23 +121,42 @@ fn each_network_chart_gets_ipv6_unless_its_cluster_is_older_than_the_label() {
 
 #[test]
 fn flannel_avoids_a_virtual_ip_only_where_there_is_one() {
-    for (kind, version, expected) in [("keepalived", model::VERSION, true), ("octavia", model::VERSION, false), ("keepalived", 0, false)] {
+    for (kind, version, expected) in
+        [("keepalived", model::VERSION, true), ("octavia", model::VERSION, false), ("keepalived", 0, false)]
+    {
         let mut desired = cluster("flannel", &[("master_lb_type", kind), ("flannel_chart_enabled", "true")]);
         desired.spec.created_version = version;
-        assert_eq!(release(&plan(&desired), "flannel").1.pointer("/flannel/args").is_some(), expected, "{kind} at {version}");
+        assert_eq!(
+            release(&plan(&desired), "flannel").1.pointer("/flannel/args").is_some(),
+            expected,
+            "{kind} at {version}"
+        );
     }
 }
 
 #[test]
 fn all_add_ons_with_all_their_labels_fit_into_user_data() {
-    let tags = DEFAULT.addons.values().flat_map(Addon::labels).filter(|label| label.ends_with("_tag")).map(|label| (label, "v1.34.10"));
-    let registry = [("container_infra_prefix", "registry.a-rather-long-name.example.org:5000/mirrors/kubernetes/")];
+    let tags = DEFAULT
+        .addons
+        .values()
+        .flat_map(Addon::labels)
+        .filter(|label| label.ends_with("_tag"))
+        .map(|label| (label, "v1.34.10"));
+    let registry =
+        [("container_infra_prefix", "registry.a-rather-long-name.example.org:5000/mirrors/kubernetes/")];
     let labels: Vec<_> = ALL.into_iter().chain(tags).chain(registry).collect();
     for network in ["calico", "cilium"] {
         let plan = plan(&cluster(network, &labels));
-        assert_eq!(names(&plan), [network, "cloud-controller", "autoscaler", "cinder-csi", "keystone-auth", "metrics-server"]);
+        assert_eq!(
+            names(&plan),
+            [network, "cloud-controller", "autoscaler", "cinder-csi", "keystone-auth", "metrics-server"]
+        );
         assert!(plan.external_cloud_provider && plan.keystone_auth && plan.own_network);
-        assert!(plan.manifest.len() < MAX_MANIFEST_BYTES - 1000, "{} bytes leave no room for an operator's", plan.manifest.len());
+        assert!(
+            plan.manifest.len() < MAX_MANIFEST_BYTES - 1000,
+            "{} bytes leave no room for an operator's",
+            plan.manifest.len()
+        );
         assert!(!plan.manifest.contains("${"), "{}", plan.manifest);
     }
     assert!(labels.iter().all(|(label, _)| honours(label)) && !honours("kube_dashboard_enabled"));
@@ -129,13 +171,23 @@ fn cloud_add_ons_know_their_cluster_and_their_secret() {
     let id = desired.id.to_string();
     let [controller, csi, autoscaler, keystone] =
         ["cloud-controller", "cinder-csi", "autoscaler", "keystone-auth"].map(|name| release(&plan, name).1);
-    assert_eq!([&controller["cluster"]["name"], &csi["clusterID"], &autoscaler["autoDiscovery"]["clusterName"]], [&json!(id); 3]);
-    let secrets = [&controller["secret"], &csi["secret"], &autoscaler["extraVolumeSecrets"]["cloud-config"]].map(|secret| &secret["name"]);
-    assert_eq!(secrets, ["cloud-controller-cloud-config", "cinder-csi-cloud-config", "autoscaler-cloud-config"]);
+    assert_eq!(
+        [&controller["cluster"]["name"], &csi["clusterID"], &autoscaler["autoDiscovery"]["clusterName"]],
+        [&json!(id); 3]
+    );
+    let secrets = [&controller["secret"], &csi["secret"], &autoscaler["extraVolumeSecrets"]["cloud-config"]]
+        .map(|secret| &secret["name"]);
+    assert_eq!(
+        secrets,
+        ["cloud-controller-cloud-config", "cinder-csi-cloud-config", "autoscaler-cloud-config"]
+    );
     assert_eq!(keystone["openstackAuthUrl"], "https://public.example/v3");
     let config: Vec<_> = plan.manifest.lines().filter_map(|line| line.strip_prefix("config ")).collect();
     let floating = format!("floating-network-id={network}");
-    assert_eq!(config, ["[LoadBalancer]", "lb-provider=ovn", "lb-method=SOURCE_IP_PORT", "create-monitor=true", &floating]);
+    assert_eq!(
+        config,
+        ["[LoadBalancer]", "lb-provider=ovn", "lb-method=SOURCE_IP_PORT", "create-monitor=true", &floating]
+    );
 }
 
 #[test]
@@ -144,25 +196,41 @@ fn cloud_add_ons_need_a_trust_and_tenant_projects() {
         let desired = cluster("flannel", &[(label, "true")]);
         let shared = Settings { tenant_projects: false, ..settings() };
         let untrusted = DesiredCluster { trust: None, ..desired.clone() };
-        for (desired, settings, key) in [(desired, shared, "drivers.heat.tenant_projects"), (untrusted, settings(), "trustee_domain_name")]
-        {
+        for (desired, settings, key) in [
+            (desired, shared, "drivers.heat.tenant_projects"),
+            (untrusted, settings(), "trustee_domain_name"),
+        ] {
             let plan = Catalog::default().plan(&desired, &settings, PODS, &[]).unwrap();
             let lines: Vec<_> = plan.manifest.lines().filter(|line| line.starts_with("addon ")).collect();
-            assert!(matches!(lines[..], [line] if [" unavailable ", key, label].iter().all(|word| line.contains(word))), "{lines:?}");
+            assert!(
+                matches!(lines[..], [line] if [" unavailable ", key, label].iter().all(|word| line.contains(word))),
+                "{lines:?}"
+            );
             assert!(!plan.external_cloud_provider, "nodes would wait for a controller that never comes");
         }
     }
     let keystone = DesiredCluster { trust: None, ..cluster("flannel", &[("keystone_auth_enabled", "true")]) };
-    assert_eq!(release(&plan(&keystone), "keystone-auth").1["openstackAuthUrl"], "https://internal.example/v3");
+    assert_eq!(
+        release(&plan(&keystone), "keystone-auth").1["openstackAuthUrl"],
+        "https://internal.example/v3"
+    );
 }
 
 #[test]
 fn labels_set_versions_and_the_registry() {
     for prefix in ["mirror.example:5000/k8s", "mirror.example:5000/k8s/"] {
-        let labels = [("calico_tag", "v3.31.7"), ("cloud_provider_tag", "v1.33.0"), ("container_infra_prefix", prefix), ALL[2]];
+        let labels = [
+            ("calico_tag", "v3.31.7"),
+            ("cloud_provider_tag", "v1.33.0"),
+            ("container_infra_prefix", prefix),
+            ALL[2],
+        ];
         let plan = plan(&cluster("calico", &labels));
         assert!(release(&plan, "calico").0.ends_with(" tigera-operator v3.31.7"));
-        let image = json!({"repository": "mirror.example:5000/k8s/openstack-cloud-controller-manager", "tag": "v1.33.0"});
+        let image = json!({
+            "repository": "mirror.example:5000/k8s/openstack-cloud-controller-manager",
+            "tag": "v1.33.0",
+        });
         assert_eq!(release(&plan, "cloud-controller").1["image"], image);
     }
 }
@@ -170,8 +238,27 @@ fn labels_set_versions_and_the_registry() {
 #[test]
 fn label_values_that_could_be_code_are_refused() {
     let long = "a".repeat(129);
-    for label in ["calico_tag", "cloud_provider_tag", "container_infra_prefix", "octavia_provider", "octavia_lb_algorithm", ALL[1].0] {
-        for value in ["{{ .Values }}", "a\nEND", "a b", "a\"", "$(id)", "${cluster_id}", "--debug", "%index%", "a:", "https://a", &long] {
+    for label in [
+        "calico_tag",
+        "cloud_provider_tag",
+        "container_infra_prefix",
+        "octavia_provider",
+        "octavia_lb_algorithm",
+        ALL[1].0,
+    ] {
+        for value in [
+            "{{ .Values }}",
+            "a\nEND",
+            "a b",
+            "a\"",
+            "$(id)",
+            "${cluster_id}",
+            "--debug",
+            "%index%",
+            "a:",
+            "https://a",
+            &long,
+        ] {
             let error = check(&cluster("calico", &[ALL[2], (label, value)])).unwrap_err().to_string();
             assert!(error.starts_with(&format!("label {label} must ")), "{value}: {error}");
         }
@@ -189,17 +276,32 @@ fn contradictory_requests_are_refused() {
 
 #[test]
 fn an_operator_can_mirror_override_and_remove() {
-    let catalog = "mirror: oci://mirror.example/charts\nhelm: {x86_64: {url: 'http://mirror.example/helm.tgz'}, aarch64: null}\n\
-                   addons: {cilium: {version: 1.19.6, values: {operator: {debug: '%index% $${HOME}'}, hubble: null}}, calico: null}";
+    let catalog = "mirror: oci://mirror.example/charts\nhelm: {x86_64: {url: 'http://mirror.example/helm.tgz'}, \
+         aarch64: null}\naddons: {cilium: {version: 1.19.6, values: {operator: {debug: '%index% $${HOME}'}, \
+         hubble: null}}, calico: null}";
     let plan = plan_with(catalog, &cluster("cilium", &[])).unwrap();
     let (source, values) = release(&plan, "cilium");
     assert_eq!(source, "oci://mirror.example/charts cilium 1.19.6");
-    assert_eq!((&values["operator"], values.get("hubble")), (&json!({"replicas": 1, "debug": "%index% ${HOME}"}), Some(&Value::Null)));
+    assert_eq!(
+        (&values["operator"], values.get("hubble")),
+        (&json!({"replicas": 1, "debug": "%index% ${HOME}"}), Some(&Value::Null))
+    );
     assert!(!plan.manifest.contains("%index%"));
     let helm: Vec<_> = plan.manifest.lines().filter(|line| line.starts_with("helm ")).collect();
-    assert_eq!(helm, [format!("helm x86_64 http://mirror.example/helm.tgz {}", DEFAULT.helm["x86_64"].sha256)]);
-    assert!(plan_with(catalog, &cluster("calico", &[])).unwrap_err().ends_with("has no add-on for network_driver calico"));
-    assert!(plan_with("replace: true", &cluster("flannel", &[ALL[4]])).unwrap_err().ends_with("for label metrics_server_enabled"));
+    assert_eq!(
+        helm,
+        [format!("helm x86_64 http://mirror.example/helm.tgz {}", DEFAULT.helm["x86_64"].sha256)]
+    );
+    assert!(
+        plan_with(catalog, &cluster("calico", &[]))
+            .unwrap_err()
+            .ends_with("has no add-on for network_driver calico")
+    );
+    assert!(
+        plan_with("replace: true", &cluster("flannel", &[ALL[4]]))
+            .unwrap_err()
+            .ends_with("for label metrics_server_enabled")
+    );
 }
 
 #[test]
@@ -207,7 +309,10 @@ fn an_operator_can_add_an_add_on() {
     let catalog = test_catalog();
     assert_eq!(plan_with(&catalog, &cluster("flannel", &[])), Ok(Plan::default()));
     let desired = cluster("flannel", &[("hello_enabled", "true"), ("hello_greeting", "hi")]);
-    let expected = ("http://charts.example hello 1.0.0".to_owned(), json!({"cluster": desired.id.to_string(), "greeting": "hi"}));
+    let expected = (
+        "http://charts.example hello 1.0.0".to_owned(),
+        json!({"cluster": desired.id.to_string(), "greeting": "hi"}),
+    );
     assert_eq!(release(&plan_with(&catalog, &desired).unwrap(), "hello"), expected);
     let template = cluster("flannel", &[("hello_enabled", "true"), ("hello_greeting", "{{ 1 }}")]);
     assert!(plan_with(&catalog, &template).unwrap_err().starts_with("label hello_greeting must "));
@@ -252,19 +357,28 @@ fn claims_use_cinders_only_zone_and_otherwise_the_zone_of_their_pod() {
         let plan = Catalog::default().plan(&desired, &settings(), PODS, &zones).unwrap();
         assert_eq!(plan.manifest.contains("config ignore-volume-az=true"), !zone.is_empty());
         let values = release(&plan, "cinder-csi").1;
-        let classes: Vec<&str> = values["storageClass"]["custom"].as_str().unwrap().split("---\n").skip(1).collect();
+        let classes: Vec<&str> =
+            values["storageClass"]["custom"].as_str().unwrap().split("---\n").skip(1).collect();
         assert_eq!(classes.len(), 2);
         for class in classes.into_iter().map(|text| serde_saphyr::from_str::<Value>(text).unwrap()) {
-            assert_eq!((&class["parameters"]["availability"], &class["volumeBindingMode"]), (&json!(zone), &json!("WaitForFirstConsumer")));
+            assert_eq!(
+                (&class["parameters"]["availability"], &class["volumeBindingMode"]),
+                (&json!(zone), &json!("WaitForFirstConsumer"))
+            );
         }
     }
 }
 
 #[test]
 fn only_add_ons_that_call_the_cloud_need_the_trust() {
-    let needs = |label, settings: &Settings| Catalog::default().calls_cloud(&cluster("calico", &[(label, "true")]), settings).unwrap();
+    let needs = |label, settings: &Settings| {
+        Catalog::default().calls_cloud(&cluster("calico", &[(label, "true")]), settings).unwrap()
+    };
     assert_eq!(ALL.map(|(label, _)| needs(label, &settings())), [true, true, true, false, false]);
-    assert!(!needs("cloud_provider_enabled", &Settings::example()), "it is not installed without tenant_projects");
+    assert!(
+        !needs("cloud_provider_enabled", &Settings::example()),
+        "it is not installed without tenant_projects"
+    );
 }
 
 #[test]
@@ -279,7 +393,9 @@ fn an_external_grpc_autoscaler_needs_an_address_and_no_trust() {
     let catalog = |address: Option<&str>| Catalog::default().with_external_grpc(address.map(str::to_owned));
     let plan = |address| catalog(address).plan(&desired, &settings(), PODS, &[]).unwrap();
     assert_eq!(release(&plan(Some("api:1")), "autoscaler").1["cloudProvider"], "externalgrpc");
-    assert!(plan(None).manifest.ends_with("label auto_scaling_enabled needs the setting autoscaler.advertise"));
+    assert!(
+        plan(None).manifest.ends_with("label auto_scaling_enabled needs the setting autoscaler.advertise")
+    );
     assert_eq!(catalog(Some("api:1")).calls_cloud(&cluster("flannel", &[ALL[0]]), &settings()), Ok(false));
 }
 

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 /// The placeholders of all values.
-pub(super) const PLACEHOLDERS: [&str; 5] = ["auth_url", "cluster_id", "pod_cidr", "project_id", "volume_zone"];
+pub(super) const PLACEHOLDERS: [&str; 5] =
+    ["auth_url", "cluster_id", "pod_cidr", "project_id", "volume_zone"];
 /// The placeholder for the label's value in `label_values`.
 pub(super) const VALUE: &str = "value";
 
@@ -23,14 +24,19 @@ pub(super) fn merge(base: &mut Map<String, Value>, overrides: Map<String, Value>
 }
 
 /// Replaces the placeholders in all strings. Fails for an unknown one.
-pub(super) fn expand(values: &Map<String, Value>, known: &BTreeMap<&str, &str>) -> Result<Map<String, Value>, String> {
+pub(super) fn expand(
+    values: &Map<String, Value>,
+    known: &BTreeMap<&str, &str>,
+) -> Result<Map<String, Value>, String> {
     values.iter().map(|(key, value)| Ok((key.clone(), expand_value(value, known)?))).collect()
 }
 
 fn expand_value(value: &Value, known: &BTreeMap<&str, &str>) -> Result<Value, String> {
     Ok(match value {
         Value::String(text) => expand_text(text, known)?.into(),
-        Value::Array(items) => Value::Array(items.iter().map(|item| expand_value(item, known)).collect::<Result<_, _>>()?),
+        Value::Array(items) => {
+            Value::Array(items.iter().map(|item| expand_value(item, known)).collect::<Result<_, _>>()?)
+        }
         Value::Object(values) => expand(values, known)?.into(),
         other => other.clone(),
     })
@@ -46,9 +52,14 @@ fn expand_text(mut text: &str, known: &BTreeMap<&str, &str>) -> Result<String, S
             text = after;
             continue;
         }
-        let (name, rest) = after.split_once('}').ok_or("a placeholder lacks its }; write $${ for a literal ${")?;
+        let (name, rest) =
+            after.split_once('}').ok_or("a placeholder lacks its }; write $${ for a literal ${")?;
         let names = || known.keys().copied().collect::<Vec<_>>().join(", ");
-        expanded.push_str(known.get(name).ok_or_else(|| format!("unknown placeholder ${{{name}}}; use one of {}", names()))?);
+        expanded.push_str(
+            known
+                .get(name)
+                .ok_or_else(|| format!("unknown placeholder ${{{name}}}; use one of {}", names()))?,
+        );
         text = rest;
     }
     Ok(expanded + text)
@@ -59,8 +70,8 @@ pub(super) fn is_word(text: &str) -> bool {
     is_inert(text) && !text.contains([':', '/', '@'])
 }
 
-/// Whether a text means nothing to YAML, a command line or a Go template. JSON quoting is not enough, because charts paste values into
-/// their manifests unquoted, and pass some through `tpl`.
+/// Whether a text means nothing to YAML, a command line or a Go template. JSON quoting is not enough, because
+/// charts paste values into their manifests unquoted, and pass some through `tpl`.
 pub(super) fn is_inert(text: &str) -> bool {
     text.len() <= MAX_VALUE
         && text.starts_with(|first: char| first.is_ascii_alphanumeric())

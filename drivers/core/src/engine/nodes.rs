@@ -30,12 +30,14 @@ pub struct EngineNode {
     pub cordon: Option<Cordon>,
 }
 
-/// The state that a drain has stored with a node, so that any owner can tell how far the node's change has come.
+/// The state that a drain has stored with a node, so that any owner can tell how far the node's change has
+/// come.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cordon {
     /// [`NodeDrain::server`] of the last drain.
     pub server: String,
-    /// Whether the node's status comes from another boot than at the last drain. True if the engine cannot tell boots apart.
+    /// Whether the node's status comes from another boot than at the last drain. True if the engine cannot
+    /// tell boots apart.
     pub restarted: bool,
 }
 
@@ -62,7 +64,8 @@ pub struct JoinToken {
 impl JoinToken {
     /// Splits a token of 6 and 16 lower-case letters and digits.
     pub fn parse(text: &str) -> Option<Self> {
-        let valid = text.len() == 22 && text.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
+        let valid =
+            text.len() == 22 && text.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
         let (id, secret) = text.split_at_checked(6).filter(|_| valid)?;
         Some(Self { id: id.to_owned(), secret: openstack_client::Secret::new(secret) })
     }
@@ -75,9 +78,11 @@ pub enum Drain {
     Done,
     /// Workloads are left; repeat the call. The text names one, and the reason why it stays.
     Waiting(String),
-    /// The workloads have left, but the volume in the text is still attached. That of a workload which stays never detaches.
+    /// The workloads have left, but the volume in the text is still attached. That of a workload which stays
+    /// never detaches.
     Detaching(String),
-    /// The nodes are empty, and load balancers are dropping them. Nothing confirms that, so they get this long from the first report on.
+    /// The nodes are empty, and load balancers are dropping them. Nothing confirms that, so they get this
+    /// long from the first report on.
     LeavingBalancers(Duration),
 }
 

@@ -12,7 +12,8 @@ pub const SETTLE: Duration = Duration::from_secs(5);
 pub struct Rollout {
     /// Whether new replicas are started.
     pub starts: bool,
-    /// Whether all replicas have had the spec's version before. If not, each must be ready before the next one gets it.
+    /// Whether all replicas have had the spec's version before. If not, each must be ready before the next
+    /// one gets it.
     pub is_proven: bool,
     /// Whether missing replicas are created, and no other is touched.
     pub only_heals: bool,

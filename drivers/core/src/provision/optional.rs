@@ -12,16 +12,29 @@ use crate::{DesiredCluster, DesiredContainer, Error, Mark, Progress, trust::Toke
 
 /// Replaces a cluster's CAs and its Keystone trust.
 ///
-/// During a CA rotation the endpoint accepts certificates of both CAs. The old CA is removed last, right before the call is done. The
-/// owner uses a certificate of the old CA until then, and one of the new CA afterwards.
+/// During a CA rotation the endpoint accepts certificates of both CAs. The old CA is removed last, right
+/// before the call is done. The owner uses a certificate of the old CA until then, and one of the new CA
+/// afterwards.
 #[async_trait]
 pub trait Credentials: Sync {
-    /// Installs the credentials with this number, and removes the previous ones. The same number again changes nothing.
-    async fn rotate(&self, mark: &Mark, cluster: &DesiredCluster, credentials: u64) -> Result<Progress<()>, Error>;
+    /// Installs the credentials with this number, and removes the previous ones. The same number again
+    /// changes nothing.
+    async fn rotate(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        credentials: u64,
+    ) -> Result<Progress<()>, Error>;
 
-    /// Returns a token of the driver's own user, if that user is to be the trustor of the cluster's next trust. Such a trust cannot act
-    /// as the requester, so this is the provisioner's only use of that user's token.
-    async fn trustor(&self, _mark: &Mark, _cluster: &DesiredCluster, _requester: &str) -> Result<Option<Token>, Error> {
+    /// Returns a token of the driver's own user, if that user is to be the trustor of the cluster's next
+    /// trust. Such a trust cannot act as the requester, so this is the provisioner's only use of that user's
+    /// token.
+    async fn trustor(
+        &self,
+        _mark: &Mark,
+        _cluster: &DesiredCluster,
+        _requester: &str,
+    ) -> Result<Option<Token>, Error> {
         Ok(None)
     }
 
@@ -34,17 +47,24 @@ pub trait Credentials: Sync {
 /// Saves and restores a cluster's state.
 #[async_trait]
 pub trait Snapshots: Sync {
-    /// Returns whether this member has a store for snapshots. Without one, the other calls fail with the setting's name.
+    /// Returns whether this member has a store for snapshots. Without one, the other calls fail with the
+    /// setting's name.
     fn has_store(&self) -> bool;
 
     /// Stores the objects of a snapshot's last attempt. Timeout: [`limit::SNAPSHOT`](crate::limit::SNAPSHOT).
     async fn take_snapshot(&self, cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<Contents, Error>;
 
-    /// Deletes the objects of all attempts at a snapshot. Timeout: [`limit::SNAPSHOT`](crate::limit::SNAPSHOT).
+    /// Deletes the objects of all attempts at a snapshot. Timeout:
+    /// [`limit::SNAPSHOT`](crate::limit::SNAPSHOT).
     async fn delete_snapshot(&self, cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<(), Error>;
 
     /// Replaces all masters with ones that start from a snapshot, and the workers that it does not know.
-    async fn restore(&self, mark: &Mark, cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<Progress<()>, Error>;
+    async fn restore(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        snapshot: &Snapshot,
+    ) -> Result<Progress<()>, Error>;
 
     /// Ends a restore, once the engine lists no node whose server is gone: restarts the system pods.
     async fn finish_restore(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error>;
@@ -53,8 +73,8 @@ pub trait Snapshots: Sync {
 /// Provides Cinder volumes, before the engine creates their container and until it has removed it.
 #[async_trait]
 pub trait Volumes: Sync {
-    /// Creates or finds a container's Cinder volumes, and attaches them to its node, by default the one that runs the cluster's engine.
-    /// Returns the container with the node and the volume IDs filled in.
+    /// Creates or finds a container's Cinder volumes, and attaches them to its node, by default the one that
+    /// runs the cluster's engine. Returns the container with the node and the volume IDs filled in.
     async fn attach_volumes(
         &self,
         mark: &Mark,
@@ -63,26 +83,38 @@ pub trait Volumes: Sync {
     ) -> Result<Progress<DesiredContainer>, Error>;
 
     /// Detaches the volumes of a removed container, and deletes those that were created for it.
-    async fn remove_volumes(&self, mark: &Mark, cluster: &DesiredCluster, container: &DesiredContainer) -> Result<Progress<()>, Error>;
+    async fn remove_volumes(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        container: &DesiredContainer,
+    ) -> Result<Progress<()>, Error>;
 }
 
 /// Compares the provisioner's own records of a cluster with the backend.
 #[async_trait]
 pub trait Upkeep: Sync {
-    /// Restores the settings of an idle cluster that were changed in the backend, and describes each result. It deletes no node that
-    /// has booted, and a late call is harmless. Timeout: [`limit::PROVISION`](crate::limit::PROVISION).
+    /// Restores the settings of an idle cluster that were changed in the backend, and describes each result.
+    /// It deletes no node that has booted, and a late call is harmless. Timeout:
+    /// [`limit::PROVISION`](crate::limit::PROVISION).
     async fn repair(&self, epoch: u64, cluster: &DesiredCluster) -> Result<Vec<String>, Error>;
 
-    /// Repairs drift that may hide the cluster's API from a waiting operation, and does not begin that operation. It may be called at
-    /// every poll. Timeout: [`limit::PROVISION`](crate::limit::PROVISION).
+    /// Repairs drift that may hide the cluster's API from a waiting operation, and does not begin that
+    /// operation. It may be called at every poll. Timeout: [`limit::PROVISION`](crate::limit::PROVISION).
     async fn repair_access(&self, _epoch: u64, _cluster: &DesiredCluster) -> Result<(), Error> {
         Ok(())
     }
 
-    /// Returns the provisioner's part of the cluster's health, without a call to the backend. `epoch` is set in the owner's polls.
-    async fn condition(&self, epoch: Option<u64>, cluster: &DesiredCluster) -> Result<Option<Condition>, Error>;
+    /// Returns the provisioner's part of the cluster's health, without a call to the backend. `epoch` is set
+    /// in the owner's polls.
+    async fn condition(
+        &self,
+        epoch: Option<u64>,
+        cluster: &DesiredCluster,
+    ) -> Result<Option<Condition>, Error>;
 
-    /// Compares the cluster's records with the backend, and changes neither. Timeout: [`limit::PROVISION`](crate::limit::PROVISION).
+    /// Compares the cluster's records with the backend, and changes neither. Timeout:
+    /// [`limit::PROVISION`](crate::limit::PROVISION).
     async fn survey(&self, epoch: u64, cluster: &DesiredCluster) -> Result<Findings, Error>;
 }
 

@@ -36,12 +36,19 @@ fn cut_names<'a>(names: impl IntoIterator<Item = &'a mut String>) -> usize {
 impl ObservedNode {
     /// Returns the approximate size of its record.
     fn cut(&mut self) -> usize {
-        RECORD + cut_names([&mut self.external_id, &mut self.name].into_iter().chain(&mut self.address).chain(&mut self.image))
+        RECORD
+            + cut_names(
+                [&mut self.external_id, &mut self.name]
+                    .into_iter()
+                    .chain(&mut self.address)
+                    .chain(&mut self.image),
+            )
     }
 }
 
 impl ObservedEngine {
-    /// Cuts its text. Fails if there are too many nodes, because those that were left out would seem to be down.
+    /// Cuts its text. Fails if there are too many nodes, because those that were left out would seem to be
+    /// down.
     pub fn bounded(mut self) -> Result<Self, Error> {
         let mut size = cut_names(self.coe_version.iter_mut().chain(&mut self.container_version));
         size += self.nodes.iter_mut().map(ObservedNode::cut).sum::<usize>();

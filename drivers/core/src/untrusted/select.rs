@@ -1,7 +1,7 @@
 //! Reduces JSON to the fields that a caller reads, while it arrives.
 //!
-//! serde needs a whole response in memory. Here only the wanted fields of one item are held, whatever the size of the response. serde
-//! then validates and parses those; the syntax of the rest is not checked.
+//! serde needs a whole response in memory. Here only the wanted fields of one item are held, whatever the
+//! size of the response. serde then validates and parses those; the syntax of the rest is not checked.
 
 use serde_json::Value;
 
@@ -56,20 +56,34 @@ pub struct Selector {
 }
 
 fn parse(text: &[u8]) -> Result<Value, Error> {
-    serde_json::from_slice(text).map_err(|error| Error::Broken(format!("invalid response from the cluster's API: {error}")))
+    serde_json::from_slice(text)
+        .map_err(|error| Error::Broken(format!("invalid response from the cluster's API: {error}")))
 }
 
 impl Selector {
     /// Starts before the first byte of a response.
     pub const fn new(fields: Fields, layout: Layout) -> Self {
-        Self { fields, layout, kept: Vec::new(), open: Vec::new(), string: None, is_escaped: false, expects_name: false, skipped: None }
+        Self {
+            fields,
+            layout,
+            kept: Vec::new(),
+            open: Vec::new(),
+            string: None,
+            is_escaped: false,
+            expects_name: false,
+            skipped: None,
+        }
     }
 
-    /// Consumes `input` up to the end of the next item, and returns that with the size of its text. `None` asks for more input.
+    /// Consumes `input` up to the end of the next item, and returns that with the size of its text. `None`
+    /// asks for more input.
     pub fn next_item(&mut self, input: &mut &[u8]) -> Result<Option<(Value, usize)>, Error> {
         while let [byte, rest @ ..] = *input {
             if self.kept.len() > MAX_KEPT {
-                return Err(Error::Broken(format!("the cluster has an object whose status exceeds {} KiB; delete it", MAX_KEPT >> 10)));
+                return Err(Error::Broken(format!(
+                    "the cluster has an object whose status exceeds {} KiB; delete it",
+                    MAX_KEPT >> 10
+                )));
             }
             if let Some(start) = self.string {
                 *input = self.read_string(start, input);
@@ -88,7 +102,11 @@ impl Selector {
 
     /// Returns the response without its items.
     pub fn finish(self) -> Result<Value, Error> {
-        if self.layout == Layout::Stream && self.kept.is_empty() { Ok(Value::Null) } else { parse(&self.kept) }
+        if self.layout == Layout::Stream && self.kept.is_empty() {
+            Ok(Value::Null)
+        } else {
+            parse(&self.kept)
+        }
     }
 
     /// Reads a byte outside of strings. Returns the position of the item that it ends.
@@ -113,10 +131,14 @@ impl Selector {
             (b'}' | b']', None) => {
                 self.kept.push(byte);
                 self.expects_name = false;
-                return self.open.pop().filter(|_| matches!((self.layout, self.open.len()), (Layout::Stream, 0) | (Layout::List(_), 2)));
+                return self.open.pop().filter(|_| {
+                    matches!((self.layout, self.open.len()), (Layout::Stream, 0) | (Layout::List(_), 2))
+                });
             }
             // The comma is written once the next name turns out to be wanted.
-            (b',', None) if self.open.last().is_some_and(|start| self.kept[*start] == b'{') => self.expects_name = true,
+            (b',', None) if self.open.last().is_some_and(|start| self.kept[*start] == b'{') => {
+                self.expects_name = true
+            }
             (_, None) => self.kept.push(byte),
         }
         None
@@ -209,17 +231,24 @@ mod tests {
             );
         }
         for end in 0..list.len() {
-            assert!(select(Layout::List(&["items"]), &list.as_bytes()[..end], 7).is_err(), "a list that ends early is not a short list");
+            assert!(
+                select(Layout::List(&["items"]), &list.as_bytes()[..end], 7).is_err(),
+                "a list that ends early is not a short list"
+            );
         }
     }
 
     #[test]
     fn strings_are_cut_between_characters() {
-        for (written, meant) in [("😀", "😀"), (r"\ud83d\ude00", "😀"), (r"\\", "\\"), (r#"\""#, "\"")] {
+        for (written, meant) in [("😀", "😀"), (r"\ud83d\ude00", "😀"), (r"\\", "\\"), (r#"\""#, "\"")]
+        {
             for padding in (0..12).map(|length| "-".repeat(length)) {
                 let text = format!(r#"{{"a": "{padding}{}"}}"#, written.repeat(5000));
                 let count = (MAX_TEXT - 1 - padding.len()) / written.len();
-                assert_eq!(select(Layout::Object, text.as_bytes(), 100), Ok(json!([{"a": padding + &meant.repeat(count)}])));
+                assert_eq!(
+                    select(Layout::Object, text.as_bytes(), 100),
+                    Ok(json!([{"a": padding + &meant.repeat(count)}]))
+                );
             }
         }
     }
@@ -227,7 +256,8 @@ mod tests {
     #[test]
     fn only_wanted_fields_count_against_the_limit() {
         for value in [format!("[{}0]", "0,".repeat(MAX_KEPT)), "[".repeat(MAX_KEPT) + &"]".repeat(MAX_KEPT)] {
-            let field = |name: &str| select(Layout::Object, format!(r#"{{"{name}": {value}}}"#).as_bytes(), 4096);
+            let field =
+                |name: &str| select(Layout::Object, format!(r#"{{"{name}": {value}}}"#).as_bytes(), 4096);
             assert_eq!(field("x"), Ok(json!([{}])));
             assert!(field("a").unwrap_err().to_string().contains("exceeds 128 KiB"));
         }
@@ -238,7 +268,8 @@ mod tests {
         let tokens = ["{", "}", "[", "]", ",", "\"", "\\", "\"a\":", "\"x\":", "1"];
         for number in 0..100_000_usize {
             let text: String = (0..5).map(|place| tokens[number / 10_usize.pow(place) % 10]).collect();
-            let [object, ..] = [Layout::Object, Layout::Stream, Layout::List(&["a"])].map(|layout| select(layout, text.as_bytes(), 3));
+            let [object, ..] = [Layout::Object, Layout::Stream, Layout::List(&["a"])]
+                .map(|layout| select(layout, text.as_bytes(), 3));
             assert!(object.is_ok() || parse(text.as_bytes()).is_err(), "{text}");
         }
     }

@@ -1,4 +1,5 @@
-//! Estimates the memory that JSON takes once it is parsed, which can be a thousand times the size of its text.
+//! Estimates the memory that JSON takes once it is parsed, which can be a thousand times the size of its
+//! text.
 
 /// The text itself, and its copy in strings.
 const BYTE: usize = 2;

@@ -15,7 +15,8 @@ use crate::docker::{
 };
 
 /// Parts of the messages for a `user` that the image cannot provide. Docker sends them with the status 500.
-const UNKNOWN_USER: [&str; 3] = ["unable to find user", "unable to find group", "uids and gids must be in range"];
+const UNKNOWN_USER: [&str; 3] =
+    ["unable to find user", "unable to find group", "uids and gids must be in range"];
 
 /// A requested state change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,9 +49,18 @@ impl Change {
     }
 }
 
-/// Applies the change to all replicas, and returns the container afterwards. One that fails does not keep the others from changing.
-pub(crate) async fn apply(client: &Client, mark: &Mark, id: ContainerId, change: Change) -> Result<ObservedContainer, Error> {
-    let replicas = containers::owned_replicas(client, mark.cluster, id).await?.into_iter().filter(|replica| !replica.is_staged);
+/// Applies the change to all replicas, and returns the container afterwards. One that fails does not keep the
+/// others from changing.
+pub(crate) async fn apply(
+    client: &Client,
+    mark: &Mark,
+    id: ContainerId,
+    change: Change,
+) -> Result<ObservedContainer, Error> {
+    let replicas = containers::owned_replicas(client, mark.cluster, id)
+        .await?
+        .into_iter()
+        .filter(|replica| !replica.is_staged);
     let changes = Vec::from_iter(replicas.map(|replica| apply_to(client, replica, change)));
     let all = join_all(changes).await.into_iter().collect::<Result<_, _>>()?;
     replicas::combine(all).ok_or_else(|| containers::gone(id, 0))
@@ -64,8 +74,8 @@ pub(super) async fn apply_to(client: &Client, before: Replica, change: Change) -
     let find = || containers::find_owned(client, before.observed.cluster, before.observed.id, before.index);
     let outcome = act(&client.docker()?, &before.observed.external_id, change).await.map_err(CallError::from);
     model::fault_point!("docker::container::acted", Err(Error::Timeout("the answer was lost".to_owned())));
-    // An error response is not conclusive: a concurrent caller may have been faster, and a 404 may refer to the container, its network or
-    // its program.
+    // An error response is not conclusive: a concurrent caller may have been faster, and a 404 may refer to
+    // the container, its network or its program.
     let Err(failure) = outcome else { return find().await };
     if let CallError::Error(error) = failure {
         return Err(error);
@@ -76,15 +86,21 @@ pub(super) async fn apply_to(client: &Client, before: Replica, change: Change) -
     }
     Err(match failure {
         // Engines differ in the status code for a change that the container's state forbids.
-        CallError::Response(_, message) if !change.is_allowed_from(after.observed.status) => Error::State(message),
+        CallError::Response(_, message) if !change.is_allowed_from(after.observed.status) => {
+            Error::State(message)
+        }
         CallError::Response(404, message) => Error::Refused(message),
         // Another program on the host has the port, and retries would only hide that.
         CallError::Response(_, message)
-            if ["address already in use", "port is already allocated"].iter().any(|part| message.contains(part)) =>
+            if ["address already in use", "port is already allocated"]
+                .iter()
+                .any(|part| message.contains(part)) =>
         {
             Error::State(message)
         }
-        CallError::Response(_, message) if UNKNOWN_USER.iter().any(|part| message.contains(part)) => Error::Refused(message),
+        CallError::Response(_, message) if UNKNOWN_USER.iter().any(|part| message.contains(part)) => {
+            Error::Refused(message)
+        }
         failure => failure.into(),
     })
 }
@@ -93,9 +109,16 @@ async fn act(docker: &bollard::Docker, external_id: &str, change: Change) -> Res
     let grace = i32::try_from(limit::GRACE.as_secs()).unwrap_or(i32::MAX);
     match change {
         Change::Start => docker.start_container(external_id, None).await.map(drop),
-        Change::Stop => docker.stop_container(external_id, Some(StopContainerOptionsBuilder::new().t(grace).build())).await.map(drop),
+        Change::Stop => docker
+            .stop_container(external_id, Some(StopContainerOptionsBuilder::new().t(grace).build()))
+            .await
+            .map(drop),
         Change::Pause => docker.pause_container(external_id).await,
         Change::Unpause => docker.unpause_container(external_id).await,
-        Change::Reboot => docker.restart_container(external_id, Some(RestartContainerOptionsBuilder::new().t(grace).build())).await,
+        Change::Reboot => {
+            docker
+                .restart_container(external_id, Some(RestartContainerOptionsBuilder::new().t(grace).build()))
+                .await
+        }
     }
 }

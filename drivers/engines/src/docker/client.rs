@@ -21,7 +21,8 @@ const LIBRARY_LIMIT_S: u64 = 3600;
 const MAX_MESSAGE: usize = 4000;
 /// Backoff after an overload response.
 const OVERLOAD_BACKOFF: Duration = Duration::from_secs(2);
-/// The time for which the engine's status is reused. Thousands of clusters may share an engine, and its status is the same for all.
+/// The time for which the engine's status is reused. Thousands of clusters may share an engine, and its
+/// status is the same for all.
 const STATUS_MAX_AGE: Duration = Duration::from_millis(250);
 /// The time for which a reading of the engine's clock is extrapolated.
 const CLOCK_MAX_AGE: Duration = Duration::from_secs(60);
@@ -55,13 +56,16 @@ pub enum CallError {
 }
 
 impl Client {
-    /// Creates a client for `unix:///path`, `tcp://host:port` or `http://host:port`. Fails if the address is invalid.
+    /// Creates a client for `unix:///path`, `tcp://host:port` or `http://host:port`. Fails if the address is
+    /// invalid.
     pub fn new(address: &str) -> Result<Self, Error> {
         let path = address.strip_prefix("unix://").is_some_and(|path| path.starts_with('/'));
         if path || authority(address, PLAIN).is_some() {
             return Ok(Self::unchecked(address, None));
         }
-        Err(Error::Refused(format!("invalid Docker Engine address {address:?}; expected unix:///path or tcp://host:port")))
+        Err(Error::Refused(format!(
+            "invalid Docker Engine address {address:?}; expected unix:///path or tcp://host:port"
+        )))
     }
 
     /// Creates a TLS client for `tcp://host:port` or `https://host:port`. Fails if the address is invalid.
@@ -69,14 +73,23 @@ impl Client {
         if authority(address, SECURED).is_some() {
             return Ok(Self::unchecked(address, Some(access)));
         }
-        Err(Error::Refused(format!("invalid Docker Engine TLS address {address:?}; expected tcp://host:port or https://host:port")))
+        Err(Error::Refused(format!(
+            "invalid Docker Engine TLS address {address:?}; expected tcp://host:port or https://host:port"
+        )))
     }
 
     fn unchecked(address: &str, access: Option<Access>) -> Self {
-        Self { address: address.to_owned(), access, cached: Mutex::default(), status: Mutex::default(), clock: Mutex::default() }
+        Self {
+            address: address.to_owned(),
+            access,
+            cached: Mutex::default(),
+            status: Mutex::default(),
+            clock: Mutex::default(),
+        }
     }
 
-    /// Returns the engine's time, if it reports one. The times in its responses cannot be compared with a member's clock.
+    /// Returns the engine's time, if it reports one. The times in its responses cannot be compared with a
+    /// member's clock.
     pub(crate) async fn now(&self) -> Result<Option<Timestamp>, Error> {
         let last = *self.clock.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((time, read)) = last.filter(|(_, read)| read.elapsed() < CLOCK_MAX_AGE) {
@@ -103,18 +116,22 @@ impl Client {
     /// # Errors
     /// The engine is unreachable or does not respond in time.
     pub async fn version(&self) -> Result<String, Error> {
-        let ask = async { self.docker()?.version().await.map_err(|failure| Error::from(CallError::from(failure))) };
+        let ask =
+            async { self.docker()?.version().await.map_err(|failure| Error::from(CallError::from(failure))) };
         Ok(with_timeout(limit::LOOK, "report its version", ask).await?.version.unwrap_or_default())
     }
 
     /// Records the result of a request for the engine's status; `None` if it failed.
     pub(crate) fn record_status(&self, status: Option<ObservedEngine>, requested: Instant) {
-        *self.status.lock().unwrap_or_else(PoisonError::into_inner) = status.map(|status| (status, requested));
+        *self.status.lock().unwrap_or_else(PoisonError::into_inner) =
+            status.map(|status| (status, requested));
     }
 
     pub(crate) fn recent_status(&self) -> Option<ObservedEngine> {
         let last = self.status.lock().unwrap_or_else(PoisonError::into_inner);
-        last.as_ref().filter(|(_, requested)| requested.elapsed() < STATUS_MAX_AGE).map(|(status, _)| status.clone())
+        last.as_ref()
+            .filter(|(_, requested)| requested.elapsed() < STATUS_MAX_AGE)
+            .map(|(status, _)| status.clone())
     }
 
     /// Returns the host of the address, or the loopback address for a Unix socket.
@@ -123,14 +140,20 @@ impl Client {
         host.map_or_else(|| "127.0.0.1".to_owned(), |host| host.host().trim_matches(['[', ']']).to_owned())
     }
 
-    /// Returns a bollard client whose requests carry the current [`Caller`](drivers_core::Caller), even if they are sent later.
+    /// Returns a bollard client whose requests carry the current [`Caller`](drivers_core::Caller), even if
+    /// they are sent later.
     pub fn docker(&self) -> Result<bollard::Docker, Error> {
         let docker = self.open()?;
         let headers = caller::current_headers();
         Ok(docker.with_request_modifier(move |mut request| {
             request.headers_mut().extend(headers.clone());
             // bollard starts each path with an API version, and no single one suits both old and new engines.
-            if let Ok(uri) = request.uri().to_string().replacen(&format!("/v{}/", transport::ASSUMED_VERSION), "/", 1).parse() {
+            if let Ok(uri) = request
+                .uri()
+                .to_string()
+                .replacen(&format!("/v{}/", transport::ASSUMED_VERSION), "/", 1)
+                .parse()
+            {
                 *request.uri_mut() = uri;
             }
             request
@@ -155,12 +178,19 @@ impl Client {
     }
 }
 
-/// Runs `call` with a timeout, in a span: bollard has no hook for the end of a single request. `what` names the action.
-pub async fn with_timeout<T>(limit: Duration, what: &str, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+/// Runs `call` with a timeout, in a span: bollard has no hook for the end of a single request. `what` names
+/// the action.
+pub async fn with_timeout<T>(
+    limit: Duration,
+    what: &str,
+    call: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
     let span = Span::child(Kind::Client, || format!("Docker: {what}"));
     let result = match span.scope(tokio::time::timeout(limit, call)).await {
         Ok(result) => result,
-        Err(_) => Err(Error::Timeout(format!("the Docker Engine did not {what} within {} s", limit.as_secs()))),
+        Err(_) => {
+            Err(Error::Timeout(format!("the Docker Engine did not {what} within {} s", limit.as_secs())))
+        }
     };
     span.end_with(&result);
     result
@@ -179,16 +209,28 @@ impl From<Failure> for CallError {
                 cut(&mut message, MAX_MESSAGE);
                 return Self::Response(status_code, message);
             }
-            Failure::SocketNotFoundError(path) => Error::Broken(format!("cannot connect to the Docker Engine: {path} does not exist")),
+            Failure::SocketNotFoundError(path) => {
+                Error::Broken(format!("cannot connect to the Docker Engine: {path} does not exist"))
+            }
             Failure::HyperLegacyError { err } if err.is_connect() => {
                 Error::Broken(format!("cannot connect to the Docker Engine: {}", causes(&err)))
             }
-            Failure::HyperLegacyError { err } => Error::Timeout(format!("lost the connection to the Docker Engine: {}", causes(&err))),
-            Failure::HyperResponseError { err } => Error::Timeout(format!("lost the connection to the Docker Engine: {}", causes(&err))),
-            Failure::IOError { err } => Error::Timeout(format!("lost the connection to the Docker Engine: {}", causes(&err))),
-            Failure::RequestTimeoutError => Error::Timeout("the request to the Docker Engine timed out".to_owned()),
+            Failure::HyperLegacyError { err } => {
+                Error::Timeout(format!("lost the connection to the Docker Engine: {}", causes(&err)))
+            }
+            Failure::HyperResponseError { err } => {
+                Error::Timeout(format!("lost the connection to the Docker Engine: {}", causes(&err)))
+            }
+            Failure::IOError { err } => {
+                Error::Timeout(format!("lost the connection to the Docker Engine: {}", causes(&err)))
+            }
+            Failure::RequestTimeoutError => {
+                Error::Timeout("the request to the Docker Engine timed out".to_owned())
+            }
             Failure::DockerStreamError { error } => Error::Broken(error),
-            failure => Error::Broken(format!("invalid response from the Docker Engine: {}", causes(&failure))),
+            failure => {
+                Error::Broken(format!("invalid response from the Docker Engine: {}", causes(&failure)))
+            }
         })
     }
 }
@@ -214,10 +256,21 @@ mod tests {
 
     #[test]
     fn an_address_is_a_socket_file_or_a_host_with_a_port() {
-        for good in ["unix:///var/run/docker.sock", "tcp://10.0.0.1:2375", "http://host:2375", "tcp://[::1]:2375"] {
+        for good in
+            ["unix:///var/run/docker.sock", "tcp://10.0.0.1:2375", "http://host:2375", "tcp://[::1]:2375"]
+        {
             assert_eq!(Client::new(good).unwrap().address(), good);
         }
-        for bad in ["", "unix://", "unix://run", "/var/run/docker.sock", "tcp://", "tcp://host", "https://host:1", "tcp://a b:1"] {
+        for bad in [
+            "",
+            "unix://",
+            "unix://run",
+            "/var/run/docker.sock",
+            "tcp://",
+            "tcp://host",
+            "https://host:1",
+            "tcp://a b:1",
+        ] {
             assert_eq!(Client::new(bad).unwrap_err().class(), Class::Refused, "{bad}");
         }
         assert_eq!(Client::new("tcp://[::1]:2375").unwrap().host(), "::1");
@@ -246,12 +299,14 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let client = Client::new(&format!("tcp://{address}")).unwrap();
-        let (failure, accepted) = tokio::join!(async { client.docker().unwrap().info().await.unwrap_err() }, async {
-            drop(listener.accept().await.unwrap());
-        });
+        let (failure, accepted) =
+            tokio::join!(async { client.docker().unwrap().info().await.unwrap_err() }, async {
+                drop(listener.accept().await.unwrap());
+            });
         let () = accepted;
         assert_eq!(Error::from(CallError::from(failure)).class(), Class::Timeout);
-        // Bound but not listening. A dropped listener could stay open in a process that another test has just forked.
+        // Bound but not listening. A dropped listener could stay open in a process that another test has just
+        // forked.
         let closed = tokio::net::TcpSocket::new_v4().unwrap();
         closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let client = Client::new(&format!("tcp://{}", closed.local_addr().unwrap())).unwrap();
@@ -282,20 +337,35 @@ mod tests {
             operation: None,
             step: "look",
         };
-        let message = ["jeroboam-member: 3", "jeroboam-incarnation: 2", "jeroboam-epoch: 812", "jeroboam-step: look", "-456789abcdef"];
-        let (_, sent) = tokio::join!(caller.makes(async { client.docker().unwrap().info().await }), head(&listener));
-        assert!(message.iter().all(|word| sent.contains(word)) && !sent.contains("jeroboam-operation"), "{sent}");
+        let message = [
+            "jeroboam-member: 3",
+            "jeroboam-incarnation: 2",
+            "jeroboam-epoch: 812",
+            "jeroboam-step: look",
+            "-456789abcdef",
+        ];
+        let (_, sent) =
+            tokio::join!(caller.makes(async { client.docker().unwrap().info().await }), head(&listener));
+        assert!(
+            message.iter().all(|word| sent.contains(word)) && !sent.contains("jeroboam-operation"),
+            "{sent}"
+        );
         let step = caller.at("11234567-89ab-4def-8123-456789abcdef".parse().unwrap(), "container.start");
         let kept = step.makes(async { client.docker().unwrap() }).await;
         let (_, sent) = tokio::join!(kept.start_container("x", None), head(&listener));
-        assert!(sent.contains("jeroboam-operation: 11234567-") && sent.contains("jeroboam-step: container.start"), "{sent}");
+        assert!(
+            sent.contains("jeroboam-operation: 11234567-") && sent.contains("jeroboam-step: container.start"),
+            "{sent}"
+        );
         let (_, sent) = tokio::join!(async { client.docker().unwrap().info().await }, head(&listener));
         assert!(!sent.contains("jeroboam-"), "{sent}");
     }
 
     #[tokio::test(start_paused = true)]
     async fn hung_call_times_out() {
-        let error = with_timeout(Duration::from_secs(3), "look", std::future::pending::<Result<(), Error>>()).await.unwrap_err();
+        let error = with_timeout(Duration::from_secs(3), "look", std::future::pending::<Result<(), Error>>())
+            .await
+            .unwrap_err();
         assert_eq!(error.class(), Class::Timeout);
     }
 }

@@ -4,7 +4,9 @@ use std::{collections::BTreeMap, time::Duration};
 
 use bollard::{
     models::ContainerSummary,
-    query_parameters::{CreateContainerOptionsBuilder, ListContainersOptionsBuilder, RemoveContainerOptionsBuilder},
+    query_parameters::{
+        CreateContainerOptionsBuilder, ListContainersOptionsBuilder, RemoveContainerOptionsBuilder,
+    },
 };
 use drivers_core::{DesiredContainer, Error, Mark, ObservedContainer, TaggedResource, limit, mark};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -30,17 +32,28 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 
 /// Returns a replica, if it exists. Fails if a container of that name lacks our labels.
-pub(crate) async fn find_replica(client: &Client, id: ContainerId, index: u32) -> Result<Option<Replica>, Error> {
+pub(crate) async fn find_replica(
+    client: &Client,
+    id: ContainerId,
+    index: u32,
+) -> Result<Option<Replica>, Error> {
     let name = name::replica(id, index);
     match inspect(client, &name).await? {
         None => Ok(None),
         Some(Some(replica)) if replica.observed.id == id => Ok(Some(replica)),
-        Some(_) => Err(Error::Refused(format!("container {name} already exists and was not created by Jeroboam"))),
+        Some(_) => {
+            Err(Error::Refused(format!("container {name} already exists and was not created by Jeroboam")))
+        }
     }
 }
 
 /// Returns a replica. Fails unless it exists and belongs to the cluster.
-pub(crate) async fn find_owned(client: &Client, cluster: ClusterId, id: ContainerId, index: u32) -> Result<Replica, Error> {
+pub(crate) async fn find_owned(
+    client: &Client,
+    cluster: ClusterId,
+    id: ContainerId,
+    index: u32,
+) -> Result<Replica, Error> {
     check_owner(cluster, find_replica(client, id, index).await?.ok_or_else(|| gone(id, index))?)
 }
 
@@ -56,15 +69,23 @@ async fn find_replicas(client: &Client, id: ContainerId) -> Result<Vec<Replica>,
     let reported = client.docker()?.list_containers(Some(options)).await.map_err(CallError::from)?;
     // A container from a committed image inherits the labels, but not the name.
     let prefix = format!("/{}-", name::container(id));
-    let others = reported.into_iter().filter(|other| other.names.iter().flatten().any(|name| name.starts_with(&prefix)));
+    let others = reported
+        .into_iter()
+        .filter(|other| other.names.iter().flatten().any(|name| name.starts_with(&prefix)));
     let others = Vec::from_iter(others.filter_map(|other| other.id).take(2 * MAX_REPLICAS as usize));
-    let others = stream::iter(others).map(|other: String| async move { inspect(client, &other).await }).buffered(CONCURRENCY);
+    let others = stream::iter(others)
+        .map(|other: String| async move { inspect(client, &other).await })
+        .buffered(CONCURRENCY);
     let others: Vec<_> = others.try_collect().await?;
     Ok(first.into_iter().chain(others.into_iter().flatten().flatten()).collect())
 }
 
 /// Returns all replicas of a container, also staged ones. Fails unless they belong to the cluster.
-pub(crate) async fn owned_replicas(client: &Client, cluster: ClusterId, id: ContainerId) -> Result<Vec<Replica>, Error> {
+pub(crate) async fn owned_replicas(
+    client: &Client,
+    cluster: ClusterId,
+    id: ContainerId,
+) -> Result<Vec<Replica>, Error> {
     find_replicas(client, id).await?.into_iter().map(|replica| check_owner(cluster, replica)).collect()
 }
 
@@ -80,14 +101,21 @@ fn check_owner(cluster: ClusterId, replica: Replica) -> Result<Replica, Error> {
     if replica.observed.cluster == cluster {
         return Ok(replica);
     }
-    Err(Error::Refused(format!("the container {} belongs to the cluster {}", replica.observed.id, replica.observed.cluster)))
+    Err(Error::Refused(format!(
+        "the container {} belongs to the cluster {}",
+        replica.observed.id, replica.observed.cluster
+    )))
 }
 
 /// Lists a cluster's containers, ordered by ID.
 pub async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
     let reported = tagged(client, cluster).await?;
     if reported.len() > limit::CONTAINERS {
-        return Err(Error::Broken(format!("cannot list the cluster's {} containers: the limit is {}", reported.len(), limit::CONTAINERS)));
+        return Err(Error::Broken(format!(
+            "cannot list the cluster's {} containers: the limit is {}",
+            reported.len(),
+            limit::CONTAINERS
+        )));
     }
     let observe_one = |reported: ContainerSummary| async move {
         if let Some(observed) = observe::listed(&reported) {
@@ -95,7 +123,8 @@ pub async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<ObservedCon
         }
         Ok::<_, Error>(inspect(client, reported.id.as_deref().unwrap_or_default()).await?.flatten())
     };
-    let results: Vec<Option<Replica>> = stream::iter(reported).map(observe_one).buffer_unordered(CONCURRENCY).try_collect().await?;
+    let results: Vec<Option<Replica>> =
+        stream::iter(reported).map(observe_one).buffer_unordered(CONCURRENCY).try_collect().await?;
     let mut by_id: BTreeMap<ContainerId, Vec<Replica>> = BTreeMap::new();
     for replica in results.into_iter().flatten().filter(|replica| replica.observed.cluster == cluster) {
         by_id.entry(replica.observed.id).or_default().push(replica);
@@ -104,7 +133,12 @@ pub async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<ObservedCon
 }
 
 /// Creates or adopts all replicas of a container.
-pub async fn create(client: &Client, mark: &Mark, desired: &DesiredContainer, network: Option<&str>) -> Result<ObservedContainer, Error> {
+pub async fn create(
+    client: &Client,
+    mark: &Mark,
+    desired: &DesiredContainer,
+    network: Option<&str>,
+) -> Result<ObservedContainer, Error> {
     let mut all = Vec::new();
     for index in 0..desired.spec.replica_count() {
         all.push(create_replica(client, mark, desired, index, network).await?);
@@ -153,15 +187,24 @@ async fn create_replica(
         }
     }
     Err(Error::Busy {
-        reason: format!("the name of container {} is in use by a container that is being created or removed", desired.id),
+        reason: format!(
+            "the name of container {} is in use by a container that is being created or removed",
+            desired.id
+        ),
         retry_after: RETRY_AFTER,
     })
 }
 
 /// Removes all replicas of a container.
-pub(crate) async fn remove_replicas(client: &Client, cluster: ClusterId, id: ContainerId) -> Result<(), Error> {
+pub(crate) async fn remove_replicas(
+    client: &Client,
+    cluster: ClusterId,
+    id: ContainerId,
+) -> Result<(), Error> {
     let replicas = owned_replicas(client, cluster, id).await?;
-    remove_all(client, replicas.into_iter().map(|replica| replica.observed.external_id).collect()).await.map(drop)
+    remove_all(client, replicas.into_iter().map(|replica| replica.observed.external_id).collect())
+        .await
+        .map(drop)
 }
 
 /// Removes a container by Docker's ID. A missing container is not an error.
@@ -176,9 +219,14 @@ pub async fn remove(client: &Client, external_id: &str) -> Result<(), Error> {
     }
 }
 
-/// Removes all containers with the cluster's label, even those with invalid other labels, and returns their number.
+/// Removes all containers with the cluster's label, even those with invalid other labels, and returns their
+/// number.
 pub async fn sweep(client: &Client, cluster: ClusterId) -> Result<usize, Error> {
-    remove_all(client, tagged(client, cluster).await?.into_iter().filter_map(|reported| reported.id).collect()).await
+    remove_all(
+        client,
+        tagged(client, cluster).await?.into_iter().filter_map(|reported| reported.id).collect(),
+    )
+    .await
 }
 
 async fn remove_all(client: &Client, ids: Vec<String>) -> Result<usize, Error> {
@@ -191,10 +239,15 @@ async fn remove_all(client: &Client, ids: Vec<String>) -> Result<usize, Error> {
 /// Lists the containers of all clusters.
 pub async fn list_tagged(client: &Client) -> Result<Vec<TaggedResource>, Error> {
     let options = ListContainersOptionsBuilder::new().all(true).filters(&name::of_any_cluster()).build();
-    let reported = client.docker()?.list_containers(Some(options)).await.map_err(|failure| Error::from(CallError::from(failure)))?;
+    let reported = client
+        .docker()?
+        .list_containers(Some(options))
+        .await
+        .map_err(|failure| Error::from(CallError::from(failure)))?;
     let row = |reported: ContainerSummary| {
         let cluster = reported.labels?.get(mark::CLUSTER)?.parse().ok()?;
-        let name = reported.names.unwrap_or_default().first().map(|name| name.trim_start_matches('/').to_owned());
+        let name =
+            reported.names.unwrap_or_default().first().map(|name| name.trim_start_matches('/').to_owned());
         Some(TaggedResource { cluster, what: "container", name: name.unwrap_or_default(), id: reported.id? })
     };
     Ok(reported.into_iter().filter_map(row).collect())

@@ -5,8 +5,8 @@ use std::{net::SocketAddr, sync::Arc};
 use async_trait::async_trait;
 use bytes::Bytes;
 use drivers_core::{
-    Access, Connector, DesiredCluster, DesiredContainer, Engine, Error, Execution, LogOptions, Mark, ObservedContainer, ObservedEngine,
-    Provisioned, Watch,
+    Access, Connector, DesiredCluster, DesiredContainer, Engine, Error, Execution, LogOptions, Mark,
+    ObservedContainer, ObservedEngine, Provisioned, Watch,
     cache::Cache,
     engine::{Converging, Rollout, Session},
     limit,
@@ -34,7 +34,8 @@ pub struct DockerEngine {
     client: Arc<Client>,
     /// The network that the provisioner has created for the containers.
     network: Option<String>,
-    /// The range of the network that the engine creates instead. Without either, containers use Docker's default.
+    /// The range of the network that the engine creates instead. Without either, containers use Docker's
+    /// default.
     range: Option<Cidr>,
 }
 
@@ -66,7 +67,12 @@ impl DockerEngine {
 impl Engine for DockerEngine {
     async fn look(&self) -> Result<ObservedEngine, Error> {
         let look = async {
-            let reported = self.client.docker()?.info().await.map_err(|failure| Error::from(CallError::from(failure)))?;
+            let reported = self
+                .client
+                .docker()?
+                .info()
+                .await
+                .map_err(|failure| Error::from(CallError::from(failure)))?;
             observe::engine(reported, Some(self.client.host())).bounded()
         };
         let requested = Instant::now();
@@ -92,12 +98,21 @@ impl Engine for DockerEngine {
     }
 
     async fn create(&self, mark: &Mark, container: &DesiredContainer) -> Result<ObservedContainer, Error> {
-        let create = async { containers::create(&self.client, mark, container, self.network(mark).await?.as_deref()).await };
+        let create = async {
+            containers::create(&self.client, mark, container, self.network(mark).await?.as_deref()).await
+        };
         with_timeout(limit::CREATE, "create the container", create).await
     }
 
-    async fn converge(&self, mark: &Mark, container: &DesiredContainer, rollout: Rollout) -> Result<Converging, Error> {
-        let step = async { rollout::step(&self.client, mark, container, rollout, self.network(mark).await?.as_deref()).await };
+    async fn converge(
+        &self,
+        mark: &Mark,
+        container: &DesiredContainer,
+        rollout: Rollout,
+    ) -> Result<Converging, Error> {
+        let step = async {
+            rollout::step(&self.client, mark, container, rollout, self.network(mark).await?.as_deref()).await
+        };
         with_timeout(limit::CREATE, "update the container", Box::pin(step)).await
     }
 
@@ -130,7 +145,11 @@ impl Engine for DockerEngine {
         with_timeout(limit::REMOVE, "remove the container", remove).await
     }
 
-    async fn logs(&self, id: ContainerId, options: &LogOptions) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
+    async fn logs(
+        &self,
+        id: ContainerId,
+        options: &LogOptions,
+    ) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
         let open = async {
             let replica = containers::find_replica(&self.client, id, options.replica).await?;
             let observed = replica.ok_or_else(|| containers::gone(id, options.replica))?.observed;
@@ -149,11 +168,14 @@ impl Engine for DockerEngine {
 
     async fn session(&self, cluster: ClusterId, request: &SessionOpen) -> Result<Session, Error> {
         let open = async {
-            let replica = containers::find_owned(&self.client, cluster, request.key.container, request.replica).await?;
-            session::open(self.client.docker()?, &replica.observed.external_id, request).await.map_err(|error| match error {
-                Error::State(message) => Error::State(replicas::named(&message, &replica)),
-                error => error,
-            })
+            let replica =
+                containers::find_owned(&self.client, cluster, request.key.container, request.replica).await?;
+            session::open(self.client.docker()?, &replica.observed.external_id, request).await.map_err(
+                |error| match error {
+                    Error::State(message) => Error::State(replicas::named(&message, &replica)),
+                    error => error,
+                },
+            )
         };
         with_timeout(limit::OPEN, "start the command", open).await
     }
@@ -161,8 +183,8 @@ impl Engine for DockerEngine {
 
 /// Connects to Docker endpoints, for the COE `swarm`.
 ///
-/// Only clusters of the driver `local` get the client of the member's own engine. Other clients are created on demand and cached, so that
-/// polls share connections. TLS is used if the cluster has credentials.
+/// Only clusters of the driver `local` get the client of the member's own engine. Other clients are created
+/// on demand and cached, so that polls share connections. TLS is used if the cluster has credentials.
 #[derive(Debug, Default)]
 pub struct DockerConnector {
     own: Option<Arc<Client>>,
@@ -178,15 +200,18 @@ impl DockerConnector {
     /// The client for a cluster's own engine, with the credentials for TLS if there are any.
     pub fn client(&self, address: &str, access: Option<&Access>) -> Result<Arc<Client>, Error> {
         if self.is_reserved(address) {
-            return Err(Error::Refused(format!("{address} is reserved for the driver local and cannot be the engine of this cluster")));
+            return Err(Error::Refused(format!(
+                "{address} is reserved for the driver local and cannot be the engine of this cluster"
+            )));
         }
-        let create = || access.map_or_else(|| Client::new(address), |access| Client::secured(address, access.clone()));
+        let create =
+            || access.map_or_else(|| Client::new(address), |access| Client::secured(address, access.clone()));
         // After a credential rotation the cached client is stale.
         self.cached.get(address.to_owned(), |client| client.access() == access, create)
     }
 
-    /// Whether the address is a socket file or the member's own engine. Loopback addresses are left to the provisioner's check, which
-    /// accepts them only in a test setup.
+    /// Whether the address is a socket file or the member's own engine. Loopback addresses are left to the
+    /// provisioner's check, which accepts them only in a test setup.
     fn is_reserved(&self, address: &str) -> bool {
         let socket = |address: &str| {
             let socket: SocketAddr = address.split_once("://")?.1.parse().ok()?;
@@ -204,7 +229,9 @@ impl Connector for DockerConnector {
             return Ok(Arc::new(DockerEngine::new(Arc::clone(own), provisioned.network.clone())));
         }
         let address = provisioned.api_address.as_deref();
-        let address = address.ok_or_else(|| Error::Broken("the address of the cluster's engine is not known yet".to_owned()))?;
+        let address = address.ok_or_else(|| {
+            Error::Broken("the address of the cluster's engine is not known yet".to_owned())
+        })?;
         let network = provisioned.network.clone();
         let range = cluster.container_network().filter(|_| provisioned.network.is_none());
         Ok(Arc::new(DockerEngine { client: self.client(address, cluster.access.as_ref())?, network, range }))

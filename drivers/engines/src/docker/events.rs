@@ -1,7 +1,7 @@
 //! Turns Docker's `GET /events` into hints.
 //!
-//! One stream serves all clusters on the engine. It is filtered to actions that can change a container's status; each health check, for
-//! example, would add three useless events.
+//! One stream serves all clusters on the engine. It is filtered to actions that can change a container's
+//! status; each health check, for example, would add three useless events.
 
 use std::sync::Arc;
 
@@ -19,7 +19,8 @@ use crate::docker::{
 };
 
 /// The actions that can change an observed container.
-const ACTIONS: [&str; 8] = ["create", "start", "die", "pause", "unpause", "rename", "destroy", "health_status"];
+const ACTIONS: [&str; 8] =
+    ["create", "start", "die", "pause", "unpause", "rename", "destroy", "health_status"];
 
 /// Returns a stream of hints, which connects when it is first polled.
 pub(crate) fn hints(client: &Arc<Client>) -> BoxStream<'static, Result<Hint, Error>> {
@@ -27,9 +28,12 @@ pub(crate) fn hints(client: &Arc<Client>) -> BoxStream<'static, Result<Hint, Err
     let opened = stream::once(async move {
         let docker = client.docker()?;
         let options = EventsOptionsBuilder::new().filters(&name::of_events(&ACTIONS)).build();
-        // bollard may buffer more than the event that it returns. The reader opens a stream again when it has reached its limit.
+        // bollard may buffer more than the event that it returns. The reader opens a stream again when it has
+        // reached its limit.
         Ok::<_, Error>(
-            StreamLimit::default().in_total(docker.events(Some(options))).map_err(|failure| Error::from(CallError::from(failure))),
+            StreamLimit::default()
+                .in_total(docker.events(Some(options)))
+                .map_err(|failure| Error::from(CallError::from(failure))),
         )
     });
     opened.try_flatten().try_filter_map(|event| future::ready(Ok(hint(&event)))).boxed()

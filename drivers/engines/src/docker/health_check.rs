@@ -1,6 +1,7 @@
 //! Converts a health check for Docker.
 //!
-//! Docker's `--health-cmd` always runs in a shell. Ours does only if it needs one, so that it also works in an image without a shell.
+//! Docker's `--health-cmd` always runs in a shell. Ours does only if it needs one, so that it also works in
+//! an image without a shell.
 
 use bollard::models::HealthConfig;
 use drivers_core::Error;
@@ -37,7 +38,8 @@ fn needs_shell(line: &str, words: &[String]) -> bool {
     let mut characters = line.trim().chars().peekable();
     while let Some(character) = characters.next() {
         let next = characters.peek().copied().unwrap_or(' ');
-        let expands = character == '`' || (character == '$' && (next.is_ascii_alphabetic() || "_{(".contains(next)));
+        let expands =
+            character == '`' || (character == '$' && (next.is_ascii_alphabetic() || "_{(".contains(next)));
         match (quote, character) {
             (Some(open), _) if character == open => quote = None,
             (Some('\''), _) => {}
@@ -59,14 +61,37 @@ mod tests {
 
     #[test]
     fn only_shell_syntax_gets_a_shell() {
-        let kind =
-            |line: &str| config(&HealthCheck { command: line.to_owned(), ..HealthCheck::default() }).unwrap().test.unwrap().remove(0);
-        for line in
-            ["a || exit 1", "a&&b", "a >/dev/null", "a; b", "a -U $USER", "a \"${B}\"", "a `b`", "exit 0", "! a", "A=b c", "ls *.pid"]
-        {
+        let kind = |line: &str| {
+            config(&HealthCheck { command: line.to_owned(), ..HealthCheck::default() })
+                .unwrap()
+                .test
+                .unwrap()
+                .remove(0)
+        };
+        for line in [
+            "a || exit 1",
+            "a&&b",
+            "a >/dev/null",
+            "a; b",
+            "a -U $USER",
+            "a \"${B}\"",
+            "a `b`",
+            "exit 0",
+            "! a",
+            "A=b c",
+            "ls *.pid",
+        ] {
             assert_eq!(kind(line), "CMD-SHELL", "{line}");
         }
-        for line in ["/probe\n", "a http://b/?c=d&e=f", "a '$B | c'", "a \"b; c\"", "a \\;", "grep \"ok$\" b", "sh -c \"a=1; test $a\""] {
+        for line in [
+            "/probe\n",
+            "a http://b/?c=d&e=f",
+            "a '$B | c'",
+            "a \"b; c\"",
+            "a \\;",
+            "grep \"ok$\" b",
+            "sh -c \"a=1; test $a\"",
+        ] {
             assert_eq!(kind(line), "CMD", "{line}");
         }
     }

@@ -1,6 +1,7 @@
 //! Limits the responses of a Docker Engine that is reached over TCP, and may therefore be a tenant's.
 //!
-//! bollard buffers responses and frames without a limit, and accepts only hyper's own body type. So the limit is in the connection.
+//! bollard buffers responses and frames without a limit, and accepts only hyper's own body type. So the limit
+//! is in the connection.
 
 use std::{
     io,
@@ -42,7 +43,11 @@ impl Meter {
 
 /// Selects the limit for a response whose head has arrived.
 pub(super) fn classify<B>(response: &http::Response<B>, connection: &CaptureConnection) {
-    let (Some(meter), Ok(stream)) = (response.extensions().get::<Meter>(), STREAM.try_with(StreamLimit::clone)) else { return };
+    let (Some(meter), Ok(stream)) =
+        (response.extensions().get::<Meter>(), STREAM.try_with(StreamLimit::clone))
+    else {
+        return;
+    };
     *stream.0.get_or_init(|| meter.clone()).usage() = Usage::Stream(0);
     // The connection is not used again, because its next response would count as a part of this stream.
     connection.connection_metadata().iter().for_each(Connected::poison);
@@ -66,7 +71,9 @@ impl StreamLimit {
 
     /// Applies the limit to each frame of output.
     pub(super) fn per_frame<S: Stream>(self, frames: S) -> impl Stream<Item = S::Item> {
-        self.clone().in_total(frames).inspect(move |_| self.0.get().into_iter().for_each(|meter| *meter.usage() = Usage::Stream(0)))
+        self.clone()
+            .in_total(frames)
+            .inspect(move |_| self.0.get().into_iter().for_each(|meter| *meter.usage() = Usage::Stream(0)))
     }
 }
 
@@ -89,7 +96,11 @@ impl<T> Connection for Metered<T> {
 }
 
 impl<T: AsyncRead + Unpin> AsyncRead for Metered<T> {
-    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
         let start = buffer.filled().len();
         ready!(Pin::new(&mut self.inner).poll_read(context, buffer))?;
         let fits = match &mut *self.meter.usage() {
@@ -101,7 +112,9 @@ impl<T: AsyncRead + Unpin> AsyncRead for Metered<T> {
         };
         if !fits {
             // In a stream, bollard drops the cause of the error.
-            tracing::info!("closing a connection to a Docker Engine, whose response has reached its size limit");
+            tracing::info!(
+                "closing a connection to a Docker Engine, whose response has reached its size limit"
+            );
             buffer.set_filled(start);
             return Poll::Ready(Err(io::Error::other("its response is too large")));
         }
@@ -110,7 +123,11 @@ impl<T: AsyncRead + Unpin> AsyncRead for Metered<T> {
 }
 
 impl<T: AsyncWrite + Unpin> AsyncWrite for Metered<T> {
-    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let written = ready!(Pin::new(&mut self.inner).poll_write(context, bytes));
         // This is the next request. In a stream, it is the input of a command.
         if let Usage::Document(weight) = &mut *self.meter.usage() {

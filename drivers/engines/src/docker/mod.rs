@@ -1,11 +1,13 @@
 //! The engine for a single Docker Engine or a compatible API (COE `swarm`).
 //!
-//! A container is named `jeroboam-<id>` and carries our labels. Docker rejects a duplicate name with 409, which makes create-or-adopt safe.
-//! Docker cannot fence by epoch; [`engine`](drivers_core::engine) explains why unique names and never reused IDs suffice.
+//! A container is named `jeroboam-<id>` and carries our labels. Docker rejects a duplicate name with 409,
+//! which makes create-or-adopt safe. Docker cannot fence by epoch; [`engine`](drivers_core::engine) explains
+//! why unique names and never reused IDs suffice.
 //!
 //! Every request for a cluster carries its [`Caller`](drivers_core::Caller) as headers, for a fencing proxy.
 //!
-//! Requests name no API version, so each engine uses its newest; the fields that we read exist since Docker 1.12.
+//! Requests name no API version, so each engine uses its newest; the fields that we read exist since Docker
+//! 1.12.
 //!
 //! Each further replica is a container of its own, `jeroboam-<id>-<index>` (`replicas`).
 

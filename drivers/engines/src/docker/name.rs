@@ -35,8 +35,8 @@ pub(crate) fn network(id: ClusterId) -> String {
     format!("jeroboam-{id}")
 }
 
-/// Returns the name of a cluster's bridge interface, which is unique in an engine. Interface names are limited to 15 bytes, so it uses only
-/// the ID's last 52 bits, which are random in every kind of ID we use.
+/// Returns the name of a cluster's bridge interface, which is unique in an engine. Interface names are
+/// limited to 15 bytes, so it uses only the ID's last 52 bits, which are random in every kind of ID we use.
 pub(crate) fn interface(id: ClusterId) -> String {
     let digits = id.uuid().simple().to_string();
     format!("jb{}", digits.get(19..).unwrap_or(&digits))

@@ -1,11 +1,11 @@
 //! Creates, lists and removes a cluster's network.
 //!
-//! Docker allows duplicate network names, but not duplicate bridge interface names. So the interface is also named after the cluster, and
-//! the loser of a race adopts the winner's network. Keeping the oldest would not suffice: a network gets its timestamp before it is
-//! visible, so two callers could keep different ones.
+//! Docker allows duplicate network names, but not duplicate bridge interface names. So the interface is also
+//! named after the cluster, and the loser of a race adopts the winner's network. Keeping the oldest would not
+//! suffice: a network gets its timestamp before it is visible, so two callers could keep different ones.
 //!
-//! If several networks carry the label anyway (created by hand, or on an engine without that rule), the oldest stays and unused younger
-//! ones are removed.
+//! If several networks carry the label anyway (created by hand, or on an engine without that rule), the
+//! oldest stays and unused younger ones are removed.
 
 use std::time::Duration;
 
@@ -43,20 +43,35 @@ pub struct Found {
 /// Lists the networks with the cluster's label, oldest first.
 pub async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<Found>, Error> {
     let options = ListNetworksOptionsBuilder::new().filters(&name::of_cluster(cluster)).build();
-    let reported = client.docker()?.list_networks(Some(options)).await.map_err(|failure| Error::from(CallError::from(failure)))?;
+    let reported = client
+        .docker()?
+        .list_networks(Some(options))
+        .await
+        .map_err(|failure| Error::from(CallError::from(failure)))?;
     let mut found: Vec<Found> = reported.into_iter().filter_map(read).collect();
     // A network with an unparsable timestamp counts as the youngest.
-    found.sort_by(|a, b| (a.created.is_none(), a.created, &a.id).cmp(&(b.created.is_none(), b.created, &b.id)));
+    found.sort_by(|a, b| {
+        (a.created.is_none(), a.created, &a.id).cmp(&(b.created.is_none(), b.created, &b.id))
+    });
     Ok(found)
 }
 
 /// Lists the networks of all clusters.
 pub async fn list_tagged(client: &Client) -> Result<Vec<TaggedResource>, Error> {
     let options = ListNetworksOptionsBuilder::new().filters(&name::of_any_cluster()).build();
-    let reported = client.docker()?.list_networks(Some(options)).await.map_err(|failure| Error::from(CallError::from(failure)))?;
+    let reported = client
+        .docker()?
+        .list_networks(Some(options))
+        .await
+        .map_err(|failure| Error::from(CallError::from(failure)))?;
     let row = |reported: Network| {
         let cluster = reported.labels?.get(mark::CLUSTER)?.parse().ok()?;
-        Some(TaggedResource { cluster, what: "network", name: reported.name.unwrap_or_default(), id: reported.id? })
+        Some(TaggedResource {
+            cluster,
+            what: "network",
+            name: reported.name.unwrap_or_default(),
+            id: reported.id?,
+        })
     };
     Ok(reported.into_iter().filter_map(row).collect())
 }
@@ -101,12 +116,16 @@ async fn create_as(client: &Client, mark: &Mark, request: NetworkCreateRequest) 
                 last = message;
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
-            // The request refers to nothing that could be missing, so the engine's address pools are exhausted.
+            // The request refers to nothing that could be missing, so the engine's address pools are
+            // exhausted.
             Err(CallError::Response(404, message)) => return Err(Error::Refused(message)),
             Err(failure) => return Err(failure.into()),
         }
     }
-    Err(Error::Busy { reason: format!("failed to create or find the cluster's network: {last}"), retry_after: POLL_INTERVAL })
+    Err(Error::Busy {
+        reason: format!("failed to create or find the cluster's network: {last}"),
+        retry_after: POLL_INTERVAL,
+    })
 }
 
 fn spec(mark: &Mark) -> NetworkCreateRequest {
@@ -120,7 +139,11 @@ fn spec(mark: &Mark) -> NetworkCreateRequest {
 }
 
 /// Removes unused duplicates and returns the oldest network.
-async fn remove_duplicates(client: &Client, oldest: Found, others: impl Iterator<Item = Found>) -> Result<Found, Error> {
+async fn remove_duplicates(
+    client: &Client,
+    oldest: Found,
+    others: impl Iterator<Item = Found>,
+) -> Result<Found, Error> {
     for younger in others {
         match remove(client, &younger.id).await {
             Ok(()) | Err(Error::Refused(_) | Error::State(_)) => {}
@@ -130,7 +153,8 @@ async fn remove_duplicates(client: &Client, oldest: Found, others: impl Iterator
     Ok(oldest)
 }
 
-/// Removes a network by Docker's ID. A missing network is not an error; Docker refuses to remove one with running containers.
+/// Removes a network by Docker's ID. A missing network is not an error; Docker refuses to remove one with
+/// running containers.
 pub async fn remove(client: &Client, id: &str) -> Result<(), Error> {
     match client.docker()?.remove_network(id).await.map_err(CallError::from) {
         Ok(()) | Err(CallError::Response(404, _)) => Ok(()),
@@ -141,5 +165,9 @@ pub async fn remove(client: &Client, id: &str) -> Result<(), Error> {
 fn read(reported: Network) -> Option<Found> {
     let labels = reported.labels.unwrap_or_default();
     let epoch = labels.get(mark::EPOCH).and_then(|epoch| epoch.parse().ok());
-    Some(Found { id: reported.id?, epoch, created: reported.created.and_then(|created| created.parse().ok()) })
+    Some(Found {
+        id: reported.id?,
+        epoch,
+        created: reported.created.and_then(|created| created.parse().ok()),
+    })
 }

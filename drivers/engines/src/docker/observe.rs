@@ -21,19 +21,22 @@ pub(crate) fn container(reported: ContainerInspectResponse) -> Option<ObservedCo
     observed.image = config.image.unwrap_or_default();
     observed.status = status(&state);
     observed.reason = reason(&state, reported.restart_count.unwrap_or(0));
-    observed.exit_code = state.exit_code.filter(|_| matches!(state.status, Some(DockerStatus::EXITED | DockerStatus::DEAD)));
+    observed.exit_code =
+        state.exit_code.filter(|_| matches!(state.status, Some(DockerStatus::EXITED | DockerStatus::DEAD)));
     observed.address = address(reported.network_settings.and_then(|settings| settings.networks));
     Some(observed)
 }
 
-/// Converts the list entry of a running or paused container. Other states need an inspection, and so does a container that serves.
+/// Converts the list entry of a running or paused container. Other states need an inspection, and so does a
+/// container that serves.
 pub(crate) fn listed(reported: &ContainerSummary) -> Option<ObservedContainer> {
     let status = match reported.state? {
         SummaryStatus::RUNNING => ContainerStatus::Running,
         SummaryStatus::PAUSED => ContainerStatus::Paused,
         _ => return None,
     };
-    let mut observed = labelled(reported.labels.as_ref().filter(|labels| !labels.contains_key(mark::REPLICAS))?)?;
+    let mut observed =
+        labelled(reported.labels.as_ref().filter(|labels| !labels.contains_key(mark::REPLICAS))?)?;
     observed.external_id = reported.id.clone()?;
     observed.image = reported.image.clone().unwrap_or_default();
     observed.status = status;
@@ -90,10 +93,14 @@ pub(crate) fn labelled(labels: &HashMap<String, String>) -> Option<ObservedConta
 fn status(state: &ContainerState) -> ContainerStatus {
     let failed = state.error.as_deref().is_some_and(|error| !error.is_empty());
     match state.status {
-        Some(DockerStatus::RUNNING | DockerStatus::RESTARTING | DockerStatus::STOPPING) => ContainerStatus::Running,
+        Some(DockerStatus::RUNNING | DockerStatus::RESTARTING | DockerStatus::STOPPING) => {
+            ContainerStatus::Running
+        }
         Some(DockerStatus::PAUSED) => ContainerStatus::Paused,
         Some(DockerStatus::CREATED) if failed => ContainerStatus::Error,
-        Some(DockerStatus::CREATED | DockerStatus::EXITED | DockerStatus::STOPPED) => ContainerStatus::Stopped,
+        Some(DockerStatus::CREATED | DockerStatus::EXITED | DockerStatus::STOPPED) => {
+            ContainerStatus::Stopped
+        }
         Some(DockerStatus::DEAD) => ContainerStatus::Error,
         Some(DockerStatus::REMOVING | DockerStatus::EMPTY) | None => ContainerStatus::Unknown,
     }
@@ -126,7 +133,8 @@ fn failed_check(state: &ContainerState) -> Option<String> {
     let last = health.log.as_ref()?.last()?;
     // A program's error is at the end of its output.
     let output = Vec::from_iter(last.output.as_deref().unwrap_or_default().split_whitespace()).join(" ");
-    let output = String::from_iter(output.chars().skip(output.chars().count().saturating_sub(MAX_CHECK_OUTPUT)));
+    let output =
+        String::from_iter(output.chars().skip(output.chars().count().saturating_sub(MAX_CHECK_OUTPUT)));
     let separator = if output.is_empty() { "" } else { ": " };
     Some(format!("the health check failed with exit status {}{separator}{output}", last.exit_code?))
 }
@@ -137,9 +145,15 @@ fn cause(state: &ContainerState) -> Option<String> {
     }
     match (state.status, state.oom_killed, state.exit_code) {
         (Some(DockerStatus::RUNNING), ..) => failed_check(state),
-        (Some(DockerStatus::EXITED | DockerStatus::RESTARTING), Some(true), _) => Some("killed: out of memory".to_owned()),
-        (Some(DockerStatus::EXITED), _, Some(code)) if code != 0 => Some(format!("ended with exit status {code}")),
-        (Some(DockerStatus::RESTARTING), _, Some(code)) => Some(format!("restarting after exit status {code}")),
+        (Some(DockerStatus::EXITED | DockerStatus::RESTARTING), Some(true), _) => {
+            Some("killed: out of memory".to_owned())
+        }
+        (Some(DockerStatus::EXITED), _, Some(code)) if code != 0 => {
+            Some(format!("ended with exit status {code}"))
+        }
+        (Some(DockerStatus::RESTARTING), _, Some(code)) => {
+            Some(format!("restarting after exit status {code}"))
+        }
         (Some(DockerStatus::DEAD), ..) => Some("the engine failed to remove the container".to_owned()),
         (Some(DockerStatus::REMOVING), ..) => Some("the container is being removed".to_owned()),
         _ => None,
@@ -147,7 +161,8 @@ fn cause(state: &ContainerState) -> Option<String> {
 }
 
 fn address(networks: Option<HashMap<String, EndpointSettings>>) -> Option<String> {
-    let mut addresses: Vec<String> = networks?.into_values().filter_map(|endpoint| endpoint.ip_address).collect();
+    let mut addresses: Vec<String> =
+        networks?.into_values().filter_map(|endpoint| endpoint.ip_address).collect();
     addresses.retain(|address| !address.is_empty());
     addresses.into_iter().min()
 }
@@ -162,8 +177,12 @@ mod tests {
     fn reported(word: DockerStatus, error: &str, exit_code: i64) -> ContainerInspectResponse {
         let labels = [(mark::CONTAINER, ID), (mark::CLUSTER, ID), (mark::EPOCH, "7")];
         let labels = labels.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        let state =
-            ContainerState { status: Some(word), error: Some(error.to_owned()), exit_code: Some(exit_code), ..ContainerState::default() };
+        let state = ContainerState {
+            status: Some(word),
+            error: Some(error.to_owned()),
+            exit_code: Some(exit_code),
+            ..ContainerState::default()
+        };
         ContainerInspectResponse {
             id: Some("abc".to_owned()),
             config: Some(ContainerConfig { labels: Some(labels), ..ContainerConfig::default() }),
@@ -188,7 +207,11 @@ mod tests {
         ] {
             let observed = container(reported(word, error, exit)).unwrap();
             assert_eq!((observed.status, observed.reason.as_deref()), (status, reason), "{word}");
-            assert_eq!(observed.exit_code, (word == DockerStatus::EXITED || word == DockerStatus::DEAD).then_some(exit), "{word}");
+            assert_eq!(
+                observed.exit_code,
+                (word == DockerStatus::EXITED || word == DockerStatus::DEAD).then_some(exit),
+                "{word}"
+            );
             assert_eq!((observed.epoch, observed.operation), (7, None));
         }
     }

@@ -28,20 +28,34 @@ const EXIT_WAIT: Duration = Duration::from_secs(2);
 const EXIT_PAUSE: Duration = Duration::from_millis(20);
 
 /// Streams the logs of a container, given Docker's ID.
-pub(crate) fn logs(docker: &bollard::Docker, external_id: &str, options: &LogOptions) -> BoxStream<'static, Result<Bytes, Error>> {
+pub(crate) fn logs(
+    docker: &bollard::Docker,
+    external_id: &str,
+    options: &LogOptions,
+) -> BoxStream<'static, Result<Bytes, Error>> {
     // bollard's stream type borrows the client, so the client moves into the stream.
     let docker = docker.clone();
     let external_id = external_id.to_owned();
     let query = query(options);
-    bounded(options, stream::once(async move { raw(docker.logs(&external_id, Some(query))).boxed() }).flatten().boxed())
+    bounded(
+        options,
+        stream::once(async move { raw(docker.logs(&external_id, Some(query))).boxed() }).flatten().boxed(),
+    )
 }
 
 /// Streams the logs of a swarm task on any node.
-pub(crate) fn task_logs(docker: &bollard::Docker, task: &str, options: &LogOptions) -> BoxStream<'static, Result<Bytes, Error>> {
+pub(crate) fn task_logs(
+    docker: &bollard::Docker,
+    task: &str,
+    options: &LogOptions,
+) -> BoxStream<'static, Result<Bytes, Error>> {
     let docker = docker.clone();
     let task = task.to_owned();
     let query = query(options);
-    bounded(options, stream::once(async move { raw(docker.task_logs(&task, Some(query))).boxed() }).flatten().boxed())
+    bounded(
+        options,
+        stream::once(async move { raw(docker.task_logs(&task, Some(query))).boxed() }).flatten().boxed(),
+    )
 }
 
 fn query(options: &LogOptions) -> LogsOptions {
@@ -55,10 +69,21 @@ fn query(options: &LogOptions) -> LogsOptions {
         .build()
 }
 
-fn bounded(options: &LogOptions, output: BoxStream<'static, Result<Bytes, Error>>) -> BoxStream<'static, Result<Bytes, Error>> {
+fn bounded(
+    options: &LogOptions,
+    output: BoxStream<'static, Result<Bytes, Error>>,
+) -> BoxStream<'static, Result<Bytes, Error>> {
     let output = StreamLimit::default().per_frame(output).boxed();
     let idle_timeout = (!options.follow).then_some(limit::SILENCE);
-    BoundedOutput { remaining: options.bytes_max, drain: 0, idle_timeout, deadline: None, truncated: false, inner: Some(output) }.stream()
+    BoundedOutput {
+        remaining: options.bytes_max,
+        drain: 0,
+        idle_timeout,
+        deadline: None,
+        truncated: false,
+        inner: Some(output),
+    }
+    .stream()
 }
 
 /// A command that Docker has started.
@@ -79,19 +104,38 @@ pub(super) async fn start(
     if words.is_empty() {
         return Err(Error::Refused("there is no command to execute".to_owned()));
     }
-    let options = CreateExecOptions { cmd: Some(words), attach_stdout: Some(true), attach_stderr: Some(true), ..options };
+    let options = CreateExecOptions {
+        cmd: Some(words),
+        attach_stdout: Some(true),
+        attach_stderr: Some(true),
+        ..options
+    };
     let id = docker.create_exec(external_id, options).await.map_err(CallError::from)?.id;
     let limit = StreamLimit::default();
-    // Without `tty`, Docker frames even a terminal's output. bollard would take some raw bytes for the header of a frame.
-    match limit.open(docker.start_exec(&id, Some(StartExecOptions::default()))).await.map_err(CallError::from)? {
-        StartExecResults::Attached { output, input } => Ok(Started { id, output: limit.per_frame(output).boxed(), input }),
-        StartExecResults::Detached => Err(Error::Broken("the Docker Engine ran the command without attaching its output".to_owned())),
+    // Without `tty`, Docker frames even a terminal's output. bollard would take some raw bytes for the header
+    // of a frame.
+    match limit
+        .open(docker.start_exec(&id, Some(StartExecOptions::default())))
+        .await
+        .map_err(CallError::from)?
+    {
+        StartExecResults::Attached { output, input } => {
+            Ok(Started { id, output: limit.per_frame(output).boxed(), input })
+        }
+        StartExecResults::Detached => {
+            Err(Error::Broken("the Docker Engine ran the command without attaching its output".to_owned()))
+        }
     }
 }
 
 /// Runs a command line in a container, given Docker's ID.
-pub(crate) async fn execute(docker: &bollard::Docker, external_id: &str, command: &str) -> Result<Execution, Error> {
-    let Started { id, output, input } = start(docker, external_id, command, CreateExecOptions::default()).await?;
+pub(crate) async fn execute(
+    docker: &bollard::Docker,
+    external_id: &str,
+    command: &str,
+) -> Result<Execution, Error> {
+    let Started { id, output, input } =
+        start(docker, external_id, command, CreateExecOptions::default()).await?;
     // Keep the write half while the output is read: closing it early makes some engines close both.
     let output = raw(output).map(move |chunk| {
         let _kept = &input;
@@ -114,7 +158,9 @@ pub(super) async fn exit(docker: bollard::Docker, id: String) -> Result<Option<i
     let end = Instant::now() + EXIT_WAIT;
     loop {
         let reported = tokio::time::timeout(limit::LOOK, docker.inspect_exec(&id)).await;
-        let reported = reported.map_err(|_| Error::Timeout("the Docker Engine did not report the command's exit code".to_owned()))?;
+        let reported = reported.map_err(|_| {
+            Error::Timeout("the Docker Engine did not report the command's exit code".to_owned())
+        })?;
         let reported = reported.map_err(|failure| Error::from(CallError::from(failure)))?;
         if reported.running == Some(false) {
             return Ok(reported.exit_code);
@@ -126,6 +172,8 @@ pub(super) async fn exit(docker: bollard::Docker, id: String) -> Result<Option<i
     }
 }
 
-fn raw(output: impl Stream<Item = Result<LogOutput, Failure>> + Send) -> impl Stream<Item = Result<Bytes, Error>> + Send {
+fn raw(
+    output: impl Stream<Item = Result<LogOutput, Failure>> + Send,
+) -> impl Stream<Item = Result<Bytes, Error>> + Send {
     output.map(|chunk| chunk.map(LogOutput::into_bytes).map_err(|failure| CallError::from(failure).into()))
 }

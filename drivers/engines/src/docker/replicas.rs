@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 
-use bollard::models::{ContainerInspectResponse, ContainerStateStatusEnum as DockerStatus, HealthStatusEnum, PortMap};
+use bollard::models::{
+    ContainerInspectResponse, ContainerStateStatusEnum as DockerStatus, HealthStatusEnum, PortMap,
+};
 use drivers_core::{Error, ObservedContainer, mark};
 use jiff::{SignedDuration, Timestamp};
 use model::container::{
@@ -12,7 +14,8 @@ use model::container::{
 
 use super::{name, observe};
 
-/// The restarts from which a replica counts as running only after [`STABLE`]. Otherwise a crash loop would look healthy between crashes.
+/// The restarts from which a replica counts as running only after [`STABLE`]. Otherwise a crash loop would
+/// look healthy between crashes.
 const LOOP_RESTARTS: i64 = 2;
 /// After this run time, Docker resets its own backoff.
 const STABLE: SignedDuration = SignedDuration::from_secs(10);
@@ -36,7 +39,8 @@ pub(crate) fn version(labels: &HashMap<String, String>) -> u64 {
     labels.get(mark::VERSION).and_then(|version| version.parse().ok()).unwrap_or(0)
 }
 
-/// Returns the number of replicas in the labels of a container that serves. The tenant may control the engine, so it is bounded.
+/// Returns the number of replicas in the labels of a container that serves. The tenant may control the
+/// engine, so it is bounded.
 pub(crate) fn count(labels: &HashMap<String, String>) -> Option<u32> {
     Some(labels.get(mark::REPLICAS)?.parse::<u32>().ok()?.clamp(1, MAX_REPLICAS))
 }
@@ -59,7 +63,10 @@ pub(crate) fn is_looping(restarts: i64, started: Option<&str>, now: Option<Times
 
 /// Says that only some replicas run, with the reason of another one.
 pub(crate) fn shortfall(running: u32, count: u32, reason: Option<&str>) -> String {
-    format!("{running} of {count} replicas are running{}", reason.map(|reason| format!("; {reason}")).unwrap_or_default())
+    format!(
+        "{running} of {count} replicas are running{}",
+        reason.map(|reason| format!("; {reason}")).unwrap_or_default()
+    )
 }
 
 impl Replica {
@@ -67,14 +74,17 @@ impl Replica {
         Self { observed, index: 0, version: 0, is_staged: false, started: None, restarts: 0 }
     }
 
-    /// Converts an inspection. `host` stands for a port that is published on all addresses, and `now` is the engine's time.
+    /// Converts an inspection. `host` stands for a port that is published on all addresses, and `now` is the
+    /// engine's time.
     pub(crate) fn of(reported: ContainerInspectResponse, host: &str, now: Option<Timestamp>) -> Option<Self> {
         let labels = reported.config.as_ref()?.labels.as_ref()?;
         let count = count(labels);
         let index = labels.get(mark::REPLICA).and_then(|index| index.parse().ok()).unwrap_or(0);
         let serving = count.map(|_| serving(&reported, host, now));
-        let started = reported.state.as_ref().and_then(|state| state.started_at.as_ref()?.parse::<Timestamp>().ok());
-        let is_restarting = reported.state.as_ref().is_some_and(|state| state.status == Some(DockerStatus::RESTARTING));
+        let started =
+            reported.state.as_ref().and_then(|state| state.started_at.as_ref()?.parse::<Timestamp>().ok());
+        let is_restarting =
+            reported.state.as_ref().is_some_and(|state| state.status == Some(DockerStatus::RESTARTING));
         Some(Self {
             index,
             version: version(labels),
@@ -85,7 +95,8 @@ impl Replica {
         })
     }
 
-    /// Returns its part of the container's state, also if it was created before the container had further replicas.
+    /// Returns its part of the container's state, also if it was created before the container had further
+    /// replicas.
     pub(crate) fn serving(&self) -> Serving {
         let running = (self.observed.status == ContainerStatus::Running).into();
         self.observed.serving.clone().unwrap_or(Serving { running, ..Serving::default() })
@@ -93,7 +104,8 @@ impl Replica {
 }
 
 fn serving(reported: &ContainerInspectResponse, host: &str, now: Option<Timestamp>) -> Serving {
-    let Some(state) = reported.state.as_ref().filter(|state| state.status == Some(DockerStatus::RUNNING)) else {
+    let Some(state) = reported.state.as_ref().filter(|state| state.status == Some(DockerStatus::RUNNING))
+    else {
         return Serving::default();
     };
     let health = match state.health.as_ref().and_then(|health| health.status) {
@@ -111,11 +123,20 @@ fn serving(reported: &ContainerInspectResponse, host: &str, now: Option<Timestam
 }
 
 fn endpoints(ports: &PortMap, host: &str) -> Vec<Endpoint> {
-    let bindings = ports.iter().flat_map(|(port, bindings)| bindings.iter().flatten().map(move |binding| (port, binding)));
+    let bindings = ports
+        .iter()
+        .flat_map(|(port, bindings)| bindings.iter().flatten().map(move |binding| (port, binding)));
     let mut endpoints = Vec::from_iter(bindings.filter_map(|(port, binding)| {
         let bound = binding.host_ip.as_ref().and_then(|address| address.parse::<std::net::IpAddr>().ok());
-        let host = bound.filter(|address| !address.is_unspecified()).map_or_else(|| host.to_owned(), |address| address.to_string());
-        Some(Endpoint { port: binding.host_port.as_ref()?.parse().ok()?, udp: port.ends_with("/udp"), host, node: String::new() })
+        let host = bound
+            .filter(|address| !address.is_unspecified())
+            .map_or_else(|| host.to_owned(), |address| address.to_string());
+        Some(Endpoint {
+            port: binding.host_port.as_ref()?.parse().ok()?,
+            udp: port.ends_with("/udp"),
+            host,
+            node: String::new(),
+        })
     }));
     endpoints.sort_unstable();
     endpoints.dedup();
@@ -131,25 +152,44 @@ pub(crate) fn combine(mut replicas: Vec<Replica>) -> Option<ObservedContainer> {
     // Labels cannot change, so after scaling they do not tell how many there should be.
     let count = u32::try_from(replicas.len()).ok()?;
     let existing = replicas.iter().filter(|replica| !replica.is_staged).count();
-    let mut combined = ObservedContainer { replicas: existing.try_into().ok(), ..replicas.first()?.observed.clone() };
+    let mut combined =
+        ObservedContainer { replicas: existing.try_into().ok(), ..replicas.first()?.observed.clone() };
     if count == 1 {
         return Some(combined);
     }
-    let all =
-        Vec::from_iter(replicas.into_iter().map(|replica| ObservedContainer { serving: Some(replica.serving()), ..replica.observed }));
+    let all = Vec::from_iter(
+        replicas
+            .into_iter()
+            .map(|replica| ObservedContainer { serving: Some(replica.serving()), ..replica.observed }),
+    );
     let parts = || all.iter().filter_map(|one| one.serving.as_ref());
     let has = |status| all.iter().any(|one| one.status == status);
     let running = parts().map(|part| part.running).sum();
-    let severity = |one: &&ObservedContainer| one.serving.as_ref().map(|serving| (serving.running == 0, serving.health));
-    let reason = all.iter().rev().filter(|one| one.reason.is_some()).max_by_key(severity).and_then(|one| one.reason.as_deref());
+    let severity =
+        |one: &&ObservedContainer| one.serving.as_ref().map(|serving| (serving.running == 0, serving.health));
+    let reason = all
+        .iter()
+        .rev()
+        .filter(|one| one.reason.is_some())
+        .max_by_key(severity)
+        .and_then(|one| one.reason.as_deref());
     let worst = parts().filter_map(|part| part.health).max();
     let health = worst.map(|worst| if running < count { ContainerHealth::Unhealthy.into() } else { worst });
-    combined.serving = Some(Serving { running, health, endpoints: parts().flat_map(|part| part.endpoints.clone()).collect() });
+    combined.serving = Some(Serving {
+        running,
+        health,
+        endpoints: parts().flat_map(|part| part.endpoints.clone()).collect(),
+    });
     let statuses = [ContainerStatus::Running, ContainerStatus::Paused, ContainerStatus::Error];
     combined.status = statuses.into_iter().find(|status| has(*status)).unwrap_or(combined.status);
     let is_running = combined.status == ContainerStatus::Running;
-    combined.reason = if is_running && running < count { Some(shortfall(running, count, reason)) } else { reason.map(str::to_owned) };
-    combined.exit_code = all.iter().filter_map(|one| one.exit_code).max_by_key(|code| *code != 0).filter(|_| !is_running);
+    combined.reason = if is_running && running < count {
+        Some(shortfall(running, count, reason))
+    } else {
+        reason.map(str::to_owned)
+    };
+    combined.exit_code =
+        all.iter().filter_map(|one| one.exit_code).max_by_key(|code| *code != 0).filter(|_| !is_running);
     Some(combined)
 }
 
@@ -161,10 +201,18 @@ mod tests {
 
     fn replica(index: u32, status: &str, health: &str, exit_code: i64) -> Replica {
         let id = "00000000-0000-0000-0000-000000000001";
-        let labels = json!({mark::CONTAINER: id, mark::CLUSTER: id, mark::REPLICAS: "2", mark::REPLICA: index.to_string()});
-        let bindings = ["0.0.0.0", "::"].map(|address| json!({"HostIp": address, "HostPort": (30_000 + index).to_string()}));
+        let labels = json!({
+            mark::CONTAINER: id,
+            mark::CLUSTER: id,
+            mark::REPLICAS: "2",
+            mark::REPLICA: index.to_string(),
+        });
+        let bindings = ["0.0.0.0", "::"]
+            .map(|address| json!({"HostIp": address, "HostPort": (30_000 + index).to_string()}));
         let reported = json!({
-            "Id": index.to_string(), "Config": {"Labels": labels}, "NetworkSettings": {"Ports": {"80/tcp": bindings, "9/udp": null}},
+            "Id": index.to_string(),
+            "Config": {"Labels": labels},
+            "NetworkSettings": {"Ports": {"80/tcp": bindings, "9/udp": null}},
             "State": {"Status": status, "ExitCode": exit_code, "Health": {"Status": health}},
         });
         Replica::of(serde_json::from_value(reported).unwrap(), "192.0.2.1", None).unwrap()
@@ -180,12 +228,22 @@ mod tests {
             ("restarting", 3, 60, 0, "3 restarts; killed: out of memory"),
         ] {
             let reported = json!({
-                "Id": "a", "RestartCount": restarts, "Config": {"Labels": {mark::CONTAINER: id, mark::CLUSTER: id, mark::REPLICAS: "1"}},
+                "Id": "a",
+                "RestartCount": restarts,
+                "Config": {"Labels": {mark::CONTAINER: id, mark::CLUSTER: id, mark::REPLICAS: "1"}},
                 "State": {"Status": status, "OOMKilled": true, "StartedAt": "1970-01-01T00:00:00Z"},
             });
-            let observed =
-                Replica::of(serde_json::from_value(reported).unwrap(), "", Timestamp::from_second(uptime).ok()).unwrap().observed;
-            assert_eq!((observed.serving.unwrap().running, observed.reason.as_deref()), (running, Some(reason)));
+            let observed = Replica::of(
+                serde_json::from_value(reported).unwrap(),
+                "",
+                Timestamp::from_second(uptime).ok(),
+            )
+            .unwrap()
+            .observed;
+            assert_eq!(
+                (observed.serving.unwrap().running, observed.reason.as_deref()),
+                (running, Some(reason))
+            );
         }
     }
 
@@ -193,10 +251,17 @@ mod tests {
     fn a_replica_that_is_missing_or_down_never_counts_as_healthy() {
         let up = |index| replica(index, "running", "healthy", 0);
         let describe = |replicas| {
-            let ObservedContainer { status, reason, exit_code, serving, .. } = combine(replicas).unwrap().expecting(2);
+            let ObservedContainer { status, reason, exit_code, serving, .. } =
+                combine(replicas).unwrap().expecting(2);
             let serving = serving.unwrap();
-            let ports = Vec::from_iter(serving.endpoints.iter().map(|endpoint| format!("{}:{}", endpoint.host, endpoint.port)));
-            format!("{status:?} {:?} {exit_code:?} {ports:?} {}", serving.health.map(|_| serving.health()), reason.unwrap_or_default())
+            let ports = Vec::from_iter(
+                serving.endpoints.iter().map(|endpoint| format!("{}:{}", endpoint.host, endpoint.port)),
+            );
+            format!(
+                "{status:?} {:?} {exit_code:?} {ports:?} {}",
+                serving.health.map(|_| serving.health()),
+                reason.unwrap_or_default()
+            )
         };
         for (replicas, expected) in [
             (vec![up(1), up(0)], r#"Running Some(Healthy) None ["192.0.2.1:30000", "192.0.2.1:30001"] "#),
@@ -205,9 +270,18 @@ mod tests {
                 vec![replica(0, "exited", "healthy", 3), up(1)],
                 r#"Running Some(Unhealthy) None ["192.0.2.1:30001"] 1 of 2 replicas are running; ended"#,
             ),
-            (vec![up(1)], r#"Running Some(Unhealthy) None ["192.0.2.1:30001"] 1 of 2 replicas are running; a replica no longer"#),
-            (vec![replica(0, "exited", "healthy", 3), replica(1, "exited", "healthy", 0)], "Stopped None Some(3) [] ended"),
-            (vec![replica(0, "created", "", 0)], "Error None None [] 0 of 2 replicas are running; a replica no longer"),
+            (
+                vec![up(1)],
+                r#"Running Some(Unhealthy) None ["192.0.2.1:30001"] 1 of 2 replicas are running; a replica no longer"#,
+            ),
+            (
+                vec![replica(0, "exited", "healthy", 3), replica(1, "exited", "healthy", 0)],
+                "Stopped None Some(3) [] ended",
+            ),
+            (
+                vec![replica(0, "created", "", 0)],
+                "Error None None [] 0 of 2 replicas are running; a replica no longer",
+            ),
         ] {
             let described = describe(replicas);
             assert!(described.starts_with(expected), "{described}");

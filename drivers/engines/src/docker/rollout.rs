@@ -1,6 +1,7 @@
 //! Makes the steps of a rollout that `rollout_plan` chooses.
 //!
-//! A replica is stopped and removed by Docker's ID, so the late call of a former owner cannot hit its successor.
+//! A replica is stopped and removed by Docker's ID, so the late call of a former owner cannot hit its
+//! successor.
 
 use bollard::query_parameters::{CreateContainerOptionsBuilder, RenameContainerOptionsBuilder};
 use drivers_core::{
@@ -25,12 +26,18 @@ const MAX_RESTARTS: i64 = 3;
 fn phase(replica: &Replica, spec: &ContainerSpec, now: Option<Timestamp>) -> Phase {
     let serving = replica.serving();
     let observed = &replica.observed;
-    let has_settled = replica.started.and_then(|started| started.checked_add(SETTLE).ok()).zip(now).is_some_and(|(due, now)| now >= due);
+    let has_settled = replica
+        .started
+        .and_then(|started| started.checked_add(SETTLE).ok())
+        .zip(now)
+        .is_some_and(|(due, now)| now >= due);
     let is_job = spec.ports.is_empty() && spec.health_check.is_none() && spec.replicas.is_none();
     match (observed.status, serving.health.map(|_| serving.health())) {
         (ContainerStatus::Stopped, _) if replica.started.is_none() => Phase::Created,
         (ContainerStatus::Stopped, _) if is_job && observed.exit_code == Some(0) => Phase::Ready,
-        (ContainerStatus::Running, Some(ContainerHealth::Healthy)) | (ContainerStatus::Paused, _) => Phase::Ready,
+        (ContainerStatus::Running, Some(ContainerHealth::Healthy)) | (ContainerStatus::Paused, _) => {
+            Phase::Ready
+        }
         (ContainerStatus::Running, None) if serving.running > 0 && has_settled => Phase::Ready,
         (ContainerStatus::Running, None) if replica.restarts < MAX_RESTARTS => Phase::Starting,
         (ContainerStatus::Running, Some(ContainerHealth::Starting)) => Phase::Starting,
@@ -56,15 +63,22 @@ pub(super) async fn step(
         phase: phase(replica, &desired.spec, now),
     }));
     let Some((action, index)) = rollout_plan::next(&instances, count, rollout) else {
-        return replicas::combine(all).map(|observed| Converging::Done(Box::new(observed))).ok_or_else(|| containers::gone(desired.id, 0));
+        return replicas::combine(all)
+            .map(|observed| Converging::Done(Box::new(observed)))
+            .ok_or_else(|| containers::gone(desired.id, 0));
     };
-    let find = |is_staged| all.iter().find(|one| one.index == index && one.is_staged == is_staged).ok_or_else(|| replicas::missing(index));
+    let find = |is_staged| {
+        all.iter()
+            .find(|one| one.index == index && one.is_staged == is_staged)
+            .ok_or_else(|| replicas::missing(index))
+    };
     let replica = find(false);
     let staged = find(true);
     let number = index.saturating_add(1);
     match action {
         Action::Stage => {
-            let is_new_version = !rollout.is_proven && !rollout.only_heals && instances.iter().all(|one| !one.is_current);
+            let is_new_version =
+                !rollout.is_proven && !rollout.only_heals && instances.iter().all(|one| !one.is_current);
             fetch_image(client, &desired.spec, is_new_version).await?;
             stage(client, mark, desired, (index, replica.ok()), network).await?;
         }
@@ -81,18 +95,23 @@ pub(super) async fn step(
         Action::Retire => {
             let replica = replica?;
             match changes::apply_to(client, replica.clone(), Change::Stop).await {
-                Ok(_) | Err(Error::Gone(_)) => containers::remove(client, &replica.observed.external_id).await?,
+                Ok(_) | Err(Error::Gone(_)) => {
+                    containers::remove(client, &replica.observed.external_id).await?
+                }
                 Err(error) => return Err(error),
             }
         }
         Action::Promote => {
-            let options = RenameContainerOptionsBuilder::new().name(&name::replica(desired.id, index)).build();
+            let options =
+                RenameContainerOptionsBuilder::new().name(&name::replica(desired.id, index)).build();
             let renamed = client.docker()?.rename_container(&staged?.observed.external_id, options).await;
             // The name may not be free yet, and the replica is down until it is.
             renamed.map_err(|failure| Error::Broken(Error::from(CallError::from(failure)).to_string()))?;
         }
         Action::Start => drop(changes::apply_to(client, replica?.clone(), Change::Start).await?),
-        Action::Wait => return Ok(Converging::Waiting(format!("waiting for replica {number} of {count} to be ready"))),
+        Action::Wait => {
+            return Ok(Converging::Waiting(format!("waiting for replica {number} of {count} to be ready")));
+        }
         Action::Fail => {
             let reason = replica?.observed.reason.as_deref().unwrap_or("its process has ended");
             return Err(Error::State(format!("replica {number} of {count} has failed: {reason}")));
@@ -109,7 +128,9 @@ async fn fetch_image(client: &Client, spec: &ContainerSpec, is_new_version: bool
         return Ok(());
     }
     // The old replicas still run, so the user is better served by the cause than by minutes of retries.
-    images::pull(&docker, &image, spec.registry.as_ref()).await.map_err(|error| Error::Refused(error.to_string()))
+    images::pull(&docker, &image, spec.registry.as_ref())
+        .await
+        .map_err(|error| Error::Refused(error.to_string()))
 }
 
 async fn stage(
@@ -123,7 +144,8 @@ async fn stage(
     let mut body = spec::body(mark, desired, index, network)?;
     let predecessor = predecessor.map(|replica| replica.observed.external_id.as_str());
     volumes::add_declared(client, (mark, desired.id, index), predecessor, &mut body).await?;
-    let options = CreateContainerOptionsBuilder::new().name(&(name::replica(desired.id, index) + name::STAGED)).build();
+    let options =
+        CreateContainerOptionsBuilder::new().name(&(name::replica(desired.id, index) + name::STAGED)).build();
     match client.docker()?.create_container(Some(options), body).await.map_err(CallError::from) {
         Ok(_) => Ok(()),
         // A former owner's call is creating it.

@@ -1,7 +1,7 @@
 //! Chooses the next step of a rollout on a single engine. Pure.
 //!
-//! A successor needs its replica's name and host ports, so the two cannot run together. But it is created first, under another name, so
-//! that a missing image or a refused setting stops nothing.
+//! A successor needs its replica's name and host ports, so the two cannot run together. But it is created
+//! first, under another name, so that a missing image or a refused setting stops nothing.
 
 use drivers_core::engine::Rollout;
 
@@ -68,7 +68,10 @@ pub(super) fn next(all: &[Instance], count: u32, rollout: Rollout) -> Option<(Ac
         Phase::Failed => (Action::Stage, one.index),
         _ => (Action::Wait, one.index),
     });
-    let replace = wanted().filter(|one| !one.is_current).min_by_key(|one| one.phase).map(|one| (Action::Stage, one.index));
+    let replace = wanted()
+        .filter(|one| !one.is_current)
+        .min_by_key(|one| one.phase)
+        .map(|one| (Action::Stage, one.index));
     let remove = all.iter().find(|one| one.index >= count).map(|one| (Action::Retire, one.index));
     start.or(create.filter(|_| rollout.is_proven)).or(judge).or(create).or(replace).or(remove)
 }
@@ -79,31 +82,56 @@ mod tests {
 
     /// Every state that interrupted operations can leave at one index.
     fn slots(index: u32) -> Vec<Vec<Instance>> {
-        let one = |is_staged, is_current, phase| Instance { index, is_staged, is_current, is_new: false, phase };
+        let one =
+            |is_staged, is_current, phase| Instance { index, is_staged, is_current, is_new: false, phase };
         let phases = [Phase::Failed, Phase::Created, Phase::Starting, Phase::Ready].into_iter();
-        let replicas = phases.flat_map(|phase| [false, true].map(|is_current| Some(one(false, is_current, phase)))).chain([None]);
+        let replicas = phases
+            .flat_map(|phase| [false, true].map(|is_current| Some(one(false, is_current, phase))))
+            .chain([None]);
         let staged = [None, Some(one(true, false, Phase::Created)), Some(one(true, true, Phase::Created))];
-        replicas.flat_map(|replica| staged.map(|staged| replica.into_iter().chain(staged).collect())).collect()
+        replicas
+            .flat_map(|replica| staged.map(|staged| replica.into_iter().chain(staged).collect()))
+            .collect()
     }
 
     /// Runs a rollout whose new replicas reach `result`.
     fn check(mut all: Vec<Instance>, count: u32, result: Phase) {
         let initial = all.clone();
-        let ready = |all: &[Instance]| all.iter().filter(|one| one.index < count && one.phase == Phase::Ready).count();
+        let ready = |all: &[Instance]| {
+            all.iter().filter(|one| one.index < count && one.phase == Phase::Ready).count()
+        };
         for _ in 0..40 {
             assert!(ready(&all) >= ready(&initial).min(count as usize - 1), "{initial:?}");
-            let Some((action, index)) = next(&all, count, Rollout { starts: true, is_proven: false, only_heals: false }) else {
-                return assert!(all.len() == count as usize && ready(&all) == all.len() && all.iter().all(|one| one.is_current));
+            let Some((action, index)) =
+                next(&all, count, Rollout { starts: true, is_proven: false, only_heals: false })
+            else {
+                return assert!(
+                    all.len() == count as usize
+                        && ready(&all) == all.len()
+                        && all.iter().all(|one| one.is_current)
+                );
             };
-            let place =
-                all.iter().position(|one| one.index == index && one.is_staged == matches!(action, Action::Unstage | Action::Promote));
+            let place = all.iter().position(|one| {
+                one.index == index && one.is_staged == matches!(action, Action::Unstage | Action::Promote)
+            });
             match action {
-                Action::Stage => all.push(Instance { index, is_staged: true, is_current: true, is_new: true, phase: Phase::Created }),
+                Action::Stage => all.push(Instance {
+                    index,
+                    is_staged: true,
+                    is_current: true,
+                    is_new: true,
+                    phase: Phase::Created,
+                }),
                 Action::Unstage | Action::Retire => _ = all.remove(place.unwrap()),
                 Action::Promote => all[place.unwrap()].is_staged = false,
                 Action::Start => all[place.unwrap()].phase = Phase::Starting,
                 Action::Wait => all[place.unwrap()].phase = result,
-                Action::Fail => return assert!(result == Phase::Failed && all.iter().filter(|one| one.is_new).count() == 1, "{initial:?}"),
+                Action::Fail => {
+                    return assert!(
+                        result == Phase::Failed && all.iter().filter(|one| one.is_new).count() == 1,
+                        "{initial:?}"
+                    );
+                }
             }
         }
         panic!("no end from {initial:?}");
@@ -111,8 +139,9 @@ mod tests {
 
     #[test]
     fn from_any_state_a_ready_replica_stops_only_while_all_others_are_ready() {
-        let states =
-            (0..3).map(slots).reduce(|all, more| all.iter().flat_map(|a| more.iter().map(move |b| [&a[..], b].concat())).collect());
+        let states = (0..3).map(slots).reduce(|all, more| {
+            all.iter().flat_map(|a| more.iter().map(move |b| [&a[..], b].concat())).collect()
+        });
         for state in states.unwrap() {
             for (count, result) in [(3, Phase::Ready), (3, Phase::Failed), (2, Phase::Ready)] {
                 check(state.clone(), count, result);

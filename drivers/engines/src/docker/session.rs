@@ -43,7 +43,11 @@ impl SessionInput for ExecInput {
 
     async fn resize(&mut self, size: TerminalSize) -> Result<(), Error> {
         let [height, width] = [size.rows, size.columns].map(|count| u16::try_from(count).unwrap_or(u16::MAX));
-        Ok(self.docker.resize_exec(&self.id, ResizeExecOptions { height, width }).await.map_err(CallError::from)?)
+        Ok(self
+            .docker
+            .resize_exec(&self.id, ResizeExecOptions { height, width })
+            .await
+            .map_err(CallError::from)?)
     }
 }
 
@@ -55,7 +59,8 @@ pub(crate) async fn open(docker: Docker, external_id: &str, request: &SessionOpe
         env: request.terminal.map(|_| vec![format!("TERM={}", request.term)]),
         ..CreateExecOptions::default()
     };
-    let Started { id, output, input } = output::start(&docker, external_id, &request.command, options).await?;
+    let Started { id, output, input } =
+        output::start(&docker, external_id, &request.command, options).await?;
     let mut input = ExecInput { docker: docker.clone(), id: id.clone(), writer: input };
     // It fails if the command has ended already, or could not start. Its output says so.
     if let Some(size) = request.terminal
@@ -63,7 +68,10 @@ pub(crate) async fn open(docker: Docker, external_id: &str, request: &SessionOpe
     {
         tracing::debug!(%error, "failed to set the size of a new terminal");
     }
-    let convert = |chunk: LogOutput| SessionOutput { stderr: matches!(chunk, LogOutput::StdErr { .. }), data: chunk.into_bytes() };
+    let convert = |chunk: LogOutput| SessionOutput {
+        stderr: matches!(chunk, LogOutput::StdErr { .. }),
+        data: chunk.into_bytes(),
+    };
     let output = output.map(move |chunk| Ok(convert(chunk.map_err(CallError::from)?))).boxed();
     Ok(Session { input: Box::new(input), output, exit: output::exit(docker, id).boxed() })
 }

@@ -1,12 +1,13 @@
 //! Converts a container spec to a Docker create request.
 //!
-//! A command line is split into words with a POSIX shell's quoting rules, but nothing is expanded. Variables, globs and pipes need `sh -c
-//! '…'`.
+//! A command line is split into words with a POSIX shell's quoting rules, but nothing is expanded. Variables,
+//! globs and pipes need `sh -c '…'`.
 
 use std::collections::{BTreeMap, HashMap};
 
 use bollard::models::{
-    ContainerCreateBody, EndpointSettings, HostConfig, NetworkingConfig, PortBinding, PortMap, RestartPolicyNameEnum as Restart,
+    ContainerCreateBody, EndpointSettings, HostConfig, NetworkingConfig, PortBinding, PortMap,
+    RestartPolicyNameEnum as Restart,
 };
 use drivers_core::{DesiredContainer, Error, Mark, mark};
 use model::container::RestartPolicy;
@@ -18,12 +19,20 @@ pub fn labels(mark: &Mark, desired: &DesiredContainer) -> HashMap<String, String
     let own = [(mark::CONTAINER, desired.id.to_string()), (mark::NAME, desired.spec.name.clone())];
     let replicas = desired.spec.serves().then(|| (mark::REPLICAS, desired.spec.replica_count().to_string()));
     let version = (desired.spec.version != 0).then(|| (mark::VERSION, desired.spec.version.to_string()));
-    mark.labels().into_iter().chain(own).chain(replicas).chain(version).map(|(key, value)| (key.to_owned(), value)).collect()
+    mark.labels()
+        .into_iter()
+        .chain(own)
+        .chain(replicas)
+        .chain(version)
+        .map(|(key, value)| (key.to_owned(), value))
+        .collect()
 }
 
-/// Lets the network's other containers resolve the name. One with a dot is left out, because it could hide a host of the internet.
+/// Lets the network's other containers resolve the name. One with a dot is left out, because it could hide a
+/// host of the internet.
 pub(crate) fn aliases(name: &str) -> Option<Vec<String>> {
-    let is_label = (1..=63).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    let is_label = (1..=63).contains(&name.len())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
     is_label.then(|| vec![name.to_owned()])
 }
 
@@ -41,13 +50,22 @@ fn port_bindings(desired: &DesiredContainer, replica: u32) -> PortMap {
     for port in &desired.spec.ports {
         let host_ip = desired.publish_address.map(|address| address.to_string());
         let binding = PortBinding { host_ip, host_port: Some((port.host_port + replica).to_string()) };
-        bindings.entry(format!("{}/{}", port.container_port, port.protocol())).or_default().get_or_insert_default().push(binding);
+        bindings
+            .entry(format!("{}/{}", port.container_port, port.protocol()))
+            .or_default()
+            .get_or_insert_default()
+            .push(binding);
     }
     bindings
 }
 
 /// Builds the body of the create request for one replica.
-pub(crate) fn body(mark: &Mark, desired: &DesiredContainer, replica: u32, network: Option<&str>) -> Result<ContainerCreateBody, Error> {
+pub(crate) fn body(
+    mark: &Mark,
+    desired: &DesiredContainer,
+    replica: u32,
+    network: Option<&str>,
+) -> Result<ContainerCreateBody, Error> {
     let spec = &desired.spec;
     let cmd = spec.command.as_deref().map(split_command).transpose()?.filter(|words| !words.is_empty());
     let memory = spec.memory.as_deref().map(bytes).transpose()?;
@@ -76,7 +94,8 @@ pub(crate) fn body(mark: &Mark, desired: &DesiredContainer, replica: u32, networ
             memory,
             nano_cpus: spec.millicpus.map(nano_cpus),
             port_bindings: ports,
-            restart_policy: restart.map(|name| bollard::models::RestartPolicy { name: Some(name), maximum_retry_count: None }),
+            restart_policy: restart
+                .map(|name| bollard::models::RestartPolicy { name: Some(name), maximum_retry_count: None }),
             mounts: Some(volumes::mounts(mark, desired)),
             network_mode: network.map(str::to_owned),
             ..HostConfig::default()
@@ -88,8 +107,13 @@ pub(crate) fn body(mark: &Mark, desired: &DesiredContainer, replica: u32, networ
 /// Validates an image reference, and appends `:latest` if it has no tag.
 pub fn image(reference: &str) -> Result<String, Error> {
     let known = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/:@".contains(&byte);
-    let good = (1..=512).contains(&reference.len()) && reference.bytes().all(known) && !reference.contains("..");
-    if !good || reference.starts_with(['.', '-', '/', ':', '@']) || reference.ends_with('/') || reference.contains("//") {
+    let good =
+        (1..=512).contains(&reference.len()) && reference.bytes().all(known) && !reference.contains("..");
+    if !good
+        || reference.starts_with(['.', '-', '/', ':', '@'])
+        || reference.ends_with('/')
+        || reference.contains("//")
+    {
         return Err(Error::Refused(format!("invalid image name {reference:?}")));
     }
     let last = reference.rsplit('/').next().unwrap_or_default();
@@ -98,12 +122,16 @@ pub fn image(reference: &str) -> Result<String, Error> {
 
 /// Splits a command line into arguments.
 pub fn split_command(line: &str) -> Result<Vec<String>, Error> {
-    shlex::split(line).ok_or_else(|| Error::Refused(format!("the command {line:?} has an unclosed quote or a trailing backslash")))
+    shlex::split(line).ok_or_else(|| {
+        Error::Refused(format!("the command {line:?} has an unclosed quote or a trailing backslash"))
+    })
 }
 
 /// Parses `<number>[b|k|m|g]` to bytes; the default unit is bytes.
 pub fn bytes(text: &str) -> Result<i64, Error> {
-    let refused = || Error::Refused(format!("invalid memory size {text:?}; expected an integer followed by b, k, m or g"));
+    let refused = || {
+        Error::Refused(format!("invalid memory size {text:?}; expected an integer followed by b, k, m or g"))
+    };
     let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
     let unit: i64 = match text.strip_prefix(digits).unwrap_or_default().to_ascii_lowercase().as_str() {
         "" | "b" => 1,
@@ -123,7 +151,8 @@ pub fn bytes(text: &str) -> Result<i64, Error> {
 pub fn variable(key: &str, value: &str) -> Result<(), Error> {
     if key.is_empty() || key.contains(['=', '\0']) || value.contains('\0') {
         return Err(Error::Refused(format!(
-            "invalid environment variable {key:?}: a name must be non-empty without '=', and NUL is not allowed"
+            "invalid environment variable {key:?}: a name must be non-empty without '=', and NUL is not \
+             allowed"
         )));
     }
     Ok(())
@@ -151,10 +180,13 @@ mod tests {
 
     #[test]
     fn memory_has_four_units() {
-        for (text, want) in [("0", 0), ("7", 7), ("7b", 7), ("4k", 4096), ("512M", 512 << 20), ("2g", 2 << 30)] {
+        for (text, want) in
+            [("0", 0), ("7", 7), ("7b", 7), ("4k", 4096), ("512M", 512 << 20), ("2g", 2 << 30)]
+        {
             assert_eq!(bytes(text).unwrap(), want, "{text}");
         }
-        for bad in ["", "m", "1.5g", "-1m", "1mm", "1 m", "99999999999g", "99999999999999999999", "1t", "+1m"] {
+        for bad in ["", "m", "1.5g", "-1m", "1mm", "1 m", "99999999999g", "99999999999999999999", "1t", "+1m"]
+        {
             assert!(matches!(bytes(bad), Err(Error::Refused(_))), "{bad}");
         }
     }

@@ -1,7 +1,8 @@
 //! The HTTP and TLS transport for bollard.
 //!
-//! bollard's own transport opens a connection per request and reads certificates from files. This one takes certificates from memory, pools
-//! connections for an owner's consecutive requests, and detects a dead peer early with TCP keepalives.
+//! bollard's own transport opens a connection per request and reads certificates from files. This one takes
+//! certificates from memory, pools connections for an owner's consecutive requests, and detects a dead peer
+//! early with TCP keepalives.
 
 use std::{fmt::Display, sync::Arc, time::Duration};
 
@@ -23,11 +24,14 @@ use tower::{BoxError, Service, ServiceExt as _};
 
 use crate::docker::meter::{self, Metered};
 
-/// Never sent. From 1.42 on, bollard would take the content type `raw-stream` for unframed output, which is wrong for older engines.
+/// Never sent. From 1.42 on, bollard would take the content type `raw-stream` for unframed output, which is
+/// wrong for older engines.
 pub(super) const ASSUMED_VERSION: ClientVersion = ClientVersion { major_version: 1, minor_version: 41 };
-/// The idle timeout of pooled connections. It spans consecutive requests but not polls, and is shorter than a proxy's.
+/// The idle timeout of pooled connections. It spans consecutive requests but not polls, and is shorter than a
+/// proxy's.
 const IDLE: Duration = Duration::from_secs(2);
-/// Idle connections per engine. Clusters that share an engine make their calls in bursts, and each connection beyond this is closed after one.
+/// Idle connections per engine. Clusters that share an engine make their calls in bursts, and each connection
+/// beyond this is closed after one.
 const MAX_IDLE: usize = 32;
 /// The TCP keepalive time and user timeout.
 const TCP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -58,10 +62,17 @@ where
 {
     let connector = connector.map_response(|connection| TokioIo::new(Metered::new(TokioIo::new(connection))));
     let mut builder = Client::builder(TokioExecutor::new());
-    let client = builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE).pool_max_idle_per_host(MAX_IDLE).build(connector);
+    let client = builder
+        .pool_timer(TokioTimer::new())
+        .pool_idle_timeout(IDLE)
+        .pool_max_idle_per_host(MAX_IDLE)
+        .build(connector);
     let transport = move |mut request: BollardRequest| {
         let connection = capture_connection(&mut request);
-        client.request(request).inspect_ok(move |response| meter::classify(response, &connection)).map_err(Failure::from)
+        client
+            .request(request)
+            .inspect_ok(move |response| meter::classify(response, &connection))
+            .map_err(Failure::from)
     };
     Docker::connect_with_custom_transport(transport, Some(address), limit_s, &ASSUMED_VERSION)
 }
@@ -73,7 +84,9 @@ pub(crate) fn config(access: &Access) -> Result<ClientConfig, Error> {
         roots.add(authority).map_err(|error| unusable(&error))?;
     }
     let provider = Arc::new(aws_lc_rs::default_provider());
-    let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().map_err(|error| unusable(&error))?;
+    let config = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(|error| unusable(&error))?;
     let config = config.with_root_certificates(roots);
     match &access.identity {
         Identity::Anonymous => Ok(config.with_no_client_auth()),
@@ -81,7 +94,9 @@ pub(crate) fn config(access: &Access) -> Result<ClientConfig, Error> {
             let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|error| unusable(&error))?;
             config.with_client_auth_cert(certificates(certificate)?, key).map_err(|error| unusable(&error))
         }
-        Identity::Token(_) | Identity::Password { .. } => Err(unusable(&"a Docker Engine supports only client certificates")),
+        Identity::Token(_) | Identity::Password { .. } => {
+            Err(unusable(&"a Docker Engine supports only client certificates"))
+        }
     }
 }
 

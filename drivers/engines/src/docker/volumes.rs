@@ -1,11 +1,12 @@
 //! Docker volumes for containers.
 //!
-//! An anonymous volume is named after its container and its index, carries the container's label, and is removed after it. A named volume
-//! belongs to the cluster, has no container label, and is removed with the cluster. Docker creates either with the first container that
-//! mounts it, and reuses it, so a recreated container keeps its data.
+//! An anonymous volume is named after its container and its index, carries the container's label, and is
+//! removed after it. A named volume belongs to the cluster, has no container label, and is removed with the
+//! cluster. Docker creates either with the first container that mounts it, and reuses it, so a recreated
+//! container keeps its data.
 //!
-//! The template may select a volume driver. A Cinder volume is attached to the node beforehand and mounted as a local disk; any other
-//! driver is a Docker plugin that creates and attaches its own storage.
+//! The template may select a volume driver. A Cinder volume is attached to the node beforehand and mounted as
+//! a local disk; any other driver is a Docker plugin that creates and attaches its own storage.
 
 use std::{
     collections::HashMap,
@@ -14,7 +15,10 @@ use std::{
 };
 
 use bollard::{
-    models::{ContainerCreateBody, Mount, MountType, MountVolumeOptions, MountVolumeOptionsDriverConfig as DriverConfig, Volume},
+    models::{
+        ContainerCreateBody, Mount, MountType, MountVolumeOptions,
+        MountVolumeOptionsDriverConfig as DriverConfig, Volume,
+    },
     query_parameters::{ListVolumesOptionsBuilder, RemoveVolumeOptions},
 };
 use drivers_core::{DesiredContainer, Error, Mark, TaggedResource, mark};
@@ -40,7 +44,10 @@ fn driver_config(volume: &container::Volume) -> Option<DriverConfig> {
     let size = volume.size.map(|size| size.to_string());
     let (name, options) = if driver == CINDER {
         let id: String = volume.id.iter().flat_map(|id| id.chars()).take(MAX_EXCERPT).collect();
-        ("local", [("type", Some("ext4".to_owned())), ("device", Some(format!("/dev/disk/by-id/virtio-{id}")))])
+        (
+            "local",
+            [("type", Some("ext4".to_owned())), ("device", Some(format!("/dev/disk/by-id/virtio-{id}")))],
+        )
     } else {
         (driver, [("size", size), ("volumetype", volume.volume_type.clone())])
     };
@@ -71,7 +78,8 @@ pub(crate) fn mounts(mark: &Mark, desired: &DesiredContainer) -> Vec<Mount> {
     desired.spec.volumes.iter().enumerate().map(mount).collect()
 }
 
-/// Gives a name to each volume that only the image declares. Docker's own would be lost to a replica that returns after its removal.
+/// Gives a name to each volume that only the image declares. Docker's own would be lost to a replica that
+/// returns after its removal.
 ///
 /// The volumes of a `predecessor` are taken over instead, because those of earlier releases have no name.
 pub(super) async fn add_declared(
@@ -83,7 +91,8 @@ pub(super) async fn add_declared(
     let docker = client.docker()?;
     let host = body.host_config.get_or_insert_default();
     host.volumes_from = predecessor.map(|predecessor| vec![predecessor.to_owned()]);
-    let paths = images::volume_paths(&docker, body.image.as_deref().unwrap_or_default()).await?.unwrap_or_default();
+    let paths =
+        images::volume_paths(&docker, body.image.as_deref().unwrap_or_default()).await?.unwrap_or_default();
     let mounts = host.mounts.get_or_insert_default();
     let mut taken = Vec::from_iter(mounts.iter().filter_map(|mount| mount.target.clone()));
     if let Some(predecessor) = predecessor.filter(|_| !paths.is_empty()) {
@@ -91,11 +100,15 @@ pub(super) async fn add_declared(
         taken.extend(reported.mounts.into_iter().flatten().filter_map(|mount| mount.destination));
     }
     // Docker refuses the other forms in a mount, and keeps handling them itself.
-    for path in paths.iter().map(Path::new).filter(|path| path.is_absolute() && path.components().all(|part| part != Component::ParentDir))
+    for path in paths
+        .iter()
+        .map(Path::new)
+        .filter(|path| path.is_absolute() && path.components().all(|part| part != Component::ParentDir))
     {
         let target = PathBuf::from_iter(path.components()).display().to_string();
         if taken.iter().all(|other| Path::new(other) != path) {
-            let options = MountVolumeOptions { labels: Some(labels(mark, Some(id))), ..MountVolumeOptions::default() };
+            let options =
+                MountVolumeOptions { labels: Some(labels(mark, Some(id))), ..MountVolumeOptions::default() };
             let source = Some(name::image_volume(id, index, &target));
             mounts.push(Mount {
                 typ: Some(MountType::VOLUME),
@@ -116,13 +129,22 @@ fn labels(mark: &Mark, container: Option<ContainerId>) -> HashMap<String, String
     mark.labels().into_iter().chain(own).map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
-/// Fails if one of the container's volumes exists without the cluster's label, so that we never write to a foreign volume.
-pub(crate) async fn check_owner(client: &Client, mark: &Mark, desired: &DesiredContainer) -> Result<(), Error> {
+/// Fails if one of the container's volumes exists without the cluster's label, so that we never write to a
+/// foreign volume.
+pub(crate) async fn check_owner(
+    client: &Client,
+    mark: &Mark,
+    desired: &DesiredContainer,
+) -> Result<(), Error> {
     for mount in mounts(mark, desired) {
         let name = mount.source.unwrap_or_default();
         match client.docker()?.inspect_volume(&name).await.map_err(CallError::from) {
             Ok(reported) if is_of(&reported, mark.cluster) => {}
-            Ok(_) => return Err(Error::Refused(format!("volume {name} already exists and was not created for this cluster"))),
+            Ok(_) => {
+                return Err(Error::Refused(format!(
+                    "volume {name} already exists and was not created for this cluster"
+                )));
+            }
             Err(CallError::Response(404, _)) => {}
             Err(failure) => return Err(failure.into()),
         }
@@ -164,7 +186,11 @@ pub async fn list_tagged(client: &Client) -> Result<Vec<TaggedResource>, Error> 
 
 async fn list(client: &Client, filter: &HashMap<String, Vec<String>>) -> Result<Vec<Volume>, Error> {
     let options = ListVolumesOptionsBuilder::new().filters(filter).build();
-    let reported = client.docker()?.list_volumes(Some(options)).await.map_err(|failure| Error::from(CallError::from(failure)))?;
+    let reported = client
+        .docker()?
+        .list_volumes(Some(options))
+        .await
+        .map_err(|failure| Error::from(CallError::from(failure)))?;
     Ok(reported.volumes.unwrap_or_default())
 }
 
@@ -187,15 +213,28 @@ mod tests {
     fn unnamed_volume_belongs_to_its_container_and_named_to_its_cluster() {
         let mark = Mark { cluster: uuid::Uuid::from_u128(1).into(), epoch: 7, operation: Default::default() };
         let own = container::Volume { mount_path: "/a".to_owned(), size: Some(3), ..Default::default() };
-        let shared =
-            container::Volume { mount_path: "/b".to_owned(), name: Some("conf".to_owned()), read_only: true, ..Default::default() };
+        let shared = container::Volume {
+            mount_path: "/b".to_owned(),
+            name: Some("conf".to_owned()),
+            read_only: true,
+            ..Default::default()
+        };
         let spec = ContainerSpec { volumes: vec![own, shared], ..ContainerSpec::default() };
-        let mounts = mounts(&mark, &DesiredContainer { id: uuid::Uuid::from_u128(2).into(), spec, ..DesiredContainer::default() });
+        let mounts = mounts(
+            &mark,
+            &DesiredContainer { id: uuid::Uuid::from_u128(2).into(), spec, ..DesiredContainer::default() },
+        );
         let reported: Vec<_> = mounts
             .iter()
             .map(|mount| {
-                let labels = mount.volume_options.as_ref().and_then(|options| options.labels.as_ref()).unwrap();
-                (mount.source.as_deref().unwrap(), mount.target.as_deref().unwrap(), mount.read_only, labels.contains_key(mark::CONTAINER))
+                let labels =
+                    mount.volume_options.as_ref().and_then(|options| options.labels.as_ref()).unwrap();
+                (
+                    mount.source.as_deref().unwrap(),
+                    mount.target.as_deref().unwrap(),
+                    mount.read_only,
+                    labels.contains_key(mark::CONTAINER),
+                )
             })
             .collect();
         let expected = [
@@ -217,12 +256,16 @@ mod tests {
                 ..Default::default()
             };
             let config = driver_config(&volume)?;
-            let mut options: Vec<_> = config.options?.into_iter().map(|(key, value)| format!("{key}={value}")).collect();
+            let mut options: Vec<_> =
+                config.options?.into_iter().map(|(key, value)| format!("{key}={value}")).collect();
             options.sort();
             Some(format!("{} {}", config.name?, options.join(",")))
         };
         assert_eq!(told(None), None);
-        assert_eq!(told(Some("cinder")).as_deref(), Some("local device=/dev/disk/by-id/virtio-0b8c6a55-2f4e-4a07-b,type=ext4"));
+        assert_eq!(
+            told(Some("cinder")).as_deref(),
+            Some("local device=/dev/disk/by-id/virtio-0b8c6a55-2f4e-4a07-b,type=ext4")
+        );
         assert_eq!(told(Some("rexray")).as_deref(), Some("rexray size=3,volumetype=fast"));
     }
 }

@@ -1,11 +1,12 @@
 //! Creates, updates and deletes one workload with optimistic concurrency.
 //!
-//! Each call reads first, and each write has a precondition: a create fails if the object exists, an apply carries the `resourceVersion`,
-//! and a delete the `uid`. A 409 causes a re-read, up to [`MAX_ATTEMPTS`] times. So of two concurrent calls one sees the other's write, and
-//! the epoch there tells it whether to proceed.
+//! Each call reads first, and each write has a precondition: a create fails if the object exists, an apply
+//! carries the `resourceVersion`, and a delete the `uid`. A 409 causes a re-read, up to [`MAX_ATTEMPTS`]
+//! times. So of two concurrent calls one sees the other's write, and the epoch there tells it whether to
+//! proceed.
 //!
-//! A create records its fields as an `Update` in `managedFields`, and a later apply would never prune those. So [`convert_to_apply`]
-//! rewrites that entry before any other change.
+//! A create records its fields as an `Update` in `managedFields`, and a later apply would never prune those.
+//! So [`convert_to_apply`] rewrites that entry before any other change.
 
 use std::time::Duration;
 
@@ -27,7 +28,11 @@ const MAX_ATTEMPTS: u32 = 5;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Creates, adopts or updates the workload, and returns the resulting object.
-pub(crate) async fn apply(client: &Client, mark: &Mark, workload: &DesiredWorkload) -> Result<Value, CallError> {
+pub(crate) async fn apply(
+    client: &Client,
+    mark: &Mark,
+    workload: &DesiredWorkload,
+) -> Result<Value, CallError> {
     let path = object::path(&workload.name);
     for _ in 0..MAX_ATTEMPTS {
         let done = match client.get(&path).await? {
@@ -48,18 +53,27 @@ pub(crate) async fn apply(client: &Client, mark: &Mark, workload: &DesiredWorklo
 async fn create(client: &Client, mark: &Mark, workload: &DesiredWorkload) -> Result<Value, CallError> {
     let WorkloadName { kind, namespace, .. } = &workload.name;
     // By default the server drops an unknown field, such as `Env`, with a warning that no user would see.
-    let path = format!("{}?fieldManager={MANAGER}&fieldValidation=Strict", object::collection(*kind, namespace));
-    let created = client.object(Method::POST, &path, &Payload::Object(object::with_mark(mark, workload))).await;
+    let path =
+        format!("{}?fieldManager={MANAGER}&fieldValidation=Strict", object::collection(*kind, namespace));
+    let created =
+        client.object(Method::POST, &path, &Payload::Object(object::with_mark(mark, workload))).await;
     match created {
         Ok(created) => convert_to_apply(client, &object::path(&workload.name), created).await,
         // The path names only the namespace, so that is missing.
-        Err(CallError::Response(response)) if response.status == 404 => Err(Error::Refused(response.message).into()),
+        Err(CallError::Response(response)) if response.status == 404 => {
+            Err(Error::Refused(response.message).into())
+        }
         Err(failure) => Err(failure),
     }
 }
 
 /// Applies the manifest to an existing object of ours.
-async fn update(client: &Client, mark: &Mark, workload: &DesiredWorkload, found: Value) -> Result<Value, CallError> {
+async fn update(
+    client: &Client,
+    mark: &Mark,
+    workload: &DesiredWorkload,
+    found: Value,
+) -> Result<Value, CallError> {
     let path = object::path(&workload.name);
     let found = Metadata::read(&convert_to_apply(client, &path, found).await?);
     let mut wanted = object::with_mark(mark, workload);
@@ -72,7 +86,9 @@ async fn update(client: &Client, mark: &Mark, workload: &DesiredWorkload, found:
     let applied = client.object(Method::PATCH, &path, &Payload::Apply(wanted)).await;
     match applied {
         // The object was deleted meanwhile; treat that as a conflict and read again.
-        Err(CallError::Response(response)) if response.status == 404 => Err(CallError::Response(ErrorResponse { status: 409, ..response })),
+        Err(CallError::Response(response)) if response.status == 404 => {
+            Err(CallError::Response(ErrorResponse { status: 409, ..response }))
+        }
         applied => applied,
     }
 }
@@ -82,11 +98,16 @@ fn check_changeable(found: &Value, mark: &Mark, workload: &DesiredWorkload) -> R
     let meta = Metadata::read(found);
     let name = &workload.name;
     if !meta.belongs_to(mark.cluster, workload.id) {
-        return Err(Error::Refused(format!("{name} already exists and was not created by Jeroboam; it is left alone")));
+        return Err(Error::Refused(format!(
+            "{name} already exists and was not created by Jeroboam; it is left alone"
+        )));
     }
     check_epoch(&meta, mark, name)?;
     if meta.deleting {
-        return Err(Error::Busy { reason: format!("the {name} is still being removed"), retry_after: RETRY_AFTER });
+        return Err(Error::Busy {
+            reason: format!("the {name} is still being removed"),
+            retry_after: RETRY_AFTER,
+        });
     }
     Ok(())
 }
@@ -94,7 +115,10 @@ fn check_changeable(found: &Value, mark: &Mark, workload: &DesiredWorkload) -> R
 /// Fails if the object was written under a newer epoch.
 fn check_epoch(meta: &Metadata, mark: &Mark, name: &WorkloadName) -> Result<(), Error> {
     if meta.epoch > mark.epoch {
-        let message = format!("the {name} was changed by a newer owner under epoch {}; this call has epoch {}", meta.epoch, mark.epoch);
+        let message = format!(
+            "the {name} was changed by a newer owner under epoch {}; this call has epoch {}",
+            meta.epoch, mark.epoch
+        );
         return Err(Error::Refused(message));
     }
     Ok(())
@@ -116,8 +140,10 @@ async fn convert_to_apply(client: &Client, path: &str, object: Value) -> Result<
 /// Returns the converted `managedFields`, or `None` if there is nothing to convert.
 fn applied_entries(object: &Value) -> Option<Vec<Value>> {
     let mut entries = object.pointer("/metadata/managedFields")?.as_array()?.clone();
-    let reported = |entry: &Value, key: &str| entry.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
-    let ours = |entry: &Value| reported(entry, "manager") == MANAGER && reported(entry, "subresource").is_empty();
+    let reported =
+        |entry: &Value, key: &str| entry.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
+    let ours =
+        |entry: &Value| reported(entry, "manager") == MANAGER && reported(entry, "subresource").is_empty();
     if entries.iter().any(|entry| ours(entry) && reported(entry, "operation") == "Apply") {
         return None;
     }
@@ -127,11 +153,18 @@ fn applied_entries(object: &Value) -> Option<Vec<Value>> {
 }
 
 /// Deletes the workload. It is done once the object no longer exists.
-pub(crate) async fn withdraw(client: &Client, mark: &Mark, id: WorkloadId, name: &WorkloadName) -> Result<Progress<()>, CallError> {
+pub(crate) async fn withdraw(
+    client: &Client,
+    mark: &Mark,
+    id: WorkloadId,
+    name: &WorkloadName,
+) -> Result<Progress<()>, CallError> {
     let path = object::path(name);
     let going = Progress::Working { poll_after: RETRY_AFTER };
     for _ in 0..MAX_ATTEMPTS {
-        let Some(found) = find(client, &path, Fields::new(&[Metadata::FIELDS])).await? else { return Ok(Progress::Done(())) };
+        let Some(found) = find(client, &path, Fields::new(&[Metadata::FIELDS])).await? else {
+            return Ok(Progress::Done(()));
+        };
         let meta = Metadata::read(&found);
         if !meta.belongs_to(mark.cluster, id) {
             return Ok(Progress::Done(()));
@@ -141,7 +174,8 @@ pub(crate) async fn withdraw(client: &Client, mark: &Mark, id: WorkloadId, name:
         }
         check_epoch(&meta, mark, name)?;
         // By default, deleting a replication controller orphans its pods.
-        let policy = if name.kind == WorkloadKind::ReplicationController { "Foreground" } else { "Background" };
+        let policy =
+            if name.kind == WorkloadKind::ReplicationController { "Foreground" } else { "Background" };
         let options = json!({
             "apiVersion": "v1",
             "kind": "DeleteOptions",
@@ -165,10 +199,19 @@ mod tests {
 
     #[test]
     fn managed_fields_are_converted_to_apply_once() {
-        let entry = |manager: &str, operation: &str| json!({"manager": manager, "operation": operation, "fieldsV1": {}});
+        let entry = |manager: &str, operation: &str| {
+            json!({
+                "manager": manager,
+                "operation": operation,
+                "fieldsV1": {},
+            })
+        };
         let object = |entries: Vec<Value>| json!({"metadata": {"managedFields": entries}});
         let created = object(vec![entry("kubelet", "Update"), entry(MANAGER, "Update")]);
-        assert_eq!(applied_entries(&created), Some(vec![entry("kubelet", "Update"), entry(MANAGER, "Apply")]));
+        assert_eq!(
+            applied_entries(&created),
+            Some(vec![entry("kubelet", "Update"), entry(MANAGER, "Apply")])
+        );
         assert_eq!(applied_entries(&object(vec![entry(MANAGER, "Apply"), entry(MANAGER, "Update")])), None);
         assert_eq!(applied_entries(&object(vec![entry("kubectl", "Update")])), None);
         assert_eq!(applied_entries(&json!({})), None);

@@ -73,15 +73,21 @@ impl Payload {
 impl Client {
     /// Creates a client for `https://host:port` or `http://host:port`. Fails if the address is invalid.
     pub fn new(address: &str, access: Access) -> Result<Self, Error> {
-        let refused = || Error::Refused(format!("invalid Kubernetes API address {address:?}; expected https://host:port"));
+        let refused = || {
+            Error::Refused(format!("invalid Kubernetes API address {address:?}; expected https://host:port"))
+        };
         let uri: Uri = address.trim_end_matches('/').parse().map_err(|_| refused())?;
-        if !matches!(uri.scheme_str(), Some("http" | "https")) || uri.host().is_none_or(str::is_empty) || uri.query().is_some() {
+        if !matches!(uri.scheme_str(), Some("http" | "https"))
+            || uri.host().is_none_or(str::is_empty)
+            || uri.query().is_some()
+        {
             return Err(refused());
         }
         Ok(Self { address: address.to_owned(), uri, access, cached: Mutex::new(None), tunnel: None })
     }
 
-    /// Makes it connect through `tunnel`, if there is one. The address then only names the server in its certificate.
+    /// Makes it connect through `tunnel`, if there is one. The address then only names the server in its
+    /// certificate.
     pub fn through(self, tunnel: Option<Tunnel>) -> Self {
         Self { tunnel, ..self }
     }
@@ -112,33 +118,45 @@ impl Client {
         Ok(client)
     }
 
-    /// Creates a kube client whose requests carry the current [`Caller`](drivers_core::Caller), for exec, where kube builds the request.
+    /// Creates a kube client whose requests carry the current [`Caller`](drivers_core::Caller), for exec,
+    /// where kube builds the request.
     pub(crate) fn with_current_caller(&self) -> Result<kube::Client, Error> {
         let mut config = self.config()?;
-        config.headers = caller::current_headers().into_iter().filter_map(|(name, value)| Some((name?, value))).collect();
+        config.headers =
+            caller::current_headers().into_iter().filter_map(|(name, value)| Some((name?, value))).collect();
         self.build(&config, Sharing::Exclusive)
     }
 
     fn build(&self, config: &Config, sharing: Sharing) -> Result<kube::Client, Error> {
-        transport::client(config, self.tunnel.clone(), sharing).map_err(|failure| Error::from(CallError::from(failure)))
+        transport::client(config, self.tunnel.clone(), sharing)
+            .map_err(|failure| Error::from(CallError::from(failure)))
     }
 
     fn config(&self) -> Result<Config, Error> {
         let mut config = Config::new(self.uri.clone());
         config.auth_info = auth_info(&self.access.identity)?;
         if let Some(authority) = &self.access.authority {
-            let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(authority.as_bytes()).collect();
-            let certificates = certificates.map_err(|error| Error::Refused(format!("invalid cluster CA certificate: {error}")))?;
+            let certificates: Result<Vec<_>, _> =
+                CertificateDer::pem_slice_iter(authority.as_bytes()).collect();
+            let certificates = certificates
+                .map_err(|error| Error::Refused(format!("invalid cluster CA certificate: {error}")))?;
             if certificates.is_empty() {
                 return Err(Error::Refused("the cluster's CA bundle contains no certificate".to_owned()));
             }
-            config.root_cert = Some(certificates.into_iter().map(|certificate| certificate.to_vec()).collect());
+            config.root_cert =
+                Some(certificates.into_iter().map(|certificate| certificate.to_vec()).collect());
         }
         Ok(config)
     }
 
     /// Sends a request. A status other than 2xx is an error.
-    async fn send(&self, sharing: Sharing, method: Method, path: &str, content: &Payload) -> Result<Response<Body>, CallError> {
+    async fn send(
+        &self,
+        sharing: Sharing,
+        method: Method,
+        path: &str,
+        content: &Payload,
+    ) -> Result<Response<Body>, CallError> {
         let (kind, value) = content.parts();
         let mut request = Request::builder().method(method).uri(path);
         if let Some(kind) = kind {
@@ -146,19 +164,25 @@ impl Client {
         }
         let body = value.map(|value| value.to_string().into_bytes()).unwrap_or_default();
         let unsendable = |error: http::Error| Error::Refused(format!("invalid Kubernetes request: {error}"));
-        let request = request.header(header::ACCEPT, "application/json").body(Body::from(body)).map_err(unsendable)?;
+        let request =
+            request.header(header::ACCEPT, "application/json").body(Body::from(body)).map_err(unsendable)?;
         let (kube, mut unanswered) = match sharing {
             Sharing::Multiplexed => (self.kube()?, Unanswered(Some(self))),
             Sharing::Exclusive => (self.build(&self.config()?, sharing)?, Unanswered(None)),
         };
-        let response =
-            caller::send("Kubernetes", request, |request| kube.send(request), Response::status).await.map_err(CallError::from)?;
+        let response = caller::send("Kubernetes", request, |request| kube.send(request), Response::status)
+            .await
+            .map_err(CallError::from)?;
         unanswered.0 = None;
         if response.status().is_success() {
             return Ok(response);
         }
         let status = response.status().as_u16();
-        let retry_after = response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()).map(str::to_owned);
+        let retry_after = response
+            .headers()
+            .get(header::RETRY_AFTER)
+            .and_then(|value| value.to_str().ok())
+            .map(str::to_owned);
         let message = Limited::new(response.into_body(), ERROR_BODY_MAX).collect().await;
         let message = message.map(|message| message.to_bytes()).unwrap_or_default();
         Err(CallError::Response(ErrorResponse::read(status, &message, retry_after.as_deref())))
@@ -169,7 +193,13 @@ impl Client {
         self.bytes_within(RESPONSE_MAX, method, path, content).await
     }
 
-    async fn bytes_within(&self, limit: usize, method: Method, path: &str, content: &Payload) -> Result<Bytes, CallError> {
+    async fn bytes_within(
+        &self,
+        limit: usize,
+        method: Method,
+        path: &str,
+        content: &Payload,
+    ) -> Result<Bytes, CallError> {
         let response = self.send(Sharing::Multiplexed, method, path, content).await?;
         let body = Limited::new(response.into_body(), limit).collect().await;
         let broke = |error: Box<dyn std::error::Error + Send + Sync>| {
@@ -182,7 +212,10 @@ impl Client {
     pub async fn object(&self, method: Method, path: &str, content: &Payload) -> Result<Value, CallError> {
         let bytes = self.bytes(method, path, content).await?;
         if Weight::TREE.of(&bytes) > PARSED_MAX {
-            return Err(Error::Broken(format!("the Kubernetes object {path} has too many fields to be read; make it smaller")).into());
+            return Err(Error::Broken(format!(
+                "the Kubernetes object {path} has too many fields to be read; make it smaller"
+            ))
+            .into());
         }
         parse(&bytes)
     }
@@ -202,18 +235,27 @@ impl Client {
     }
 
     /// Sends a GET request and streams the response body.
-    pub(super) async fn stream(&self, sharing: Sharing, path: &str) -> Result<BoxStream<'static, Result<Bytes, Error>>, CallError> {
+    pub(super) async fn stream(
+        &self,
+        sharing: Sharing,
+        path: &str,
+    ) -> Result<BoxStream<'static, Result<Bytes, Error>>, CallError> {
         let response = self.send(sharing, Method::GET, path, &Payload::Nothing).await?;
-        Ok(response.into_body().into_data_stream().map_err(|failure| Error::from(CallError::from(failure))).boxed())
+        Ok(response
+            .into_body()
+            .into_data_stream()
+            .map_err(|failure| Error::from(CallError::from(failure)))
+            .boxed())
     }
 }
 
 fn parse(bytes: &[u8]) -> Result<Value, CallError> {
-    serde_json::from_slice(bytes).map_err(|error| Error::Broken(format!("invalid response from the Kubernetes API: {error}")).into())
+    serde_json::from_slice(bytes)
+        .map_err(|error| Error::Broken(format!("invalid response from the Kubernetes API: {error}")).into())
 }
 
-/// Makes the client connect anew after a request that ends without a response. Otherwise all requests would wait on a dead connection until
-/// its ping fails. Requests and watches that are under way keep the old one.
+/// Makes the client connect anew after a request that ends without a response. Otherwise all requests would
+/// wait on a dead connection until its ping fails. Requests and watches that are under way keep the old one.
 struct Unanswered<'a>(Option<&'a Client>);
 
 impl Drop for Unanswered<'_> {
@@ -225,10 +267,16 @@ impl Drop for Unanswered<'_> {
 }
 
 /// Runs `call` with a timeout. `what` names the action in the error.
-pub async fn with_timeout<T>(limit: Duration, what: &str, call: impl Future<Output = Result<T, CallError>>) -> Result<T, Error> {
+pub async fn with_timeout<T>(
+    limit: Duration,
+    what: &str,
+    call: impl Future<Output = Result<T, CallError>>,
+) -> Result<T, Error> {
     match tokio::time::timeout(limit, call).await {
         Ok(result) => result.map_err(Error::from),
-        Err(_) => Err(Error::Timeout(format!("the Kubernetes API did not {what} within {} s", limit.as_secs()))),
+        Err(_) => {
+            Err(Error::Timeout(format!("the Kubernetes API did not {what} within {} s", limit.as_secs())))
+        }
     }
 }
 
@@ -237,7 +285,10 @@ fn auth_info(identity: &Identity) -> Result<AuthInfo, Error> {
     let reported = match identity {
         Identity::Anonymous => json!({}),
         Identity::Certificate { certificate, key } => {
-            json!({"client-certificate-data": BASE64.encode(certificate), "client-key-data": BASE64.encode(key)})
+            json!({
+                "client-certificate-data": BASE64.encode(certificate),
+                "client-key-data": BASE64.encode(key),
+            })
         }
         Identity::Token(token) => json!({"token": token}),
         Identity::Password { user, password } => json!({"username": user, "password": password}),
@@ -271,7 +322,8 @@ mod tests {
         let none = Access { authority: Some("no certificate".to_owned()), ..Access::default() };
         let identity = Identity::Certificate { certificate: broken(), key: broken() };
         for access in [none, Access { authority: None, identity }] {
-            let error = Client::new("https://127.0.0.1:1", access).unwrap().kube().err().map(|error| error.class());
+            let error =
+                Client::new("https://127.0.0.1:1", access).unwrap().kube().err().map(|error| error.class());
             assert_eq!(error, Some(Class::Refused));
         }
     }
@@ -280,9 +332,11 @@ mod tests {
     async fn unreachable_server_is_broken_and_hangup_is_unknown() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = client(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
-        let (failure, ()) = tokio::join!(client.get("/version"), async { drop(listener.accept().await.unwrap()) });
+        let (failure, ()) =
+            tokio::join!(client.get("/version"), async { drop(listener.accept().await.unwrap()) });
         assert_eq!(Error::from(failure.unwrap_err()).class(), Class::Timeout);
-        // Bound but not listening. A dropped listener could stay open in a process that another test has just forked.
+        // Bound but not listening. A dropped listener could stay open in a process that another test has just
+        // forked.
         let closed = tokio::net::TcpSocket::new_v4().unwrap();
         closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let client = self::client(&format!("http://{}", closed.local_addr().unwrap())).unwrap();
@@ -291,7 +345,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn hung_call_times_out() {
-        let error = with_timeout(Duration::from_secs(3), "look", std::future::pending::<Result<(), CallError>>()).await.unwrap_err();
+        let error =
+            with_timeout(Duration::from_secs(3), "look", std::future::pending::<Result<(), CallError>>())
+                .await
+                .unwrap_err();
         assert_eq!(error.class(), Class::Timeout);
     }
 }

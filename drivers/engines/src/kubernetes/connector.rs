@@ -19,12 +19,14 @@ pub fn namespace(cluster: ClusterId) -> String {
 
 /// Connects to Kubernetes APIs, for the COE `kubernetes`.
 ///
-/// Credentials come with the cluster. Only clusters of the driver `attach`, which are confined to a namespace, get the operator's.
+/// Credentials come with the cluster. Only clusters of the driver `attach`, which are confined to a
+/// namespace, get the operator's.
 #[derive(Debug, Default)]
 pub struct KubernetesConnector {
     attached: Vec<Arc<Client>>,
     allow_privileged: bool,
-    /// Also on a shared server, each cluster has its own client, because a server limits the streams of a connection.
+    /// Also on a shared server, each cluster has its own client, because a server limits the streams of a
+    /// connection.
     cached: Cache<ClusterId, Client>,
 }
 
@@ -35,8 +37,12 @@ impl KubernetesConnector {
     }
 
     fn client(&self, address: &str, cluster: &DesiredCluster) -> Result<Arc<Client>, Error> {
-        let attached = self.attached.iter().find(|client| cluster.driver == ATTACH_DRIVER && client.address() == address);
-        let access = attached.map(|client| client.access()).or(cluster.access.as_ref()).cloned().unwrap_or_default();
+        let attached = self
+            .attached
+            .iter()
+            .find(|client| cluster.driver == ATTACH_DRIVER && client.address() == address);
+        let access =
+            attached.map(|client| client.access()).or(cluster.access.as_ref()).cloned().unwrap_or_default();
         let create = || Ok(Client::new(address, access.clone())?.through(cluster.tunnel.clone()));
         self.cached.get(cluster.id, |client| client.is_for(address, &access, cluster.tunnel.as_ref()), create)
     }
@@ -45,7 +51,8 @@ impl KubernetesConnector {
 impl Connector for KubernetesConnector {
     fn connect(&self, cluster: &DesiredCluster, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         let address = provisioned.api_address.as_deref();
-        let address = address.ok_or_else(|| Error::Broken("the address of the cluster's API is not known yet".to_owned()))?;
+        let address = address
+            .ok_or_else(|| Error::Broken("the address of the cluster's API is not known yet".to_owned()))?;
         let confined_to = (cluster.driver == ATTACH_DRIVER).then(|| namespace(cluster.id));
         let engine = KubernetesEngine::new(self.client(address, cluster)?, cluster.id, confined_to)
             .checking_system(cluster.driver == OPENSTACK_DRIVER);
@@ -76,8 +83,11 @@ mod tests {
         let connector = KubernetesConnector::default();
         let client = |number| {
             let id = uuid::Uuid::from_u128(number).into();
-            let cluster =
-                DesiredCluster { id, tunnel: Some(Tunnel { cluster: id, dialer: Arc::new(Closed) }), ..DesiredCluster::default() };
+            let cluster = DesiredCluster {
+                id,
+                tunnel: Some(Tunnel { cluster: id, dialer: Arc::new(Closed) }),
+                ..DesiredCluster::default()
+            };
             connector.client("https://10.0.0.2:6443", &cluster).unwrap()
         };
         let first = client(1);
@@ -96,6 +106,9 @@ mod tests {
         assert!(Arc::ptr_eq(&connector.client("https://10.0.0.2:6443", &token("a")).unwrap(), &first));
         assert!(!Arc::ptr_eq(&connector.client("https://10.0.0.2:6443", &token("b")).unwrap(), &first));
         assert!(connector.client("nonsense", &token("a")).is_err());
-        assert_eq!(connector.client("https://10.0.0.3:6443", &token("b")).unwrap().address(), "https://10.0.0.3:6443");
+        assert_eq!(
+            connector.client("https://10.0.0.3:6443", &token("b")).unwrap().address(),
+            "https://10.0.0.3:6443"
+        );
     }
 }

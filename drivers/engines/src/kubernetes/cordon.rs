@@ -1,8 +1,9 @@
 //! Cordons, uncordons and deletes Node objects.
 //!
-//! A cordon is `spec.unschedulable` plus an annotation. A rebuilt node keeps its Node object, which stays `Ready` for the controller's grace
-//! period after the old kubelet has gone. So the annotation records the boot, and only a status from another boot shows the new system.
-//! Every patch carries the `resourceVersion` that was read, and a delete the `uid`, so a late call changes nothing.
+//! A cordon is `spec.unschedulable` plus an annotation. A rebuilt node keeps its Node object, which stays
+//! `Ready` for the controller's grace period after the old kubelet has gone. So the annotation records the
+//! boot, and only a status from another boot shows the new system. Every patch carries the `resourceVersion`
+//! that was read, and a delete the `uid`, so a late call changes nothing.
 
 use std::collections::BTreeSet;
 
@@ -34,12 +35,16 @@ const EXCLUSION: &str = "node.kubernetes.io/exclude-from-external-load-balancers
 const EXCLUDED: &str = "jeroboam.drain-excluded";
 /// Attempts after conflicts, which the kubelet's status updates cause.
 const MAX_ATTEMPTS: u32 = 5;
-const CORDON: &[&str] = &[ANNOTATION, EXCLUDED, "labels", EXCLUSION, "spec", "unschedulable", "nodeInfo", "bootID", "machineID"];
+const CORDON: &[&str] =
+    &[ANNOTATION, EXCLUDED, "labels", EXCLUSION, "spec", "unschedulable", "nodeInfo", "bootID", "machineID"];
 /// The fields that [`engine_node`] needs.
-pub(super) const LISTED: Fields = Fields::new(&[Metadata::FIELDS, observe::CONDITIONS, observe::NODE_DETAILS, CORDON, &["taints", "key"]]);
+pub(super) const LISTED: Fields =
+    Fields::new(&[Metadata::FIELDS, observe::CONDITIONS, observe::NODE_DETAILS, CORDON, &["taints", "key"]]);
 /// The fields that a drain needs. [`PODS`] must not be cut.
-const DRAINED: Fields =
-    Fields { names: &[Metadata::FIELDS, observe::CONDITIONS, CORDON, &[PODS, "volumesAttached", "volumesInUse"]], max_text: 96 << 10 };
+const DRAINED: Fields = Fields {
+    names: &[Metadata::FIELDS, observe::CONDITIONS, CORDON, &[PODS, "volumesAttached", "volumesInUse"]],
+    max_text: 96 << 10,
+};
 
 /// The annotation's value, as JSON.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +64,9 @@ impl Record {
 
 /// Identifies a node's boot. A node in a container has the boot ID of its host, so the machine ID counts too.
 fn boot(node: &Value) -> String {
-    ["/status/nodeInfo/bootID", "/status/nodeInfo/machineID"].map(|pointer| text(node, pointer).unwrap_or_default()).join("/")
+    ["/status/nodeInfo/bootID", "/status/nodeInfo/machineID"]
+        .map(|pointer| text(node, pointer).unwrap_or_default())
+        .join("/")
 }
 
 fn unschedulable(node: &Value) -> bool {
@@ -73,7 +80,8 @@ fn path(name: &str) -> String {
 /// Converts a Node object.
 pub(super) fn engine_node(node: &Value) -> EngineNode {
     let observed = observe::node(node);
-    let cordon = Record::of(node).map(|record| Cordon { restarted: record.boot != boot(node), server: record.server });
+    let cordon =
+        Record::of(node).map(|record| Cordon { restarted: record.boot != boot(node), server: record.server });
     EngineNode {
         id: observed.external_id,
         name: observed.name,
@@ -92,14 +100,17 @@ pub(super) async fn get(client: &Client, name: &str) -> Result<Option<Value>, Ca
 /// Cordons a node, if it exists. A repetition records the current boot, so an earlier reboot proves nothing.
 pub(super) async fn cordon(client: &Client, mark: &Mark, request: &NodeDrain) -> Result<(), CallError> {
     patch(client, mark, &request.name, |node, before| {
-        let was_unschedulable = before.as_ref().map_or_else(|| unschedulable(node), |before| before.was_unschedulable);
-        let record = Record { server: request.server.clone(), boot: boot(node), epoch: mark.epoch, was_unschedulable };
+        let was_unschedulable =
+            before.as_ref().map_or_else(|| unschedulable(node), |before| before.was_unschedulable);
+        let record =
+            Record { server: request.server.clone(), boot: boot(node), epoch: mark.epoch, was_unschedulable };
         let mut annotations = json!({ANNOTATION: json!(record).to_string()});
         // Ordinary pods may have arrived while the node was not cordoned.
         if before.is_none() || !unschedulable(node) {
             annotations[PODS] = Value::Null;
         }
-        (before.as_ref() != Some(&record) || !unschedulable(node)).then(|| (json!({"annotations": annotations}), true))
+        (before.as_ref() != Some(&record) || !unschedulable(node))
+            .then(|| (json!({"annotations": annotations}), true))
     })
     .await
 }
@@ -111,9 +122,17 @@ pub(super) fn recorded_pods<'a>(node: &'a Value, mark: &Mark) -> Option<BTreeSet
 }
 
 /// Records the pods to wait for, unless the node has been uncordoned meanwhile.
-pub(super) async fn record_pods(client: &Client, mark: &Mark, name: &str, pods: &[&str]) -> Result<(), CallError> {
+pub(super) async fn record_pods(
+    client: &Client,
+    mark: &Mark,
+    name: &str,
+    pods: &[&str],
+) -> Result<(), CallError> {
     let metadata = json!({"annotations": {PODS: format!("{} {}", mark.operation, pods.join(" "))}});
-    patch(client, mark, name, |node, before| (before.is_some() && unschedulable(node)).then(|| (metadata.clone(), true))).await
+    patch(client, mark, name, |node, before| {
+        (before.is_some() && unschedulable(node)).then(|| (metadata.clone(), true))
+    })
+    .await
 }
 
 fn is_excluded_by_us(node: &Value) -> bool {
@@ -129,7 +148,10 @@ pub(super) fn was_balanced(node: &Value) -> bool {
 pub(super) async fn exclude(client: &Client, mark: &Mark, name: &str) -> Result<(), CallError> {
     let metadata = json!({"annotations": {EXCLUDED: "true"}, "labels": {EXCLUSION: "true"}});
     let is_due = |node: &Value| unschedulable(node) && node["metadata"]["labels"].get(EXCLUSION).is_none();
-    patch(client, mark, name, |node, before| (before.is_some() && is_due(node)).then(|| (metadata.clone(), true))).await
+    patch(client, mark, name, |node, before| {
+        (before.is_some() && is_due(node)).then(|| (metadata.clone(), true))
+    })
+    .await
 }
 
 /// Undoes [`cordon`] and [`exclude`].
@@ -156,7 +178,9 @@ async fn patch(
         let Some(node) = find(client, &path, LISTED).await? else { return Ok(()) };
         let before = Record::of(&node);
         if let Some(epoch) = before.as_ref().map(|before| before.epoch).filter(|epoch| *epoch > mark.epoch) {
-            return Err(Error::Refused(format!("node {name} was cordoned under the newer epoch {epoch}")).into());
+            return Err(
+                Error::Refused(format!("node {name} was cordoned under the newer epoch {epoch}")).into()
+            );
         }
         let Some((mut metadata, unschedulable)) = change(&node, before) else { return Ok(()) };
         metadata["resourceVersion"] = json!(text(&node, "/metadata/resourceVersion"));
@@ -166,12 +190,15 @@ async fn patch(
             patched => return patched.map(drop),
         }
     }
-    Err(Error::Broken(format!("node {name} was modified during each of {MAX_ATTEMPTS} attempts to patch it")).into())
+    Err(Error::Broken(format!("node {name} was modified during each of {MAX_ATTEMPTS} attempts to patch it"))
+        .into())
 }
 
 /// Deletes a Node object, unless another one has taken its name.
 pub(super) async fn delete(client: &Client, node: &EngineNode) -> Result<(), CallError> {
-    let options = Payload::Object(json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": node.id}}));
+    let options = Payload::Object(
+        json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": node.id}}),
+    );
     match client.bytes(Method::DELETE, &path(&node.name), &options).await {
         Err(failure) if !(failure.is(404) || failure.is(409)) => Err(failure),
         _ => Ok(()),

@@ -1,12 +1,13 @@
 //! Drains nodes like `kubectl drain --ignore-daemonsets --force --delete-emptydir-data`.
 //!
-//! Pods go through the Eviction API, so PodDisruptionBudgets hold. One call is one round; the caller repeats it and bounds the wait.
+//! Pods go through the Eviction API, so PodDisruptionBudgets hold. One call is one round; the caller repeats
+//! it and bounds the wait.
 //!
-//! A pod that tolerates the cordon may get its successor on the same node, so only the pods of the first round count. They are recorded
-//! in the Node object before any is evicted, where the next owner finds them.
+//! A pod that tolerates the cordon may get its successor on the same node, so only the pods of the first
+//! round count. They are recorded in the Node object before any is evicted, where the next owner finds them.
 //!
-//! An empty node still forwards the traffic of load balancers, so it must leave those before its server goes. It does not leave them
-//! earlier, because they may be the only way to a pod that a budget holds.
+//! An empty node still forwards the traffic of load balancers, so it must leave those before its server goes.
+//! It does not leave them earlier, because they may be the only way to a pod that a budget holds.
 
 use std::time::Duration;
 
@@ -34,9 +35,11 @@ use crate::kubernetes::{
 const CONCURRENCY: usize = 8;
 /// The annotation of the API's copy of a static pod.
 const MIRROR: &str = "kubernetes.io/config.mirror";
-const POD: Fields = Fields::new(&[Metadata::FIELDS, &[MIRROR, "ownerReferences", "kind", "controller", "status", "phase"]]);
+const POD: Fields =
+    Fields::new(&[Metadata::FIELDS, &[MIRROR, "ownerReferences", "kind", "controller", "status", "phase"]]);
 const SERVICE: Fields = Fields::new(&[&["status", "loadBalancer", "ingress", "ip", "hostname"]]);
-/// A cloud controller updates one load balancer after the other. These seconds are for its start, for each of them, and for all.
+/// A cloud controller updates one load balancer after the other. These seconds are for its start, for each of
+/// them, and for all.
 const UPDATE_S: (u64, u64, u64) = (20, 10, 120);
 
 /// Something to wait for. The better explanation sorts first.
@@ -61,7 +64,8 @@ struct Pod {
 
 impl Pod {
     fn read(pod: &Value) -> Self {
-        let [namespace, name] = ["/metadata/namespace", "/metadata/name"].map(|at| text(pod, at).unwrap_or_default().to_owned());
+        let [namespace, name] =
+            ["/metadata/namespace", "/metadata/name"].map(|at| text(pod, at).unwrap_or_default().to_owned());
         let Metadata { uid, deleting, .. } = Metadata::read(pod);
         let digest = Sha256::digest(&uid).iter().take(4).map(|byte| format!("{byte:02x}")).collect();
         Self { namespace, name, uid, digest, is_terminating: deleting }
@@ -90,13 +94,20 @@ pub async fn drain(client: &Client, mark: &Mark, requests: &[NodeDrain]) -> Resu
 }
 
 /// Returns the time that the load balancers need; `None` if there are none.
-async fn leave_balancers(client: &Client, mark: &Mark, nodes: &[String]) -> Result<Option<Duration>, CallError> {
+async fn leave_balancers(
+    client: &Client,
+    mark: &Mark,
+    nodes: &[String],
+) -> Result<Option<Duration>, CallError> {
     if nodes.is_empty() {
         return Ok(None);
     }
-    let is_balanced = |service: &Value| (!list(service, "/status/loadBalancer/ingress").is_empty()).then_some(());
+    let is_balanced =
+        |service: &Value| (!list(service, "/status/loadBalancer/ingress").is_empty()).then_some(());
     // A list that is too long must not block the drain, and does not show that there is no load balancer.
-    let count = list_all(client, "/api/v1/services?", SERVICE, is_balanced).await.map_or(u64::MAX, |all| all.len() as u64);
+    let count = list_all(client, "/api/v1/services?", SERVICE, is_balanced)
+        .await
+        .map_or(u64::MAX, |all| all.len() as u64);
     if count == 0 {
         return Ok(None);
     }
@@ -109,8 +120,8 @@ async fn leave_balancers(client: &Client, mark: &Mark, nodes: &[String]) -> Resu
 
 /// Evicts a node's pods, and returns what to wait for.
 ///
-/// A node that is not ready is not waited for. Its kubelet confirms no termination, and its pods already count as unhealthy in their
-/// budgets, which would otherwise block the node's replacement forever.
+/// A node that is not ready is not waited for. Its kubelet confirms no termination, and its pods already
+/// count as unhealthy in their budgets, which would otherwise block the node's replacement forever.
 async fn evict_all(client: &Client, mark: &Mark, request: &NodeDrain) -> Result<Vec<Remaining>, CallError> {
     let name = request.name.as_str();
     let Some(node) = cordon::get(client, name).await? else { return Ok(Vec::new()) };
@@ -122,12 +133,14 @@ async fn evict_all(client: &Client, mark: &Mark, request: &NodeDrain) -> Result<
         let digests = Vec::from_iter(pods.iter().map(|pod| pod.digest.as_str()));
         cordon::record_pods(client, mark, name, &digests).await?;
     }
-    let mut remaining =
-        volume(&node).map(|volume| Remaining::Volume(format!("volume {} is still attached to node {name}", shortened(volume))));
+    let mut remaining = volume(&node).map(|volume| {
+        Remaining::Volume(format!("volume {} is still attached to node {name}", shortened(volume)))
+    });
     for pod in &pods {
         remaining = evict(client, name, pod).await?.into_iter().chain(remaining).min();
     }
-    let balanced = (request.leaves_balancers && cordon::was_balanced(&node)).then(|| Remaining::Balanced(name.to_owned()));
+    let balanced = (request.leaves_balancers && cordon::was_balanced(&node))
+        .then(|| Remaining::Balanced(name.to_owned()));
     Ok(remaining.into_iter().chain(balanced).filter(|_| readiness_of(&node) == "True").collect())
 }
 
@@ -136,10 +149,14 @@ fn volume(node: &Value) -> Option<&str> {
     text(node, "/status/volumesInUse/0").or_else(|| text(node, "/status/volumesAttached/0/name"))
 }
 
-/// Whether a drain evicts this pod. Those of DaemonSets and static pods would come back at once, and finished ones run nothing.
+/// Whether a drain evicts this pod. Those of DaemonSets and static pods would come back at once, and finished
+/// ones run nothing.
 fn must_go(pod: &Value) -> bool {
-    let daemon_set = |owner: &Value| text(owner, "/kind") == Some("DaemonSet") && owner.get("controller") == Some(&Value::Bool(true));
-    let mirror = pod.pointer("/metadata/annotations").is_some_and(|annotations| annotations.get(MIRROR).is_some());
+    let daemon_set = |owner: &Value| {
+        text(owner, "/kind") == Some("DaemonSet") && owner.get("controller") == Some(&Value::Bool(true))
+    };
+    let mirror =
+        pod.pointer("/metadata/annotations").is_some_and(|annotations| annotations.get(MIRROR).is_some());
     let finished = matches!(text(pod, "/status/phase"), Some("Succeeded" | "Failed"));
     !(mirror || finished || list(pod, "/metadata/ownerReferences").iter().any(daemon_set))
 }
@@ -160,10 +177,12 @@ async fn evict(client: &Client, node: &str, pod: &Pod) -> Result<Option<Remainin
     match client.bytes(Method::POST, &path, &Payload::Object(eviction)).await {
         Ok(_) => Ok(Some(terminating)),
         Err(failure) if failure.is(404) => Ok(None),
-        // 429 for a budget, 500 for a pod with several budgets, 409 for a race, or an admission webhook's status. All may pass.
-        Err(CallError::Response(response)) => {
-            Ok(Some(Remaining::Refused(format!("{described} cannot be evicted: {}", shortened(&response.message)))))
-        }
+        // 429 for a budget, 500 for a pod with several budgets, 409 for a race, or an admission webhook's
+        // status. All may pass.
+        Err(CallError::Response(response)) => Ok(Some(Remaining::Refused(format!(
+            "{described} cannot be evicted: {}",
+            shortened(&response.message)
+        )))),
         Err(failure) => Err(failure),
     }
 }

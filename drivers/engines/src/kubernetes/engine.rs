@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use drivers_core::{
-    Bytes, DesiredWorkload, Engine, Error, Execution, LogOptions, Mark, ObservedEngine, ObservedWorkload, Progress, Watch, WorkloadName,
+    Bytes, DesiredWorkload, Engine, Error, Execution, LogOptions, Mark, ObservedEngine, ObservedWorkload,
+    Progress, Watch, WorkloadName,
     engine::{Drain, EngineNode, JoinToken, NodeDrain, NodeReport, Session},
     limit,
     untrusted::select::Fields,
@@ -54,7 +55,13 @@ pub struct KubernetesEngine {
 impl KubernetesEngine {
     /// Creates an engine. `namespace_on_server` confines the cluster to one namespace of a shared server.
     pub fn new(client: Arc<Client>, cluster: ClusterId, namespace_on_server: Option<String>) -> Self {
-        Self { client, cluster, enforce_pod_security: namespace_on_server.is_some(), namespace_on_server, checks_system: false }
+        Self {
+            client,
+            cluster,
+            enforce_pod_security: namespace_on_server.is_some(),
+            namespace_on_server,
+            checks_system: false,
+        }
     }
 
     pub(super) fn checking_system(self, checks_system: bool) -> Self {
@@ -75,7 +82,8 @@ impl KubernetesEngine {
                 Ok(WorkloadName { namespace: namespace_on_server.clone(), ..name.clone() })
             }
             Some(_) => Err(Error::Refused(format!(
-                "this cluster shares its Kubernetes API with others and has only the namespace {DEFAULT}, not {}",
+                "this cluster shares its Kubernetes API with others and has only the namespace {DEFAULT}, \
+                 not {}",
                 name.namespace
             ))),
         }
@@ -105,11 +113,15 @@ impl KubernetesEngine {
     async fn describe(&self) -> Result<ObservedEngine, CallError> {
         // The first request opens the connection. The others share it, and are sent together.
         let version = fetch(&self.client, "/version", Fields::new(&[&["gitVersion"]])).await?;
-        let addons = async { if self.namespace_on_server.is_none() { self.client.get(addons::PATH).await } else { Ok(None) } };
+        let addons = async {
+            if self.namespace_on_server.is_none() { self.client.get(addons::PATH).await } else { Ok(None) }
+        };
         let nodes = list_all(&self.client, NODES, observe::NODE, |node| Some(NodeStatus::read(node)));
-        let system = async { if self.checks_system { System::read(&self.client).await.map(Some) } else { Ok(None) } };
+        let system =
+            async { if self.checks_system { System::read(&self.client).await.map(Some) } else { Ok(None) } };
         // A request that is dropped would cost the connection, so a failure does not end the others.
-        let (readiness, nodes, addons, system) = tokio::join!(self.readiness(), nodes, addons, Box::pin(system));
+        let (readiness, nodes, addons, system) =
+            tokio::join!(self.readiness(), nodes, addons, Box::pin(system));
         let mut observed = observe::engine(&version, &readiness?, &nodes?);
         system?.iter().for_each(|system| system.add_health(&mut observed));
         if let Some(config_map) = addons? {
@@ -119,8 +131,11 @@ impl KubernetesEngine {
     }
 
     async fn report(&self) -> Result<NodeReport, CallError> {
-        let api_problem = Some(self.readiness().await?).filter(|readiness| readiness != "ok").map(|text| observe::shortened(&text));
-        let mut nodes = list_all(&self.client, NODES, cordon::LISTED, |node| Some(cordon::engine_node(node))).await?;
+        let api_problem = Some(self.readiness().await?)
+            .filter(|readiness| readiness != "ok")
+            .map(|text| observe::shortened(&text));
+        let mut nodes =
+            list_all(&self.client, NODES, cordon::LISTED, |node| Some(cordon::engine_node(node))).await?;
         // No change may count on a master whose etcd is down.
         if self.checks_system {
             let pods = system::ControlPlane::read(&self.client).await?;
@@ -133,7 +148,9 @@ impl KubernetesEngine {
     fn node_client(&self) -> Result<&Client, Error> {
         match self.namespace_on_server {
             None => Ok(&self.client),
-            Some(_) => Err(Error::Refused("this cluster shares its Kubernetes API with others and has no nodes of its own".to_owned())),
+            Some(_) => Err(Error::Refused(
+                "this cluster shares its Kubernetes API with others and has no nodes of its own".to_owned(),
+            )),
         }
     }
 
@@ -159,7 +176,10 @@ impl Engine for KubernetesEngine {
 
     fn watch(&self) -> Option<Watch> {
         let endpoint = format!("{} {}", self.client.address(), self.cluster);
-        Some(Watch { endpoint, hints: watch::hints(&self.client, self.cluster, self.namespace_on_server.is_none()) })
+        Some(Watch {
+            endpoint,
+            hints: watch::hints(&self.client, self.cluster, self.namespace_on_server.is_none()),
+        })
     }
 
     fn drains(&self) -> bool {
@@ -171,11 +191,21 @@ impl Engine for KubernetesEngine {
     }
 
     async fn drain(&self, mark: &Mark, nodes: &[NodeDrain]) -> Result<Drain, Error> {
-        with_timeout(limit::CHANGE, "evict the pods", Box::pin(drain::drain(self.node_client()?, mark, nodes))).await
+        with_timeout(
+            limit::CHANGE,
+            "evict the pods",
+            Box::pin(drain::drain(self.node_client()?, mark, nodes)),
+        )
+        .await
     }
 
     async fn uncordon(&self, mark: &Mark, node: &EngineNode) -> Result<(), Error> {
-        with_timeout(limit::CHANGE, "uncordon the node", cordon::uncordon(self.node_client()?, mark, &node.name)).await
+        with_timeout(
+            limit::CHANGE,
+            "uncordon the node",
+            cordon::uncordon(self.node_client()?, mark, &node.name),
+        )
+        .await
     }
 
     async fn remove_node(&self, _mark: &Mark, node: &EngineNode) -> Result<(), Error> {
@@ -183,11 +213,21 @@ impl Engine for KubernetesEngine {
     }
 
     async fn accept_join_token(&self, token: &JoinToken) -> Result<(), Error> {
-        with_timeout(limit::CHANGE, "store the join token", kubeadm::accept_join_token(self.node_client()?, token)).await
+        with_timeout(
+            limit::CHANGE,
+            "store the join token",
+            kubeadm::accept_join_token(self.node_client()?, token),
+        )
+        .await
     }
 
     async fn prepare_master_upgrade(&self) -> Result<(), Error> {
-        with_timeout(limit::CHANGE, "create a role binding", kubeadm::bind_kubelet_client(self.node_client()?)).await
+        with_timeout(
+            limit::CHANGE,
+            "create a role binding",
+            kubeadm::bind_kubelet_client(self.node_client()?),
+        )
+        .await
     }
 
     async fn workloads(&self, cluster: ClusterId) -> Result<Vec<ObservedWorkload>, Error> {
@@ -198,24 +238,46 @@ impl Engine for KubernetesEngine {
     async fn workload(&self, id: WorkloadId, name: &WorkloadName) -> Result<Option<ObservedWorkload>, Error> {
         let server_name = self.server_name(name)?;
         let path = object::path(&server_name);
-        let found = with_timeout(limit::LOOK, "return the workload", find(&self.client, &path, observe::WORKLOAD)).await?;
+        let found =
+            with_timeout(limit::LOOK, "return the workload", find(&self.client, &path, observe::WORKLOAD))
+                .await?;
         let observed = found.and_then(|object| self.observed(name.kind, &object));
         Ok(observed.filter(|observed| observed.id == id && observed.cluster == self.cluster))
     }
 
-    async fn apply(&self, mark: &Mark, workload: &DesiredWorkload) -> Result<Progress<ObservedWorkload>, Error> {
+    async fn apply(
+        &self,
+        mark: &Mark,
+        workload: &DesiredWorkload,
+    ) -> Result<Progress<ObservedWorkload>, Error> {
         let server_name = DesiredWorkload { name: self.server_name(&workload.name)?, ..workload.clone() };
         if self.enforce_pod_security {
             pod_security::check(workload.name.kind, &workload.manifest)?;
         }
-        let object = with_timeout(limit::CHANGE, "apply the manifest", apply::apply(&self.client, mark, &server_name)).await?;
-        let unmarked = || Error::Broken("the Kubernetes API returned the applied object without Jeroboam's labels".to_owned());
+        let object =
+            with_timeout(limit::CHANGE, "apply the manifest", apply::apply(&self.client, mark, &server_name))
+                .await?;
+        let unmarked = || {
+            Error::Broken(
+                "the Kubernetes API returned the applied object without Jeroboam's labels".to_owned(),
+            )
+        };
         self.observed(workload.name.kind, &object).map(Progress::Done).ok_or_else(unmarked)
     }
 
-    async fn withdraw(&self, mark: &Mark, id: WorkloadId, name: &WorkloadName) -> Result<Progress<()>, Error> {
+    async fn withdraw(
+        &self,
+        mark: &Mark,
+        id: WorkloadId,
+        name: &WorkloadName,
+    ) -> Result<Progress<()>, Error> {
         let server_name = self.server_name(name)?;
-        with_timeout(limit::REMOVE, "delete the workload", apply::withdraw(&self.client, mark, id, &server_name)).await
+        with_timeout(
+            limit::REMOVE,
+            "delete the workload",
+            apply::withdraw(&self.client, mark, id, &server_name),
+        )
+        .await
     }
 
     async fn pod_logs(
@@ -225,10 +287,21 @@ impl Engine for KubernetesEngine {
         options: &LogOptions,
     ) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
         let server_name = self.server_name(name)?;
-        with_timeout(limit::OPEN, "open the logs", output::logs(&self.client, &server_name, container, options)).await
+        with_timeout(
+            limit::OPEN,
+            "open the logs",
+            output::logs(&self.client, &server_name, container, options),
+        )
+        .await
     }
 
-    async fn pod_execute(&self, _mark: &Mark, name: &WorkloadName, container: Option<&str>, command: &str) -> Result<Execution, Error> {
+    async fn pod_execute(
+        &self,
+        _mark: &Mark,
+        name: &WorkloadName,
+        container: Option<&str>,
+        command: &str,
+    ) -> Result<Execution, Error> {
         let command = command.to_owned();
         let pod_container = container.map(str::to_owned);
         let request = SessionOpen { command, pod_container, no_input: true, ..SessionOpen::default() };
@@ -238,6 +311,11 @@ impl Engine for KubernetesEngine {
     async fn pod_session(&self, name: &WorkloadName, request: &SessionOpen) -> Result<Session, Error> {
         let server_name = self.server_name(name)?;
         let words = docker::split_command(&request.command)?;
-        with_timeout(limit::OPEN, "start the command", session::open(&self.client, &server_name, request, &words)).await
+        with_timeout(
+            limit::OPEN,
+            "start the command",
+            session::open(&self.client, &server_name, request, &words),
+        )
+        .await
     }
 }

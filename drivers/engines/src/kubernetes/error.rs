@@ -41,10 +41,15 @@ impl ErrorResponse {
     /// Parses a response whose body is usually a `Status` object.
     pub(crate) fn read(status: u16, body: &[u8], retry_after: Option<&str>) -> Self {
         let reported = serde_json::from_slice::<Value>(body).ok();
-        let message =
-            reported.as_ref().and_then(|reported| reported.get("message")).and_then(Value::as_str).filter(|message| !message.is_empty());
+        let message = reported
+            .as_ref()
+            .and_then(|reported| reported.get("message"))
+            .and_then(Value::as_str)
+            .filter(|message| !message.is_empty());
         let message = match message {
-            Some(message) => [message].into_iter().chain(reported.iter().flat_map(budgets)).collect::<Vec<_>>().join(" "),
+            Some(message) => {
+                [message].into_iter().chain(reported.iter().flat_map(budgets)).collect::<Vec<_>>().join(" ")
+            }
             None => format!("HTTP {status}: {}", excerpt(&String::from_utf8_lossy(body))),
         };
         let seconds = retry_after.and_then(|seconds| seconds.parse().ok()).map(Duration::from_secs);
@@ -52,16 +57,20 @@ impl ErrorResponse {
     }
 }
 
-/// Shortens a body that is no `Status`. That of `/readyz` has a line for each of some 30 checks, and the passed ones would hide the failed.
+/// Shortens a body that is no `Status`. That of `/readyz` has a line for each of some 30 checks, and the
+/// passed ones would hide the failed.
 fn excerpt(body: &str) -> String {
     let lines: Vec<_> = body.trim().lines().filter(|line| !line.starts_with("[+]")).collect();
     lines.join("\n").chars().take(MAX_EXCERPT).collect()
 }
 
-/// Returns the causes that name the PodDisruptionBudget of a refused eviction, which the message itself does not.
+/// Returns the causes that name the PodDisruptionBudget of a refused eviction, which the message itself does
+/// not.
 fn budgets(status: &Value) -> impl Iterator<Item = &str> {
     let causes = list(status, "/details/causes").iter();
-    causes.filter(|cause| text(cause, "/reason") == Some("DisruptionBudget")).filter_map(|cause| text(cause, "/message"))
+    causes
+        .filter(|cause| text(cause, "/reason") == Some("DisruptionBudget"))
+        .filter_map(|cause| text(cause, "/message"))
 }
 
 impl CallError {
@@ -101,14 +110,24 @@ impl From<kube::Error> for CallError {
         let message = causes(&failure);
         Self::Error(match failure {
             kube::Error::Api(status) => {
-                return Self::Response(ErrorResponse { status: status.code, message: status.message.clone(), retry_after: None });
+                return Self::Response(ErrorResponse {
+                    status: status.code,
+                    message: status.message.clone(),
+                    retry_after: None,
+                });
             }
-            kube::Error::Service(_) if connecting(&failure) => Error::Broken(format!("cannot connect to the Kubernetes API: {message}")),
+            kube::Error::Service(_) if connecting(&failure) => {
+                Error::Broken(format!("cannot connect to the Kubernetes API: {message}"))
+            }
             kube::Error::Service(_) | kube::Error::HyperError(_) => {
                 Error::Timeout(format!("lost the connection to the Kubernetes API: {message}"))
             }
-            kube::Error::RustlsTls(_) | kube::Error::Auth(_) => Error::Refused(format!("invalid cluster credentials: {message}")),
-            kube::Error::UpgradeConnection(_) => Error::Broken(format!("the Kubernetes API refused the exec connection: {message}")),
+            kube::Error::RustlsTls(_) | kube::Error::Auth(_) => {
+                Error::Refused(format!("invalid cluster credentials: {message}"))
+            }
+            kube::Error::UpgradeConnection(_) => {
+                Error::Broken(format!("the Kubernetes API refused the exec connection: {message}"))
+            }
             _ => Error::Broken(format!("invalid response from the Kubernetes API: {message}")),
         })
     }
@@ -156,9 +175,13 @@ mod tests {
 
     #[test]
     fn error_keeps_the_server_message() {
-        let reported = ErrorResponse::read(404, br#"{"kind":"Status","message":"pods \"web\" not found"}"#, None);
+        let reported =
+            ErrorResponse::read(404, br#"{"kind":"Status","message":"pods \"web\" not found"}"#, None);
         assert_eq!(reported.message, "pods \"web\" not found");
-        assert_eq!(ErrorResponse::read(500, b" [+]ping ok\n[-]etcd failed\n", None).message, "HTTP 500: [-]etcd failed");
+        assert_eq!(
+            ErrorResponse::read(500, b" [+]ping ok\n[-]etcd failed\n", None).message,
+            "HTTP 500: [-]etcd failed"
+        );
         let busy = Error::from(CallError::Response(ErrorResponse::read(429, b"{}", Some("7"))));
         assert_eq!(busy.retry_after(), Some(Duration::from_secs(7)));
         assert_eq!(ErrorResponse::read(429, b"{}", Some("86400")).retry_after, Some(MAX_RETRY_AFTER));

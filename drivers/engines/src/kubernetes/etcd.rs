@@ -1,4 +1,5 @@
-//! Calls the etcd of a kubeadm cluster, through its JSON gateway and a port that the API server forwards. Nodes need no agent for it.
+//! Calls the etcd of a kubeadm cluster, through its JSON gateway and a port that the API server forwards.
+//! Nodes need no agent for it.
 
 use std::{fmt::Display, net::SocketAddr, sync::Arc};
 
@@ -69,7 +70,10 @@ fn failed(error: impl Display) -> Error {
 }
 
 /// Awaits `work`, which makes progress only while `connection` is polled.
-async fn driving<T>(connection: &mut Fuse<BoxFuture<'static, ()>>, work: impl Future<Output = T>) -> Result<T, Error> {
+async fn driving<T>(
+    connection: &mut Fuse<BoxFuture<'static, ()>>,
+    work: impl Future<Output = T>,
+) -> Result<T, Error> {
     let connection = connection.then(|()| std::future::pending());
     timeout(limit::SILENCE, async {
         tokio::select! { done = work => done, never = connection => never }
@@ -84,21 +88,47 @@ impl Etcd<'_> {
         let pod = format!("etcd-{}", self.master);
         let tls = TlsConnector::from(Arc::new(transport::config(self.access)?));
         let connect = async {
-            let mut forward =
-                Forward(pods.portforward(&pod, &[CLIENT_PORT]).await.map_err(|error| failed(Error::from(CallError::from(error))))?);
-            let port = forward.0.take_stream(CLIENT_PORT).ok_or_else(|| failed("its port was not forwarded"))?;
-            let stream = tls.connect(ServerName::try_from("localhost").map_err(failed)?, port).await.map_err(failed)?;
-            let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).map(|der| der.to_vec()).unwrap_or_default();
-            Ok::<_, Error>((forward, certificate, hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(failed)?))
+            let mut forward = Forward(
+                pods.portforward(&pod, &[CLIENT_PORT])
+                    .await
+                    .map_err(|error| failed(Error::from(CallError::from(error))))?,
+            );
+            let port =
+                forward.0.take_stream(CLIENT_PORT).ok_or_else(|| failed("its port was not forwarded"))?;
+            let stream = tls
+                .connect(ServerName::try_from("localhost").map_err(failed)?, port)
+                .await
+                .map_err(failed)?;
+            let certificate = stream
+                .get_ref()
+                .1
+                .peer_certificates()
+                .and_then(<[_]>::first)
+                .map(|der| der.to_vec())
+                .unwrap_or_default();
+            Ok::<_, Error>((
+                forward,
+                certificate,
+                hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(failed)?,
+            ))
         };
         let (forward, certificate, (mut sender, connection)) =
             timeout(limit::OPEN, connect).await.map_err(|_| failed("timed out connecting"))??;
         // The body reports an error of the connection too.
         let mut connection = connection.map(drop).boxed().fuse();
-        let request = http::Request::post(path).header(http::header::HOST, "localhost").body(Full::new(Bytes::from(request.to_string())));
-        let response = driving(&mut connection, sender.send_request(request.map_err(failed)?)).await?.map_err(failed)?;
+        let request = http::Request::post(path)
+            .header(http::header::HOST, "localhost")
+            .body(Full::new(Bytes::from(request.to_string())));
+        let response =
+            driving(&mut connection, sender.send_request(request.map_err(failed)?)).await?.map_err(failed)?;
         let status = response.status();
-        let mut messages = Messages { body: response.into_body(), buffer: Vec::new(), connection, certificate, _forward: forward };
+        let mut messages = Messages {
+            body: response.into_body(),
+            buffer: Vec::new(),
+            connection,
+            certificate,
+            _forward: forward,
+        };
         if status.is_success() {
             return Ok(messages);
         }
@@ -115,10 +145,22 @@ impl Etcd<'_> {
     pub async fn members(&self) -> Result<Members, Error> {
         let mut response = self.call("/v3/cluster/member/list", &json!({})).await?;
         let list = response.next().await?.unwrap_or_default();
-        let address = |member: &Value| member["peerURLs"][0].as_str()?.strip_prefix("https://")?.parse::<SocketAddr>().ok();
-        let addresses = list["members"].as_array().ok_or_else(|| failed("it listed no members"))?.iter().filter_map(address);
-        let certificate = format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", STANDARD.encode(&response.certificate));
-        Ok(Members { addresses: addresses.take(MAX_MEMBERS).map(|address| address.ip().to_string()).collect(), certificate })
+        let address = |member: &Value| {
+            member["peerURLs"][0].as_str()?.strip_prefix("https://")?.parse::<SocketAddr>().ok()
+        };
+        let addresses = list["members"]
+            .as_array()
+            .ok_or_else(|| failed("it listed no members"))?
+            .iter()
+            .filter_map(address);
+        let certificate = format!(
+            "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
+            STANDARD.encode(&response.certificate)
+        );
+        Ok(Members {
+            addresses: addresses.take(MAX_MEMBERS).map(|address| address.ip().to_string()).collect(),
+            certificate,
+        })
     }
 
     /// Removes the members at these addresses. etcd refuses if the others would have no quorum.
@@ -143,7 +185,9 @@ impl Messages {
                 return Err(failed("a message is too long"));
             }
             match driving(&mut self.connection, self.body.frame()).await? {
-                Some(frame) => self.buffer.extend_from_slice(&frame.map_err(failed)?.into_data().unwrap_or_default()),
+                Some(frame) => {
+                    self.buffer.extend_from_slice(&frame.map_err(failed)?.into_data().unwrap_or_default())
+                }
                 None => break self.buffer.len(),
             }
         };
@@ -156,7 +200,10 @@ impl Messages {
     pub async fn next_blob(&mut self) -> Result<Option<Vec<u8>>, Error> {
         let decode = |message: Value| match message["result"]["blob"].as_str() {
             Some(blob) => STANDARD.decode(blob).map_err(failed),
-            None => Err(failed(format_args!("{:.200}", message["error"]["message"].as_str().unwrap_or("a message has no data")))),
+            None => Err(failed(format_args!(
+                "{:.200}",
+                message["error"]["message"].as_str().unwrap_or("a message has no data")
+            ))),
         };
         self.next().await?.map(decode).transpose()
     }

@@ -21,23 +21,32 @@ pub(super) async fn accept_join_token(client: &Client, token: &JoinToken) -> Res
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret", "type": "bootstrap.kubernetes.io/token", "metadata": {"name": name},
         "stringData": {
-            "token-id": token.id, "token-secret": token.secret.expose(), "expiration": expiration,
-            "usage-bootstrap-authentication": "true", "auth-extra-groups": "system:bootstrappers:kubeadm:default-node-token",
+            "token-id": token.id,
+            "token-secret": token.secret.expose(),
+            "expiration": expiration,
+            "usage-bootstrap-authentication": "true",
+            "auth-extra-groups": "system:bootstrappers:kubeadm:default-node-token",
         },
     });
     let path = format!("/api/v1/namespaces/kube-system/secrets/{name}?fieldManager=jeroboam&force=true");
     client.bytes(Method::PATCH, &path, &Payload::Apply(secret)).await.map(drop)
 }
 
-/// Lets the API servers call the kubelets. Since 1.33.12, 1.34.8, 1.35.5 and 1.36.1 their certificate has no group that may, and only
-/// `kubeadm init` and `kubeadm upgrade apply` create this binding. Without it, logs and exec are forbidden after an upgrade by joining.
+/// Lets the API servers call the kubelets. Since 1.33.12, 1.34.8, 1.35.5 and 1.36.1 their certificate has no
+/// group that may, and only `kubeadm init` and `kubeadm upgrade apply` create this binding. Without it, logs
+/// and exec are forbidden after an upgrade by joining.
 pub(super) async fn bind_kubelet_client(client: &Client) -> Result<(), CallError> {
     let binding = json!({
-        "apiVersion": format!("{RBAC}/v1"), "kind": "ClusterRoleBinding", "metadata": {"name": "kubeadm:apiserver-kubelet-client"},
+        "apiVersion": format!("{RBAC}/v1"),
+        "kind": "ClusterRoleBinding",
+        "metadata": {"name": "kubeadm:apiserver-kubelet-client"},
         "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": "system:kubelet-api-admin"},
         "subjects": [{"apiGroup": RBAC, "kind": "User", "name": "kube-apiserver-kubelet-client"}],
     });
-    match client.bytes(Method::POST, &format!("/apis/{RBAC}/v1/clusterrolebindings"), &Payload::Object(binding)).await {
+    match client
+        .bytes(Method::POST, &format!("/apis/{RBAC}/v1/clusterrolebindings"), &Payload::Object(binding))
+        .await
+    {
         // It exists, or the cluster does not serve RBAC.
         Err(failure) if !(failure.is(409) || failure.is(404)) => Err(failure),
         _ => Ok(()),

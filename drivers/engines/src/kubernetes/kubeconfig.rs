@@ -1,7 +1,7 @@
 //! Reads a server's address and credentials from a kubeconfig.
 //!
-//! The file comes from the operator, so the files that it refers to are read. Exec and auth-provider plugins are rejected: a kubeconfig
-//! must not make a member run programs.
+//! The file comes from the operator, so the files that it refers to are read. Exec and auth-provider plugins
+//! are rejected: a kubeconfig must not make a member run programs.
 
 use std::path::Path;
 
@@ -52,31 +52,46 @@ fn unreadable(error: input::Error) -> Error {
     Error::Refused(format!("kubeconfig {error}"))
 }
 
-/// Resolves the current context. `kube::Config` is bypassed: it reads referenced files without `input`'s decoding, and accepts exec
-/// plugins.
+/// Resolves the current context. `kube::Config` is bypassed: it reads referenced files without `input`'s
+/// decoding, and accepts exec plugins.
 fn current_server(text: &str, directory: &Path) -> Result<Server, String> {
     let file = load(text)?;
-    let name =
-        non_empty(file.current_context.as_deref()).ok_or("there is no current context; set one with `kubectl config use-context`")?;
+    let name = non_empty(file.current_context.as_deref())
+        .ok_or("there is no current context; set one with `kubectl config use-context`")?;
     let context = file.contexts.iter().find(|entry| entry.name == name);
     let context = context.ok_or_else(|| format!("there is no current context: {name} is not in contexts"))?;
-    let context = context.context.as_ref().filter(|context| !context.cluster.is_empty()).ok_or("the current context names no cluster")?;
+    let context = context
+        .context
+        .as_ref()
+        .filter(|context| !context.cluster.is_empty())
+        .ok_or("the current context names no cluster")?;
 
     let name = &context.cluster;
-    let cluster = file.clusters.iter().find(|entry| entry.name == *name).ok_or_else(|| format!("the cluster {name} is not in clusters"))?;
+    let cluster = file
+        .clusters
+        .iter()
+        .find(|entry| entry.name == *name)
+        .ok_or_else(|| format!("the cluster {name} is not in clusters"))?;
     let cluster = cluster.cluster.clone().unwrap_or_default();
-    let address = non_empty(cluster.server.as_deref()).ok_or_else(|| format!("the cluster {name} has no server"))?.to_owned();
+    let address = non_empty(cluster.server.as_deref())
+        .ok_or_else(|| format!("the cluster {name} has no server"))?
+        .to_owned();
     if cluster.insecure_skip_tls_verify == Some(true) {
-        return Err("insecure-skip-tls-verify asks not to check the server's certificate; set certificate-authority instead".to_owned());
+        return Err("insecure-skip-tls-verify asks not to check the server's certificate; set \
+                    certificate-authority instead"
+            .to_owned());
     }
     let data = cluster.certificate_authority_data.as_deref();
     let path = cluster.certificate_authority.as_deref();
     let authority = read_pem("certificate-authority", (data, path), directory, pem::certificates)?;
 
-    let user = non_empty(context.user.as_deref()).map(|name| (name, file.auth_infos.iter().find(|entry| entry.name == name)));
+    let user = non_empty(context.user.as_deref())
+        .map(|name| (name, file.auth_infos.iter().find(|entry| entry.name == name)));
     let identity = match user {
         Some((_, Some(entry))) => identity(&entry.auth_info.clone().unwrap_or_default(), directory)?,
-        Some((name, None)) if address.starts_with("https://") => return Err(format!("the user {name} is not in users")),
+        Some((name, None)) if address.starts_with("https://") => {
+            return Err(format!("the user {name} is not in users"));
+        }
         _ => Identity::Anonymous,
     };
     if let Some((name, _)) = user {
@@ -84,18 +99,22 @@ fn current_server(text: &str, directory: &Path) -> Result<Server, String> {
             tracing::warn!(user = name, "the kubeconfig has several users of this name; using the first");
         }
         if matches!(identity, Identity::Anonymous) {
-            tracing::warn!(user = name, "the kubeconfig has no credentials for this user; connecting anonymously");
+            tracing::warn!(
+                user = name,
+                "the kubeconfig has no credentials for this user; connecting anonymously"
+            );
         }
     }
     Ok(Server { address, access: Access { authority, identity } })
 }
 
-/// Parses with kube's loader. Its errors quote the file, secrets included, so ours come from `input`, which also bounds the document's
-/// size.
+/// Parses with kube's loader. Its errors quote the file, secrets included, so ours come from `input`, which
+/// also bounds the document's size.
 fn load(text: &str) -> Result<Kubeconfig, String> {
     let document = yaml::document(text).map_err(|error| error.to_string())?.ok_or("the file is empty")?;
     Kubeconfig::from_yaml(&input::normalize(text)).map_err(|_| {
-        let fallback = "a field is missing, duplicated or of the wrong type; rewrite the file with `kubectl config view --minify --raw`";
+        let fallback = "a field is missing, duplicated or of the wrong type; rewrite the file with `kubectl \
+                        config view --minify --raw`";
         find_non_string(&document).unwrap_or_else(|| fallback.to_owned())
     })
 }
@@ -103,7 +122,10 @@ fn load(text: &str) -> Result<Kubeconfig, String> {
 /// Describes the first of the [`STRING_FIELDS`] that holds a list or a mapping.
 fn find_non_string(node: &Node) -> Option<String> {
     let in_mapping = node.entries().into_iter().find_map(|(key, value)| {
-        if STRING_FIELDS.contains(&key.trim_end_matches("-data")) && !value.is_null() && value.text().is_none() {
+        if STRING_FIELDS.contains(&key.trim_end_matches("-data"))
+            && !value.is_null()
+            && value.text().is_none()
+        {
             return Some(format!("line {}: {key} must be a string", value.line));
         }
         find_non_string(value)
@@ -114,12 +136,16 @@ fn find_non_string(node: &Node) -> Option<String> {
 fn identity(user: &AuthInfo, directory: &Path) -> Result<Identity, String> {
     if user.exec.is_some() || user.auth_provider.is_some() {
         let key = if user.exec.is_some() { "exec" } else { "auth-provider" };
-        return Err(format!("{key} names a program that issues tokens, which is not run; use a token or a client certificate"));
+        return Err(format!(
+            "{key} names a program that issues tokens, which is not run; use a token or a client certificate"
+        ));
     }
     let source = (user.client_certificate_data.as_deref(), user.client_certificate.as_deref());
     let certificate = read_pem("client-certificate", source, directory, pem::certificates)?;
     let source = (expose(user.client_key_data.as_ref()), user.client_key.as_deref());
-    let key = read_pem("client-key", source, directory, |bytes| pem::private_key(bytes).map(|key| key.to_string()))?;
+    let key = read_pem("client-key", source, directory, |bytes| {
+        pem::private_key(bytes).map(|key| key.to_string())
+    })?;
     let incomplete = certificate.is_some() != key.is_some();
     if let (Some(certificate), Some(key)) = (certificate, key) {
         return Ok(Identity::Certificate { certificate, key });
@@ -135,7 +161,9 @@ fn identity(user: &AuthInfo, directory: &Path) -> Result<Identity, String> {
         return Ok(Identity::Token(token.to_string()));
     }
     match (non_empty(user.username.as_deref()), expose(user.password.as_ref())) {
-        (Some(user), Some(password)) => Ok(Identity::Password { user: user.to_owned(), password: password.to_owned() }),
+        (Some(user), Some(password)) => {
+            Ok(Identity::Password { user: user.to_owned(), password: password.to_owned() })
+        }
         _ if incomplete => Err("the user needs both client-certificate and client-key".to_owned()),
         _ => Ok(Identity::Anonymous),
     }
@@ -159,10 +187,15 @@ fn read_pem(
 ) -> Result<Option<String>, String> {
     if let Some(data) = non_empty(data) {
         let bytes = BASE64.decode(data.split_whitespace().collect::<String>());
-        let bytes = bytes.map_err(|_| format!("{key}-data is not valid base64; it must be the output of `base64 FILE`"))?;
+        let bytes = bytes
+            .map_err(|_| format!("{key}-data is not valid base64; it must be the output of `base64 FILE`"))?;
         return convert(&bytes).map(Some).map_err(|error| format!("{key}-data: {error}"));
     }
-    non_empty(path).map(|path| input::read_with(&directory.join(path), convert).map_err(|error| format!("{key} {error}"))).transpose()
+    non_empty(path)
+        .map(|path| {
+            input::read_with(&directory.join(path), convert).map_err(|error| format!("{key} {error}"))
+        })
+        .transpose()
 }
 
 #[cfg(test)]
@@ -182,15 +215,19 @@ mod tests {
 
     #[test]
     fn kubeconfig_credentials_are_read() {
-        let [certificate, key] =
-            ["CERTIFICATE", "PRIVATE KEY"].map(|label| format!("-----BEGIN {label}-----\nQUJD\n-----END {label}-----\n"));
-        let [certificate_data, key_data] = [&certificate, &key].map(|pem| BASE64.encode(format!("\u{feff}{pem}")));
+        let [certificate, key] = ["CERTIFICATE", "PRIVATE KEY"]
+            .map(|label| format!("-----BEGIN {label}-----\nQUJD\n-----END {label}-----\n"));
+        let [certificate_data, key_data] =
+            [&certificate, &key].map(|pem| BASE64.encode(format!("\u{feff}{pem}")));
         let with = server(
             &format!(", certificate-authority-data: {certificate_data}"),
             &format!("client-certificate-data: {certificate_data}, client-key-data: {key_data}"),
         )
         .unwrap();
-        assert_eq!((with.address.as_str(), with.access.authority.as_ref()), ("https://10.0.0.5:6443", Some(&certificate)));
+        assert_eq!(
+            (with.address.as_str(), with.access.authority.as_ref()),
+            ("https://10.0.0.5:6443", Some(&certificate))
+        );
         assert_eq!(with.access.identity, Identity::Certificate { certificate, key });
         assert_eq!(server("", "token: t").unwrap().access.identity, Identity::Token("t".to_owned()));
         assert_eq!(server("", "").unwrap().access.identity, Identity::Anonymous);
@@ -201,7 +238,10 @@ mod tests {
     #[test]
     fn a_kubeconfig_is_read_as_kubectl_writes_it() {
         let plain = text(", certificate-authority-data: ''", "token: 0070, client-key: '', exec: null");
-        let saved = format!("\u{feff}{}preferences: {{}}\n---\n", plain.replace("clusters: [", "clusters: [{name: old, cluster: null}, "));
+        let saved = format!(
+            "\u{feff}{}preferences: {{}}\n---\n",
+            plain.replace("clusters: [", "clusters: [{name: old, cluster: null}, ")
+        );
         let server = parse(&saved.replace('\n', "\r\n"), Path::new("/")).unwrap();
         assert_eq!(server.access, Access { authority: None, identity: Identity::Token("0070".to_owned()) });
         let misspelt = parse(&plain.replace("user: u}", "user: v}"), Path::new("/")).unwrap_err().to_string();
@@ -236,7 +276,12 @@ mod tests {
             let error = server(cluster, user).unwrap_err().to_string();
             assert!(error.contains(words), "{error}");
         }
-        assert!(parse("current-context: x", Path::new("/")).unwrap_err().to_string().contains("no current context"));
+        assert!(
+            parse("current-context: x", Path::new("/"))
+                .unwrap_err()
+                .to_string()
+                .contains("no current context")
+        );
         assert!(parse("[", Path::new("/")).is_err());
     }
 }

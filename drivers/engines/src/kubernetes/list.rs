@@ -1,4 +1,5 @@
-//! Reads lists and objects within limits. A caller names the fields that it needs, and converts each item as it arrives.
+//! Reads lists and objects within limits. A caller names the fields that it needs, and converts each item as
+//! it arrives.
 
 use drivers_core::{
     Error, limit,
@@ -67,7 +68,10 @@ impl Usage {
         } else {
             return Ok(());
         };
-        Err(Error::Broken(format!("cannot read more than {limit} from {}; delete some objects", path.split('?').next().unwrap_or(path))))
+        Err(Error::Broken(format!(
+            "cannot read more than {limit} from {}; delete some objects",
+            path.split('?').next().unwrap_or(path)
+        )))
     }
 }
 
@@ -84,13 +88,22 @@ pub(crate) async fn find(client: &Client, path: &str, fields: Fields) -> Result<
     }
 }
 
-/// Visits the items of the first page, and returns the `resourceVersion` of the whole collection. `path` must end in `?` or `&`.
-pub(super) async fn first_page(client: &Client, path: &str, fields: Fields, visit: impl FnMut(&Value)) -> Result<String, CallError> {
-    let page = Usage::default().read(client, &format!("{path}limit={PAGE_SIZE}"), Selector::new(fields, PAGE), visit).await?;
+/// Visits the items of the first page, and returns the `resourceVersion` of the whole collection. `path` must
+/// end in `?` or `&`.
+pub(super) async fn first_page(
+    client: &Client,
+    path: &str,
+    fields: Fields,
+    visit: impl FnMut(&Value),
+) -> Result<String, CallError> {
+    let page = Usage::default()
+        .read(client, &format!("{path}limit={PAGE_SIZE}"), Selector::new(fields, PAGE), visit)
+        .await?;
     Ok(text(&page, "/metadata/resourceVersion").unwrap_or_default().to_owned())
 }
 
-/// Converts the items of all pages, and restarts if the continue token expires. `path` must end in `?` or `&`.
+/// Converts the items of all pages, and restarts if the continue token expires. `path` must end in `?` or
+/// `&`.
 pub async fn list_all<T>(
     client: &Client,
     path: &str,
@@ -103,7 +116,8 @@ pub async fn list_all<T>(
     let mut attempt = 1;
     loop {
         let page = format!("{path}limit={PAGE_SIZE}{next}");
-        match usage.read(client, &page, Selector::new(fields, PAGE), |item| items.extend(convert(item))).await {
+        match usage.read(client, &page, Selector::new(fields, PAGE), |item| items.extend(convert(item))).await
+        {
             Err(failure) if failure.is(410) && attempt < MAX_RELISTS => {
                 items = Vec::new();
                 usage = Usage::default();

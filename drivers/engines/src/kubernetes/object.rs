@@ -14,8 +14,15 @@ pub const MANAGER: &str = "jeroboam";
 pub(crate) const DEFAULT: &str = "default";
 
 /// Metadata fields that only the server sets.
-const SERVER_FIELDS: [&str; 7] =
-    ["creationTimestamp", "deletionTimestamp", "generation", "managedFields", "resourceVersion", "selfLink", "uid"];
+const SERVER_FIELDS: [&str; 7] = [
+    "creationTimestamp",
+    "deletionTimestamp",
+    "generation",
+    "managedFields",
+    "resourceVersion",
+    "selfLink",
+    "uid",
+];
 
 /// Returns a kind's resource name in API paths.
 fn plural(kind: WorkloadKind) -> &'static str {
@@ -87,10 +94,11 @@ fn extend(map: &mut Map<String, Value>, key: &str, more: Value) {
     map.insert(key.to_owned(), Value::Object(entries));
 }
 
-/// Sets the default protocol of every port. It is part of the port's merge key, which servers before 1.21 do not default.
+/// Sets the default protocol of every port. It is part of the port's merge key, which servers before 1.21 do
+/// not default.
 fn protocols(object: &mut Value) {
-    let containers =
-        ["/spec", "/spec/template/spec"].map(|desired| ["containers", "initContainers"].map(|list| format!("{desired}/{list}")));
+    let containers = ["/spec", "/spec/template/spec"]
+        .map(|desired| ["containers", "initContainers"].map(|list| format!("{desired}/{list}")));
     for pointer in containers.as_flattened() {
         for container in object.pointer_mut(pointer).and_then(Value::as_array_mut).into_iter().flatten() {
             with_protocol(container.get_mut("ports"));
@@ -132,7 +140,8 @@ impl Metadata {
     /// Missing fields get their defaults.
     pub fn read(object: &Value) -> Self {
         let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str);
-        let under = |map: &str, key: &str| object.pointer(map).and_then(|map| map.get(key)).and_then(Value::as_str);
+        let under =
+            |map: &str, key: &str| object.pointer(map).and_then(|map| map.get(key)).and_then(Value::as_str);
         let label = |key| under("/metadata/labels", key);
         let annotation = |key| under("/metadata/annotations", key);
         Self {
@@ -180,36 +189,68 @@ mod tests {
     #[test]
     fn manifest_gains_owner_marks_and_loses_server_fields() {
         let manifest = json!({
-            "metadata": {"name": "web", "namespace": "default", "uid": "x", "resourceVersion": "9", "labels": {"a": "b"}, "annotations": null},
-            "spec": {"containers": [{"image": "i", "ports": [{"containerPort": 80}, {"containerPort": 53, "protocol": "UDP"}]}]},
+            "metadata": {
+                "name": "web",
+                "namespace": "default",
+                "uid": "x",
+                "resourceVersion": "9",
+                "labels": {"a": "b"},
+                "annotations": null,
+            },
+            "spec": {
+                "containers": [
+                    {
+                        "image": "i",
+                        "ports": [{"containerPort": 80}, {"containerPort": 53, "protocol": "UDP"}],
+                    },
+                ],
+            },
             "status": {"phase": "Running"},
         });
         let object = with_mark(&mark(), &desired(WorkloadKind::Pod, manifest));
         let meta = Metadata::read(&object);
         assert!(meta.belongs_to(Uuid::from_u128(1).into(), Uuid::from_u128(2).into()));
-        assert_eq!((meta.epoch, meta.operation, meta.uid.as_str(), meta.version.as_str()), (812, Some(Uuid::from_u128(3).into()), "", ""));
+        assert_eq!(
+            (meta.epoch, meta.operation, meta.uid.as_str(), meta.version.as_str()),
+            (812, Some(Uuid::from_u128(3).into()), "", "")
+        );
         assert_eq!((text(&object, "/kind"), text(&object, "/apiVersion")), (Some("Pod"), Some("v1")));
-        assert_eq!((text(&object, "/metadata/namespace"), text(&object, "/metadata/labels/a")), (Some("bay"), Some("b")));
-        let protocols: Vec<_> = list(&object, "/spec/containers/0/ports").iter().map(|port| text(port, "/protocol")).collect();
+        assert_eq!(
+            (text(&object, "/metadata/namespace"), text(&object, "/metadata/labels/a")),
+            (Some("bay"), Some("b"))
+        );
+        let protocols: Vec<_> =
+            list(&object, "/spec/containers/0/ports").iter().map(|port| text(port, "/protocol")).collect();
         assert_eq!(protocols, [Some("TCP"), Some("UDP")]);
         assert_eq!(object.get("status"), None);
     }
 
     #[test]
     fn ports_of_services_and_of_a_controllers_pods_have_protocols() {
-        let service = with_mark(&mark(), &desired(WorkloadKind::Service, json!({"spec": {"ports": [{"port": 80}]}})));
+        let service =
+            with_mark(&mark(), &desired(WorkloadKind::Service, json!({"spec": {"ports": [{"port": 80}]}})));
         assert_eq!(text(&service, "/spec/ports/0/protocol"), Some("TCP"));
-        let template = json!({"spec": {"initContainers": [{"ports": [{"containerPort": 1}]}], "containers": [{}]}});
-        let controller = with_mark(&mark(), &desired(WorkloadKind::ReplicationController, json!({"spec": {"template": template}})));
+        let template =
+            json!({"spec": {"initContainers": [{"ports": [{"containerPort": 1}]}], "containers": [{}]}});
+        let controller = with_mark(
+            &mark(),
+            &desired(WorkloadKind::ReplicationController, json!({"spec": {"template": template}})),
+        );
         assert_eq!(text(&controller, "/spec/template/spec/initContainers/0/ports/0/protocol"), Some("TCP"));
     }
 
     #[test]
     fn a_controller_without_labels_gets_those_of_its_template() {
         for (own, expected) in [(json!(null), Some("web")), (json!({"a": "b"}), None)] {
-            let manifest = json!({"metadata": {"labels": own}, "spec": {"template": {"metadata": {"labels": {"app": "web"}}}}});
+            let manifest = json!({
+                "metadata": {"labels": own},
+                "spec": {"template": {"metadata": {"labels": {"app": "web"}}}},
+            });
             assert_eq!(
-                text(&with_mark(&mark(), &desired(WorkloadKind::ReplicationController, manifest)), "/metadata/labels/app"),
+                text(
+                    &with_mark(&mark(), &desired(WorkloadKind::ReplicationController, manifest)),
+                    "/metadata/labels/app"
+                ),
                 expected
             );
         }
@@ -217,7 +258,8 @@ mod tests {
 
     #[test]
     fn unmarked_objects_have_no_owner() {
-        let meta = Metadata::read(&json!({"metadata": {"uid": "u", "deletionTimestamp": "2026-01-01T00:00:00Z"}}));
+        let meta =
+            Metadata::read(&json!({"metadata": {"uid": "u", "deletionTimestamp": "2026-01-01T00:00:00Z"}}));
         assert_eq!(meta, Metadata { uid: "u".to_owned(), deleting: true, ..Metadata::default() });
         assert!(!meta.belongs_to(ClusterId::default(), WorkloadId::default()));
     }

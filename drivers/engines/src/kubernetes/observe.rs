@@ -52,7 +52,9 @@ pub(super) fn engine(version: &Value, readiness: &str, nodes: &[NodeStatus]) -> 
     let mut machines: Vec<ObservedNode> = nodes.iter().map(|status| status.node.clone()).collect();
     machines.sort_by(|one, other| one.name.cmp(&other.name));
     let mut health_reason = BTreeMap::from([("api".to_owned(), readiness.to_owned())]);
-    health_reason.extend(nodes.iter().map(|status| (format!("{}.Ready", status.node.name), status.readiness.to_owned())));
+    health_reason.extend(
+        nodes.iter().map(|status| (format!("{}.Ready", status.node.name), status.readiness.to_owned())),
+    );
     let healthy = readiness == "ok" && machines.iter().all(|node| node.ready);
     ObservedEngine {
         coe_version: text(version, "/gitVersion").map(str::to_owned),
@@ -65,7 +67,8 @@ pub(super) fn engine(version: &Value, readiness: &str, nodes: &[NodeStatus]) -> 
 
 /// Returns the status of the condition `Ready`: `True`, `False` or `Unknown`.
 pub(crate) fn readiness_of(node: &Value) -> &'static str {
-    let ready = list(node, "/status/conditions").iter().find(|condition| text(condition, "/type") == Some("Ready"));
+    let ready =
+        list(node, "/status/conditions").iter().find(|condition| text(condition, "/type") == Some("Ready"));
     let status = ready.and_then(|ready| text(ready, "/status"));
     ["True", "False"].into_iter().find(|known| status == Some(known)).unwrap_or("Unknown")
 }
@@ -77,7 +80,11 @@ pub(super) fn shortened(text: &str) -> String {
 
 /// Whether a Node has the taint that a cloud controller removes. Its condition `Ready` does not show that.
 pub fn is_uninitialized(node: &Value) -> bool {
-    node["spec"]["taints"].as_array().into_iter().flatten().any(|taint| taint["key"] == "node.cloudprovider.kubernetes.io/uninitialized")
+    node["spec"]["taints"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .any(|taint| taint["key"] == "node.cloudprovider.kubernetes.io/uninitialized")
 }
 
 /// Reads a Node.
@@ -94,7 +101,9 @@ pub fn node(node: &Value) -> ObservedNode {
         zone: None,
         master: labels.is_some_and(|labels| MASTERS.iter().any(|label| labels.get(label).is_some())),
         ready: readiness_of(node) == "True",
-        processors: text(node, "/status/capacity/cpu").and_then(|cores| cores.parse().ok()).unwrap_or_default(),
+        processors: text(node, "/status/capacity/cpu")
+            .and_then(|cores| cores.parse().ok())
+            .unwrap_or_default(),
         memory_bytes: text(node, "/status/capacity/memory").and_then(bytes).unwrap_or_default(),
     }
 }
@@ -116,7 +125,8 @@ fn bytes(amount: &str) -> Option<u64> {
     digits.parse::<u64>().ok()?.checked_mul(unit)
 }
 
-/// Converts an object to a workload, or returns `None` if it is not ours. `namespace` is the tenant's name for its namespace.
+/// Converts an object to a workload, or returns `None` if it is not ours. `namespace` is the tenant's name
+/// for its namespace.
 pub(crate) fn workload(kind: WorkloadKind, object: &Value, namespace: &str) -> Option<ObservedWorkload> {
     let meta = Metadata::read(object);
     let fields = match kind {
@@ -181,7 +191,8 @@ fn message(reported: Option<&Value>) -> Option<String> {
 
 /// Returns why a container is waiting, or why the pod is unschedulable.
 fn waiting(object: &Value) -> Option<String> {
-    let containers = list(object, "/status/initContainerStatuses").iter().chain(list(object, "/status/containerStatuses"));
+    let containers =
+        list(object, "/status/initContainerStatuses").iter().chain(list(object, "/status/containerStatuses"));
     let usual = |word: &String| !matches!(word.as_str(), "ContainerCreating" | "PodInitializing");
     let held = containers.filter_map(|container| message(container.pointer("/state/waiting"))).find(usual);
     let unplaced = || {
@@ -202,14 +213,24 @@ fn service(object: &Value) -> StatusFields {
 }
 
 fn controller(object: &Value) -> StatusFields {
-    let number = |pointer: &str| object.pointer(pointer).and_then(Value::as_u64).and_then(|number| u32::try_from(number).ok());
+    let number = |pointer: &str| {
+        object.pointer(pointer).and_then(Value::as_u64).and_then(|number| u32::try_from(number).ok())
+    };
     let wanted = number("/spec/replicas").unwrap_or(1);
     let ready = number("/status/readyReplicas").unwrap_or_default();
     let replicas = number("/status/replicas").unwrap_or_default();
-    let failing = list(object, "/status/conditions").iter().find(|condition| text(condition, "/type") == Some("ReplicaFailure"));
+    let failing = list(object, "/status/conditions")
+        .iter()
+        .find(|condition| text(condition, "/type") == Some("ReplicaFailure"));
     let reached = ready >= wanted && replicas == wanted;
     let status = if reached { WorkloadStatus::Running } else { WorkloadStatus::Pending };
-    StatusFields { status, reason: message(failing), replicas: Some(replicas), ready: Some(ready), ..StatusFields::default() }
+    StatusFields {
+        status,
+        reason: message(failing),
+        replicas: Some(replicas),
+        ready: Some(ready),
+        ..StatusFields::default()
+    }
 }
 
 #[cfg(test)]
@@ -221,15 +242,29 @@ mod tests {
 
     /// Returns an object as a list delivers it.
     fn selected(fields: Fields, object: &Value) -> Value {
-        Selector::new(fields, Layout::Stream).next_item(&mut object.to_string().as_bytes()).unwrap().unwrap().0
+        Selector::new(fields, Layout::Stream)
+            .next_item(&mut object.to_string().as_bytes())
+            .unwrap()
+            .unwrap()
+            .0
     }
 
     fn machine(name: &str, ready: &str) -> NodeStatus {
         let object = json!({
-            "metadata": {"name": name, "uid": format!("uid-{name}"), "labels": {"node-role.kubernetes.io/control-plane": ""}},
+            "metadata": {
+                "name": name,
+                "uid": format!("uid-{name}"),
+                "labels": {"node-role.kubernetes.io/control-plane": ""},
+            },
             "status": {
-                "conditions": [{"type": "MemoryPressure", "status": "False"}, {"type": "Ready", "status": ready}],
-                "addresses": [{"type": "Hostname", "address": name}, {"type": "InternalIP", "address": "10.0.0.4"}],
+                "conditions": [
+                    {"type": "MemoryPressure", "status": "False"},
+                    {"type": "Ready", "status": ready},
+                ],
+                "addresses": [
+                    {"type": "Hostname", "address": name},
+                    {"type": "InternalIP", "address": "10.0.0.4"},
+                ],
                 "capacity": {"cpu": "2", "memory": "16393228Ki"},
                 "nodeInfo": {"osImage": "Debian", "containerRuntimeVersion": "docker://20.10.24"},
             },
@@ -252,14 +287,18 @@ mod tests {
             (Some("10.0.0.4"), 2, 16_393_228 * 1024, true)
         );
         let sick = engine(&version, "ok", &[machine("a", "True"), machine("b", "Unknown")]);
-        assert_eq!((sick.health, sick.health_reason.get("b.Ready").map(String::as_str)), (Some(Health::Unhealthy), Some("Unknown")));
+        assert_eq!(
+            (sick.health, sick.health_reason.get("b.Ready").map(String::as_str)),
+            (Some(Health::Unhealthy), Some("Unknown"))
+        );
         assert_eq!(engine(&version, "etcd failed", &[]).health, Some(Health::Unhealthy));
         assert_eq!(engine(&version, "ok", &[]).health, Some(Health::Healthy));
     }
 
     fn marked(mut object: Value) -> Value {
         let id = uuid::Uuid::from_u128(7).to_string();
-        object["metadata"] = json!({"name": "w", "uid": "u", "labels": {"jeroboam.cluster": id, "jeroboam.workload": id}});
+        object["metadata"] =
+            json!({"name": "w", "uid": "u", "labels": {"jeroboam.cluster": id, "jeroboam.workload": id}});
         object
     }
 
@@ -269,19 +308,36 @@ mod tests {
 
     #[test]
     fn pod_status_gives_its_node_or_failure_reason() {
-        let running = observed(WorkloadKind::Pod, json!({"spec": {"nodeName": "n1"}, "status": {"phase": "Running", "podIP": "10.1.0.2"}}));
+        let running = observed(
+            WorkloadKind::Pod,
+            json!({"spec": {"nodeName": "n1"}, "status": {"phase": "Running", "podIP": "10.1.0.2"}}),
+        );
         assert_eq!(
             (running.status, running.host.as_deref(), running.address.as_deref()),
             (WorkloadStatus::Running, Some("n1"), Some("10.1.0.2"))
         );
-        let unplaced = json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3 nodes are available"});
-        let pending = observed(WorkloadKind::Pod, json!({"status": {"phase": "Pending", "conditions": [unplaced]}}));
-        assert_eq!((pending.status, pending.reason.as_deref()), (WorkloadStatus::Pending, Some("Unschedulable: 0/3 nodes are available")));
+        let unplaced = json!({
+            "type": "PodScheduled",
+            "status": "False",
+            "reason": "Unschedulable",
+            "message": "0/3 nodes are available",
+        });
+        let pending =
+            observed(WorkloadKind::Pod, json!({"status": {"phase": "Pending", "conditions": [unplaced]}}));
+        assert_eq!(
+            (pending.status, pending.reason.as_deref()),
+            (WorkloadStatus::Pending, Some("Unschedulable: 0/3 nodes are available"))
+        );
         let held = json!([{"state": {"waiting": {"reason": "ErrImagePull"}}}]);
-        let held = observed(WorkloadKind::Pod, json!({"status": {"phase": "Pending", "containerStatuses": held}}));
+        let held =
+            observed(WorkloadKind::Pod, json!({"status": {"phase": "Pending", "containerStatuses": held}}));
         assert_eq!(held.reason.as_deref(), Some("ErrImagePull"));
         let making = json!([{"state": {"waiting": {"reason": "ContainerCreating"}}}]);
-        assert_eq!(observed(WorkloadKind::Pod, json!({"status": {"phase": "Pending", "containerStatuses": making}})).reason, None);
+        assert_eq!(
+            observed(WorkloadKind::Pod, json!({"status": {"phase": "Pending", "containerStatuses": making}}))
+                .reason,
+            None
+        );
         assert_eq!(workload(WorkloadKind::Pod, &json!({"metadata": {"name": "w"}}), "default"), None);
     }
 
@@ -295,7 +351,10 @@ mod tests {
         assert_eq!(controller(3, 3).status, WorkloadStatus::Running);
         assert_eq!(controller(5, 5).status, WorkloadStatus::Pending, "two are still to go");
         let service = observed(WorkloadKind::Service, json!({"spec": {"clusterIP": "10.254.0.7"}}));
-        assert_eq!((service.status, service.address.as_deref()), (WorkloadStatus::Running, Some("10.254.0.7")));
+        assert_eq!(
+            (service.status, service.address.as_deref()),
+            (WorkloadStatus::Running, Some("10.254.0.7"))
+        );
         let outside = json!({"spec": {"clusterIP": "None", "type": "LoadBalancer"}});
         let outside = observed(WorkloadKind::Service, outside);
         assert_eq!((outside.status, outside.address), (WorkloadStatus::Pending, None));

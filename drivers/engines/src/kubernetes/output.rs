@@ -28,7 +28,10 @@ pub(crate) async fn logs(
     options: &LogOptions,
 ) -> Result<BoxStream<'static, Result<Bytes, Error>>, CallError> {
     if !(options.stdout && options.stderr) {
-        return Err(Error::Refused("Kubernetes cannot separate stdout from stderr in logs; request both".to_owned()).into());
+        return Err(Error::Refused(
+            "Kubernetes cannot separate stdout from stderr in logs; request both".to_owned(),
+        )
+        .into());
     }
     let (container, _) = container_of(client, name, container).await?;
     let mut path = format!("{}/log?container={}", object::path(name), encoded(&container));
@@ -43,17 +46,30 @@ pub(crate) async fn logs(
         append(&format!("&tailLines={lines}"));
     }
     if let Some(since) = options.since {
-        let moment = jiff::Timestamp::from_second(i64::from(since)).map(|moment| moment.to_string()).unwrap_or_default();
+        let moment = jiff::Timestamp::from_second(i64::from(since))
+            .map(|moment| moment.to_string())
+            .unwrap_or_default();
         append(&format!("&sinceTime={}", encoded(&moment)));
     }
     let inner = client.stream(Sharing::Exclusive, &path).await?;
     let idle_timeout = (!options.follow).then_some(limit::SILENCE);
-    Ok(BoundedOutput { remaining: options.bytes_max, drain: 0, idle_timeout, deadline: None, truncated: false, inner: Some(inner) }
-        .stream())
+    Ok(BoundedOutput {
+        remaining: options.bytes_max,
+        drain: 0,
+        idle_timeout,
+        deadline: None,
+        truncated: false,
+        inner: Some(inner),
+    }
+    .stream())
 }
 
 /// Returns the name of the selected container, by default the first, and whether it is running.
-pub(super) async fn container_of(client: &Client, name: &WorkloadName, container: Option<&str>) -> Result<(String, bool), CallError> {
+pub(super) async fn container_of(
+    client: &Client,
+    name: &WorkloadName,
+    container: Option<&str>,
+) -> Result<(String, bool), CallError> {
     if name.kind != WorkloadKind::Pod {
         return Err(Error::Refused(format!("a {} has no containers of its own", name.kind.noun())).into());
     }

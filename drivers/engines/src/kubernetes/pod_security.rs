@@ -1,7 +1,9 @@
-//! Admission for clusters that share a Kubernetes server: the baseline Pod Security Standard, plus `nodeName` and `externalIPs`.
+//! Admission for clusters that share a Kubernetes server: the baseline Pod Security Standard, plus `nodeName`
+//! and `externalIPs`.
 //!
-//! Manifests are sent with the operator's credentials, and servers before 1.23 have no Pod Security admission by default, so the check is
-//! made here. `nodeName` bypasses the scheduler and its taints; `externalIPs` intercepts other tenants' traffic (CVE-2020-8554).
+//! Manifests are sent with the operator's credentials, and servers before 1.23 have no Pod Security admission
+//! by default, so the check is made here. `nodeName` bypasses the scheduler and its taints; `externalIPs`
+//! intercepts other tenants' traffic (CVE-2020-8554).
 //!
 //! Each rule lists the allowed values, so a value of an unexpected type is a violation too.
 
@@ -85,17 +87,22 @@ const CONTAINER: &[Rule] = &[
 const SECURITY_CONTEXT: &[Rule] = &[
     ("appArmorProfile.type", CONFINED),
     ("seccompProfile.type", CONFINED),
-    ("seLinuxOptions.type", Allowed::OneOf(&["", "container_t", "container_init_t", "container_kvm_t", "container_engine_t"])),
+    (
+        "seLinuxOptions.type",
+        Allowed::OneOf(&["", "container_t", "container_init_t", "container_kvm_t", "container_engine_t"]),
+    ),
     ("seLinuxOptions.user", EMPTY),
     ("seLinuxOptions.role", EMPTY),
     ("windowsOptions.hostProcess", Allowed::False),
 ];
 
 /// The kubelet sends the requests of these handlers from the node's network.
-const HANDLERS: [&str; 5] = ["livenessProbe", "readinessProbe", "startupProbe", "lifecycle.postStart", "lifecycle.preStop"];
+const HANDLERS: [&str; 5] =
+    ["livenessProbe", "readinessProbe", "startupProbe", "lifecycle.postStart", "lifecycle.preStop"];
 const HANDLER: &[Rule] = &[("httpGet.host", EMPTY), ("tcpSocket.host", EMPTY)];
 
-/// Annotations that older servers honour in place of the fields: the prefix of the name, and the values allowed besides `localhost/…`.
+/// Annotations that older servers honour in place of the fields: the prefix of the name, and the values
+/// allowed besides `localhost/…`.
 const ANNOTATIONS: [(&str, &[&str]); 3] = [
     ("container.apparmor.security.beta.kubernetes.io/", &["", "runtime/default"]),
     ("container.seccomp.security.alpha.kubernetes.io/", &["runtime/default", "docker/default"]),
@@ -108,8 +115,12 @@ pub(super) fn check(kind: WorkloadKind, manifest: &Value) -> Result<(), Error> {
     let mut violations = Violations::default();
     match kind {
         WorkloadKind::Pod => violations.pod(manifest, ""),
-        WorkloadKind::ReplicationController => visit(manifest, "", "spec.template", &mut |pod, at| violations.pod(pod, at)),
-        WorkloadKind::Service => violations.apply(manifest, "", "spec", &[("externalIPs", Allowed::EmptyList)]),
+        WorkloadKind::ReplicationController => {
+            visit(manifest, "", "spec.template", &mut |pod, at| violations.pod(pod, at))
+        }
+        WorkloadKind::Service => {
+            violations.apply(manifest, "", "spec", &[("externalIPs", Allowed::EmptyList)])
+        }
     }
     let Violations { fields, unreported } = violations;
     if fields.is_empty() {
@@ -117,7 +128,8 @@ pub(super) fn check(kind: WorkloadKind, manifest: &Value) -> Result<(), Error> {
     }
     let more = if unreported == 0 { String::new() } else { format!(" and {unreported} more") };
     Err(Error::Refused(format!(
-        "pod security forbids {}{more} on a shared Kubernetes, unless the operator sets drivers.attach.allow_privileged = true",
+        "pod security forbids {}{more} on a shared Kubernetes, unless the operator sets \
+         drivers.attach.allow_privileged = true",
         fields.join(", ")
     )))
 }
@@ -159,8 +171,12 @@ impl Violations {
                 self.apply(pod, at, &format!("spec.{list}.*.{handler}"), HANDLER);
             }
         }
-        for (name, value) in pod.pointer("/metadata/annotations").and_then(Value::as_object).into_iter().flatten() {
-            let confined = |allowed: &[&str]| value.as_str().is_some_and(|text| allowed.contains(&text) || text.starts_with("localhost/"));
+        for (name, value) in
+            pod.pointer("/metadata/annotations").and_then(Value::as_object).into_iter().flatten()
+        {
+            let confined = |allowed: &[&str]| {
+                value.as_str().is_some_and(|text| allowed.contains(&text) || text.starts_with("localhost/"))
+            };
             if ANNOTATIONS.iter().any(|(prefix, allowed)| name.starts_with(prefix) && !confined(allowed)) {
                 self.add(&format!("{at}.metadata.annotations[{name:.NAME_MAX$}]"));
             }

@@ -1,7 +1,8 @@
 //! The network policy that isolates tenants on a shared server.
 //!
-//! It admits ingress from the same namespace and from outside the cluster, but not from other pods. Egress is unrestricted: other tenants
-//! have their own policy, and DNS must work. Enforcement needs a network plugin that supports policies.
+//! It admits ingress from the same namespace and from outside the cluster, but not from other pods. Egress is
+//! unrestricted: other tenants have their own policy, and DNS must work. Enforcement needs a network plugin
+//! that supports policies.
 
 use drivers_core::{Mark, mark};
 use http::Method;
@@ -47,7 +48,10 @@ pub fn policy(mark: &Mark, namespace: &str, pods: &[String]) -> Value {
 
 /// Applies the policy to one of our namespaces.
 pub async fn apply(client: &Client, mark: &Mark, namespace: &str, pods: &[String]) -> Result<(), CallError> {
-    let path = format!("/apis/networking.k8s.io/v1/namespaces/{namespace}/networkpolicies/{NAME}?fieldManager={MANAGER}&force=true");
+    let path = format!(
+        "/apis/networking.k8s.io/v1/namespaces/{namespace}/networkpolicies/{NAME}?fieldManager={MANAGER}&\
+         force=true"
+    );
     client.object(Method::PATCH, &path, &Payload::Apply(policy(mark, namespace, pods))).await.map(|_| ())
 }
 

@@ -1,7 +1,7 @@
 //! Commands in pods, over Kubernetes's WebSocket protocol: the first byte of each message names its channel.
 //!
-//! kube's `AttachedProcess` is not used. It reads no output while it sends input, so a filter such as `cat` can deadlock, and its outputs
-//! never end after a lost connection.
+//! kube's `AttachedProcess` is not used. It reads no output while it sends input, so a filter such as `cat`
+//! can deadlock, and its outputs never end after a lost connection.
 
 use std::time::Duration;
 
@@ -54,7 +54,10 @@ struct Input {
 
 impl Input {
     async fn send(&self, message: Vec<u8>) -> Result<(), Error> {
-        self.messages.send(message).await.map_err(|_| Error::Gone("the command takes no more input".to_owned()))
+        self.messages
+            .send(message)
+            .await
+            .map_err(|_| Error::Gone("the command takes no more input".to_owned()))
     }
 }
 
@@ -73,12 +76,20 @@ impl SessionInput for Input {
     }
 
     async fn resize(&mut self, size: TerminalSize) -> Result<(), Error> {
-        self.send([&[RESIZE], json!({"Width": size.columns, "Height": size.rows}).to_string().as_bytes()].concat()).await
+        self.send(
+            [&[RESIZE], json!({"Width": size.columns, "Height": size.rows}).to_string().as_bytes()].concat(),
+        )
+        .await
     }
 }
 
 /// Starts a command in a pod's container.
-pub(super) async fn open(client: &Client, name: &WorkloadName, request: &SessionOpen, words: &[String]) -> Result<Session, CallError> {
+pub(super) async fn open(
+    client: &Client,
+    name: &WorkloadName,
+    request: &SessionOpen,
+    words: &[String],
+) -> Result<Session, CallError> {
     if words.is_empty() {
         return Err(Error::Refused("there is no command to execute".to_owned()).into());
     }
@@ -91,7 +102,9 @@ pub(super) async fn open(client: &Client, name: &WorkloadName, request: &Session
     let mut path = format!("{}/exec?container={}", object::path(name), encoded(&container));
     path += &format!("&stdin={stdin}&stdout=true&stderr={}&tty={tty}", !tty);
     path.extend(words.iter().map(|word| format!("&command={}", encoded(word))));
-    let upgrade = http::Request::get(path).body(Vec::new()).map_err(|error| Error::Refused(format!("invalid command: {error}")))?;
+    let upgrade = http::Request::get(path)
+        .body(Vec::new())
+        .map_err(|error| Error::Refused(format!("invalid command: {error}")))?;
     let connection = client.with_current_caller()?.connect(upgrade).await?;
     let can_close = connection.supports_stream_close();
     let mut session = attach(connection.into_stream().into_inner(), stdin, can_close).await;
@@ -102,9 +115,16 @@ pub(super) async fn open(client: &Client, name: &WorkloadName, request: &Session
 }
 
 /// The output stream owns the connection, and sends the input while it is polled.
-async fn attach(connection: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, has_stdin: bool, can_close: bool) -> Session {
-    let limits = WebSocketConfig::default().max_message_size(Some(MAX_MESSAGE_BYTES)).max_frame_size(Some(MAX_MESSAGE_BYTES));
-    let (sink, source) = WebSocketStream::from_raw_socket(connection, Role::Client, Some(limits)).await.split();
+async fn attach(
+    connection: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    has_stdin: bool,
+    can_close: bool,
+) -> Session {
+    let limits = WebSocketConfig::default()
+        .max_message_size(Some(MAX_MESSAGE_BYTES))
+        .max_frame_size(Some(MAX_MESSAGE_BYTES));
+    let (sink, source) =
+        WebSocketStream::from_raw_socket(connection, Role::Client, Some(limits)).await.split();
     let (messages, queue) = mpsc::channel(1);
     let (report, status) = oneshot::channel();
     // A sender stays here, so that the pings go on after the input is dropped.
@@ -116,7 +136,9 @@ async fn attach(connection: impl AsyncRead + AsyncWrite + Send + Unpin + 'static
                 Err(error) = &mut sending => return Err(error),
                 message = source.next() => message,
             };
-            let message = message.transpose().map_err(|error| Error::Timeout(format!("failed to read the output: {error}")))?;
+            let message = message
+                .transpose()
+                .map_err(|error| Error::Timeout(format!("failed to read the output: {error}")))?;
             let Some(message) = message else { return Ok(None) };
             let Message::Binary(bytes) = message else { continue };
             match *bytes {
@@ -138,12 +160,19 @@ async fn attach(connection: impl AsyncRead + AsyncWrite + Send + Unpin + 'static
 }
 
 /// A failure to send is no error: the command may have ended, and its status is still to be read.
-async fn send_input(mut sink: impl Sink<Message> + Unpin, mut queue: mpsc::Receiver<Vec<u8>>, can_close: bool) -> Result<(), Error> {
+async fn send_input(
+    mut sink: impl Sink<Message> + Unpin,
+    mut queue: mpsc::Receiver<Vec<u8>>,
+    can_close: bool,
+) -> Result<(), Error> {
     loop {
         let message = match timeout(KEEP_ALIVE, queue.recv()).await {
             Ok(Some(message)) if message == CLOSE_STDIN && !can_close => {
                 sleep(CLOSE_GRACE).await;
-                return Err(Error::Refused("Kubernetes before 1.30 cannot end a command's input; the command was disconnected".to_owned()));
+                return Err(Error::Refused(
+                    "Kubernetes before 1.30 cannot end a command's input; the command was disconnected"
+                        .to_owned(),
+                ));
             }
             Ok(Some(message)) => Message::binary(message),
             Ok(None) => return Ok(()),
@@ -197,7 +226,8 @@ mod tests {
             while let [STDIN, data @ ..] = &*server.next().await.unwrap().unwrap().into_data() {
                 server.send(Message::binary([&[STDOUT], data].concat())).await.unwrap();
             }
-            let status = json!({"status": "Failure", "details": {"causes": [{"reason": "ExitCode", "message": "3"}]}});
+            let status =
+                json!({"status": "Failure", "details": {"causes": [{"reason": "ExitCode", "message": "3"}]}});
             for message in ["\x02note".to_owned(), format!("\x03{status}")] {
                 server.send(Message::binary(message)).await.unwrap();
             }
@@ -216,7 +246,15 @@ mod tests {
         let (mut old, _server) = connect(false).await;
         old.input.flush(true).await.unwrap();
         assert!(old.output.try_next().await.unwrap_err().to_string().contains("before 1.30"));
-        assert!(exit_code(br#"{"status":"Failure","message":"no such program"}"#).unwrap_err().to_string().contains("no such program"));
-        assert_eq!([&br#"{"status":"Success"}"#[..], b"?"].map(|status| exit_code(status).unwrap()), [Some(0), None]);
+        assert!(
+            exit_code(br#"{"status":"Failure","message":"no such program"}"#)
+                .unwrap_err()
+                .to_string()
+                .contains("no such program")
+        );
+        assert_eq!(
+            [&br#"{"status":"Success"}"#[..], b"?"].map(|status| exit_code(status).unwrap()),
+            [Some(0), None]
+        );
     }
 }

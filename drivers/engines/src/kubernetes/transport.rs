@@ -1,4 +1,5 @@
-//! Builds kube clients on our own connections: direct or through a tunnel, and with HTTP/2, which kube's own connector does not offer.
+//! Builds kube clients on our own connections: direct or through a tunnel, and with HTTP/2, which kube's own
+//! connector does not offer.
 
 use std::{io, time::Duration};
 
@@ -20,7 +21,8 @@ use tower::{BoxError, ServiceBuilder, ServiceExt as _, service_fn};
 const CONNECT: Duration = Duration::from_secs(5);
 /// The same through a tunnel, which may have to wait for a master to open a connection.
 const CONNECT_TUNNEL: Duration = Duration::from_secs(30);
-/// A connection with a watch is pinged after this much silence. That also keeps it open through Octavia, which allows 50 s by default.
+/// A connection with a watch is pinged after this much silence. That also keeps it open through Octavia,
+/// which allows 50 s by default.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 /// It is closed if the ping gets no response in this time.
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
@@ -30,12 +32,17 @@ const PING_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) enum Sharing {
     /// All share one connection, if the server offers HTTP/2 over TLS.
     Multiplexed,
-    /// Each has an HTTP/1.1 connection to itself. Exec upgrades it. A log's reader may stall, and would use up a shared flow-control window.
+    /// Each has an HTTP/1.1 connection to itself. Exec upgrades it. A log's reader may stall, and would use
+    /// up a shared flow-control window.
     Exclusive,
 }
 
 /// Returns a client that connects on its first request.
-pub(super) fn client(config: &Config, tunnel: Option<Tunnel>, sharing: Sharing) -> Result<kube::Client, kube::Error> {
+pub(super) fn client(
+    config: &Config,
+    tunnel: Option<Tunnel>,
+    sharing: Sharing,
+) -> Result<kube::Client, kube::Error> {
     let mut tls = config.rustls_client_config()?;
     // A connection lasts for hours, and a session cache would take more memory than it does.
     tls.resumption = Resumption::disabled();
@@ -48,7 +55,9 @@ pub(super) fn client(config: &Config, tunnel: Option<Tunnel>, sharing: Sharing) 
     };
     let connect = service_fn(move |uri: Uri| {
         let connection = tokio::time::timeout(limit, https.clone().oneshot(uri));
-        Box::pin(async { connection.await.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into())) })
+        Box::pin(async {
+            connection.await.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into()))
+        })
     });
     let http = legacy::Client::builder(TokioExecutor::new())
         .timer(TokioTimer::new())

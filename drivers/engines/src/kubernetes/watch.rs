@@ -1,11 +1,11 @@
 //! Watches nodes, the state of the add-ons, and our pods and replication controllers, and yields hints.
 //!
-//! Each kind is listed once for its `resourceVersion`, then watched; an ended watch is resumed. After 410 Gone, as a response or an event,
-//! the kind is relisted, and a hint stands for any missed changes. Any other error ends the stream, and the reader decides when to reopen
-//! it.
+//! Each kind is listed once for its `resourceVersion`, then watched; an ended watch is resumed. After 410
+//! Gone, as a response or an event, the kind is relisted, and a hint stands for any missed changes. Any other
+//! error ends the stream, and the reader decides when to reopen it.
 //!
-//! Nodes send heartbeats every few seconds, so only changes of readiness are hinted. Services do not change by themselves, and are not
-//! watched.
+//! Nodes send heartbeats every few seconds, so only changes of readiness are hinted. Services do not change
+//! by themselves, and are not watched.
 //!
 //! kube's watch streams are not used, because they limit the size of neither events nor error responses.
 
@@ -46,7 +46,8 @@ use crate::kubernetes::{
 const WATCH_TIMEOUT_S: u64 = 240;
 /// The least time between two requests for one watch, for a server that ends them at once.
 const REOPEN_PAUSE: Duration = Duration::from_secs(1);
-/// A watch pauses after this many bytes, so that a flood of events cannot occupy a core. That admits 5 MiB per second.
+/// A watch pauses after this many bytes, so that a flood of events cannot occupy a core. That admits 5 MiB
+/// per second.
 const BURST: usize = 256 << 10;
 const BURST_PAUSE: Duration = Duration::from_millis(50);
 const FIELDS: Fields = Fields::new(&[Metadata::FIELDS, CONDITIONS, &["object", "code", "message"]]);
@@ -62,8 +63,12 @@ enum Kind {
 }
 
 impl Kind {
-    const ALL: [Self; 4] =
-        [Self::Machines, Self::Addons, Self::Workloads(WorkloadKind::Pod), Self::Workloads(WorkloadKind::ReplicationController)];
+    const ALL: [Self; 4] = [
+        Self::Machines,
+        Self::Addons,
+        Self::Workloads(WorkloadKind::Pod),
+        Self::Workloads(WorkloadKind::ReplicationController),
+    ];
 
     /// Returns the path for lists and watches, ending in `?` or `&`.
     fn path(self, cluster: ClusterId) -> String {
@@ -76,7 +81,11 @@ impl Kind {
 }
 
 /// Returns the merged hints of all kinds. The stream connects when it is first polled.
-pub(crate) fn hints(client: &Arc<Client>, cluster: ClusterId, with_addons: bool) -> BoxStream<'static, Result<Hint, Error>> {
+pub(crate) fn hints(
+    client: &Arc<Client>,
+    cluster: ClusterId,
+    with_addons: bool,
+) -> BoxStream<'static, Result<Hint, Error>> {
     let kinds = Kind::ALL.into_iter().filter(|kind| with_addons || *kind != Kind::Addons);
     stream::select_all(kinds.map(|kind| Watcher::new(Arc::clone(client), cluster, kind).stream())).boxed()
 }
@@ -160,8 +169,11 @@ impl Watcher {
             match self.advance().await {
                 Ok(()) => {}
                 Err(failure) if failure.is(410) && self.relists < MAX_RELISTS => self.relist(),
-                // Polls still read the add-ons' state, so an API server that withholds the list must not end the other watches.
-                Err(failure) if self.kind == Kind::Addons && (failure.is(403) || failure.is(404)) => return None,
+                // Polls still read the add-ons' state, so an API server that withholds the list must not end
+                // the other watches.
+                Err(failure) if self.kind == Kind::Addons && (failure.is(403) || failure.is(404)) => {
+                    return None;
+                }
                 Err(failure) => {
                     self.failed = true;
                     return Some(Err(failure.into()));
@@ -194,9 +206,17 @@ impl Watcher {
         self.reopen_at = Instant::now() + REOPEN_PAUSE;
         let path = self.kind.path(self.cluster);
         let version = encoded(version);
-        let path = format!("{path}watch=true&allowWatchBookmarks=true&timeoutSeconds={WATCH_TIMEOUT_S}&resourceVersion={version}");
+        let path = format!(
+            "{path}watch=true&allowWatchBookmarks=true&timeoutSeconds={WATCH_TIMEOUT_S}&\
+             resourceVersion={version}"
+        );
         let body = self.client.stream(Sharing::Multiplexed, &path).await?;
-        self.events = Some(Events { body, selector: Selector::new(FIELDS, Layout::Stream), unread: Bytes::new(), received: 0 });
+        self.events = Some(Events {
+            body,
+            selector: Selector::new(FIELDS, Layout::Stream),
+            unread: Bytes::new(),
+            received: 0,
+        });
         Ok(())
     }
 
@@ -204,7 +224,8 @@ impl Watcher {
         self.ready.clear();
         let visit = |item: &Value| self.ready.extend(readiness(item).filter(|_| self.kind == Kind::Machines));
         self.version = Some(first_page(&self.client, &self.kind.path(self.cluster), FIELDS, visit).await?);
-        // The node may have failed between the last poll and this list. A recovery is seen soon anyway, as the cluster is unhealthy.
+        // The node may have failed between the last poll and this list. A recovery is seen soon anyway, as
+        // the cluster is unhealthy.
         if self.ready.values().any(|ready| *ready != "True") {
             self.pending.push_back(Hint { cluster: self.cluster, about: About::Machines });
         }
@@ -214,7 +235,11 @@ impl Watcher {
     fn handle_event(&mut self, event: &Value) -> Result<(), CallError> {
         let Some(object) = event.get("object") else { return Ok(()) };
         if text(event, "/type") == Some("ERROR") {
-            let code = object.get("code").and_then(Value::as_u64).and_then(|code| u16::try_from(code).ok()).unwrap_or(500);
+            let code = object
+                .get("code")
+                .and_then(Value::as_u64)
+                .and_then(|code| u16::try_from(code).ok())
+                .unwrap_or(500);
             return Err(CallError::Response(ErrorResponse::read(code, object.to_string().as_bytes(), None)));
         }
         self.relists = 0;
@@ -226,10 +251,14 @@ impl Watcher {
             return Ok(());
         }
         let about = match self.kind {
-            Kind::Machines => self.changed(object, text(event, "/type") == Some("DELETED")).then_some(About::Machines),
+            Kind::Machines => {
+                self.changed(object, text(event, "/type") == Some("DELETED")).then_some(About::Machines)
+            }
             // The masters write it only when a state changes.
             Kind::Addons => Some(About::Machines),
-            Kind::Workloads(_) => meta.workload.filter(|_| meta.cluster == Some(self.cluster)).map(About::Workload),
+            Kind::Workloads(_) => {
+                meta.workload.filter(|_| meta.cluster == Some(self.cluster)).map(About::Workload)
+            }
         };
         self.pending.extend(about.map(|about| Hint { cluster: self.cluster, about }));
         Ok(())

@@ -6,8 +6,8 @@ use async_trait::async_trait;
 use bollard::models::{Task, TaskState};
 use bytes::Bytes;
 use drivers_core::{
-    Connector, DesiredCluster, DesiredContainer, Engine, Error, Execution, LogOptions, Mark, ObservedContainer, ObservedEngine,
-    Provisioned, Watch,
+    Connector, DesiredCluster, DesiredContainer, Engine, Error, Execution, LogOptions, Mark,
+    ObservedContainer, ObservedEngine, Provisioned, Watch,
     engine::{Converging, Drain, EngineNode, NodeDrain, NodeReport, Rollout, Session},
     limit,
 };
@@ -26,7 +26,9 @@ use super::{
     services::{self, Change, LAST_REQUEST_RESERVE, manager_error},
     spec, volumes,
 };
-use crate::docker::{Client, DockerConnector, events, output, replicas, session, spec::aliases, with_timeout};
+use crate::docker::{
+    Client, DockerConnector, events, output, replicas, session, spec::aliases, with_timeout,
+};
 
 /// A client for one cluster's swarm, through one of its managers.
 #[derive(Clone, Debug)]
@@ -57,7 +59,8 @@ impl SwarmEngine {
     /// Returns the client for the node that runs a replica, and the container's ID there.
     async fn place(&self, observed: &ObservedService, replica: u32) -> Result<(Arc<Client>, String), Error> {
         let stopped = || Error::State("the container is not running".to_owned());
-        let task = task_of(observed, replica)?.filter(|task| has_process(observed, task)).ok_or_else(stopped)?;
+        let task =
+            task_of(observed, replica)?.filter(|task| has_process(observed, task)).ok_or_else(stopped)?;
         nodes::container_of(&self.manager, &self.clients, task).await
     }
 }
@@ -68,7 +71,11 @@ fn task_of(observed: &ObservedService, replica: u32) -> Result<Option<&Task>, Er
 
 /// A task stays in the state `starting` until its health check passes.
 fn has_process(observed: &ObservedService, task: &Task) -> bool {
-    let has_container = task.status.as_ref().and_then(|status| status.container_status.as_ref()?.container_id.as_ref()).is_some();
+    let has_container = task
+        .status
+        .as_ref()
+        .and_then(|status| status.container_status.as_ref()?.container_id.as_ref())
+        .is_some();
     matches!(observed.state_of(task), Some(TaskState::STARTING | TaskState::RUNNING)) && has_container
 }
 
@@ -92,11 +99,17 @@ impl Engine for SwarmEngine {
     }
 
     async fn drain(&self, mark: &Mark, requests: &[NodeDrain]) -> Result<Drain, Error> {
-        with_timeout(limit::CHANGE, "drain the nodes", Box::pin(nodes::drain(&self.manager, mark, requests))).await
+        with_timeout(limit::CHANGE, "drain the nodes", Box::pin(nodes::drain(&self.manager, mark, requests)))
+            .await
     }
 
     async fn uncordon(&self, mark: &Mark, node: &EngineNode) -> Result<(), Error> {
-        with_timeout(limit::CHANGE, "activate the node", Box::pin(nodes::restore(&self.manager, mark, &node.id))).await
+        with_timeout(
+            limit::CHANGE,
+            "activate the node",
+            Box::pin(nodes::restore(&self.manager, mark, &node.id)),
+        )
+        .await
     }
 
     async fn remove_node(&self, _mark: &Mark, node: &EngineNode) -> Result<(), Error> {
@@ -104,7 +117,9 @@ impl Engine for SwarmEngine {
     }
 
     async fn containers(&self, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
-        let list = async { exits::explain(&self.manager, &self.clients, services::list(&self.manager, cluster).await?).await };
+        let list = async {
+            exits::explain(&self.manager, &self.clients, services::list(&self.manager, cluster).await?).await
+        };
         with_timeout(limit::LOOK, "list the services", Box::pin(list)).await
     }
 
@@ -117,7 +132,12 @@ impl Engine for SwarmEngine {
     }
 
     async fn home(&self, container: &DesiredContainer) -> Result<Option<String>, Error> {
-        with_timeout(limit::LOOK, "list the swarm's nodes", volumes::home(&self.manager, &self.clients, container)).await
+        with_timeout(
+            limit::LOOK,
+            "list the swarm's nodes",
+            volumes::home(&self.manager, &self.clients, container),
+        )
+        .await
     }
 
     async fn create(&self, mark: &Mark, container: &DesiredContainer) -> Result<ObservedContainer, Error> {
@@ -133,12 +153,21 @@ impl Engine for SwarmEngine {
         with_timeout(limit::CREATE, "create the service", Box::pin(create)).await
     }
 
-    async fn converge(&self, mark: &Mark, container: &DesiredContainer, rollout: Rollout) -> Result<Converging, Error> {
-        // Only the service knew the node of its local volumes. On another node, it would start without its data.
-        let may_create = !container.has_existed || container.spec.volumes.is_empty() || container.machine.is_some();
+    async fn converge(
+        &self,
+        mark: &Mark,
+        container: &DesiredContainer,
+        rollout: Rollout,
+    ) -> Result<Converging, Error> {
+        // Only the service knew the node of its local volumes. On another node, it would start without its
+        // data.
+        let may_create =
+            !container.has_existed || container.spec.volumes.is_empty() || container.machine.is_some();
         let step = async {
             match rollout::step(&self.manager, &self.clients, mark, container, rollout).await {
-                Err(Error::Gone(_)) if may_create => self.create(mark, container).await.map(|_| Converging::Changed),
+                Err(Error::Gone(_)) if may_create => {
+                    self.create(mark, container).await.map(|_| Converging::Changed)
+                }
                 result => result,
             }
         };
@@ -168,18 +197,30 @@ impl Engine for SwarmEngine {
         with_timeout(limit::REMOVE, "remove the service", Box::pin(remove)).await
     }
 
-    async fn logs(&self, id: ContainerId, options: &LogOptions) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
+    async fn logs(
+        &self,
+        id: ContainerId,
+        options: &LogOptions,
+    ) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
         let open = async {
-            let (observed, _) = services::inspect(&self.manager, id).await?.ok_or_else(|| services::gone(id))?;
-            // A manager follows a task's logs forever, even after it has exited. The node's engine ends the stream.
+            let (observed, _) =
+                services::inspect(&self.manager, id).await?.ok_or_else(|| services::gone(id))?;
+            // A manager follows a task's logs forever, even after it has exited. The node's engine ends the
+            // stream.
             let task = task_of(&observed, options.replica)?;
             if options.follow && task.is_some_and(|task| has_process(&observed, task)) {
                 let (client, container) = self.place(&observed, options.replica).await?;
                 return Ok(output::logs(&client.docker()?, &container, options));
             }
             let task = task.and_then(|task| task.id.clone());
-            let task = task.ok_or_else(|| Error::State("the container has no logs because it has never been started".to_owned()))?;
-            Ok(output::task_logs(&self.manager.docker()?, &task, &LogOptions { follow: false, ..options.clone() }))
+            let task = task.ok_or_else(|| {
+                Error::State("the container has no logs because it has never been started".to_owned())
+            })?;
+            Ok(output::task_logs(
+                &self.manager.docker()?,
+                &task,
+                &LogOptions { follow: false, ..options.clone() },
+            ))
         };
         with_timeout(limit::OPEN, "open the logs", Box::pin(open)).await
     }
@@ -219,8 +260,14 @@ impl SwarmConnector {
 impl Connector for SwarmConnector {
     fn connect(&self, cluster: &DesiredCluster, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         let address = provisioned.api_address.as_deref();
-        let address = address.ok_or_else(|| Error::Broken("the address of the cluster's manager is not known yet".to_owned()))?;
+        let address = address.ok_or_else(|| {
+            Error::Broken("the address of the cluster's manager is not known yet".to_owned())
+        })?;
         let manager = self.clients.client(address, cluster.access.as_ref())?;
-        Ok(Arc::new(SwarmEngine { manager, clients: Arc::clone(&self.clients), range: cluster.container_network() }))
+        Ok(Arc::new(SwarmEngine {
+            manager,
+            clients: Arc::clone(&self.clients),
+            range: cluster.container_network(),
+        }))
     }
 }

@@ -1,6 +1,7 @@
 //! Explains a service's ended tasks: crash loops, kills for memory and failed health checks.
 //!
-//! A swarm restarts a replica as a new task, and knows only the old one's exit status. The cause is known to the engine of its node.
+//! A swarm restarts a replica as a new task, and knows only the old one's exit status. The cause is known to
+//! the engine of its node.
 
 use std::{sync::Arc, time::Duration};
 
@@ -38,10 +39,14 @@ struct Restarted<'a> {
 
 impl<'a> Restarted<'a> {
     fn of(history: &'a [Task]) -> Option<Self> {
-        let (newest, older) = history.split_last().filter(|(newest, _)| state(newest).is_some_and(|state| state <= State::RUNNING))?;
-        // After a drain or the loss of its node, a replica's problem is not its earlier crash. Nor is it while no node has room.
-        let ended =
-            older.last().filter(|task| exit_code(task).is_some() && newest.status.as_ref().is_some_and(|status| status.err.is_none()))?;
+        let (newest, older) = history
+            .split_last()
+            .filter(|(newest, _)| state(newest).is_some_and(|state| state <= State::RUNNING))?;
+        // After a drain or the loss of its node, a replica's problem is not its earlier crash. Nor is it
+        // while no node has room.
+        let ended = older.last().filter(|task| {
+            exit_code(task).is_some() && newest.status.as_ref().is_some_and(|status| status.err.is_none())
+        })?;
         Some(Self { count: older.iter().filter_map(exit_code).count().try_into().ok()?, ended, newest })
     }
 
@@ -50,7 +55,12 @@ impl<'a> Restarted<'a> {
     }
 
     fn is_looping(&self, now: Option<Timestamp>) -> bool {
-        let started = self.newest.status.as_ref().and_then(|status| status.timestamp.as_deref()).filter(|_| self.is_up());
+        let started = self
+            .newest
+            .status
+            .as_ref()
+            .and_then(|status| status.timestamp.as_deref())
+            .filter(|_| self.is_up());
         state(self.newest) < Some(State::STARTING) || replicas::is_looping(self.count, started, now)
     }
 
@@ -68,31 +78,52 @@ fn restarted(service: &ObservedService) -> impl Iterator<Item = Restarted<'_>> {
 }
 
 /// Shows restarts as a single engine does. Returns the task whose end is the container's problem.
-fn count_restarts<'a>(service: &'a ObservedService, container: &mut ObservedContainer, now: Option<Timestamp>) -> Option<&'a Task> {
+fn count_restarts<'a>(
+    service: &'a ObservedService,
+    container: &mut ObservedContainer,
+    now: Option<Timestamp>,
+) -> Option<&'a Task> {
     let (looping, steady): (Vec<_>, Vec<_>) = restarted(service).partition(|replica| replica.is_looping(now));
-    let worst = looping.iter().max_by_key(|replica| replica.count).filter(|_| container.status != ContainerStatus::Error);
+    let worst = looping
+        .iter()
+        .max_by_key(|replica| replica.count)
+        .filter(|_| container.status != ContainerStatus::Error);
     let (Some(worst), Some(serving)) = (worst, &mut container.serving) else {
-        container.reason = container.reason.take().or_else(|| steady.iter().max_by_key(|replica| replica.count).map(Restarted::summary));
-        return service
-            .task
-            .as_ref()
-            .filter(|task| service.replicas() > 0 && service.state_of(task).is_some() && exit_code(task).is_some());
+        container.reason = container
+            .reason
+            .take()
+            .or_else(|| steady.iter().max_by_key(|replica| replica.count).map(Restarted::summary));
+        return service.task.as_ref().filter(|task| {
+            service.replicas() > 0 && service.state_of(task).is_some() && exit_code(task).is_some()
+        });
     };
-    serving.running = serving.running.saturating_sub(looping.iter().filter(|replica| replica.is_up()).count().try_into().ok()?);
-    serving.health = serving.health.filter(|_| serving.running > 0).map(|_| ContainerHealth::Unhealthy.into());
+    serving.running = serving
+        .running
+        .saturating_sub(looping.iter().filter(|replica| replica.is_up()).count().try_into().ok()?);
+    serving.health =
+        serving.health.filter(|_| serving.running > 0).map(|_| ContainerHealth::Unhealthy.into());
     let reason = format!("{}; restarting after exit status {}", worst.summary(), exit_code(worst.ended)?);
-    container.reason =
-        Some(if service.count() > 1 { replicas::shortfall(serving.running, service.count(), Some(&reason)) } else { reason });
+    container.reason = Some(if service.count() > 1 {
+        replicas::shortfall(serving.running, service.count(), Some(&reason))
+    } else {
+        reason
+    });
     container.status = ContainerStatus::Running;
     container.exit_code = None;
     Some(worst.ended)
 }
 
 /// Asks the task's node why it was killed. `None` if it was not, or if the node cannot tell.
-pub(super) async fn kill_reason(manager: &Arc<Client>, clients: &DockerConnector, task: &Task) -> Option<String> {
+pub(super) async fn kill_reason(
+    manager: &Arc<Client>,
+    clients: &DockerConnector,
+    task: &Task,
+) -> Option<String> {
     let inspect = async {
         let (client, id) = nodes::container_of(manager, clients, task).await?;
-        Ok::<_, Error>(observe::kill_reason(&client.docker()?.inspect_container(&id, None).await.map_err(CallError::from)?))
+        Ok::<_, Error>(observe::kill_reason(
+            &client.docker()?.inspect_container(&id, None).await.map_err(CallError::from)?,
+        ))
     };
     tokio::time::timeout(NODE_TIMEOUT, Box::pin(inspect)).await.ok()?.ok()?
 }
@@ -108,12 +139,19 @@ pub(super) async fn explain(
     let mut inspections = Vec::new();
     for (service, container) in &mut all {
         let is_checked = service.service.spec.as_ref().and_then(spec::health_check).is_some();
-        let Some(task) = count_restarts(service, container, now).filter(|task| is_checked || exit_code(task) == Some(KILLED)) else {
+        let Some(task) = count_restarts(service, container, now)
+            .filter(|task| is_checked || exit_code(task) == Some(KILLED))
+        else {
             continue;
         };
         inspections.push(async move {
             let cause = kill_reason(manager, clients, task).await;
-            container.reason = container.reason.take().into_iter().chain(cause).reduce(|reason, cause| format!("{reason}; {cause}"));
+            container.reason = container
+                .reason
+                .take()
+                .into_iter()
+                .chain(cause)
+                .reduce(|reason, cause| format!("{reason}; {cause}"));
         });
     }
     inspections.truncate(MAX_INSPECTIONS);
@@ -145,13 +183,30 @@ mod tests {
             ("shutdown shutdown running", 0, "Running 1 "),
         ] {
             let tasks = Vec::from_iter(states.split(' ').enumerate().map(|(index, state)| {
-                let status = json!({"State": state, "Timestamp": "1970-01-01T00:00:00Z", "ContainerStatus": {"ExitCode": 3}});
-                serde_json::from_value(json!({"ServiceID": "s", "Version": {"Index": index}, "Status": status})).unwrap()
+                let status = json!({
+                    "State": state,
+                    "Timestamp": "1970-01-01T00:00:00Z",
+                    "ContainerStatus": {"ExitCode": 3},
+                });
+                serde_json::from_value(json!({
+                    "ServiceID": "s",
+                    "Version": {"Index": index},
+                    "Status": status,
+                }))
+                .unwrap()
             }));
             let service = ObservedService::of(serde_json::from_value(service.clone()).unwrap(), &tasks);
             let mut shown = service.container().unwrap();
             count_restarts(&service, &mut shown, Timestamp::from_second(uptime).ok());
-            assert_eq!(format!("{:?} {} {}", shown.status, shown.serving.unwrap().running, shown.reason.unwrap_or_default()), expected);
+            assert_eq!(
+                format!(
+                    "{:?} {} {}",
+                    shown.status,
+                    shown.serving.unwrap().running,
+                    shown.reason.unwrap_or_default()
+                ),
+                expected
+            );
         }
     }
 }

@@ -18,6 +18,7 @@ pub(super) async fn create(manager: &Client, mark: &Mark, range: Cidr) -> Result
 }
 
 pub(super) fn attach(service: &mut ServiceSpec, target: Option<String>, aliases: Option<Vec<String>>) {
-    service.task_template.get_or_insert_default().networks = Some(vec![NetworkAttachmentConfig { target, aliases, driver_opts: None }]);
+    service.task_template.get_or_insert_default().networks =
+        Some(vec![NetworkAttachmentConfig { target, aliases, driver_opts: None }]);
     service.endpoint_spec.get_or_insert_default().mode = Some(Mode::DNSRR);
 }

@@ -1,12 +1,16 @@
 //! Reaches, drains and removes the nodes of a swarm.
 //!
-//! A drain sets the availability to `drain`, and stores its record in a node label. Updates carry the version that was read. A swarm does
-//! not report boots, so a rebuilt node that keeps its swarm ID counts as back as soon as it is ready.
+//! A drain sets the availability to `drain`, and stores its record in a node label. Updates carry the version
+//! that was read. A swarm does not report boots, so a rebuilt node that keeps its swarm ID counts as back as
+//! soon as it is ready.
 
 use std::{collections::HashMap, sync::Arc};
 
 use bollard::{
-    models::{Node, NodeSpec, NodeSpecAvailabilityEnum as Availability, NodeSpecRoleEnum as Role, NodeState, Task, TaskState},
+    models::{
+        Node, NodeSpec, NodeSpecAvailabilityEnum as Availability, NodeSpecRoleEnum as Role, NodeState, Task,
+        TaskState,
+    },
     query_parameters::{DeleteNodeOptionsBuilder, ListTasksOptionsBuilder, UpdateNodeOptionsBuilder},
 };
 use drivers_core::{
@@ -39,7 +43,11 @@ fn engine_node(node: &Node) -> EngineNode {
     let status = node.status.as_ref();
     EngineNode {
         id: node.id.clone().unwrap_or_default(),
-        name: node.description.as_ref().and_then(|description| description.hostname.clone()).unwrap_or_default(),
+        name: node
+            .description
+            .as_ref()
+            .and_then(|description| description.hostname.clone())
+            .unwrap_or_default(),
         address: status.and_then(|status| status.addr.clone()).filter(|address| !address.is_empty()),
         ready: status.and_then(|status| status.state) == Some(NodeState::READY),
         is_uninitialized: false,
@@ -60,16 +68,31 @@ async fn inspect(manager: &Client, id: &str) -> Result<Option<Node>, Error> {
 }
 
 /// Returns the client for a task's node, and the ID of its container there.
-pub(super) async fn container_of(manager: &Arc<Client>, clients: &DockerConnector, task: &Task) -> Result<(Arc<Client>, String), Error> {
+pub(super) async fn container_of(
+    manager: &Arc<Client>,
+    clients: &DockerConnector,
+    task: &Task,
+) -> Result<(Arc<Client>, String), Error> {
     let id = task.status.as_ref().and_then(|status| status.container_status.as_ref()?.container_id.clone());
-    let (id, node) = id.zip(task.node_id.as_deref()).ok_or_else(|| Error::State("the container is on no node".to_owned()))?;
-    let own = manager.docker()?.info().await.map_err(|failure| manager_error(failure.into()))?.swarm.and_then(|swarm| swarm.node_id);
+    let (id, node) = id
+        .zip(task.node_id.as_deref())
+        .ok_or_else(|| Error::State("the container is on no node".to_owned()))?;
+    let own = manager
+        .docker()?
+        .info()
+        .await
+        .map_err(|failure| manager_error(failure.into()))?
+        .swarm
+        .and_then(|swarm| swarm.node_id);
     if own.as_deref() == Some(node) {
         return Ok((Arc::clone(manager), id));
     }
     let host = inspect(manager, node).await?.and_then(|node| node.status?.addr).unwrap_or_default();
-    let address = node_endpoint(manager.address(), &host)
-        .ok_or_else(|| Error::Refused("the container runs on a node for which the swarm reports no usable IP address".to_owned()))?;
+    let address = node_endpoint(manager.address(), &host).ok_or_else(|| {
+        Error::Refused(
+            "the container runs on a node for which the swarm reports no usable IP address".to_owned(),
+        )
+    })?;
     Ok((clients.client(&address, manager.access())?, id))
 }
 
@@ -78,7 +101,8 @@ pub(super) async fn report(manager: &Client) -> Result<NodeReport, Error> {
     Ok(NodeReport { api_problem: None, nodes: list(manager).await?.iter().map(engine_node).collect() })
 }
 
-/// Sets the nodes' availability to `drain`, and checks whether their tasks have stopped. A node that is down is not waited for.
+/// Sets the nodes' availability to `drain`, and checks whether their tasks have stopped. A node that is down
+/// is not waited for.
 pub(super) async fn drain(manager: &Client, mark: &Mark, requests: &[NodeDrain]) -> Result<Drain, Error> {
     let mut ready = Vec::new();
     for node in list(manager).await? {
@@ -86,17 +110,30 @@ pub(super) async fn drain(manager: &Client, mark: &Mark, requests: &[NodeDrain])
         let Some(request) = requests.iter().find(|request| request.name == known.name) else { continue };
         let mut spec = node.spec.clone().unwrap_or_default();
         let availability = record(&node).map_or(spec.availability, |before| before.availability);
-        let label = json!(Record { server: request.server.clone(), epoch: mark.epoch, availability }).to_string();
+        let label =
+            json!(Record { server: request.server.clone(), epoch: mark.epoch, availability }).to_string();
         spec.labels.get_or_insert_default().insert(LABEL.to_owned(), label);
         update(manager, mark, &node, NodeSpec { availability: Some(Availability::DRAIN), ..spec }).await?;
         ready.extend(known.ready.then_some(known));
     }
     for node in ready {
-        let options = ListTasksOptionsBuilder::new().filters(&HashMap::from([("node".to_owned(), vec![node.id])])).build();
-        let tasks = manager.docker()?.list_tasks(Some(options)).await.map_err(|failure| manager_error(failure.into()))?;
-        let running = tasks.into_iter().find(|task| task.status.as_ref().and_then(|status| status.state) == Some(TaskState::RUNNING));
+        let options = ListTasksOptionsBuilder::new()
+            .filters(&HashMap::from([("node".to_owned(), vec![node.id])]))
+            .build();
+        let tasks = manager
+            .docker()?
+            .list_tasks(Some(options))
+            .await
+            .map_err(|failure| manager_error(failure.into()))?;
+        let running = tasks
+            .into_iter()
+            .find(|task| task.status.as_ref().and_then(|status| status.state) == Some(TaskState::RUNNING));
         if let Some(task) = running {
-            return Ok(Drain::Waiting(format!("task {} on node {} is still running", task.id.unwrap_or_default(), node.name)));
+            return Ok(Drain::Waiting(format!(
+                "task {} on node {} is still running",
+                task.id.unwrap_or_default(),
+                node.name
+            )));
         }
     }
     Ok(Drain::Done)
@@ -119,9 +156,18 @@ async fn update(manager: &Client, mark: &Mark, node: &Node, spec: NodeSpec) -> R
     if node.spec.as_ref() == Some(&spec) {
         return Ok(());
     }
-    let version = node.version.as_ref().and_then(|version| version.index).and_then(|index| i64::try_from(index).ok()).unwrap_or_default();
+    let version = node
+        .version
+        .as_ref()
+        .and_then(|version| version.index)
+        .and_then(|index| i64::try_from(index).ok())
+        .unwrap_or_default();
     let options = UpdateNodeOptionsBuilder::new().version(version).build();
-    manager.docker()?.update_node(&known.id, spec, options).await.map_err(|failure| manager_error(failure.into()))
+    manager
+        .docker()?
+        .update_node(&known.id, spec, options)
+        .await
+        .map_err(|failure| manager_error(failure.into()))
 }
 
 /// Removes a worker. A manager is left alone: it would have to be demoted first, which changes the quorum.
@@ -158,11 +204,18 @@ mod tests {
         task_state: &'static str,
     }
 
-    async fn answer(State(swarm): State<Arc<Mutex<Swarm>>>, method: Method, uri: Uri, body: String) -> (StatusCode, Json<Value>) {
+    async fn answer(
+        State(swarm): State<Arc<Mutex<Swarm>>>,
+        method: Method,
+        uri: Uri,
+        body: String,
+    ) -> (StatusCode, Json<Value>) {
         let mut swarm = swarm.lock().unwrap();
         let version = swarm.node["Version"]["Index"].as_u64().unwrap_or_default();
         let response = match (method.as_str(), uri.path().rsplit('/').next().unwrap()) {
-            _ if swarm.node.is_null() => return (StatusCode::NOT_FOUND, Json(json!({"message": "no such node"}))),
+            _ if swarm.node.is_null() => {
+                return (StatusCode::NOT_FOUND, Json(json!({"message": "no such node"})));
+            }
             ("GET", "nodes") => json!([swarm.node]),
             ("GET", "n1") => swarm.node.clone(),
             ("GET", "tasks") => json!([{"ID": "t1", "Status": {"State": swarm.task_state}}]),
@@ -172,7 +225,12 @@ mod tests {
                 json!({})
             }
             ("DELETE", "n1") => swarm.node.take(),
-            _ => return (StatusCode::INTERNAL_SERVER_ERROR, Json(json!({"message": format!("unexpected {method} {uri}")}))),
+            _ => {
+                return (
+                    StatusCode::INTERNAL_SERVER_ERROR,
+                    Json(json!({"message": format!("unexpected {method} {uri}")})),
+                );
+            }
         };
         (StatusCode::OK, Json(response))
     }
@@ -180,8 +238,13 @@ mod tests {
     #[tokio::test]
     async fn a_worker_is_drained_restored_and_removed() {
         let spec = json!({"Role": "worker", "Availability": "pause", "Labels": {"zone": "a"}});
-        let node =
-            json!({"ID": "n1", "Version": {"Index": 7}, "Spec": spec, "Description": {"Hostname": "w"}, "Status": {"State": "ready"}});
+        let node = json!({
+            "ID": "n1",
+            "Version": {"Index": 7},
+            "Spec": spec,
+            "Description": {"Hostname": "w"},
+            "Status": {"State": "ready"},
+        });
         let swarm = Arc::new(Mutex::new(Swarm { node, task_state: "running" }));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let manager = Client::new(&format!("tcp://{}", listener.local_addr().unwrap())).unwrap();
@@ -190,7 +253,10 @@ mod tests {
         let mark = |epoch| Mark { cluster: ClusterId::default(), epoch, operation: OperationId::default() };
         let requests = [NodeDrain { name: "w".to_owned(), server: "s".to_owned(), leaves_balancers: true }];
 
-        assert_eq!(drain(&manager, &mark(1), &requests).await, Ok(Drain::Waiting("task t1 on node w is still running".to_owned())));
+        assert_eq!(
+            drain(&manager, &mark(1), &requests).await,
+            Ok(Drain::Waiting("task t1 on node w is still running".to_owned()))
+        );
         assert_eq!(swarm.lock().unwrap().node["Spec"]["Availability"], "drain");
         swarm.lock().unwrap().task_state = "shutdown";
         assert_eq!(drain(&manager, &mark(2), &requests).await, Ok(Drain::Done));

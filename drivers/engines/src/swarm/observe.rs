@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bollard::models::{
-    EndpointPortConfigProtocolEnum as Protocol, Node, NodeSpecAvailabilityEnum as Availability, NodeSpecRoleEnum as Role, NodeState,
-    Service, SystemInfo, Task, TaskSpec, TaskState as State,
+    EndpointPortConfigProtocolEnum as Protocol, Node, NodeSpecAvailabilityEnum as Availability,
+    NodeSpecRoleEnum as Role, NodeState, Service, SystemInfo, Task, TaskSpec, TaskState as State,
 };
 use drivers_core::{Mark, ObservedContainer, ObservedEngine, ObservedNode, mark};
 use model::{
@@ -25,7 +25,8 @@ const NEVER_RAN: [i64; 4] = [125, 126, 127, 128];
 #[derive(Clone, Debug)]
 pub(super) struct ObservedService {
     pub(super) service: Service,
-    /// The task of the first replica that does not run, or else of the first. `None` if that replica has none yet.
+    /// The task of the first replica that does not run, or else of the first. `None` if that replica has none
+    /// yet.
     pub(super) task: Option<Task>,
     /// The task of each replica, in the order of their slots.
     pub(super) tasks: Vec<Task>,
@@ -34,13 +35,15 @@ pub(super) struct ObservedService {
 }
 
 fn history(mut tasks: Vec<&Task>) -> Vec<Task> {
-    let created = |task: &Task| task.created_at.as_deref().and_then(|created| created.parse::<jiff::Timestamp>().ok());
+    let created =
+        |task: &Task| task.created_at.as_deref().and_then(|created| created.parse::<jiff::Timestamp>().ok());
     tasks.sort_by_key(|task| (created(task), task.version.as_ref().and_then(|version| version.index)));
     let run = |task: &Task| (round(task.spec.as_ref()), version(task.spec.as_ref()));
     tasks.chunk_by(|a, b| run(a) == run(b)).next_back().unwrap_or_default().iter().copied().cloned().collect()
 }
 
-/// Returns the task that shows a replica's state: its newest, or the one whose end the swarm is about to restart it for.
+/// Returns the task that shows a replica's state: its newest, or the one whose end the swarm is about to
+/// restart it for.
 fn telling(history: &[Task]) -> Option<&Task> {
     let (newest, older) = history.split_last()?;
     let is_waiting = state(newest).is_some_and(|state| state < State::STARTING);
@@ -69,14 +72,17 @@ impl ObservedService {
         let mut slots = BTreeMap::<_, Vec<&Task>>::new();
         let tasks = Vec::from_iter(tasks.iter().filter(|task| task.service_id == observed.service.id));
         // Scaling down leaves the ended tasks of the removed slots.
-        let kept = tasks.iter().filter(|task| task.desired_state.is_some_and(|state| state <= State::RUNNING));
+        let kept =
+            tasks.iter().filter(|task| task.desired_state.is_some_and(|state| state <= State::RUNNING));
         let kept = BTreeSet::from_iter(kept.map(|task| task.slot));
         for task in tasks.into_iter().filter(|task| kept.len() < count || kept.contains(&task.slot)) {
             slots.entry(task.slot.filter(|_| count > 1)).or_default().push(task);
         }
         observed.histories = slots.into_values().map(history).collect();
         // A slot from before a stop may be left beside the new ones.
-        observed.histories.sort_by_key(|all| all.last().map(|task| (std::cmp::Reverse(round(task.spec.as_ref())), task.slot)));
+        observed.histories.sort_by_key(|all| {
+            all.last().map(|task| (std::cmp::Reverse(round(task.spec.as_ref())), task.slot))
+        });
         observed.histories.truncate(count);
         observed.tasks = observed.histories.iter().filter_map(|history| telling(history)).cloned().collect();
         let behind = observed.tasks.iter().find(|task| observed.state_of(task) != Some(State::RUNNING));
@@ -139,11 +145,17 @@ impl ObservedService {
         self.tasks.iter().filter_map(state).any(|state| state <= State::RUNNING)
     }
 
-    /// The swarm counts a task with a health check as running only once it is healthy, and ends one that is unhealthy.
+    /// The swarm counts a task with a health check as running only once it is healthy, and ends one that is
+    /// unhealthy.
     fn serving(&self) -> Serving {
         let spec = self.service.spec.as_ref();
         let running = Vec::from_iter(self.tasks.iter().filter(|task| state(task) == Some(State::RUNNING)));
-        let ports = || spec.and_then(|spec| spec.endpoint_spec.as_ref()?.ports.as_ref()).into_iter().flatten().take(MAX_PORTS);
+        let ports = || {
+            spec.and_then(|spec| spec.endpoint_spec.as_ref()?.ports.as_ref())
+                .into_iter()
+                .flatten()
+                .take(MAX_PORTS)
+        };
         let endpoints = running.iter().flat_map(|task| {
             ports().filter_map(|port| {
                 let udp = port.protocol == Some(Protocol::UDP);
@@ -158,13 +170,19 @@ impl ObservedService {
             _ => (!running.is_empty()).then_some(ContainerHealth::Unhealthy),
         };
         let health = health.filter(|_| is_checked).map(i32::from);
-        Serving { running: running.len().try_into().unwrap_or(u32::MAX), health, endpoints: endpoints.collect() }
+        Serving {
+            running: running.len().try_into().unwrap_or(u32::MAX),
+            health,
+            endpoints: endpoints.collect(),
+        }
     }
 
     /// Returns whether the service has volumes.
     pub(super) fn mounts(&self) -> bool {
         let template = self.service.spec.as_ref().and_then(|desired| desired.task_template.as_ref());
-        let mounts = template.and_then(|template| template.container_spec.as_ref()).and_then(|container| container.mounts.as_ref());
+        let mounts = template
+            .and_then(|template| template.container_spec.as_ref())
+            .and_then(|container| container.mounts.as_ref());
         mounts.is_some_and(|mounts| !mounts.is_empty())
     }
 
@@ -177,14 +195,18 @@ impl ObservedService {
         observed.image = container.and_then(|container| container.image.clone()).unwrap_or_default();
         (observed.status, observed.reason) = self.status();
         observed.serving = self.count_label().map(|_| self.serving());
-        if let Some(running) =
-            observed.serving.as_ref().map(|serving| serving.running).filter(|running| (1..self.count()).contains(running))
+        if let Some(running) = observed
+            .serving
+            .as_ref()
+            .map(|serving| serving.running)
+            .filter(|running| (1..self.count()).contains(running))
         {
             let reason = replicas::shortfall(running, self.count(), observed.reason.as_deref());
             observed.status = ContainerStatus::Running;
             observed.reason = Some(reason);
         }
-        observed.exit_code = self.exit_code().filter(|_| observed.status == ContainerStatus::Stopped && self.replicas() > 0);
+        observed.exit_code =
+            self.exit_code().filter(|_| observed.status == ContainerStatus::Stopped && self.replicas() > 0);
         Some(observed)
     }
 
@@ -200,7 +222,8 @@ impl ObservedService {
         if self.replicas() == 0 {
             return (if running { ContainerStatus::Running } else { ContainerStatus::Stopped }, None);
         }
-        let message = || self.task.as_ref()?.status.as_ref()?.err.clone().filter(|message| !message.is_empty());
+        let message =
+            || self.task.as_ref()?.status.as_ref()?.err.clone().filter(|message| !message.is_empty());
         match self.current() {
             Some(State::RUNNING) => (ContainerStatus::Running, None),
             Some(State::STARTING) if self.serving().health.is_some() => (ContainerStatus::Running, None),
@@ -209,13 +232,17 @@ impl ObservedService {
                 let code = self.exit_code().unwrap_or_default();
                 (ContainerStatus::Stopped, Some(format!("ended with exit status {code}")))
             }
-            Some(State::FAILED | State::REJECTED) => {
-                (ContainerStatus::Error, message().or_else(|| Some("the container failed to start".to_owned())))
-            }
+            Some(State::FAILED | State::REJECTED) => (
+                ContainerStatus::Error,
+                message().or_else(|| Some("the container failed to start".to_owned())),
+            ),
             Some(State::SHUTDOWN | State::REMOVE | State::ORPHANED) => {
                 (ContainerStatus::Unknown, Some("the container's node is down".to_owned()))
             }
-            _ => (ContainerStatus::Stopped, message().or_else(|| Some("not scheduled on a node yet".to_owned()))),
+            _ => (
+                ContainerStatus::Stopped,
+                message().or_else(|| Some("not scheduled on a node yet".to_owned())),
+            ),
         }
     }
 }
@@ -229,7 +256,8 @@ pub(super) fn engine(reported: SystemInfo, nodes: Vec<Node>) -> ObservedEngine {
     let mut nodes: Vec<ObservedNode> = nodes.into_iter().filter_map(node).collect();
     nodes.sort_by(|a, b| (&a.name, &a.external_id).cmp(&(&b.name, &b.external_id)));
     let word = |ready: bool| if ready { "True" } else { "False" }.to_owned();
-    let mut health_reason: BTreeMap<String, String> = nodes.iter().map(|node| (format!("{}.Ready", node.name), word(node.ready))).collect();
+    let mut health_reason: BTreeMap<String, String> =
+        nodes.iter().map(|node| (format!("{}.Ready", node.name), word(node.ready))).collect();
     health_reason.insert("api".to_owned(), "ok".to_owned());
     let healthy = nodes.iter().all(|node| node.ready);
     ObservedEngine {
@@ -273,8 +301,15 @@ mod tests {
         let service = json!({
             "ID": "s", "Version": {"Index": 7},
             "Spec": {
-                "Name": "jeroboam-1", "Labels": {"jeroboam.container": ID, "jeroboam.cluster": ID, "jeroboam.epoch": "7", "jeroboam.operation": ID},
-                "Mode": {"Replicated": {"Replicas": replicas}}, "TaskTemplate": {"ContainerSpec": {"Image": "i"}, "ForceUpdate": 2},
+                "Name": "jeroboam-1",
+                "Labels": {
+                    "jeroboam.container": ID,
+                    "jeroboam.cluster": ID,
+                    "jeroboam.epoch": "7",
+                    "jeroboam.operation": ID,
+                },
+                "Mode": {"Replicated": {"Replicas": replicas}},
+                "TaskTemplate": {"ContainerSpec": {"Image": "i"}, "ForceUpdate": 2},
             },
         });
         let tasks: Vec<Task> = serde_json::from_value(tasks).unwrap();
@@ -284,7 +319,13 @@ mod tests {
     fn task(round: u64, state: &str, status: Value) -> Value {
         let mut status = status;
         status["State"] = state.into();
-        json!({"ID": format!("t{round}"), "ServiceID": "s", "CreatedAt": format!("2026-01-01T00:00:0{round}Z"), "Spec": {"ForceUpdate": round}, "Status": status})
+        json!({
+            "ID": format!("t{round}"),
+            "ServiceID": "s",
+            "CreatedAt": format!("2026-01-01T00:00:0{round}Z"),
+            "Spec": {"ForceUpdate": round},
+            "Status": status,
+        })
     }
 
     #[test]
@@ -313,14 +354,31 @@ mod tests {
     #[test]
     fn nodes_are_ready_when_reachable_and_active() {
         let node = |id: &str, role: &str, state: &str, availability: &str| {
-            json!({"ID": id, "Spec": {"Role": role, "Availability": availability}, "Status": {"State": state, "Addr": "10.0.0.1"},
-                "Description": {"Hostname": format!("host-{id}"), "Resources": {"NanoCPUs": 2_000_000_000_i64, "MemoryBytes": 1024}}})
+            json!({
+                "ID": id,
+                "Spec": {"Role": role, "Availability": availability},
+                "Status": {"State": state, "Addr": "10.0.0.1"},
+                "Description": {
+                    "Hostname": format!("host-{id}"),
+                    "Resources": {"NanoCPUs": 2_000_000_000_i64, "MemoryBytes": 1024},
+                },
+            })
         };
-        let nodes =
-            json!([node("b", "worker", "ready", "drain"), node("a", "manager", "ready", "active"), node("c", "worker", "down", "active")]);
+        let nodes = json!([
+            node("b", "worker", "ready", "drain"),
+            node("a", "manager", "ready", "active"),
+            node("c", "worker", "down", "active")
+        ]);
         let observed = engine(SystemInfo::default(), serde_json::from_value(nodes).unwrap());
-        let rows: Vec<_> = observed.nodes.iter().map(|node| (node.name.as_str(), node.master, node.ready, node.processors)).collect();
-        assert_eq!(rows, [("host-a", true, true, 2), ("host-b", false, false, 2), ("host-c", false, false, 2)]);
+        let rows: Vec<_> = observed
+            .nodes
+            .iter()
+            .map(|node| (node.name.as_str(), node.master, node.ready, node.processors))
+            .collect();
+        assert_eq!(
+            rows,
+            [("host-a", true, true, 2), ("host-b", false, false, 2), ("host-c", false, false, 2)]
+        );
         assert_eq!(observed.health, Some(Health::Unhealthy));
     }
 }

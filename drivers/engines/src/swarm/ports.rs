@@ -17,10 +17,13 @@ pub(super) async fn check_room(manager: &Client, desired: &DesiredContainer) -> 
     if desired.spec.ports.is_empty() || wanted == 1 {
         return Ok(());
     }
-    let is_active = |node: &&Node| node.spec.as_ref().and_then(|spec| spec.availability) == Some(Availability::ACTIVE);
+    let is_active =
+        |node: &&Node| node.spec.as_ref().and_then(|spec| spec.availability) == Some(Availability::ACTIVE);
     let active = nodes(manager).await?.iter().filter(is_active).count();
     if u32::try_from(active).is_ok_and(|active| active < wanted) {
-        return Err(Error::Refused(format!("{wanted} replicas with published ports need as many nodes, but the swarm has {active}")));
+        return Err(Error::Refused(format!(
+            "{wanted} replicas with published ports need as many nodes, but the swarm has {active}"
+        )));
     }
     Ok(())
 }
@@ -35,9 +38,12 @@ pub(super) async fn locate(manager: &Client, containers: Vec<&mut ObservedContai
     let nodes = nodes(manager).await?;
     for endpoint in endpoints {
         let node = nodes.iter().find(|node| node.id.as_ref() == Some(&endpoint.node));
-        let address = node.and_then(|node| node.status.as_ref()?.addr.as_ref()?.parse::<std::net::IpAddr>().ok());
+        let address =
+            node.and_then(|node| node.status.as_ref()?.addr.as_ref()?.parse::<std::net::IpAddr>().ok());
         // Some managers know themselves only as 0.0.0.0.
-        endpoint.host = address.filter(|address| !address.is_unspecified()).map_or_else(|| manager.host(), |address| address.to_string());
+        endpoint.host = address
+            .filter(|address| !address.is_unspecified())
+            .map_or_else(|| manager.host(), |address| address.to_string());
         let name = node.and_then(|node| node.description.as_ref()?.hostname.as_deref()).unwrap_or_default();
         endpoint.node = name.chars().take(255).collect();
     }

@@ -39,13 +39,24 @@ pub(super) async fn step(
         if !rollout.is_proven && version(template(&observed)) != desired.spec.version {
             return Err(Error::State("the container's last update has failed; roll back first".to_owned()));
         }
-        let container = if rollout.starts { Box::pin(services::change(client, mark, desired.id, Change::Start)).await? } else { container };
+        let container = if rollout.starts {
+            Box::pin(services::change(client, mark, desired.id, Change::Start)).await?
+        } else {
+            container
+        };
         return Ok(Converging::Done(Box::new(container)));
     }
     let count = if rollout.starts { desired.spec.replica_count().into() } else { 0 };
     if !observed.is_by(mark) || observed.replicas() != count {
         check(client, &observed, desired, (&container.image, rollout)).await?;
-        services::update(client, &observed, desired.id, target(&observed, mark, desired, count)?, desired.spec.registry.as_ref()).await?;
+        services::update(
+            client,
+            &observed,
+            desired.id,
+            target(&observed, mark, desired, count)?,
+            desired.spec.registry.as_ref(),
+        )
+        .await?;
         return Ok(Converging::Changed);
     }
     if rollout.starts && has_failed(&observed, desired) {
@@ -63,36 +74,53 @@ async fn check(
     (old_image, rollout): (&str, Rollout),
 ) -> Result<(), Error> {
     ports::check_room(client, desired).await?;
-    let (up, down): (Vec<&Task>, Vec<&Task>) = observed.tasks.iter().partition(|task| state(task) == Some(TaskState::RUNNING));
+    let (up, down): (Vec<&Task>, Vec<&Task>) =
+        observed.tasks.iter().partition(|task| state(task) == Some(TaskState::RUNNING));
     let is_unfinished = up.iter().any(|task| version(task.spec.as_ref()) != version(template(observed)));
     // The swarm takes the tasks in any order, and not the failed one first.
     if is_unfinished && !down.is_empty() && !rollout.is_proven {
-        return Err(Error::State("a replica of an earlier update is not running; roll back first".to_owned()));
+        return Err(Error::State(
+            "a replica of an earlier update is not running; roll back first".to_owned(),
+        ));
     }
     let engine = client.docker()?;
     let image = docker::spec::image(&desired.spec.image)?;
     if image != old_image && !rollout.is_proven && !images::exists(&engine, &image).await? {
-        images::check_access(&engine, &image, desired.spec.registry.as_ref()).await.map_err(|error| Error::Refused(error.to_string()))?;
+        images::check_access(&engine, &image, desired.spec.registry.as_ref())
+            .await
+            .map_err(|error| Error::Refused(error.to_string()))?;
     }
     Ok(())
 }
 
-fn target(observed: &ObservedService, mark: &Mark, desired: &DesiredContainer, count: i64) -> Result<ServiceSpec, Error> {
+fn target(
+    observed: &ObservedService,
+    mark: &Mark,
+    desired: &DesiredContainer,
+    count: i64,
+) -> Result<ServiceSpec, Error> {
     let mut service = spec::changed(spec::service(mark, desired, None)?, mark, count, false);
     if let Some(old) = template(observed).and_then(|old| old.networks.as_ref()?.first().cloned()) {
         // Scaling after a rename must replace no task.
         let keeps_tasks = version(template(observed)) == desired.spec.version;
-        network::attach(&mut service, old.target, if keeps_tasks { old.aliases } else { docker::spec::aliases(&desired.spec.name) });
+        network::attach(
+            &mut service,
+            old.target,
+            if keeps_tasks { old.aliases } else { docker::spec::aliases(&desired.spec.name) },
+        );
     }
     let old = template(observed).cloned().unwrap_or_default();
     let new = service.task_template.get_or_insert_default();
-    // The swarm replaces a task for any difference, so the marks stay those of the creation. A rollback then spares the old tasks.
+    // The swarm replaces a task for any difference, so the marks stay those of the creation. A rollback then
+    // spares the old tasks.
     new.placement = old.placement;
     new.force_update = old.force_update;
     let old = old.container_spec.unwrap_or_default();
     let new = new.container_spec.get_or_insert_default();
     let kept = old.labels.into_iter().flatten().filter(|(key, _)| key != mark::VERSION);
-    new.labels = Some(kept.chain(new.labels.take().and_then(|mut labels| labels.remove_entry(mark::VERSION))).collect());
+    new.labels = Some(
+        kept.chain(new.labels.take().and_then(|mut labels| labels.remove_entry(mark::VERSION))).collect(),
+    );
     new.mounts = old.mounts;
     let settle = i64::try_from(SETTLE.as_nanos()).ok();
     service.update_config = Some(ServiceSpecUpdateConfig {
@@ -118,20 +146,32 @@ fn has_failed(observed: &ObservedService, desired: &DesiredContainer) -> bool {
     let has = |wanted| current(observed, desired).any(|task| state(task) == Some(wanted));
     // The swarm also pauses for a job that has ended well.
     let is_finished_job = !desired.spec.serves() && has(TaskState::COMPLETE);
-    has(TaskState::FAILED) || has(TaskState::REJECTED) || (update_state(observed) == Some(UpdateState::PAUSED) && !is_finished_job)
+    has(TaskState::FAILED)
+        || has(TaskState::REJECTED)
+        || (update_state(observed) == Some(UpdateState::PAUSED) && !is_finished_job)
 }
 
 /// The swarm's own message names only the task's ID, and it may have restarted the replica since.
-async fn failure(client: &Arc<Client>, clients: &DockerConnector, observed: &ObservedService, desired: &DesiredContainer) -> Error {
+async fn failure(
+    client: &Arc<Client>,
+    clients: &DockerConnector,
+    observed: &ObservedService,
+    desired: &DesiredContainer,
+) -> Error {
     let is_culprit = |task: &&Task| has_ended(task) && version(task.spec.as_ref()) == desired.spec.version;
-    let Some((task, number)) = observed.histories.iter().zip(1..).find_map(|(all, number)| Some((all.iter().rfind(is_culprit)?, number)))
+    let Some((task, number)) = observed
+        .histories
+        .iter()
+        .zip(1..)
+        .find_map(|(all, number)| Some((all.iter().rfind(is_culprit)?, number)))
     else {
         return Error::State(format!(
             "a replica has failed: {}",
             observed.service.update_status.clone().and_then(|update| update.message).unwrap_or_default()
         ));
     };
-    let reason = exits::kill_reason(client, clients, task).await.or_else(|| task.status.as_ref()?.err.clone());
+    let reason =
+        exits::kill_reason(client, clients, task).await.or_else(|| task.status.as_ref()?.err.clone());
     Error::State(format!(
         "replica {number} of {} has failed: {}",
         observed.count(),
@@ -141,7 +181,9 @@ async fn failure(client: &Arc<Client>, clients: &DockerConnector, observed: &Obs
 
 /// Returns the reason to wait, if there is one.
 fn progress(observed: &ObservedService, desired: &DesiredContainer) -> Option<String> {
-    let ready = current(observed, desired).filter(|task| matches!(state(task), Some(TaskState::RUNNING | TaskState::COMPLETE))).count();
+    let ready = current(observed, desired)
+        .filter(|task| matches!(state(task), Some(TaskState::RUNNING | TaskState::COMPLETE)))
+        .count();
     let count = desired.spec.replica_count();
     let is_done = u32::try_from(ready) == Ok(count) && update_state(observed) != Some(UpdateState::UPDATING);
     (!is_done).then(|| format!("{ready} of {count} replicas are up to date"))

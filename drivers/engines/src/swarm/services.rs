@@ -52,8 +52,8 @@ enum Next {
     Failed(String),
 }
 
-/// Decides the next action. The service's labels show whether this mark has already requested the change, so it is requested once. A new
-/// owner that resumes the operation does not repeat a restart either.
+/// Decides the next action. The service's labels show whether this mark has already requested the change, so
+/// it is requested once. A new owner that resumes the operation does not repeat a restart either.
 fn next(observed: &ObservedService, mark: &Mark, change: Change) -> Next {
     if change == Change::Stop {
         return match (observed.replicas(), observed.alive()) {
@@ -69,14 +69,19 @@ fn next(observed: &ObservedService, mark: &Mark, change: Change) -> Next {
         Some(State::RUNNING) if own || (change == Change::Start && observed.replicas() > 0) => Next::Done,
         _ if !own => Next::Request,
         Some(State::COMPLETE) => Next::Done,
-        Some(State::FAILED | State::REJECTED) if status == ContainerStatus::Error => Next::Failed(reason.unwrap_or_default()),
+        Some(State::FAILED | State::REJECTED) if status == ContainerStatus::Error => {
+            Next::Failed(reason.unwrap_or_default())
+        }
         Some(State::FAILED) => Next::Done,
         _ => Next::Wait,
     }
 }
 
 /// Returns a container's service, if it exists. Fails if a service of that name lacks our labels.
-pub(super) async fn inspect(client: &Client, id: ContainerId) -> Result<Option<(ObservedService, ObservedContainer)>, Error> {
+pub(super) async fn inspect(
+    client: &Client,
+    id: ContainerId,
+) -> Result<Option<(ObservedService, ObservedContainer)>, Error> {
     let name = name::container(id);
     let docker = client.docker()?;
     let service = match docker.inspect_service(&name, None).await.map_err(CallError::from) {
@@ -91,7 +96,9 @@ pub(super) async fn inspect(client: &Client, id: ContainerId) -> Result<Option<(
             ports::locate(client, vec![&mut container]).await?;
             Ok(Some((observed, container)))
         }
-        None => Err(Error::Refused(format!("swarm service {name} already exists and was not created by Jeroboam"))),
+        None => Err(Error::Refused(format!(
+            "swarm service {name} already exists and was not created by Jeroboam"
+        ))),
     }
 }
 
@@ -103,9 +110,11 @@ pub(super) fn manager_error(failure: CallError) -> Error {
     }
 }
 
-/// Lists the tasks of one service, or all tasks. Filtering by several services would fail entirely if one of them was just removed.
+/// Lists the tasks of one service, or all tasks. Filtering by several services would fail entirely if one of
+/// them was just removed.
 async fn tasks(client: &Client, service: Option<&str>) -> Result<Vec<Task>, Error> {
-    let filter = service.map(|service| std::collections::HashMap::from([("service".to_owned(), vec![service.to_owned()])]));
+    let filter = service
+        .map(|service| std::collections::HashMap::from([("service".to_owned(), vec![service.to_owned()])]));
     let options = filter.map(|filter| ListTasksOptionsBuilder::new().filters(&filter).build());
     match client.docker()?.list_tasks(options).await.map_err(CallError::from) {
         Ok(tasks) => Ok(tasks),
@@ -114,20 +123,32 @@ async fn tasks(client: &Client, service: Option<&str>) -> Result<Vec<Task>, Erro
     }
 }
 
-async fn services(client: &Client, filter: &std::collections::HashMap<String, Vec<String>>) -> Result<Vec<Service>, Error> {
+async fn services(
+    client: &Client,
+    filter: &std::collections::HashMap<String, Vec<String>>,
+) -> Result<Vec<Service>, Error> {
     let options = ListServicesOptionsBuilder::new().filters(filter).build();
     client.docker()?.list_services(Some(options)).await.map_err(|failure| manager_error(failure.into()))
 }
 
 /// Lists a cluster's containers, ordered by ID.
-pub(super) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<(ObservedService, ObservedContainer)>, Error> {
+pub(super) async fn list(
+    client: &Client,
+    cluster: ClusterId,
+) -> Result<Vec<(ObservedService, ObservedContainer)>, Error> {
     let services = services(client, &name::of_cluster(cluster)).await?;
     if services.len() > limit::CONTAINERS {
-        return Err(Error::Broken(format!("cannot list the cluster's {} containers: the limit is {}", services.len(), limit::CONTAINERS)));
+        return Err(Error::Broken(format!(
+            "cannot list the cluster's {} containers: the limit is {}",
+            services.len(),
+            limit::CONTAINERS
+        )));
     }
     let tasks = if services.is_empty() { Vec::new() } else { tasks(client, None).await? };
     let observed = services.into_iter().map(|service| ObservedService::of(service, &tasks));
-    let mut observed = Vec::from_iter(observed.filter_map(|service| service.container().map(|container| (service, container))));
+    let mut observed = Vec::from_iter(
+        observed.filter_map(|service| service.container().map(|container| (service, container))),
+    );
     observed.retain(|(_, container)| container.cluster == cluster);
     observed.sort_by_key(|(_, container)| container.id);
     ports::locate(client, observed.iter_mut().map(|(_, container)| container).collect()).await?;
@@ -154,20 +175,31 @@ fn check_owner(cluster: ClusterId, container: &ObservedContainer) -> Result<(), 
     if container.cluster == cluster {
         return Ok(());
     }
-    Err(Error::Refused(format!("the container {} belongs to the cluster {}", container.id, container.cluster)))
+    Err(Error::Refused(format!(
+        "the container {} belongs to the cluster {}",
+        container.id, container.cluster
+    )))
 }
 
 /// Fails if a newer owner has changed the service.
-pub(super) fn check_epoch(observed: &ObservedService, container: &ObservedContainer, mark: &Mark) -> Result<(), Error> {
+pub(super) fn check_epoch(
+    observed: &ObservedService,
+    container: &ObservedContainer,
+    mark: &Mark,
+) -> Result<(), Error> {
     if observed.epoch() <= mark.epoch {
         return Ok(());
     }
     let id = container.id;
     let epoch = observed.epoch();
-    Err(Error::Refused(format!("the container {id} was changed under the epoch {epoch}, which is newer than {}", mark.epoch)))
+    Err(Error::Refused(format!(
+        "the container {id} was changed under the epoch {epoch}, which is newer than {}",
+        mark.epoch
+    )))
 }
 
-/// Creates or adopts a container. The unique name decides races: after a conflict, the loser adopts the winner's service.
+/// Creates or adopts a container. The unique name decides races: after a conflict, the loser adopts the
+/// winner's service.
 pub(super) async fn create(
     client: &Client,
     mark: &Mark,
@@ -182,10 +214,16 @@ pub(super) async fn create(
         ports::check_room(client, desired).await?;
         // Nodes pull only at a start, and then keep trying.
         if let Some(login) = &desired.spec.registry {
-            images::check_access(&client.docker()?, &crate::docker::spec::image(&desired.spec.image)?, Some(login)).await?;
+            images::check_access(
+                &client.docker()?,
+                &crate::docker::spec::image(&desired.spec.image)?,
+                Some(login),
+            )
+            .await?;
         }
         let credentials = desired.spec.registry.as_ref().map(images::credentials);
-        match client.docker()?.create_service(definition.clone(), credentials).await.map_err(CallError::from) {
+        match client.docker()?.create_service(definition.clone(), credentials).await.map_err(CallError::from)
+        {
             Ok(_) => {}
             // The name is taken by a service that is not visible yet, or any more.
             Err(CallError::Response(409, _)) => tokio::time::sleep(POLL_INTERVAL).await,
@@ -193,14 +231,22 @@ pub(super) async fn create(
         }
     }
     Err(Error::Busy {
-        reason: format!("the name of container {} is in use by a container that is being created or removed", desired.id),
+        reason: format!(
+            "the name of container {} is in use by a container that is being created or removed",
+            desired.id
+        ),
         retry_after: RETRY_AFTER,
     })
 }
 
-/// Applies a state change and returns the container afterwards. If the swarm needs longer than the call, it fails as busy, and a retry
-/// keeps waiting.
-pub(super) async fn change(client: &Client, mark: &Mark, id: ContainerId, change: Change) -> Result<ObservedContainer, Error> {
+/// Applies a state change and returns the container afterwards. If the swarm needs longer than the call, it
+/// fails as busy, and a retry keeps waiting.
+pub(super) async fn change(
+    client: &Client,
+    mark: &Mark,
+    id: ContainerId,
+    change: Change,
+) -> Result<ObservedContainer, Error> {
     let end = Instant::now() + change.limit().saturating_sub(LAST_REQUEST_RESERVE);
     loop {
         let (observed, container) = find_owned(client, mark.cluster, id).await?;
@@ -213,20 +259,33 @@ pub(super) async fn change(client: &Client, mark: &Mark, id: ContainerId, change
             Next::Wait => {}
         }
         if Instant::now() >= end {
-            let reason = container.reason.unwrap_or_else(|| "the swarm is still applying the change".to_owned());
+            let reason =
+                container.reason.unwrap_or_else(|| "the swarm is still applying the change".to_owned());
             return Err(Error::Busy { reason, retry_after: RETRY_AFTER });
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn request(client: &Client, observed: &ObservedService, mark: &Mark, id: ContainerId, change: Change) -> Result<(), Error> {
+async fn request(
+    client: &Client,
+    observed: &ObservedService,
+    mark: &Mark,
+    id: ContainerId,
+    change: Change,
+) -> Result<(), Error> {
     let replicas = if change == Change::Stop { 0 } else { observed.count().into() };
-    let wanted = spec::changed(observed.service.spec.clone().unwrap_or_default(), mark, replicas, change != Change::Stop);
+    let wanted = spec::changed(
+        observed.service.spec.clone().unwrap_or_default(),
+        mark,
+        replicas,
+        change != Change::Stop,
+    );
     update(client, observed, id, wanted, None).await
 }
 
-/// Updates the service at the observed version. A version conflict is `Ok`, and the caller reads the service again.
+/// Updates the service at the observed version. A version conflict is `Ok`, and the caller reads the service
+/// again.
 pub(super) async fn update(
     client: &Client,
     observed: &ObservedService,
@@ -236,25 +295,41 @@ pub(super) async fn update(
 ) -> Result<(), Error> {
     let version = |service: &Service| service.version.as_ref().and_then(|version| version.index);
     let (Some(external_id), Some(read)) = (&observed.service.id, version(&observed.service)) else {
-        return Err(Error::Broken(format!("the swarm returned the service {} without a version", name::container(id))));
+        return Err(Error::Broken(format!(
+            "the swarm returned the service {} without a version",
+            name::container(id)
+        )));
     };
-    let number = i32::try_from(read).map_err(|_| Error::Broken(format!("the version {read} of a service is too high")))?;
+    let number = i32::try_from(read)
+        .map_err(|_| Error::Broken(format!("the version {read} of a service is too high")))?;
     let options = UpdateServiceOptionsBuilder::new().version(number).build();
     let docker = client.docker()?;
-    match docker.update_service(external_id, wanted, options, login.map(images::credentials)).await.map_err(CallError::from) {
+    match docker
+        .update_service(external_id, wanted, options, login.map(images::credentials))
+        .await
+        .map_err(CallError::from)
+    {
         Ok(_) => Ok(()),
         Err(CallError::Response(404, _)) => Err(gone(id)),
         Err(failure @ CallError::Response(..)) => {
-            let again = docker.inspect_service(external_id, None).await.map_err(|failure| manager_error(failure.into()))?;
+            let again = docker
+                .inspect_service(external_id, None)
+                .await
+                .map_err(|failure| manager_error(failure.into()))?;
             if version(&again) == Some(read) { Err(manager_error(failure)) } else { Ok(()) }
         }
         Err(failure) => Err(manager_error(failure)),
     }
 }
 
-/// Removes the service and waits for its tasks to end. Returns whether volumes may be left. That includes a missing service, because a
-/// previous attempt may have stopped before removing them.
-pub(super) async fn remove(client: &Client, mark: &Mark, id: ContainerId, end: Instant) -> Result<bool, Error> {
+/// Removes the service and waits for its tasks to end. Returns whether volumes may be left. That includes a
+/// missing service, because a previous attempt may have stopped before removing them.
+pub(super) async fn remove(
+    client: &Client,
+    mark: &Mark,
+    id: ContainerId,
+    end: Instant,
+) -> Result<bool, Error> {
     let (observed, container) = match find_owned(client, mark.cluster, id).await {
         Ok(found) => found,
         Err(Error::Gone(_)) => return Ok(true),
@@ -268,7 +343,10 @@ pub(super) async fn remove(client: &Client, mark: &Mark, id: ContainerId, end: I
     // The name is free at once, but tasks run until their grace period ends.
     while alive(client, &container.external_id).await? {
         if Instant::now() >= end {
-            return Err(Error::Busy { reason: format!("a task of container {id} is still running"), retry_after: RETRY_AFTER });
+            return Err(Error::Busy {
+                reason: format!("a task of container {id} is still running"),
+                retry_after: RETRY_AFTER,
+            });
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -290,13 +368,29 @@ mod tests {
 
     fn observed(replicas: i64, state: Option<&str>, epoch: u64) -> ObservedService {
         let id = "00000000-0000-0000-0000-000000000001";
-        let labels =
-            json!({"jeroboam.container": id, "jeroboam.cluster": id, "jeroboam.epoch": epoch.to_string(), "jeroboam.operation": id});
-        let desired = json!({"Labels": labels, "Mode": {"Replicated": {"Replicas": replicas}}, "TaskTemplate": {"ForceUpdate": 1}});
+        let labels = json!({
+            "jeroboam.container": id,
+            "jeroboam.cluster": id,
+            "jeroboam.epoch": epoch.to_string(),
+            "jeroboam.operation": id,
+        });
+        let desired = json!({
+            "Labels": labels,
+            "Mode": {"Replicated": {"Replicas": replicas}},
+            "TaskTemplate": {"ForceUpdate": 1},
+        });
         let service = json!({"ID": "s", "Version": {"Index": 7}, "Spec": desired});
         let status = |state: &str| json!({"State": state, "Err": "no", "ContainerStatus": {"ExitCode": 3}});
-        let task = |state: &str| json!({"ID": "t", "ServiceID": "s", "Spec": {"ForceUpdate": 1}, "Status": status(state)});
-        let tasks: Vec<Task> = state.map(|state| serde_json::from_value(task(state)).unwrap()).into_iter().collect();
+        let task = |state: &str| {
+            json!({
+                "ID": "t",
+                "ServiceID": "s",
+                "Spec": {"ForceUpdate": 1},
+                "Status": status(state),
+            })
+        };
+        let tasks: Vec<Task> =
+            state.map(|state| serde_json::from_value(task(state)).unwrap()).into_iter().collect();
         ObservedService::of(serde_json::from_value(service).unwrap(), &tasks)
     }
 

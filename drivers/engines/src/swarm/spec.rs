@@ -1,8 +1,9 @@
 //! Converts a container spec to a swarm service spec.
 
 use bollard::models::{
-    EndpointPortConfig, EndpointPortConfigProtocolEnum as Protocol, EndpointPortConfigPublishModeEnum as PublishMode, EndpointSpec,
-    HealthConfig, Limit, ServiceSpec, ServiceSpecMode, ServiceSpecModeReplicated, TaskSpec, TaskSpecContainerSpec, TaskSpecPlacement,
+    EndpointPortConfig, EndpointPortConfigProtocolEnum as Protocol,
+    EndpointPortConfigPublishModeEnum as PublishMode, EndpointSpec, HealthConfig, Limit, ServiceSpec,
+    ServiceSpecMode, ServiceSpecModeReplicated, TaskSpec, TaskSpecContainerSpec, TaskSpecPlacement,
     TaskSpecResources, TaskSpecRestartPolicy, TaskSpecRestartPolicyConditionEnum as Condition,
 };
 use drivers_core::{DesiredContainer, Error, Mark, limit};
@@ -10,8 +11,8 @@ use model::container::{Port, RestartPolicy};
 
 use crate::docker::{health_check, name, spec, volumes};
 
-/// Label with a service's health check, as JSON. Members of 0.2.0 cannot read the field itself, so without the label their
-/// updates would remove it.
+/// Label with a service's health check, as JSON. Members of 0.2.0 cannot read the field itself, so without
+/// the label their updates would remove it.
 const HEALTH_CHECK: &str = "jeroboam.health_check";
 
 /// Returns the health check of a service that has been read from the swarm.
@@ -20,9 +21,14 @@ pub(super) fn health_check(service: &ServiceSpec) -> Option<HealthConfig> {
 }
 
 /// Builds a service with zero replicas, pinned to `machine` if given.
-pub(super) fn service(mark: &Mark, desired: &DesiredContainer, machine: Option<&str>) -> Result<ServiceSpec, Error> {
+pub(super) fn service(
+    mark: &Mark,
+    desired: &DesiredContainer,
+    machine: Option<&str>,
+) -> Result<ServiceSpec, Error> {
     let spec = &desired.spec;
-    let args = spec.command.as_deref().map(spec::split_command).transpose()?.filter(|words| !words.is_empty());
+    let args =
+        spec.command.as_deref().map(spec::split_command).transpose()?.filter(|words| !words.is_empty());
     let memory = spec.memory.as_deref().map(spec::bytes).transpose()?.filter(|bytes| *bytes > 0);
     let mut labels = spec::labels(mark, desired);
     let container = TaskSpecContainerSpec {
@@ -39,8 +45,14 @@ pub(super) fn service(mark: &Mark, desired: &DesiredContainer, machine: Option<&
         stop_grace_period: i64::try_from(limit::GRACE.as_nanos()).ok(),
         ..TaskSpecContainerSpec::default()
     };
-    labels.extend(container.healthcheck.as_ref().map(|check| (HEALTH_CHECK.to_owned(), serde_json::json!(check).to_string())));
-    let limits = Limit { memory_bytes: memory, nano_cpus: spec.millicpus.map(spec::nano_cpus), ..Limit::default() };
+    labels.extend(
+        container
+            .healthcheck
+            .as_ref()
+            .map(|check| (HEALTH_CHECK.to_owned(), serde_json::json!(check).to_string())),
+    );
+    let limits =
+        Limit { memory_bytes: memory, nano_cpus: spec.millicpus.map(spec::nano_cpus), ..Limit::default() };
     let limits = Some(limits).filter(|limits| *limits != Limit::default());
     let condition = match spec.restart_policy() {
         RestartPolicy::No => Condition::NONE,
@@ -48,15 +60,21 @@ pub(super) fn service(mark: &Mark, desired: &DesiredContainer, machine: Option<&
         RestartPolicy::Always => Condition::ANY,
     };
     let ports = Some(Vec::from_iter(spec.ports.iter().map(published))).filter(|ports| !ports.is_empty());
-    let pinned_to =
-        |machine: &str| TaskSpecPlacement { constraints: Some(vec![format!("node.id=={machine}")]), ..TaskSpecPlacement::default() };
+    let pinned_to = |machine: &str| TaskSpecPlacement {
+        constraints: Some(vec![format!("node.id=={machine}")]),
+        ..TaskSpecPlacement::default()
+    };
     Ok(ServiceSpec {
         name: Some(name::container(desired.id)),
         labels: Some(labels),
         task_template: Some(TaskSpec {
             container_spec: Some(container),
-            resources: limits.map(|limits| TaskSpecResources { limits: Some(limits), ..TaskSpecResources::default() }),
-            restart_policy: Some(TaskSpecRestartPolicy { condition: Some(condition), ..TaskSpecRestartPolicy::default() }),
+            resources: limits
+                .map(|limits| TaskSpecResources { limits: Some(limits), ..TaskSpecResources::default() }),
+            restart_policy: Some(TaskSpecRestartPolicy {
+                condition: Some(condition),
+                ..TaskSpecRestartPolicy::default()
+            }),
             placement: machine.map(pinned_to),
             force_update: Some(0),
             ..TaskSpec::default()
@@ -78,11 +96,19 @@ fn published(port: &Port) -> EndpointPortConfig {
 }
 
 fn replicated(replicas: i64) -> ServiceSpecMode {
-    ServiceSpecMode { replicated: Some(ServiceSpecModeReplicated { replicas: Some(replicas) }), ..ServiceSpecMode::default() }
+    ServiceSpecMode {
+        replicated: Some(ServiceSpecModeReplicated { replicas: Some(replicas) }),
+        ..ServiceSpecMode::default()
+    }
 }
 
 /// Sets a service's mark and replica count. `force_update` replaces a running task, and reruns an exited one.
-pub(super) fn changed(mut desired: ServiceSpec, mark: &Mark, replicas: i64, force_update: bool) -> ServiceSpec {
+pub(super) fn changed(
+    mut desired: ServiceSpec,
+    mark: &Mark,
+    replicas: i64,
+    force_update: bool,
+) -> ServiceSpec {
     let labels = desired.labels.get_or_insert_default();
     labels.extend(mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)));
     desired.mode = Some(replicated(replicas));

@@ -1,10 +1,11 @@
 //! Volumes of containers in a swarm.
 //!
-//! A swarm neither tracks nor moves volumes, so a container with volumes is pinned to a node at creation, and waits while that node is
-//! down. Volumes are removed through each node's own engine, as for exec; those on an unreachable node stay until the node is deleted.
+//! A swarm neither tracks nor moves volumes, so a container with volumes is pinned to a node at creation, and
+//! waits while that node is down. Volumes are removed through each node's own engine, as for exec; those on
+//! an unreachable node stay until the node is deleted.
 //!
-//! Named volumes are rejected, because each node would have its own copy. Cinder volumes are attached to the node that is chosen here,
-//! before the container is created.
+//! Named volumes are rejected, because each node would have its own copy. Cinder volumes are attached to the
+//! node that is chosen here, before the container is created.
 
 use std::{sync::Arc, time::Duration};
 
@@ -34,7 +35,12 @@ struct Machine {
 /// Lists the ready nodes that have a usable address, ordered by ID.
 async fn machines(manager: &Arc<Client>, clients: &DockerConnector) -> Result<Vec<Machine>, Error> {
     let docker = manager.docker()?;
-    let own = docker.info().await.map_err(|failure| manager_error(failure.into()))?.swarm.and_then(|swarm| swarm.node_id);
+    let own = docker
+        .info()
+        .await
+        .map_err(|failure| manager_error(failure.into()))?
+        .swarm
+        .and_then(|swarm| swarm.node_id);
     let nodes = docker.list_nodes(None).await.map_err(|failure| manager_error(failure.into()))?;
     let mut machines = Vec::with_capacity(nodes.len());
     for node in nodes {
@@ -43,7 +49,9 @@ async fn machines(manager: &Arc<Client>, clients: &DockerConnector) -> Result<Ve
         let engine = if own.as_ref() == Some(&id) {
             Arc::clone(manager)
         } else {
-            let Some(address) = node_endpoint(manager.address(), &status.addr.unwrap_or_default()) else { continue };
+            let Some(address) = node_endpoint(manager.address(), &status.addr.unwrap_or_default()) else {
+                continue;
+            };
             clients.client(&address, manager.access())?
         };
         let takes_work = node.spec.and_then(|desired| desired.availability) == Some(Availability::ACTIVE);
@@ -54,34 +62,54 @@ async fn machines(manager: &Arc<Client>, clients: &DockerConnector) -> Result<Ve
     Ok(machines)
 }
 
-/// Chooses the node that has the container's volumes, or else spreads containers by their ID. Returns `None` if it has no volumes.
-async fn choose_node(manager: &Arc<Client>, clients: &DockerConnector, desired: &DesiredContainer) -> Result<Option<Machine>, Error> {
+/// Chooses the node that has the container's volumes, or else spreads containers by their ID. Returns `None`
+/// if it has no volumes.
+async fn choose_node(
+    manager: &Arc<Client>,
+    clients: &DockerConnector,
+    desired: &DesiredContainer,
+) -> Result<Option<Machine>, Error> {
     if desired.spec.volumes.is_empty() {
         return Ok(None);
     }
     if desired.spec.volumes.iter().any(|volume| volume.name.is_some()) {
-        let message = "named volumes are not supported in swarm mode, because each node would have its own copy; omit the name";
+        let message = "named volumes are not supported in swarm mode, because each node would have its own \
+                       copy; omit the name";
         return Err(Error::Refused(message.to_owned()));
     }
     let mut machines = machines(manager, clients).await?;
     if let Some(name) = &desired.machine {
-        let away = || Error::Busy { reason: format!("node {name}, which has the container's volumes, is down"), retry_after: RETRY_AFTER };
+        let away = || Error::Busy {
+            reason: format!("node {name}, which has the container's volumes, is down"),
+            retry_after: RETRY_AFTER,
+        };
         return machines.into_iter().find(|machine| machine.name == *name).map(Some).ok_or_else(away);
     }
     machines.retain(|machine| machine.takes_work);
     let number = desired.id.bytes().last().map_or(0, |byte| usize::from(*byte));
     let choose_node = number.checked_rem(machines.len()).map(|place| machines.swap_remove(place));
-    let none = || Error::Busy { reason: "the swarm has no active node with a reachable engine".to_owned(), retry_after: RETRY_AFTER };
+    let none = || Error::Busy {
+        reason: "the swarm has no active node with a reachable engine".to_owned(),
+        retry_after: RETRY_AFTER,
+    };
     choose_node.map(Some).ok_or_else(none)
 }
 
 /// Returns the swarm ID of the chosen node.
-pub(super) async fn place(manager: &Arc<Client>, clients: &DockerConnector, desired: &DesiredContainer) -> Result<Option<String>, Error> {
+pub(super) async fn place(
+    manager: &Arc<Client>,
+    clients: &DockerConnector,
+    desired: &DesiredContainer,
+) -> Result<Option<String>, Error> {
     Ok(choose_node(manager, clients, desired).await?.map(|machine| machine.id))
 }
 
 /// Returns the host name of the chosen node.
-pub(super) async fn home(manager: &Arc<Client>, clients: &DockerConnector, desired: &DesiredContainer) -> Result<Option<String>, Error> {
+pub(super) async fn home(
+    manager: &Arc<Client>,
+    clients: &DockerConnector,
+    desired: &DesiredContainer,
+) -> Result<Option<String>, Error> {
     Ok(choose_node(manager, clients, desired).await?.map(|machine| machine.name))
 }
 
@@ -95,7 +123,9 @@ pub(super) async fn clear(
 ) -> Result<(), Error> {
     for machine in machines(manager, clients).await? {
         loop {
-            match with_timeout(NODE_TIMEOUT, "remove the volumes", volumes::clear(&machine.engine, mark, id)).await {
+            match with_timeout(NODE_TIMEOUT, "remove the volumes", volumes::clear(&machine.engine, mark, id))
+                .await
+            {
                 Err(Error::Busy { .. }) if Instant::now() < end => tokio::time::sleep(POLL_INTERVAL).await,
                 Ok(()) | Err(Error::Broken(_) | Error::Timeout(_)) => break,
                 Err(error) => return Err(error),

@@ -1,4 +1,5 @@
-//! Runs the contract suite against a mock Heat, and tests expired tokens, status reasons, failed stacks and lost responses.
+//! Runs the contract suite against a mock Heat, and tests expired tokens, status reasons, failed stacks and
+//! lost responses.
 
 use std::{sync::Arc, time::Duration};
 
@@ -6,7 +7,8 @@ use drivers::Settings;
 use drivers_contract as contract;
 use drivers_contract::encrypted;
 use drivers_core::{
-    CertificateAuthorities, Class, DesiredCluster, Error, Mark, NodeEdit, Phase, Progress, Provisioned, Provisioner, Registry, Trust,
+    CertificateAuthorities, Class, DesiredCluster, Error, Mark, NodeEdit, Phase, Progress, Provisioned,
+    Provisioner, Registry, Trust,
 };
 use drivers_heat as heat;
 use model::{
@@ -42,7 +44,11 @@ fn password() -> Credentials {
 
 impl Cloud {
     async fn with(script: Script) -> Self {
-        Self { backend: Backend::start(Clock::start(), RandomSource::seeded(1), script, Journal::default()).await.unwrap() }
+        Self {
+            backend: Backend::start(Clock::start(), RandomSource::seeded(1), script, Journal::default())
+                .await
+                .unwrap(),
+        }
     }
 
     async fn new() -> Self {
@@ -74,7 +80,9 @@ impl Cloud {
     /// Stacks that were ever made for a cluster, and those that are there.
     fn stacks(&self, desired: &DesiredCluster) -> (usize, usize) {
         let cluster = desired.id.to_string();
-        self.backend.look(|world, _| (world.cloud.ever(&cluster), world.cloud.stacks().get(&cluster).map_or(0, Vec::len)))
+        self.backend.look(|world, _| {
+            (world.cloud.ever(&cluster), world.cloud.stacks().get(&cluster).map_or(0, Vec::len))
+        })
     }
 }
 
@@ -91,7 +99,11 @@ fn desired(number: u128) -> DesiredCluster {
         id: Uuid::from_u128(number).into(),
         coe: "swarm".to_owned(),
         driver: "heat".to_owned(),
-        template: TemplateSpec { image_id: "first".to_owned(), tls_disabled: true, ..TemplateSpec::default() },
+        template: TemplateSpec {
+            image_id: "first".to_owned(),
+            tls_disabled: true,
+            ..TemplateSpec::default()
+        },
         groups: vec![group(1, DEFAULT_MASTER, ROLE_MASTER, 1), group(2, DEFAULT_WORKER, "worker", 2)],
         ..DesiredCluster::default()
     }
@@ -119,18 +131,26 @@ fn mark(desired: &DesiredCluster, epoch: u64, operation: u128) -> Mark {
 }
 
 /// Makes a call until it is done or fails.
-async fn settled<T, F: Future<Output = Result<Progress<T>, Error>>>(mut call: impl FnMut() -> F) -> Result<T, Error> {
+async fn settled<T, F: Future<Output = Result<Progress<T>, Error>>>(
+    mut call: impl FnMut() -> F,
+) -> Result<T, Error> {
     for _ in 0..600 {
         match call().await {
             Ok(Progress::Done(done)) => return Ok(done),
-            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => tokio::time::sleep(wait).await,
+            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => {
+                tokio::time::sleep(wait).await
+            }
             Err(error) => return Err(error),
         }
     }
     panic!("it goes on and on");
 }
 
-async fn made(provisioner: &dyn Provisioner, desired: &DesiredCluster, operation: u128) -> Result<Provisioned, Error> {
+async fn made(
+    provisioner: &dyn Provisioner,
+    desired: &DesiredCluster,
+    operation: u128,
+) -> Result<Provisioned, Error> {
     let mark = mark(desired, 1, operation);
     settled(|| provisioner.create(&mark, desired)).await
 }
@@ -163,7 +183,13 @@ async fn upgrade_changes_only_the_current_groups() {
     let cloud = Cloud::new().await;
     let provisioner = cloud.provisioner();
     let mut desired = desired(1);
-    let pool = NodeGroup { serial: 7, name: "pool".to_owned(), node_count: 2, image_id: Some("own".to_owned()), ..NodeGroup::default() };
+    let pool = NodeGroup {
+        serial: 7,
+        name: "pool".to_owned(),
+        node_count: 2,
+        image_id: Some("own".to_owned()),
+        ..NodeGroup::default()
+    };
     made(&*provisioner, &desired, 1).await.unwrap();
     desired.groups.push(pool);
     let mark = mark(&desired, 1, 2);
@@ -174,14 +200,19 @@ async fn upgrade_changes_only_the_current_groups() {
     };
     let all = |images: [&str; 5]| {
         let names = ["master-000000", "minion-000000", "minion-000001", "minion-7-000000", "minion-7-000001"];
-        names.into_iter().zip(images).map(|(name, image)| (name.to_owned(), image.to_owned())).collect::<Vec<_>>()
+        names
+            .into_iter()
+            .zip(images)
+            .map(|(name, image)| (name.to_owned(), image.to_owned()))
+            .collect::<Vec<_>>()
     };
     assert_eq!(images().await, all(["first", "first", "first", "own", "own"]));
     let mut turn = desired.clone();
     let to = TemplateSpec { image_id: "next".to_owned(), ..desired.template.clone() };
     for (due, then) in [(0..2, ["next", "next", "next", "own", "own"]), (2..3, ["next"; 5])] {
         for (number, group) in turn.groups.iter_mut().enumerate() {
-            group.status = if due.contains(&number) { Status::UpdateInProgress } else { Status::UpdateComplete }.into();
+            group.status =
+                if due.contains(&number) { Status::UpdateInProgress } else { Status::UpdateComplete }.into();
         }
         settled(|| provisioner.edit_nodes(&mark, &turn, NodeEdit::Upgrade(&to, &[]))).await.unwrap();
         assert_eq!(images().await, all(then));
@@ -194,7 +225,12 @@ async fn new_trust_reaches_existing_nodes() {
     let provisioner = cloud.provisioner();
     let delegated = |id: &str| {
         let text = |text: &str| text.to_owned();
-        Some(Trust { auth_url: text("http://k/v3"), trustee_user_id: text(id), trustee_password: text("planted"), trust_id: text(id) })
+        Some(Trust {
+            auth_url: text("http://k/v3"),
+            trustee_user_id: text(id),
+            trustee_password: text("planted"),
+            trust_id: text(id),
+        })
     };
     let stack = |desired: &DesiredCluster| {
         let cluster = desired.id.to_string();
@@ -235,14 +271,21 @@ async fn ca_rotation_advances_by_phase_across_owners() {
     desired.authorities = during;
     let told = |name: &str| {
         let stack = cloud.backend.look(|world, _| world.cloud.stacks()[&desired.id.to_string()][0].clone());
-        (stack.parameters.get(name).and_then(|text| text.as_str()).unwrap_or_default().to_owned(), stack.made())
+        (
+            stack.parameters.get(name).and_then(|text| text.as_str()).unwrap_or_default().to_owned(),
+            stack.made(),
+        )
     };
     // Each owner dies in the middle of its call, if it does not end before that.
     let mut phases = vec![told("rotation").0];
     for moment in 0..600 {
         let owner = cloud.provisioner();
         let mark = mark(&desired, moment, 2);
-        let call = tokio::time::timeout(Duration::from_millis(moment * 3), owner.credentials().unwrap().rotate(&mark, &desired, 1)).await;
+        let call = tokio::time::timeout(
+            Duration::from_millis(moment * 3),
+            owner.credentials().unwrap().rotate(&mark, &desired, 1),
+        )
+        .await;
         let (phase, made) = told("rotation");
         assert_eq!(made, 3, "no machine is made for it");
         if phases.last() != Some(&phase) {
@@ -265,14 +308,18 @@ async fn stalled_rotation_reports_why_and_restarts() {
     let (before, during, new) = authorities(&desired);
     desired.authorities = before;
     made(&*provisioner, &desired, 1).await.unwrap();
-    let nothing = provisioner.credentials().unwrap().rotate(&mark(&desired, 1, 2), &desired, 1).await.unwrap_err();
+    let nothing =
+        provisioner.credentials().unwrap().rotate(&mark(&desired, 1, 2), &desired, 1).await.unwrap_err();
     assert_eq!(nothing.class(), Class::Refused, "there is none to come");
     desired.authorities = during;
     cloud.backend.play(Script { stack_failed: 100, ..Script::default() });
     let first = mark(&desired, 1, 3);
     let again = mark(&desired, 1, 4);
     let error = settled(|| provisioner.credentials().unwrap().rotate(&first, &desired, 1)).await.unwrap_err();
-    assert!(error.class() == Class::Refused && error.to_string().starts_with("Resource UPDATE failed: "), "{error}");
+    assert!(
+        error.class() == Class::Refused && error.to_string().starts_with("Resource UPDATE failed: "),
+        "{error}"
+    );
     cloud.backend.play(Script::default());
     settled(|| provisioner.credentials().unwrap().rotate(&again, &desired, 1)).await.unwrap();
     let stack = cloud.backend.look(|world, _| world.cloud.stacks()[&desired.id.to_string()][0].clone());
@@ -293,8 +340,13 @@ async fn two_members_and_a_lost_response_create_one_stack() {
     assert_eq!(cloud.stacks(&desired), (1, 1));
     let recorded = DesiredCluster { backend_id: Some(made.backend_id.clone()), ..desired.clone() };
     assert_eq!(one.look(&recorded).await.unwrap(), Some(made.clone()));
-    let wrongly = DesiredCluster { backend_id: Some("00000000-0000-4000-8000-0000000000ff".to_owned()), ..desired };
-    assert_eq!(one.look(&wrongly).await.unwrap(), Some(made), "what is recorded is a hint, the tag the truth");
+    let wrongly =
+        DesiredCluster { backend_id: Some("00000000-0000-4000-8000-0000000000ff".to_owned()), ..desired };
+    assert_eq!(
+        one.look(&wrongly).await.unwrap(),
+        Some(made),
+        "what is recorded is a hint, the tag the truth"
+    );
 }
 
 #[tokio::test]
@@ -313,11 +365,19 @@ async fn failed_stack_reports_why_and_the_next_operation_resumes_it() {
     cloud.backend.play(Script { stack_failed: 100, ..Script::default() });
     let removal = mark(&desired, 1, 3);
     let nodes = provisioner.list_nodes(&desired).await.unwrap().unwrap();
-    let named: Vec<String> = nodes.iter().filter(|node| !node.master).take(1).map(|node| node.external_id.clone()).collect();
-    let error = settled(|| provisioner.edit_nodes(&removal, &desired, NodeEdit::Remove(&named))).await.unwrap_err();
-    assert!(error.class() == Class::Refused && error.to_string().starts_with("Resource UPDATE failed: "), "{error}");
+    let named: Vec<String> =
+        nodes.iter().filter(|node| !node.master).take(1).map(|node| node.external_id.clone()).collect();
+    let error =
+        settled(|| provisioner.edit_nodes(&removal, &desired, NodeEdit::Remove(&named))).await.unwrap_err();
+    assert!(
+        error.class() == Class::Refused && error.to_string().starts_with("Resource UPDATE failed: "),
+        "{error}"
+    );
     let error = settled(|| provisioner.delete(&removal, &desired)).await.unwrap_err();
-    assert!(error.class() == Class::Broken && error.to_string().starts_with("Resource DELETE failed: "), "{error}");
+    assert!(
+        error.class() == Class::Broken && error.to_string().starts_with("Resource DELETE failed: "),
+        "{error}"
+    );
     cloud.backend.play(Script::default());
     let mut tries = 0;
     while let Err(error) = settled(|| provisioner.delete(&removal, &desired)).await {
@@ -330,7 +390,8 @@ async fn failed_stack_reports_why_and_the_next_operation_resumes_it() {
 #[tokio::test]
 async fn expired_token_is_renewed_once_for_all_calls() {
     let cloud = Cloud::new().await;
-    let application = Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new(SECRET) };
+    let application =
+        Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new(SECRET) };
     let provisioner = cloud.member(application).provisioner(&desired(1)).unwrap();
     let desired = desired(1);
     let observation = || futures::future::join_all((0..10).map(|_| provisioner.look(&desired)));
@@ -352,7 +413,8 @@ async fn expired_token_is_renewed_once_for_all_calls() {
 #[tokio::test]
 async fn auth_failure_is_reported_without_secrets() {
     let cloud = Cloud::new().await;
-    let wrong = Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new("guessed") };
+    let wrong =
+        Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new("guessed") };
     assert!(!format!("{wrong:?}").contains("guessed"));
     let error = cloud.member(wrong).provisioner(&desired(1)).unwrap().look(&desired(1)).await.unwrap_err();
     assert!(error.class() == Class::Refused && error.to_string().contains("drivers.heat"), "{error}");
@@ -387,7 +449,10 @@ async fn every_stack_with_a_tag_is_listed_however_many_there_are() {
     settled(|| provisioner.delete(&deleted.1, &deleted.0)).await.unwrap();
     made.retain(|(cluster, _)| *cluster != deleted.0.id);
     let tagged = provisioner.tagged().await.unwrap();
-    assert!(tagged.iter().all(|one| one.what == "stack" && one.name == format!("jeroboam-{}", one.cluster)), "{tagged:?}");
+    assert!(
+        tagged.iter().all(|one| one.what == "stack" && one.name == format!("jeroboam-{}", one.cluster)),
+        "{tagged:?}"
+    );
     assert_eq!(tagged.into_iter().map(|one| (one.cluster, one.id)).collect::<Vec<_>>(), made);
     cloud.backend.meddle(|world| world.cloud.retag("somebody=else"));
     assert_eq!(provisioner.tagged().await.unwrap(), Vec::new(), "what is not ours is not named");
@@ -418,10 +483,13 @@ async fn broken_node_and_busy_stack_are_reported() {
     assert_eq!(provisioner.list_nodes(&desired).await.unwrap_err().class(), Class::Busy);
     cloud.backend.play(Script::default());
     cloud.backend.meddle(|world| world.cloud.finish_actions());
-    settled(|| provisioner.edit_nodes(&heal, &desired, NodeEdit::Replace(&broken.external_id))).await.unwrap();
+    settled(|| provisioner.edit_nodes(&heal, &desired, NodeEdit::Replace(&broken.external_id)))
+        .await
+        .unwrap();
     assert!(provisioner.list_nodes(&desired).await.unwrap().unwrap().iter().all(|node| node.ready));
     let master = nodes.iter().find(|node| node.master).unwrap();
-    let error = provisioner.edit_nodes(&heal, &desired, NodeEdit::Replace(&master.external_id)).await.unwrap_err();
+    let error =
+        provisioner.edit_nodes(&heal, &desired, NodeEdit::Replace(&master.external_id)).await.unwrap_err();
     assert_eq!(error.class(), Class::Refused);
 }
 
@@ -435,11 +503,23 @@ async fn next_upgrade_drops_images_of_removed_nodes() {
     let mark = mark(&desired, 1, 2);
     let upgraded = async || {
         let nodes = provisioner.list_nodes(&desired).await.unwrap().unwrap();
-        let node = nodes.into_iter().find(|node| !node.master && node.image.as_deref() == Some("first")).unwrap().external_id;
-        settled(|| provisioner.edit_nodes(&mark, &desired, NodeEdit::Upgrade(&to, std::slice::from_ref(&node)))).await.unwrap();
+        let node = nodes
+            .into_iter()
+            .find(|node| !node.master && node.image.as_deref() == Some("first"))
+            .unwrap()
+            .external_id;
+        settled(|| {
+            provisioner.edit_nodes(&mark, &desired, NodeEdit::Upgrade(&to, std::slice::from_ref(&node)))
+        })
+        .await
+        .unwrap();
         node
     };
-    let own = || cloud.backend.look(|world, _| world.cloud.stacks()[&desired.id.to_string()][0].parameters["minion_images"].clone());
+    let own = || {
+        cloud.backend.look(|world, _| {
+            world.cloud.stacks()[&desired.id.to_string()][0].parameters["minion_images"].clone()
+        })
+    };
     let first = upgraded().await;
     assert_eq!(own(), serde_json::json!({"0": "next"}));
     settled(|| provisioner.edit_nodes(&mark, &desired, NodeEdit::Replace(&first))).await.unwrap();
@@ -459,10 +539,21 @@ async fn master_keeps_its_image_if_a_rebuild_would_lose_state() {
         let nodes = provisioner.list_nodes(&desired).await.unwrap().unwrap();
         let mark = mark(&desired, 1, 2);
         for node in &nodes {
-            let upgraded =
-                settled(|| provisioner.edit_nodes(&mark, &desired, NodeEdit::Upgrade(&to, std::slice::from_ref(&node.external_id)))).await;
+            let upgraded = settled(|| {
+                provisioner.edit_nodes(
+                    &mark,
+                    &desired,
+                    NodeEdit::Upgrade(&to, std::slice::from_ref(&node.external_id)),
+                )
+            })
+            .await;
             let kept = node.master && docker_volume_size.is_none();
-            assert_eq!(upgraded.err().map(|error| error.class()), kept.then_some(Class::Refused), "{}", node.name);
+            assert_eq!(
+                upgraded.err().map(|error| error.class()),
+                kept.then_some(Class::Refused),
+                "{}",
+                node.name
+            );
         }
     }
 }
@@ -482,7 +573,10 @@ async fn a_stack_whose_last_update_failed_is_healed_all_the_same() {
     let broken = nodes.iter().find(|node| !node.master).unwrap().external_id.clone();
     cloud.backend.meddle(|world| world.cloud.fail(&broken));
     let seen = provisioner.list_nodes(&desired).await.unwrap().unwrap();
-    assert_eq!(seen.iter().filter(|node| !node.ready).map(|node| &node.external_id).collect::<Vec<_>>(), [&broken]);
+    assert_eq!(
+        seen.iter().filter(|node| !node.ready).map(|node| &node.external_id).collect::<Vec<_>>(),
+        [&broken]
+    );
     let heal = mark(&desired, 1, 3);
     settled(|| provisioner.edit_nodes(&heal, &desired, NodeEdit::Replace(&broken))).await.unwrap();
     let healed = provisioner.list_nodes(&desired).await.unwrap().unwrap();
@@ -494,7 +588,12 @@ async fn a_stack_whose_last_update_failed_is_healed_all_the_same() {
 async fn a_stack_with_an_invalid_address_is_not_contacted_but_can_be_deleted() {
     let cloud = Cloud::new().await;
     let region = Some("RegionOne".to_owned());
-    let heat = heat::Settings { auth_url: cloud.backend.identity(), region, api_cidr: "10.9.0.0/24".to_owned(), ..somewhere() };
+    let heat = heat::Settings {
+        auth_url: cloud.backend.identity(),
+        region,
+        api_cidr: "10.9.0.0/24".to_owned(),
+        ..somewhere()
+    };
     let registry = drivers::registry(&Settings { heat: Some(heat), ..Settings::default() }).unwrap();
     let provisioner = registry.provisioner(&desired(1)).unwrap();
     let desired = desired(1);
@@ -511,7 +610,10 @@ fn invalid_settings_are_named() {
     let said = |settings: &Settings| drivers::registry(settings).unwrap_err().to_string();
     let local = said(&Settings { local: Some("docker.sock".to_owned()), ..Settings::default() });
     assert!(local.starts_with("drivers.docker.endpoint: "), "{local}");
-    let heat = heat::Settings { authorities: Some(b"-----BEGIN CERTIFICATE-----\n!\n-----END CERTIFICATE-----\n".to_vec()), ..somewhere() };
+    let heat = heat::Settings {
+        authorities: Some(b"-----BEGIN CERTIFICATE-----\n!\n-----END CERTIFICATE-----\n".to_vec()),
+        ..somewhere()
+    };
     let heat = said(&Settings { heat: Some(heat), ..Settings::default() });
     assert!(heat.starts_with("drivers.heat: "), "{heat}");
 }
@@ -537,7 +639,12 @@ async fn a_removal_never_takes_a_group_below_its_size() {
     let mark = mark(&desired, 2, 2);
     settled(|| provisioner.edit_nodes(&mark, &desired, NodeEdit::Remove(&before[..1]))).await.unwrap();
     let after = workers().await;
-    assert!(after.len() == before.len() && !after.contains(&before[0]) && before[1..].iter().all(|node| after.contains(node)), "{after:?}");
+    assert!(
+        after.len() == before.len()
+            && !after.contains(&before[0])
+            && before[1..].iter().all(|node| after.contains(node)),
+        "{after:?}"
+    );
 }
 
 #[tokio::test]
@@ -547,14 +654,20 @@ async fn servers_are_deleted_in_nova_before_heat_removes_them() {
     let desired = desired(1);
     made(&*provisioner, &desired, 1).await.unwrap();
     let worker = provisioner.list_nodes(&desired).await.unwrap().unwrap().pop().unwrap().external_id;
-    let state =
-        || cloud.backend.look(|world, _| (world.cloud.deleted_servers.len(), world.cloud.stacks()[&desired.id.to_string()][0].status()));
+    let state = || {
+        cloud.backend.look(|world, _| {
+            (world.cloud.deleted_servers.len(), world.cloud.stacks()[&desired.id.to_string()][0].status())
+        })
+    };
     let replace = mark(&desired, 1, 2);
     let delete = mark(&desired, 1, 3);
     provisioner.edit_nodes(&replace, &desired, NodeEdit::Replace(&worker)).await.unwrap();
     assert_eq!(state(), (1, "CREATE_COMPLETE".to_owned()));
     let nodes = provisioner.list_nodes(&desired).await.unwrap().unwrap();
-    assert!(nodes.iter().all(|node| node.ready == (node.external_id != worker)), "a node without a server is not ready: {nodes:?}");
+    assert!(
+        nodes.iter().all(|node| node.ready == (node.external_id != worker)),
+        "a node without a server is not ready: {nodes:?}"
+    );
     settled(|| provisioner.edit_nodes(&replace, &desired, NodeEdit::Replace(&worker))).await.unwrap();
     provisioner.delete(&delete, &desired).await.unwrap();
     assert_eq!(state(), (4, "UPDATE_COMPLETE".to_owned()));
@@ -567,12 +680,23 @@ async fn a_retired_flavor_is_an_obstacle_until_its_group_is_emptied() {
     let provisioner = cloud.provisioner();
     let mut desired = desired(1);
     let flavor_id = Some("gpu.large".to_owned());
-    desired.groups.push(NodeGroup { serial: 7, name: "gpu".to_owned(), node_count: 1, flavor_id, ..NodeGroup::default() });
+    desired.groups.push(NodeGroup {
+        serial: 7,
+        name: "gpu".to_owned(),
+        node_count: 1,
+        flavor_id,
+        ..NodeGroup::default()
+    });
     made(&*provisioner, &desired, 1).await.unwrap();
     assert_eq!(provisioner.obstacles(&desired).await.unwrap(), []);
     cloud.backend.meddle(|world| world.cloud.retired_flavors.insert("gpu.large".to_owned()));
     let found = provisioner.obstacles(&desired).await.unwrap();
-    assert!(found.len() == 1 && found[0].group.as_deref() == Some("gpu") && found[0].reason.contains("nodegroup delete"), "{found:?}");
+    assert!(
+        found.len() == 1
+            && found[0].group.as_deref() == Some("gpu")
+            && found[0].reason.contains("nodegroup delete"),
+        "{found:?}"
+    );
     desired.groups[2].node_count = 0;
     desired.groups[2].status = Status::DeleteInProgress.into();
     let removal = mark(&desired, 1, 2);
@@ -606,7 +730,12 @@ async fn a_failed_api_load_balancer_is_deleted_with_its_parts_before_the_stack()
     cluster.spec.master_lb_enabled = true;
     for (id, of) in [("own", cluster.id), ("foreign", desired(2).id)] {
         let description = format!("API of the cluster {of}");
-        let balancer = serde_json::json!({"id": id, "description": description, "provisioning_status": "ERROR", "pools": [{"id": id}]});
+        let balancer = serde_json::json!({
+            "id": id,
+            "description": description,
+            "provisioning_status": "ERROR",
+            "pools": [{"id": id}],
+        });
         cloud.backend.cloud(|cloud| cloud.resources.all("loadbalancers").push(balancer));
     }
     let mark = mark(&cluster, 1, 2);

@@ -1,5 +1,6 @@
-//! Stacks on a real OpenStack (`cargo xtask openstack up`), for every COE: create, resize, node groups, trust and CA rotation, upgrade, healing,
-//! container volumes, and deletion including a load balancer outside the stack.
+//! Stacks on a real OpenStack (`cargo xtask openstack up`), for every COE: create, resize, node groups, trust
+//! and CA rotation, upgrade, healing, container volumes, and deletion including a load balancer outside the
+//! stack.
 //!
 //! Nova uses its fake hypervisor, so the tests send each node's boot signal, and the boot scripts do not run.
 
@@ -12,7 +13,8 @@ use std::{
 use drivers::Settings;
 use drivers_contract::encrypted;
 use drivers_core::{
-    CertificateAuthorities, DesiredCluster, DesiredContainer, Error, Mark, NodeEdit, Phase, Progress, Provisioned, Provisioner, Trust,
+    CertificateAuthorities, DesiredCluster, DesiredContainer, Error, Mark, NodeEdit, Phase, Progress,
+    Provisioned, Provisioner, Trust,
 };
 use drivers_heat as heat;
 use http::Method;
@@ -70,11 +72,14 @@ impl Cloud {
         let domain = DomainRef::Name("Default".to_owned());
         let credentials = Credentials::Password {
             user: User::Name { name: "demo".to_owned(), domain: domain.clone() },
-            password: openstack_client::Secret::new(std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").unwrap()),
+            password: openstack_client::Secret::new(
+                std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").unwrap(),
+            ),
             scope: Scope::ProjectNamed { name: "demo".to_owned(), domain },
         };
         let limits = Limits { whole: Duration::from_secs(60), ..Limits::default() };
-        let session = Session::new(&auth_url, credentials.clone(), Arc::new(HttpTransport::new(limits, None).unwrap()));
+        let session =
+            Session::new(&auth_url, credentials.clone(), Arc::new(HttpTransport::new(limits, None).unwrap()));
         let heat = heat::Settings {
             auth_url,
             region: None,
@@ -97,7 +102,8 @@ impl Cloud {
         let mut things = BTreeMap::new();
         for (target, path, key) in KINDS {
             let list: Value = self.session.get(target, path).await.unwrap();
-            let ids = list[key].as_array().unwrap().iter().map(|thing| thing["id"].as_str().unwrap().to_owned());
+            let ids =
+                list[key].as_array().unwrap().iter().map(|thing| thing["id"].as_str().unwrap().to_owned());
             things.insert(key, ids.collect());
         }
         things
@@ -113,14 +119,20 @@ impl Cloud {
             Boot::Fails(reason) => json!({"id": "boot", "status": "FAILURE", "reason": reason}),
         };
         for row in list["resources"].as_array().unwrap() {
-            if row["resource_type"] != "OS::Heat::WaitConditionHandle" || row["resource_status"] != "CREATE_COMPLETE" {
+            if row["resource_type"] != "OS::Heat::WaitConditionHandle"
+                || row["resource_status"] != "CREATE_COMPLETE"
+            {
                 continue;
             }
             let links = row["links"].as_array().unwrap();
             let own = links.iter().find(|link| link["rel"] == "self").unwrap()["href"].as_str().unwrap();
             let (_, handle) = own.split_once("/stacks/").unwrap();
             // One of a machine that is on its way out may be gone by now.
-            let answer = self.session.ask(Target::HEAT, Method::POST, &format!("/stacks/{handle}/signal"), Some(&said), &[]).await.unwrap();
+            let answer = self
+                .session
+                .ask(Target::HEAT, Method::POST, &format!("/stacks/{handle}/signal"), Some(&said), &[])
+                .await
+                .unwrap();
             assert!(answer.status.is_success() || answer.status.is_client_error(), "{}", answer.message());
         }
     }
@@ -150,7 +162,9 @@ impl Cloud {
 
     async fn gone(&self, desired: &DesiredCluster) {
         let mark = mark(desired, 100);
-        self.settled(desired, Boot::Well, async || self.provisioner.delete(&mark, desired).await).await.unwrap();
+        self.settled(desired, Boot::Well, async || self.provisioner.delete(&mark, desired).await)
+            .await
+            .unwrap();
         assert_eq!(self.provisioner.look(desired).await.unwrap(), None);
     }
 
@@ -158,7 +172,8 @@ impl Cloud {
     async fn images(&self, desired: &DesiredCluster) -> BTreeMap<String, Value> {
         let mut images = BTreeMap::new();
         for node in self.provisioner.list_nodes(desired).await.unwrap().unwrap() {
-            let shown: Value = self.session.get(Target::NOVA, &format!("/servers/{}", node.external_id)).await.unwrap();
+            let shown: Value =
+                self.session.get(Target::NOVA, &format!("/servers/{}", node.external_id)).await.unwrap();
             images.insert(node.external_id, shown["server"]["image"]["id"].clone());
         }
         images
@@ -167,7 +182,8 @@ impl Cloud {
     /// Until a load balancer has this status; `None`: until it is gone.
     async fn balancer_is(&self, id: &str, wanted: Option<&str>) {
         for _ in 0..PATIENCE {
-            let status = octavia::show(&self.session, id).await.unwrap().map(|balancer| balancer.provisioning_status);
+            let status =
+                octavia::show(&self.session, id).await.unwrap().map(|balancer| balancer.provisioning_status);
             if status.as_deref() == wanted {
                 return;
             }
@@ -193,7 +209,12 @@ fn mark(desired: &DesiredCluster, operation: u128) -> Mark {
 fn desired(coe: &str, number: u128) -> DesiredCluster {
     let id = ClusterId::new(Uuid::from_u128((u128::from(std::process::id()) << 64) + number));
     let (cluster_secrets, keyring) = encrypted::turning(id);
-    let group = |name: &str, role: &str| NodeGroup { name: name.to_owned(), role: role.to_owned(), node_count: 1, ..NodeGroup::default() };
+    let group = |name: &str, role: &str| NodeGroup {
+        name: name.to_owned(),
+        role: role.to_owned(),
+        node_count: 1,
+        ..NodeGroup::default()
+    };
     let small = || Some("m1.small".to_owned());
     DesiredCluster {
         id,
@@ -207,7 +228,11 @@ fn desired(coe: &str, number: u128) -> DesiredCluster {
             floating_ip_enabled: true,
             ..ClusterSpec::default()
         },
-        template: TemplateSpec { image_id: "atomic".to_owned(), server_type: "vm".to_owned(), ..TemplateSpec::default() },
+        template: TemplateSpec {
+            image_id: "atomic".to_owned(),
+            server_type: "vm".to_owned(),
+            ..TemplateSpec::default()
+        },
         groups: vec![group(DEFAULT_MASTER, ROLE_MASTER), group(DEFAULT_WORKER, ROLE_WORKER)],
         authorities: CertificateAuthorities::new(Some(cluster_secrets), Some(keyring), false),
         ..DesiredCluster::default()
@@ -220,14 +245,19 @@ async fn resized(cloud: &Cloud, desired: &mut DesiredCluster) {
     assert_eq!(before.len(), 2);
     desired.groups[1].node_count = 3;
     let resize = mark(desired, 2);
-    cloud.settled(desired, Boot::Well, async || cloud.provisioner.update(&resize, desired).await).await.unwrap();
+    cloud
+        .settled(desired, Boot::Well, async || cloud.provisioner.update(&resize, desired).await)
+        .await
+        .unwrap();
     let more = cloud.minions(desired).await;
     assert!(more.len() == 3 && before.is_subset(&more), "{before:?} {more:?}");
     desired.groups[1].node_count = 2;
     let named: Vec<String> = before.into_iter().take(1).collect();
     let removal = mark(desired, 3);
     cloud
-        .settled(desired, Boot::Well, async || cloud.provisioner.edit_nodes(&removal, desired, NodeEdit::Remove(&named)).await)
+        .settled(desired, Boot::Well, async || {
+            cloud.provisioner.edit_nodes(&removal, desired, NodeEdit::Remove(&named)).await
+        })
         .await
         .unwrap();
     let fewer = cloud.minions(desired).await;
@@ -237,18 +267,34 @@ async fn resized(cloud: &Cloud, desired: &mut DesiredCluster) {
 /// Adds and deletes a node group. In between, the nodes get a trust without being rebuilt.
 async fn pooled(cloud: &Cloud, desired: &mut DesiredCluster) {
     let before = cloud.minions(desired).await;
-    desired.groups.push(NodeGroup { serial: 9, name: "pool".to_owned(), role: "gpu".to_owned(), node_count: 1, ..NodeGroup::default() });
+    desired.groups.push(NodeGroup {
+        serial: 9,
+        name: "pool".to_owned(),
+        role: "gpu".to_owned(),
+        node_count: 1,
+        ..NodeGroup::default()
+    });
     let make = mark(desired, 4);
-    cloud.settled(desired, Boot::Well, async || cloud.provisioner.update(&make, desired).await).await.unwrap();
+    cloud
+        .settled(desired, Boot::Well, async || cloud.provisioner.update(&make, desired).await)
+        .await
+        .unwrap();
     let more = cloud.minions(desired).await;
     assert!(more.len() == before.len() + 1 && before.is_subset(&more), "{before:?} {more:?}");
 
     let text = |text: &str| text.to_owned();
-    let trust = Trust { auth_url: text("http://k/v3"), trustee_user_id: text("u"), trustee_password: text("pw"), trust_id: text("second") };
+    let trust = Trust {
+        auth_url: text("http://k/v3"),
+        trustee_user_id: text("u"),
+        trustee_password: text("pw"),
+        trust_id: text("second"),
+    };
     let told = DesiredCluster { trust: Some(trust), ..desired.clone() };
     let install_trust = mark(desired, 5);
     cloud
-        .settled(desired, Boot::Well, async || cloud.provisioner.credentials().unwrap().install_trust(&install_trust, &told).await)
+        .settled(desired, Boot::Well, async || {
+            cloud.provisioner.credentials().unwrap().install_trust(&install_trust, &told).await
+        })
         .await
         .unwrap();
     assert_eq!(cloud.minions(desired).await, more);
@@ -262,7 +308,10 @@ async fn pooled(cloud: &Cloud, desired: &mut DesiredCluster) {
         pool.status = Status::DeleteInProgress.into();
     }
     let remove = mark(desired, 6);
-    cloud.settled(desired, Boot::Well, async || cloud.provisioner.update(&remove, desired).await).await.unwrap();
+    cloud
+        .settled(desired, Boot::Well, async || cloud.provisioner.update(&remove, desired).await)
+        .await
+        .unwrap();
     assert_eq!(cloud.minions(desired).await, before);
 }
 
@@ -271,7 +320,9 @@ async fn turned(cloud: &Cloud, desired: &DesiredCluster) {
     let before = cloud.minions(desired).await;
     let rotation = mark(desired, 7);
     cloud
-        .settled(desired, Boot::Well, async || cloud.provisioner.credentials().unwrap().rotate(&rotation, desired, 1).await)
+        .settled(desired, Boot::Well, async || {
+            cloud.provisioner.credentials().unwrap().rotate(&rotation, desired, 1).await
+        })
         .await
         .unwrap();
     assert_eq!(cloud.minions(desired).await, before);
@@ -280,14 +331,20 @@ async fn turned(cloud: &Cloud, desired: &DesiredCluster) {
         let told = |name: &str| shown["server"]["metadata"][name].as_str().unwrap_or_default().to_owned();
         assert_eq!(told("jeroboam.rotation"), "new");
         assert!(told("jeroboam.ca.0").contains("CERTIFICATE") && !told("jeroboam.signal_token").is_empty());
-        assert_eq!(told("jeroboam.ca.key").contains("PRIVATE KEY"), desired.coe != "kubernetes", "masters sign for minions of Kubernetes");
+        assert_eq!(
+            told("jeroboam.ca.key").contains("PRIVATE KEY"),
+            desired.coe != "kubernetes",
+            "masters sign for minions of Kubernetes"
+        );
     }
 }
 
-/// The minion that is named is rebuilt with another image, and no other machine; then a new one, of the group's image, takes its place.
+/// The minion that is named is rebuilt with another image, and no other machine; then a new one, of the
+/// group's image, takes its place.
 async fn renewed(cloud: &Cloud, desired: &DesiredCluster) {
     let to = TemplateSpec { image_id: "no-distro".to_owned(), ..desired.template.clone() };
-    let found: Value = cloud.session.get(Target::GLANCE, &format!("/images?name={}", to.image_id)).await.unwrap();
+    let found: Value =
+        cloud.session.get(Target::GLANCE, &format!("/images?name={}", to.image_id)).await.unwrap();
     let before = cloud.minions(desired).await;
     let mut images = cloud.images(desired).await;
     let named: Vec<String> = before.iter().take(1).cloned().collect();
@@ -295,50 +352,76 @@ async fn renewed(cloud: &Cloud, desired: &DesiredCluster) {
     assert_ne!(images[&named[0]], old);
     let upgrade = mark(desired, 8);
     cloud
-        .settled(desired, Boot::Well, async || cloud.provisioner.edit_nodes(&upgrade, desired, NodeEdit::Upgrade(&to, &named)).await)
+        .settled(desired, Boot::Well, async || {
+            cloud.provisioner.edit_nodes(&upgrade, desired, NodeEdit::Upgrade(&to, &named)).await
+        })
         .await
         .unwrap();
     assert_eq!(cloud.images(desired).await, images);
 
     let replace = mark(desired, 9);
     cloud
-        .settled(desired, Boot::Well, async || cloud.provisioner.edit_nodes(&replace, desired, NodeEdit::Replace(&named[0])).await)
+        .settled(desired, Boot::Well, async || {
+            cloud.provisioner.edit_nodes(&replace, desired, NodeEdit::Replace(&named[0])).await
+        })
         .await
         .unwrap();
     let after = cloud.minions(desired).await;
-    assert!(after.len() == before.len() && before.difference(&after).eq(&named), "{named:?} {before:?} {after:?}");
+    assert!(
+        after.len() == before.len() && before.difference(&after).eq(&named),
+        "{named:?} {before:?} {after:?}"
+    );
     assert!(cloud.images(desired).await.values().all(|image| *image == old));
     assert!(!cloud.things().await["servers"].contains(&named[0]));
 }
 
-/// An upgrade adds a Kubernetes worker with the new image, then removes the named one, and rebuilds no server.
+/// An upgrade adds a Kubernetes worker with the new image, then removes the named one, and rebuilds no
+/// server.
 async fn replaced_by_upgrade(cloud: &Cloud, desired: &DesiredCluster) {
     let to = TemplateSpec { image_id: "no-distro".to_owned(), ..desired.template.clone() };
     let mut before = cloud.images(desired).await;
     let upgrade = mark(desired, 8);
     let named: Vec<String> = cloud.minions(desired).await.into_iter().take(1).collect();
     cloud
-        .settled(desired, Boot::Well, async || cloud.provisioner.edit_nodes(&upgrade, desired, NodeEdit::Surge(&to, &named)).await)
+        .settled(desired, Boot::Well, async || {
+            cloud.provisioner.edit_nodes(&upgrade, desired, NodeEdit::Surge(&to, &named)).await
+        })
         .await
         .unwrap();
     assert_eq!(cloud.images(desired).await.len(), before.len() + 1);
     cloud
-        .settled(desired, Boot::Well, async || cloud.provisioner.edit_nodes(&upgrade, desired, NodeEdit::Upgrade(&to, &named)).await)
+        .settled(desired, Boot::Well, async || {
+            cloud.provisioner.edit_nodes(&upgrade, desired, NodeEdit::Upgrade(&to, &named)).await
+        })
         .await
         .unwrap();
     let old = before.remove(&named[0]).unwrap();
-    let (kept, new): (BTreeMap<_, _>, BTreeMap<_, _>) = cloud.images(desired).await.into_iter().partition(|(_, image)| *image == old);
+    let (kept, new): (BTreeMap<_, _>, BTreeMap<_, _>) =
+        cloud.images(desired).await.into_iter().partition(|(_, image)| *image == old);
     assert!(kept == before && new.len() == 1 && !new.contains_key(&named[0]), "{kept:?} {new:?}");
 }
 
-/// Creates a load balancer in the cluster's subnet, as Kubernetes does for a service. Returns `None` if there is no Octavia.
+/// Creates a load balancer in the cluster's subnet, as Kubernetes does for a service. Returns `None` if there
+/// is no Octavia.
 async fn burdened(cloud: &Cloud, desired: &DesiredCluster) -> Option<Balancer> {
-    let subnets: Value = cloud.session.get(Target::NEUTRON, &format!("/subnets?tags=jeroboam.cluster%3D{}", desired.id)).await.unwrap();
+    let subnets: Value = cloud
+        .session
+        .get(Target::NEUTRON, &format!("/subnets?tags=jeroboam.cluster%3D{}", desired.id))
+        .await
+        .unwrap();
     let description = format!("Kubernetes external service default/web from cluster {}", desired.id);
-    let spec = json!({"loadbalancer": {"name": "web", "description": description, "vip_subnet_id": subnets["subnets"][0]["id"]}});
+    let spec = json!({
+        "loadbalancer": {
+            "name": "web",
+            "description": description,
+            "vip_subnet_id": subnets["subnets"][0]["id"],
+        },
+    });
     let made = cloud.session.call(Target::OCTAVIA, Method::POST, "/lbaas/loadbalancers", Some(&spec)).await;
     if matches!(made, Err(openstack_client::Error::NoEndpoint { .. })) {
-        println!("SKIPPED: the load balancer of a service, for this cloud has no Octavia; `make openstack` has one");
+        println!(
+            "SKIPPED: the load balancer of a service, for this cloud has no Octavia; `make openstack` has one"
+        );
         return None;
     }
     let made: Value = serde_json::from_slice(&made.unwrap().body).unwrap();
@@ -350,10 +433,14 @@ async fn burdened(cloud: &Cloud, desired: &DesiredCluster) -> Option<Balancer> {
 /// A deletion begins with that load balancer, and leaves the stack alone as long as it sees it.
 async fn unburdened(cloud: &Cloud, desired: &DesiredCluster, balancer: &Balancer) {
     cloud.balancer_is(&balancer.id, Some("ACTIVE")).await;
-    assert!(matches!(cloud.provisioner.delete(&mark(desired, 100), desired).await.unwrap(), Progress::Working { .. }));
+    assert!(matches!(
+        cloud.provisioner.delete(&mark(desired, 100), desired).await.unwrap(),
+        Progress::Working { .. }
+    ));
     cloud.balancer_is(&balancer.id, None).await;
     assert_eq!(cloud.provisioner.look(desired).await.unwrap().unwrap().phase, Phase::Ready);
-    // Elsewhere its port goes with it; here a little later (`scripts/openstack/vip_ports.py`), which is not waited for.
+    // Elsewhere its port goes with it; here a little later (`scripts/openstack/vip_ports.py`), which is not
+    // waited for.
     let port = format!("/ports/{}", balancer.vip_port_id.as_ref().unwrap());
     let answer = cloud.session.ask(Target::NEUTRON, Method::DELETE, &port, None, &[]).await.unwrap();
     assert!(matches!(answer.status.as_u16(), 204 | 404), "{}", answer.message());
@@ -368,7 +455,8 @@ async fn bare(cloud: &Cloud) {
     let servers = cloud.images(&desired).await;
     assert_eq!(servers.len(), 2);
     for server in servers.keys() {
-        let ports: Value = cloud.session.get(Target::NEUTRON, &format!("/ports?device_id={server}")).await.unwrap();
+        let ports: Value =
+            cloud.session.get(Target::NEUTRON, &format!("/ports?device_id={server}")).await.unwrap();
         assert_eq!(ports["ports"][0]["binding:vnic_type"], "baremetal");
         let shown: Value = cloud.session.get(Target::NOVA, &format!("/servers/{server}")).await.unwrap();
         assert_eq!(shown["server"]["config_drive"], "True");
@@ -376,13 +464,17 @@ async fn bare(cloud: &Cloud) {
     cloud.gone(&desired).await;
 }
 
-/// A container's new and existing volumes are attached once under any owner, and released. Another container's volume is left for the
-/// cluster's deletion, which the caller checks.
+/// A container's new and existing volumes are attached once under any owner, and released. Another
+/// container's volume is left for the cluster's deletion, which the caller checks.
 async fn kept(cloud: &Cloud, desired: &DesiredCluster) {
     let project_id = cloud.session.granted().await.unwrap().token.project.as_ref().unwrap().id.clone();
     let spec = Spec { name: "lent", size: 1, volume_type: None, zone: None, marks: &BTreeMap::new() };
     let delegated = cinder::create(&cloud.session, spec).await.unwrap().id;
-    let at = |path: &str| Volume { mount_path: path.to_owned(), driver: Some(CINDER.to_owned()), ..Volume::default() };
+    let at = |path: &str| Volume {
+        mount_path: path.to_owned(),
+        driver: Some(CINDER.to_owned()),
+        ..Volume::default()
+    };
     let made = Volume { size: Some(1), ..at("/made") };
     let borrowed = Volume { id: Some(delegated.clone()), ..at("/lent") };
     let container = |number: u128, volumes: Vec<Volume>| DesiredContainer {
@@ -396,7 +488,9 @@ async fn kept(cloud: &Cloud, desired: &DesiredCluster) {
     let attached = async |epoch: u64, container: &DesiredContainer| {
         let mark = Mark { epoch, ..mark(desired, 10) };
         cloud
-            .settled(desired, Boot::Well, async || cloud.provisioner.volumes().unwrap().attach_volumes(&mark, desired, container).await)
+            .settled(desired, Boot::Well, async || {
+                cloud.provisioner.volumes().unwrap().attach_volumes(&mark, desired, container).await
+            })
             .await
             .unwrap()
     };
@@ -406,11 +500,17 @@ async fn kept(cloud: &Cloud, desired: &DesiredCluster) {
     assert!(told.spec.volumes[0].id.is_some() && told.machine == first.machine, "{told:?}");
     let removal = mark(desired, 11);
     cloud
-        .settled(desired, Boot::Well, async || cloud.provisioner.volumes().unwrap().remove_volumes(&removal, desired, &first).await)
+        .settled(desired, Boot::Well, async || {
+            cloud.provisioner.volumes().unwrap().remove_volumes(&removal, desired, &first).await
+        })
         .await
         .unwrap();
     assert_eq!(cinder::show(&cloud.session, told.spec.volumes[0].id.as_ref().unwrap()).await.unwrap(), None);
-    assert_eq!(cinder::show(&cloud.session, &delegated).await.unwrap().unwrap().status, "available", "what was lent stays");
+    assert_eq!(
+        cinder::show(&cloud.session, &delegated).await.unwrap().unwrap().status,
+        "available",
+        "what was lent stays"
+    );
     cinder::remove(&cloud.session, &delegated).await.unwrap();
     attached(2, &container(102, vec![made])).await;
 }
@@ -428,9 +528,12 @@ async fn kubernetes_lifecycle_on_a_real_cloud_leaves_nothing() {
     let made = cloud.made(&kubernetes, 1, Boot::Well).await;
     assert_eq!((&made.phase, made.master_addresses.len(), made.node_addresses.len()), (&Phase::Ready, 1, 2));
     assert_eq!(made.api_address, Some(format!("https://{}:6443", made.master_addresses[0])));
-    for (kind, by, count) in
-        [("networks", "tags", 1), ("subnets", "tags", 1), ("routers", "tags", 1), ("security-groups", "description", 3)]
-    {
+    for (kind, by, count) in [
+        ("networks", "tags", 1),
+        ("subnets", "tags", 1),
+        ("routers", "tags", 1),
+        ("security-groups", "description", 3),
+    ] {
         let path = format!("/{kind}?{by}=jeroboam.cluster%3D{}", kubernetes.id);
         let found: Value = cloud.session.get(Target::NEUTRON, &path).await.unwrap();
         assert_eq!(found[kind.replace('-', "_")].as_array().unwrap().len(), count, "{path}");
@@ -472,10 +575,13 @@ async fn stacks_of_every_kind_in_a_real_cloud_leave_nothing_behind() {
         cloud.gone(&desired).await;
     }
 
-    // A node's boot error becomes the cluster's reason. Once the node has booted after all, a new operation succeeds.
+    // A node's boot error becomes the cluster's reason. Once the node has booted after all, a new operation
+    // succeeds.
     let swarm = desired("swarm", 4);
     let words = "the image lacks the program dockerd";
-    let Phase::Failed(reason) = cloud.made(&swarm, 1, Boot::Fails(words)).await.phase else { panic!("it is said to be ready") };
+    let Phase::Failed(reason) = cloud.made(&swarm, 1, Boot::Fails(words)).await.phase else {
+        panic!("it is said to be ready")
+    };
     assert!(reason.contains(words), "{reason}");
     cloud.speak(&swarm, Boot::Well).await;
     assert_eq!(cloud.made(&swarm, 2, Boot::Well).await.phase, Phase::Ready);

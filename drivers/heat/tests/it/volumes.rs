@@ -1,4 +1,5 @@
-//! Cinder volumes for containers, against a mock cloud: they are created once, deleted with their container, and errors quote Cinder.
+//! Cinder volumes for containers, against a mock cloud: they are created once, deleted with their container,
+//! and errors quote Cinder.
 
 use std::{sync::Arc, time::Duration};
 
@@ -41,13 +42,21 @@ fn came<T>(answer: Result<Progress<T>, Error>) -> Option<Result<T, Error>> {
 
 impl Cloud {
     async fn new() -> Self {
-        let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await.unwrap();
-        let group = |name: &str, node_count| NodeGroup { name: name.to_owned(), node_count, ..NodeGroup::default() };
+        let backend =
+            Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default())
+                .await
+                .unwrap();
+        let group =
+            |name: &str, node_count| NodeGroup { name: name.to_owned(), node_count, ..NodeGroup::default() };
         let desired = DesiredCluster {
             id: Uuid::from_u128(1).into(),
             coe: "swarm".to_owned(),
             driver: "heat".to_owned(),
-            template: TemplateSpec { image_id: "i".to_owned(), tls_disabled: true, ..TemplateSpec::default() },
+            template: TemplateSpec {
+                image_id: "i".to_owned(),
+                tls_disabled: true,
+                ..TemplateSpec::default()
+            },
             groups: vec![group(DEFAULT_MASTER, 1), group(DEFAULT_WORKER, 2)],
             ..DesiredCluster::default()
         };
@@ -55,7 +64,10 @@ impl Cloud {
             let heat = heat::Settings {
                 auth_url: backend.identity(),
                 region: Some("RegionOne".to_owned()),
-                credentials: Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new(SECRET) },
+                credentials: Credentials::Application {
+                    id: "conductor-credential".to_owned(),
+                    secret: Secret::new(SECRET),
+                },
                 authorities: None,
                 poll: SOON,
                 tenant_projects: false,
@@ -93,7 +105,9 @@ impl Cloud {
     async fn attached(&self, container: &DesiredContainer) -> Result<DesiredContainer, Error> {
         for (epoch, member) in (1..).zip(self.turns()) {
             let mark = Mark { epoch, ..self.mark() };
-            if let Some(came) = came(member.volumes().unwrap().attach_volumes(&mark, &self.desired, container).await) {
+            if let Some(came) =
+                came(member.volumes().unwrap().attach_volumes(&mark, &self.desired, container).await)
+            {
                 return came;
             }
             tokio::time::sleep(SOON).await;
@@ -103,7 +117,9 @@ impl Cloud {
 
     async fn removed(&self, container: &DesiredContainer) {
         for member in self.turns() {
-            if let Some(came) = came(member.volumes().unwrap().remove_volumes(&self.mark(), &self.desired, container).await) {
+            if let Some(came) =
+                came(member.volumes().unwrap().remove_volumes(&self.mark(), &self.desired, container).await)
+            {
                 return came.unwrap();
             }
             tokio::time::sleep(SOON).await;
@@ -128,9 +144,20 @@ impl Cloud {
 
 /// A container of the cloud's project with these volumes.
 fn container(number: u128, volumes: Vec<Volume>) -> DesiredContainer {
-    let volumes = volumes.into_iter().map(|volume| Volume { driver: Some(CINDER.to_owned()), ..volume }).collect();
-    let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), volumes, ..ContainerSpec::default() };
-    DesiredContainer { id: Uuid::from_u128(number).into(), spec, project_id: PROJECT.to_owned(), ..DesiredContainer::default() }
+    let volumes =
+        volumes.into_iter().map(|volume| Volume { driver: Some(CINDER.to_owned()), ..volume }).collect();
+    let spec = ContainerSpec {
+        name: "c".to_owned(),
+        image: "busybox".to_owned(),
+        volumes,
+        ..ContainerSpec::default()
+    };
+    DesiredContainer {
+        id: Uuid::from_u128(number).into(),
+        spec,
+        project_id: PROJECT.to_owned(),
+        ..DesiredContainer::default()
+    }
 }
 
 fn sized(size: u32) -> Volume {
@@ -151,9 +178,18 @@ async fn volumes_are_created_once_and_deleted_despite_lost_responses() {
     let nodes = cloud.members[0].list_nodes(&cloud.desired).await.unwrap().unwrap();
     let master = nodes.into_iter().find(|node| node.master).unwrap();
     assert_eq!(told.machine, Some(master.name));
-    assert!(there.iter().all(|(_, status, server)| *status == "in-use" && server.as_ref() == Some(&master.external_id)), "{there:?}");
+    assert!(
+        there
+            .iter()
+            .all(|(_, status, server)| *status == "in-use" && server.as_ref() == Some(&master.external_id)),
+        "{there:?}"
+    );
     let ids: Vec<_> = told.spec.volumes.iter().map(|volume| volume.id.clone().unwrap()).collect();
-    assert_eq!(ids, there.into_iter().map(|(id, ..)| id).collect::<Vec<_>>(), "two were asked for, and no other one was made");
+    assert_eq!(
+        ids,
+        there.into_iter().map(|(id, ..)| id).collect::<Vec<_>>(),
+        "two were asked for, and no other one was made"
+    );
     assert_eq!(cloud.attached(&container).await.unwrap(), told, "to ask again changes nothing");
     cloud.removed(&container).await;
     cloud.removed(&container).await;
@@ -169,14 +205,21 @@ async fn volumes_attach_to_the_node_the_engine_chooses() {
     let container = DesiredContainer { machine: Some(one.name.clone()), ..container(7, vec![sized(1)]) };
     assert_eq!(cloud.attached(&container).await.unwrap().machine.as_ref(), Some(&one.name));
     let later = DesiredContainer { machine: Some(other.name.clone()), ..container };
-    assert_eq!(cloud.attached(&later).await.unwrap().machine.as_ref(), Some(&one.name), "it runs where its volumes are");
+    assert_eq!(
+        cloud.attached(&later).await.unwrap().machine.as_ref(),
+        Some(&one.name),
+        "it runs where its volumes are"
+    );
 }
 
 #[tokio::test]
 async fn cinder_refusals_keep_their_message() {
     let cloud = Cloud::new().await;
     let slow = Volume { volume_type: Some("slow".to_owned()), ..sized(1) };
-    for (volume, words) in [(sized(5000), "VolumeSizeExceedsAvailableQuota"), (slow, "Volume type with name slow could not be found")] {
+    for (volume, words) in [
+        (sized(5000), "VolumeSizeExceedsAvailableQuota"),
+        (slow, "Volume type with name slow could not be found"),
+    ] {
         let container = container(7, vec![sized(1), Volume { mount_path: "/more".to_owned(), ..volume }]);
         let error = cloud.attached(&container).await.unwrap_err();
         assert!(matches!(&error, Error::Refused(said) if said.contains(words)), "{error:?}");
@@ -191,7 +234,10 @@ async fn failed_volume_reports_why_and_retry_creates_another() {
     let container = container(7, vec![sized(1)]);
     cloud.backend.play(Script { stack_failed: 100, ..Script::default() });
     let error = cloud.attached(&container).await.unwrap_err();
-    assert!(matches!(&error, Error::Refused(said) if said.contains("Could not find any available weighted backend")), "{error:?}");
+    assert!(
+        matches!(&error, Error::Refused(said) if said.contains("Could not find any available weighted backend")),
+        "{error:?}"
+    );
     cloud.backend.play(Script::default());
     cloud.attached(&container).await.unwrap();
     cloud.removed(&container).await;
@@ -206,13 +252,20 @@ async fn existing_volume_needs_its_owner_and_is_kept() {
     let borrower = container(7, vec![delegated(&own), sized(1)]);
     cloud.attached(&borrower).await.unwrap();
     let made = cloud.there().into_iter().map(|(id, ..)| id).find(|id| *id != own && *id != foreign).unwrap();
-    let stranger = |id: &str| DesiredContainer { project_id: "other".to_owned(), ..container(8, vec![delegated(id)]) };
-    for thief in [container(8, vec![delegated(&foreign)]), container(8, vec![delegated(&made)]), stranger(&own)] {
+    let stranger =
+        |id: &str| DesiredContainer { project_id: "other".to_owned(), ..container(8, vec![delegated(id)]) };
+    for thief in
+        [container(8, vec![delegated(&foreign)]), container(8, vec![delegated(&made)]), stranger(&own)]
+    {
         let error = cloud.attached(&thief).await.unwrap_err();
         assert!(matches!(&error, Error::Refused(_)), "{error:?}");
         cloud.removed(&thief).await;
     }
-    assert_eq!(cloud.there().iter().filter(|(_, status, _)| *status == "in-use").count(), 2, "nobody takes away what is not his");
+    assert_eq!(
+        cloud.there().iter().filter(|(_, status, _)| *status == "in-use").count(),
+        2,
+        "nobody takes away what is not his"
+    );
     cloud.removed(&borrower).await;
     assert_eq!(cloud.there(), [(own, "available", None), (foreign, "available", None)]);
 }

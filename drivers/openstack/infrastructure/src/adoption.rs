@@ -1,7 +1,7 @@
 //! Brings a ledger in line with a cloud that is newer, as after a restore of the members. Pure.
 //!
-//! A mark shows that a resource is the cluster's. Its name tells a server's node, and the other resources belong to the server that they
-//! are attached to.
+//! A mark shows that a resource is the cluster's. Its name tells a server's node, and the other resources
+//! belong to the server that they are attached to.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,8 +31,13 @@ pub struct Strays {
 impl Strays {
     /// Their types and IDs, servers first.
     pub fn names(&self) -> Vec<String> {
-        let (servers, others): (Vec<_>, Vec<_>) = self.found.iter().partition(|stray| stray.kind == Kind::Server);
-        servers.into_iter().chain(others).map(|stray| format!("{} {}", stray.kind.word(), stray.resource.id)).collect()
+        let (servers, others): (Vec<_>, Vec<_>) =
+            self.found.iter().partition(|stray| stray.kind == Kind::Server);
+        servers
+            .into_iter()
+            .chain(others)
+            .map(|stray| format!("{} {}", stray.kind.word(), stray.resource.id))
+            .collect()
     }
 }
 
@@ -84,22 +89,32 @@ type Item<'a> = (Entry, Option<&'a Resource>);
 impl Survey {
     /// Reads `GROUP-INDEX` from the end of a name, after the cluster and `part`.
     fn node_in(&self, resource: &Resource, part: &str) -> Option<NodeId> {
-        let (group, index) = resource.name.strip_prefix(&format!("jeroboam-{}-{part}", self.cluster))?.rsplit_once('-')?;
+        let (group, index) =
+            resource.name.strip_prefix(&format!("jeroboam-{}-{part}", self.cluster))?.rsplit_once('-')?;
         Some(NodeId { group: group.to_owned(), index: index.parse().ok()? })
     }
 
     /// `known` has the ports before the servers, and those before the rest.
     fn role(&self, Stray { kind, resource, .. }: &Stray, known: &[Item<'_>]) -> Option<Role> {
         let role_of = |kinds: &[Kind], fits: &dyn Fn(&Resource) -> bool| {
-            known.iter().find(|(entry, other)| kinds.contains(&entry.role.kind()) && other.is_some_and(fits)).map(|(entry, _)| &entry.role)
+            known
+                .iter()
+                .find(|(entry, other)| kinds.contains(&entry.role.kind()) && other.is_some_and(fits))
+                .map(|(entry, _)| &entry.role)
         };
         Some(match kind {
             Kind::Network => Role::Network,
-            Kind::Subnet if resource.address.as_ref().is_some_and(|range| range.contains(':')) => Role::Ipv6Subnet,
+            Kind::Subnet if resource.address.as_ref().is_some_and(|range| range.contains(':')) => {
+                Role::Ipv6Subnet
+            }
             Kind::Subnet => Role::Subnet,
             Kind::Router => Role::Router,
             Kind::Balancer => Role::Balancer,
-            Kind::SecurityGroup => Role::SecurityGroup(if resource.name.ends_with("masters") { Tier::Masters } else { Tier::Workers }),
+            Kind::SecurityGroup => Role::SecurityGroup(if resource.name.ends_with("masters") {
+                Tier::Masters
+            } else {
+                Tier::Workers
+            }),
             Kind::Port if resource.name.ends_with("-virtual-IP") => Role::VirtualIp,
             Kind::Port => self.node_in(resource, "port-").map(Role::Port).or_else(|| {
                 let NodeId { group, index } = self.node_in(resource, "extra-port-")?;
@@ -111,7 +126,9 @@ impl Survey {
                 .map(Role::BootVolume)
                 .or(self.node_in(resource, "data-volume-").map(Role::DataVolume))?,
             Kind::Server => {
-                let by_port = role_of(&[Kind::Port], &|port| port.servers.contains(&resource.id)).and_then(Role::node).cloned();
+                let by_port = role_of(&[Kind::Port], &|port| port.servers.contains(&resource.id))
+                    .and_then(Role::node)
+                    .cloned();
                 Role::Server(by_port.or_else(|| self.node_in(resource, ""))?)
             }
             Kind::FloatingIp => role_of(&[Kind::Port, Kind::Balancer], &|other| other.port == resource.port)?
@@ -119,7 +136,8 @@ impl Survey {
                 .cloned()
                 .map_or(Role::BalancerAddress, Role::Address),
             Kind::ServerGroup => {
-                let group = role_of(&[Kind::Server], &|server| resource.servers.contains(&server.id)).and_then(Role::group);
+                let group = role_of(&[Kind::Server], &|server| resource.servers.contains(&server.id))
+                    .and_then(Role::group);
                 Role::ServerGroup(group.unwrap_or("no node").to_owned())
             }
         })
@@ -129,12 +147,21 @@ impl Survey {
     fn items(&self, ledger: &Ledger, now_ms: u64) -> Result<Vec<Item<'_>>, String> {
         let mut items = Vec::new();
         for mut entry in ledger.entries().cloned() {
-            let listed = self.observation.listings.get(&entry.role.kind()).ok_or_else(|| self.observation.unreadable(&entry))?;
-            if let Some(found) = listed.present.values().find(|found| entry.id.is_none() && found.mark == entry.mark(&self.cluster)) {
+            let listed = self
+                .observation
+                .listings
+                .get(&entry.role.kind())
+                .ok_or_else(|| self.observation.unreadable(&entry))?;
+            if let Some(found) = listed
+                .present
+                .values()
+                .find(|found| entry.id.is_none() && found.mark == entry.mark(&self.cluster))
+            {
                 entry.id = Some(found.id.clone());
                 entry.state = if entry.state.is_live() { State::Created } else { State::Condemned };
             }
-            if entry.id.is_some() && matches!(self.observation.presence(&entry, u64::MAX), Presence::Unknown) {
+            if entry.id.is_some() && matches!(self.observation.presence(&entry, u64::MAX), Presence::Unknown)
+            {
                 return Err(self.observation.unreadable(&entry));
             }
             items.push((entry.clone(), self.observation.resource(&entry)));
@@ -149,17 +176,24 @@ impl Survey {
                     stray.resource.id
                 )
             };
-            let entry = Entry::new(serial, self.role(stray, &items).ok_or_else(renamed)?, State::Ready, now_ms);
+            let entry =
+                Entry::new(serial, self.role(stray, &items).ok_or_else(renamed)?, State::Ready, now_ms);
             items.push((Entry { id: Some(stray.resource.id.clone()), ..entry }, Some(&stray.resource)));
         }
         Ok(items)
     }
 
-    /// Returns a ledger with all resources. `has_joined` tells whether Kubernetes knows the server with this ID.
+    /// Returns a ledger with all resources. `has_joined` tells whether Kubernetes knows the server with this
+    /// ID.
     ///
     /// # Errors
     /// Fails if a resource could not be read, or its node cannot be told.
-    pub fn adopt(&self, ledger: &Ledger, has_joined: impl Fn(&str) -> bool, now_ms: u64) -> Result<Adoption, String> {
+    pub fn adopt(
+        &self,
+        ledger: &Ledger,
+        has_joined: impl Fn(&str) -> bool,
+        now_ms: u64,
+    ) -> Result<Adoption, String> {
         let items = self.items(ledger, now_ms)?;
         let holders = holders(&items, ledger, has_joined);
         let holder = |role: Role| holders.get(&role).and_then(|(_, resource)| *resource);
@@ -167,7 +201,9 @@ impl Survey {
             let (Role::Server(node), Some(server)) = (role, server) else { return None };
             let [port, boot, data, _, address, extra @ ..] = Role::of_node(node).map(holder);
             let [fixed, floating] = [port, address].map(|part| part?.address.clone());
-            let ipv6 = port.zip(holder(Role::Ipv6Subnet)).and_then(|(port, subnet)| port.ipv6.get(&subnet.id).cloned());
+            let ipv6 = port
+                .zip(holder(Role::Ipv6Subnet))
+                .and_then(|(port, subnet)| port.ipv6.get(&subnet.id).cloned());
             let id = server.id.clone();
             let flavor = server.flavor.clone();
             let image = server.image.clone().or_else(|| boot?.image.clone());
@@ -175,11 +211,25 @@ impl Survey {
             let zone = server.zone.clone();
             let extra_ports = extra.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
             let addresses = Addresses { fixed, floating, ipv6 };
-            Some((node.clone(), FoundServer { id, serial: entry.serial, flavor, image, addresses, volumes, zone, extra_ports }))
+            Some((
+                node.clone(),
+                FoundServer {
+                    id,
+                    serial: entry.serial,
+                    flavor,
+                    image,
+                    addresses,
+                    volumes,
+                    zone,
+                    extra_ports,
+                },
+            ))
         };
         let servers: BTreeMap<_, _> = holders.iter().filter_map(describe).collect();
-        let is_gone = |node: &&NodeId| !servers.contains_key(*node) && holder(Role::Port((*node).clone())).is_none();
-        let gone: BTreeSet<NodeId> = items.iter().filter_map(|(entry, _)| entry.role.node()).filter(is_gone).cloned().collect();
+        let is_gone =
+            |node: &&NodeId| !servers.contains_key(*node) && holder(Role::Port((*node).clone())).is_none();
+        let gone: BTreeSet<NodeId> =
+            items.iter().filter_map(|(entry, _)| entry.role.node()).filter(is_gone).cloned().collect();
 
         let mut entries = Vec::new();
         let mut unused = Vec::new();
@@ -188,7 +238,9 @@ impl Survey {
             let state = match entry.state {
                 _ if !holds || entry.role.node().is_some_and(|node| gone.contains(node)) => {
                     unused.extend(
-                        resource.filter(|_| !entry.is_leaving()).map(|resource| format!("{} {}", entry.role.kind().word(), resource.id)),
+                        resource
+                            .filter(|_| !entry.is_leaving())
+                            .map(|resource| format!("{} {}", entry.role.kind().word(), resource.id)),
                     );
                     if entry.id.is_some() { State::Condemned } else { State::Abandoned }
                 }
@@ -200,15 +252,21 @@ impl Survey {
                 .map_or_else(|| entry.uses.clone(), |new| uses(entry, new, &items));
             entries.push(Entry { state, uses, is_held: false, ..entry.clone() });
         }
-        let serials =
-            entries.iter().map(|entry| entry.serial).chain(self.strays.found.iter().map(|stray| stray.serial.min(u32::MAX.into())));
+        let serials = entries
+            .iter()
+            .map(|entry| entry.serial)
+            .chain(self.strays.found.iter().map(|stray| stray.serial.min(u32::MAX.into())));
         let next_serial = serials.map(|serial| serial + 1).fold(ledger.next_serial(), u64::max);
         Ok(Adoption { ledger: Ledger::restore(entries, BTreeMap::new(), next_serial), servers, gone, unused })
     }
 }
 
 /// Selects the item for each role. Of two servers of a master, the newer waits until the older is deleted.
-fn holders<'i, 'r>(items: &'i [Item<'r>], ledger: &Ledger, has_joined: impl Fn(&str) -> bool) -> BTreeMap<Role, &'i Item<'r>> {
+fn holders<'i, 'r>(
+    items: &'i [Item<'r>],
+    ledger: &Ledger,
+    has_joined: impl Fn(&str) -> bool,
+) -> BTreeMap<Role, &'i Item<'r>> {
     let mut candidates = Vec::from_iter(items.iter().filter_map(|item| Some((item, item.1?))));
     candidates.retain(|((entry, _), resource)| !entry.is_leaving() && resource.health != Health::Deleting);
     candidates.sort_by_key(|((entry, _), resource)| {
@@ -218,7 +276,9 @@ fn holders<'i, 'r>(items: &'i [Item<'r>], ledger: &Ledger, has_joined: impl Fn(&
     for (item @ (entry, _), resource) in candidates {
         let id = |role: Role| holders.get(&role).and_then(|(entry, _)| entry.id.as_ref());
         let fits = match &entry.role {
-            Role::Address(node) => id(Role::Port(node.clone())).is_some_and(|port| resource.port.as_ref() == Some(port)),
+            Role::Address(node) => {
+                id(Role::Port(node.clone())).is_some_and(|port| resource.port.as_ref() == Some(port))
+            }
             Role::Port(node) | Role::ExtraPort(node, _) | Role::BootVolume(node) | Role::DataVolume(node) => {
                 id(Role::Server(node.clone())).is_some_and(|server| resource.servers.contains(server))
             }
@@ -229,7 +289,9 @@ fn holders<'i, 'r>(items: &'i [Item<'r>], ledger: &Ledger, has_joined: impl Fn(&
         }
     }
     // Without a better one, a recorded resource keeps its role: an only master's volume outlives its server.
-    for item in items.iter().filter(|(entry, _)| entry.state.is_live() && ledger.entry(entry.serial).is_some()) {
+    for item in
+        items.iter().filter(|(entry, _)| entry.state.is_live() && ledger.entry(entry.serial).is_some())
+    {
         holders.entry(item.0.role.clone()).or_insert(item);
     }
     holders
@@ -240,8 +302,12 @@ fn uses(entry: &Entry, resource: &Resource, items: &[Item<'_>]) -> Vec<u64> {
     let is_used = |(other, found): &&Item<'_>| match (entry.role.kind(), other.role.kind()) {
         (Kind::Subnet | Kind::Port, Kind::Network) | (Kind::Port | Kind::Balancer, Kind::Subnet) => true,
         (Kind::Port, Kind::SecurityGroup) | (Kind::Server | Kind::FloatingIp, Kind::Router) => true,
-        (Kind::Server, Kind::Port | Kind::Volume) => found.is_some_and(|found| found.servers.contains(&resource.id)),
-        (Kind::FloatingIp, Kind::Port | Kind::Balancer) => found.is_some_and(|found| found.port == resource.port),
+        (Kind::Server, Kind::Port | Kind::Volume) => {
+            found.is_some_and(|found| found.servers.contains(&resource.id))
+        }
+        (Kind::FloatingIp, Kind::Port | Kind::Balancer) => {
+            found.is_some_and(|found| found.port == resource.port)
+        }
         _ => false,
     };
     items.iter().filter(is_used).map(|(other, _)| other.serial).collect()

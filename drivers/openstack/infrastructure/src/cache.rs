@@ -1,6 +1,8 @@
-//! Carries observations from one pass to the next. Reading everything in each pass would take half of a small Neutron's time.
+//! Carries observations from one pass to the next. Reading everything in each pass would take half of a small
+//! Neutron's time.
 //!
-//! Only a listing whose resources are all ready is used again, so the cache never gives a reason to delete or to replace anything.
+//! Only a listing whose resources are all ready is used again, so the cache never gives a reason to delete or
+//! to replace anything.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,16 +28,24 @@ pub struct Cache {
 impl Cache {
     /// Whether it can still save a request.
     pub fn is_useful(&self, now_ms: u64) -> bool {
-        now_ms.saturating_sub(self.since_ms) < MAX_AGE_MS && !(self.listings.is_empty() && self.admitted.is_empty())
+        now_ms.saturating_sub(self.since_ms) < MAX_AGE_MS
+            && !(self.listings.is_empty() && self.admitted.is_empty())
     }
 
-    /// Takes the parts that hold for this ledger, and leaves an empty cache for the case that the pass does not finish.
+    /// Takes the parts that hold for this ledger, and leaves an empty cache for the case that the pass does
+    /// not finish.
     pub(crate) fn take(&mut self, ledger: &Ledger, now_ms: u64) -> Self {
         let mut cache = std::mem::take(self);
         for entry in ledger.entries() {
             let kind = entry.role.kind();
-            let resource = cache.listings.get(&kind).zip(entry.id.as_ref()).and_then(|(listing, id)| listing.present.get(id));
-            if !matches!(entry.state, State::Ready | State::Borrowed) || resource.is_none_or(|resource| resource.health != Health::Ready) {
+            let resource = cache
+                .listings
+                .get(&kind)
+                .zip(entry.id.as_ref())
+                .and_then(|(listing, id)| listing.present.get(id));
+            if !matches!(entry.state, State::Ready | State::Borrowed)
+                || resource.is_none_or(|resource| resource.health != Health::Ready)
+            {
                 cache.listings.remove(&kind);
             }
         }
@@ -52,7 +62,12 @@ impl Cache {
     }
 
     /// Returns the cache after a pass that has made calls for the kinds `changed`.
-    pub(crate) fn after(self, observation: Observation, changed: &BTreeSet<Kind>, admitted: BTreeSet<Role>) -> Self {
+    pub(crate) fn after(
+        self,
+        observation: Observation,
+        changed: &BTreeSet<Kind>,
+        admitted: BTreeSet<Role>,
+    ) -> Self {
         let listings = observation.listings.into_iter().filter(|(kind, _)| !changed.contains(kind)).collect();
         Self { since_ms: self.since_ms, listings, admitted }
     }

@@ -33,7 +33,10 @@ pub struct Inspection {
 impl Inspection {
     pub(crate) fn of(spec: &Spec, ledger: &Ledger, observation: &Observation, now_ms: u64) -> Self {
         let lacks = |role| {
-            spec.wants(&role) && ledger.live(&role).is_none_or(|entry| matches!(observation.presence(entry, now_ms), Presence::Absent))
+            spec.wants(&role)
+                && ledger
+                    .live(&role)
+                    .is_none_or(|entry| matches!(observation.presence(entry, now_ms), Presence::Absent))
         };
         let objection = gate::balancer_objection(spec, ledger, observation, spec.masters()).err();
         let api = match &spec.balancer {
@@ -48,7 +51,10 @@ impl Inspection {
         });
         let mut hosts: BTreeMap<&String, Vec<NodeId>> = BTreeMap::new();
         for node in spec.masters() {
-            if let Some(host) = ledger.live(&Role::Server(node.clone())).and_then(|entry| observation.resource(entry)?.host.as_ref()) {
+            if let Some(host) = ledger
+                .live(&Role::Server(node.clone()))
+                .and_then(|entry| observation.resource(entry)?.host.as_ref())
+            {
                 hosts.entry(host).or_default().push(node.clone());
             }
         }
@@ -58,8 +64,15 @@ impl Inspection {
             balancer: objection.map(|(Objection::Final(reason) | Objection::Transient(reason))| reason),
             api_port_without_address,
             is_partial: !observation.errors.is_empty(),
-            missing: [spec.api_role(), Role::Ipv6Subnet].into_iter().filter(|role| lacks(role.clone())).collect(),
-            on_one_host: hosts.into_values().filter(|masters| masters.len() > 1).max_by_key(Vec::len).unwrap_or_default(),
+            missing: [spec.api_role(), Role::Ipv6Subnet]
+                .into_iter()
+                .filter(|role| lacks(role.clone()))
+                .collect(),
+            on_one_host: hosts
+                .into_values()
+                .filter(|masters| masters.len() > 1)
+                .max_by_key(Vec::len)
+                .unwrap_or_default(),
         }
     }
 }

@@ -7,8 +7,9 @@
 //! Abandoned ──► Condemned ◄──┘
 //! ```
 //!
-//! [`Ledger::apply`] is deterministic, and rejects every other transition. It never drops an entry of a created resource that was not
-//! condemned first. A ready resource can also be condemned with a *hold*, which frees its role for a successor and deletes nothing yet.
+//! [`Ledger::apply`] is deterministic, and rejects every other transition. It never drops an entry of a
+//! created resource that was not condemned first. A ready resource can also be condemned with a *hold*, which
+//! frees its role for a successor and deletes nothing yet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -62,7 +63,8 @@ pub struct Entry {
     pub recorded_ms: u64,
     /// The time of the last change of state.
     pub changed_ms: u64,
-    /// Whether a condemned resource stays in service, and can get its role back. It is no state, so that earlier releases can read it.
+    /// Whether a condemned resource stays in service, and can get its role back. It is no state, so that
+    /// earlier releases can read it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_held: bool,
     /// The error that has left the outcome of its create request open.
@@ -75,7 +77,18 @@ impl Entry {
         let intended_ms = now_ms;
         let recorded_ms = now_ms;
         let changed_ms = now_ms;
-        Self { serial, role, state, id: None, uses: Vec::new(), intended_ms, recorded_ms, changed_ms, is_held: false, doubt: None }
+        Self {
+            serial,
+            role,
+            state,
+            id: None,
+            uses: Vec::new(),
+            intended_ms,
+            recorded_ms,
+            changed_ms,
+            is_held: false,
+            doubt: None,
+        }
     }
 
     /// Whether its resource is to be deleted.
@@ -83,7 +96,8 @@ impl Entry {
         self.state == State::Condemned && !self.is_held
     }
 
-    /// The text by which the resource is found while its ID is unknown. It has the time, because a restored backup repeats serials.
+    /// The text by which the resource is found while its ID is unknown. It has the time, because a restored
+    /// backup repeats serials.
     pub fn mark(&self, cluster: &str) -> String {
         format!("jeroboam.cluster={cluster} resource={}.{}", self.serial, self.intended_ms)
     }
@@ -94,7 +108,8 @@ impl Entry {
 pub struct Failure {
     /// All failed attempts; they determine the backoff.
     pub attempts: u32,
-    /// Those that the cloud rejected or failed to build. The others met an outage, and do not count against the limit.
+    /// Those that the cloud rejected or failed to build. The others met an outage, and do not count against
+    /// the limit.
     pub definite: u32,
     /// The time of the last one.
     pub at_ms: u64,
@@ -167,28 +182,47 @@ pub struct Ledger {
 impl Ledger {
     /// Rebuilds a ledger from its stored parts.
     pub fn restore(entries: Vec<Entry>, failures: BTreeMap<Role, Failure>, next_serial: u64) -> Self {
-        let live = entries.iter().filter(|entry| entry.state.is_live()).map(|entry| (entry.role.clone(), entry.serial)).collect();
-        Self { entries: entries.into_iter().map(|entry| (entry.serial, entry)).collect(), live, failures, next_serial }
+        let live = entries
+            .iter()
+            .filter(|entry| entry.state.is_live())
+            .map(|entry| (entry.role.clone(), entry.serial))
+            .collect();
+        Self {
+            entries: entries.into_iter().map(|entry| (entry.serial, entry)).collect(),
+            live,
+            failures,
+            next_serial,
+        }
     }
 
     /// Records resources that another tool has created, by the role that each has in `spec`.
     pub fn of_existing(spec: &Spec, resources: BTreeMap<Role, String>) -> Self {
         let serials: BTreeMap<Role, u64> = resources.keys().cloned().zip(0..).collect();
         let entry = |((role, id), serial): ((Role, String), u64)| {
-            let needed = spec.prerequisites(&role).into_iter().filter(|needed| needed.kind() != Kind::ServerGroup);
+            let needed =
+                spec.prerequisites(&role).into_iter().filter(|needed| needed.kind() != Kind::ServerGroup);
             let uses = needed.filter_map(|needed| serials.get(&needed).copied()).collect();
             match spec.borrowed(&role) {
                 Some(_) => Entry { id: Some(id), ..Entry::new(serial, role, State::Borrowed, 0) },
                 None => Entry { id: Some(id), uses, ..Entry::new(serial, role, State::Ready, 0) },
             }
         };
-        Self::restore(resources.into_iter().zip(0..).map(entry).collect(), BTreeMap::new(), serials.len() as u64)
+        Self::restore(
+            resources.into_iter().zip(0..).map(entry).collect(),
+            BTreeMap::new(),
+            serials.len() as u64,
+        )
     }
 
-    /// Returns the ledger without the entries that another tool takes over. Their resources are then never touched again.
+    /// Returns the ledger without the entries that another tool takes over. Their resources are then never
+    /// touched again.
     #[must_use]
     pub fn without(&self, is_given_away: impl Fn(&Entry) -> bool) -> Self {
-        Self::restore(self.entries().filter(|entry| !is_given_away(entry)).cloned().collect(), self.failures.clone(), self.next_serial)
+        Self::restore(
+            self.entries().filter(|entry| !is_given_away(entry)).cloned().collect(),
+            self.failures.clone(),
+            self.next_serial,
+        )
     }
 
     /// All entries, oldest first.
@@ -221,26 +255,39 @@ impl Ledger {
         self.next_serial
     }
 
-    /// Whether no resource exists or can still appear. Until then, even a deleted cluster needs a pass now and then.
+    /// Whether no resource exists or can still appear. Until then, even a deleted cluster needs a pass now
+    /// and then.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
     /// The changes that give up a node's server, so that the next passes build another.
     ///
-    /// The node's other resources go with it: when Nova cleans up a failed or late server, it unbinds that server's port and volumes, even
-    /// if another server has them by then. A [permanent](crate::spec::Node::is_permanent) node loses only its boot volume.
+    /// The node's other resources go with it: when Nova cleans up a failed or late server, it unbinds that
+    /// server's port and volumes, even if another server has them by then. A
+    /// [permanent](crate::spec::Node::is_permanent) node loses only its boot volume.
     pub fn retire(&self, node: &NodeId, is_permanent: bool) -> Vec<Change> {
-        let roles = Role::of_node(node).into_iter().filter(|role| !is_permanent || matches!(role, Role::Server(_) | Role::BootVolume(_)));
-        let give_up =
-            |entry: &Entry| if entry.state == State::Intended { Change::Abandon(entry.serial) } else { Change::Condemn(entry.serial) };
+        let roles = Role::of_node(node)
+            .into_iter()
+            .filter(|role| !is_permanent || matches!(role, Role::Server(_) | Role::BootVolume(_)));
+        let give_up = |entry: &Entry| {
+            if entry.state == State::Intended {
+                Change::Abandon(entry.serial)
+            } else {
+                Change::Condemn(entry.serial)
+            }
+        };
         roles.filter_map(|role| self.live(&role)).map(give_up).collect()
     }
 
     /// The changes that hold a node's resources while the next passes build another set.
     pub fn hold(&self, node: &NodeId) -> Vec<Change> {
         let hold = |change| match change {
-            Change::Condemn(serial) if self.entry(serial).is_some_and(|entry| entry.state == State::Ready) => Change::Hold(serial),
+            Change::Condemn(serial)
+                if self.entry(serial).is_some_and(|entry| entry.state == State::Ready) =>
+            {
+                Change::Hold(serial)
+            }
             change => change,
         };
         self.retire(node, false).into_iter().map(hold).collect()
@@ -248,7 +295,10 @@ impl Ledger {
 
     /// The serials of the resources that an existing resource is built on.
     pub(crate) fn in_use(&self) -> BTreeSet<u64> {
-        self.entries().filter(|entry| entry.id.is_some()).flat_map(|entry| entry.uses.iter().copied()).collect()
+        self.entries()
+            .filter(|entry| entry.id.is_some())
+            .flat_map(|entry| entry.uses.iter().copied())
+            .collect()
     }
 
     /// The held entries of a node.
@@ -273,8 +323,12 @@ impl Ledger {
         use State::{Abandoned, Borrowed, Condemned, Created, Intended, Ready};
         let applied = match change {
             Change::Intend { serial, .. } if *serial != self.next_serial => None,
-            Change::Intend { role, uses, .. } => self.add(now_ms, role, Intended).map(|entry| entry.uses.clone_from(uses)),
-            Change::Borrow(role, id) => self.add(now_ms, role, Borrowed).map(|entry| entry.id = Some(id.clone())),
+            Change::Intend { role, uses, .. } => {
+                self.add(now_ms, role, Intended).map(|entry| entry.uses.clone_from(uses))
+            }
+            Change::Borrow(role, id) => {
+                self.add(now_ms, role, Borrowed).map(|entry| entry.id = Some(id.clone()))
+            }
             Change::Record(serial, id) => self
                 .advance(now_ms, *serial, &[(Intended, Created), (Abandoned, Condemned)])
                 .map(|entry| (entry.id, entry.recorded_ms) = (Some(id.clone()), now_ms)),
@@ -283,19 +337,29 @@ impl Ledger {
                 role.map(|role| drop(self.failures.remove(&role)))
             }
             Change::Abandon(serial) => self.advance(now_ms, *serial, &[(Intended, Abandoned)]).map(drop),
-            Change::Condemn(serial) => self.advance(now_ms, *serial, &[(Created, Condemned), (Ready, Condemned)]).map(drop),
-            Change::Hold(serial) => self.advance(now_ms, *serial, &[(Ready, Condemned)]).map(|entry| entry.is_held = true),
-            Change::Release(serial) => self.advance(now_ms, *serial, &[(Condemned, Condemned)]).map(|entry| entry.is_held = false),
-            Change::Reinstate(serial) => {
-                self.entries.get_mut(serial).filter(|entry| entry.is_held && !self.live.contains_key(&entry.role)).map(|entry| {
+            Change::Condemn(serial) => {
+                self.advance(now_ms, *serial, &[(Created, Condemned), (Ready, Condemned)]).map(drop)
+            }
+            Change::Hold(serial) => {
+                self.advance(now_ms, *serial, &[(Ready, Condemned)]).map(|entry| entry.is_held = true)
+            }
+            Change::Release(serial) => {
+                self.advance(now_ms, *serial, &[(Condemned, Condemned)]).map(|entry| entry.is_held = false)
+            }
+            Change::Reinstate(serial) => self
+                .entries
+                .get_mut(serial)
+                .filter(|entry| entry.is_held && !self.live.contains_key(&entry.role))
+                .map(|entry| {
                     entry.state = Ready;
                     entry.is_held = false;
                     entry.changed_ms = now_ms;
                     self.live.insert(entry.role.clone(), *serial);
                     self.failures.remove(&entry.role);
-                })
+                }),
+            Change::Doubt(serial, error) => {
+                self.entries.get_mut(serial).map(|entry| entry.doubt = Some(error.clone()))
             }
-            Change::Doubt(serial, error) => self.entries.get_mut(serial).map(|entry| entry.doubt = Some(error.clone())),
             Change::Forget(serial) | Change::Keep(serial, _) => {
                 let allowed = [Intended, Borrowed, Abandoned, Condemned].map(|state| (state, Condemned));
                 self.advance(now_ms, *serial, &allowed).map(drop).map(|()| drop(self.entries.remove(serial)))

@@ -26,7 +26,8 @@ pub struct Node {
     pub floating_ip: bool,
     /// Whether the flavor is an Ironic node's.
     pub bare_metal: bool,
-    /// Whether its port, floating IP and data volume outlive a failed or retired server, because nothing can replace them.
+    /// Whether its port, floating IP and data volume outlive a failed or retired server, because nothing can
+    /// replace them.
     pub is_permanent: bool,
     /// Whether a virtual server gets a config drive.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -53,22 +54,43 @@ pub struct ExtraPort {
 }
 
 impl Node {
-    /// Returns the fields of Nova's `server` that follow from the node and the IDs of its volumes. Those that are null are left out later.
+    /// Returns the fields of Nova's `server` that follow from the node and the IDs of its volumes. Those that
+    /// are null are left out later.
     pub(crate) fn server(&self, boot_volume: Option<&str>, data_volume: Option<&str>) -> Value {
         json!({
-            "name": self.name, "flavorRef": self.flavor.id, "imageRef": if self.boot_volume.is_some() { "" } else { &self.image },
-            "availability_zone": self.zone, "block_device_mapping_v2": self.disks(boot_volume, data_volume),
+            "name": self.name,
+            "flavorRef": self.flavor.id,
+            "imageRef": if self.boot_volume.is_some() { "" } else { &self.image },
+            "availability_zone": self.zone,
+            "block_device_mapping_v2": self.disks(boot_volume, data_volume),
             "config_drive": (self.bare_metal || self.config_drive).then_some(true),
         })
     }
 
-    /// The volumes outlive their server, because the ledger deletes them. Nova wants the boot disk in any list, even if it is the flavor's.
+    /// The volumes outlive their server, because the ledger deletes them. Nova wants the boot disk in any
+    /// list, even if it is the flavor's.
     fn disks(&self, boot: Option<&str>, data: Option<&str>) -> Option<Vec<Value>> {
-        let volume = |id, index: i8| json!({"boot_index": index, "uuid": id, "source_type": "volume", "destination_type": "volume"});
+        let volume = |id, index: i8| {
+            json!({
+                "boot_index": index,
+                "uuid": id,
+                "source_type": "volume",
+                "destination_type": "volume",
+            })
+        };
         let local = json!({
-            "boot_index": 0, "uuid": self.image, "source_type": "image", "destination_type": "local", "delete_on_termination": true,
+            "boot_index": 0,
+            "uuid": self.image,
+            "source_type": "image",
+            "destination_type": "local",
+            "delete_on_termination": true,
         });
-        boot.or(data).map(|_| [boot.map_or(local, |id| volume(id, 0))].into_iter().chain(data.map(|id| volume(id, -1))).collect())
+        boot.or(data).map(|_| {
+            [boot.map_or(local, |id| volume(id, 0))]
+                .into_iter()
+                .chain(data.map(|id| volume(id, -1)))
+                .collect()
+        })
     }
 }
 

@@ -172,15 +172,22 @@ impl Observation {
     /// Explains [`Presence::Unknown`].
     pub(crate) fn unreadable(&self, entry: &Entry) -> String {
         let error = self.error(entry).or_else(|| self.errors.get(&entry.role.kind()));
-        format!("the {} cannot be read{}", entry.role, error.map(|error| format!(": {error}")).unwrap_or_default())
+        format!(
+            "the {} cannot be read{}",
+            entry.role,
+            error.map(|error| format!(": {error}")).unwrap_or_default()
+        )
     }
 
     pub(crate) fn presence(&self, entry: &Entry, now_ms: u64) -> Presence<'_> {
         let listing = self.listings.get(&entry.role.kind());
-        let is_absent = listing.zip(entry.id.as_ref()).is_some_and(|(listing, id)| listing.absent.contains(id));
+        let is_absent =
+            listing.zip(entry.id.as_ref()).is_some_and(|(listing, id)| listing.absent.contains(id));
         match self.resource(entry) {
             Some(resource) => Presence::Present(resource),
-            None if is_absent && now_ms.saturating_sub(entry.recorded_ms) >= VISIBLE_AFTER_MS => Presence::Absent,
+            None if is_absent && now_ms.saturating_sub(entry.recorded_ms) >= VISIBLE_AFTER_MS => {
+                Presence::Absent
+            }
             None => Presence::Unknown,
         }
     }

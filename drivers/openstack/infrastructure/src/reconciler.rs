@@ -20,8 +20,8 @@ use crate::{
     spec::{NodeId, Spec},
 };
 
-/// No call starts later than this after the pass has begun to commit its plan. With the session's own limits, that bounds a pass and the
-/// lateness of a former owner's calls.
+/// No call starts later than this after the pass has begun to commit its plan. With the session's own limits,
+/// that bounds a pass and the lateness of a former owner's calls.
 const SEND_WINDOW: Duration = Duration::from_secs(30);
 /// Octavia's status for an option that its provider lacks.
 const NOT_IMPLEMENTED: u16 = 501;
@@ -34,14 +34,16 @@ pub trait Owner: Sync {
     /// Converts the error of a plan that contradicts the ledger.
     fn invalid(error: InvalidChange) -> Self::Error;
 
-    /// The time on the clock that [`Self::commit`] applies changes with. It never goes back, and is the same for every owner.
+    /// The time on the clock that [`Self::commit`] applies changes with. It never goes back, and is the same
+    /// for every owner.
     fn now_ms(&self) -> u64;
 
-    /// The user data of one attempt at a node's server. `attempt` is the serial of its entry, so a token in it can be valid exactly as
-    /// long as that entry is live.
+    /// The user data of one attempt at a node's server. `attempt` is the serial of its entry, so a token in
+    /// it can be valid exactly as long as that entry is live.
     fn user_data(&self, node: &NodeId, attempt: u64) -> String;
 
-    /// Asked right before each call that changes the cloud. A call without permission is left to a later pass.
+    /// Asked right before each call that changes the cloud. A call without permission is left to a later
+    /// pass.
     fn may_write(&self) -> impl Future<Output = bool> + Send {
         async { true }
     }
@@ -50,7 +52,8 @@ pub trait Owner: Sync {
     fn commit(&self, changes: Vec<Change>) -> impl Future<Output = Result<Ledger, Self::Error>> + Send;
 }
 
-/// Reconciles one cluster's resources with its spec. It keeps no state itself, and a pass may be dropped at any point.
+/// Reconciles one cluster's resources with its spec. It keeps no state itself, and a pass may be dropped at
+/// any point.
 #[derive(Clone, Copy, Debug)]
 pub struct Reconciler<'a> {
     client: Client<'a>,
@@ -65,21 +68,29 @@ struct Outcome {
 }
 
 impl<'a> Reconciler<'a> {
-    /// `session` is scoped to the cluster's project, and should use an [`openstack_client::Throttle`]. `cluster` is the cluster's UUID.
+    /// `session` is scoped to the cluster's project, and should use an [`openstack_client::Throttle`].
+    /// `cluster` is the cluster's UUID.
     pub fn new(session: &'a Session, cluster: &'a str) -> Self {
         Self { client: Client { session, cluster } }
     }
 
-    /// Makes one pass from the committed `ledger`. Without a spec, it deletes everything that the cluster has created. `cache` is
-    /// the one that the cluster's last pass has left, or an empty one.
+    /// Makes one pass from the committed `ledger`. Without a spec, it deletes everything that the cluster has
+    /// created. `cache` is the one that the cluster's last pass has left, or an empty one.
     ///
     /// # Errors
     /// Fails only if a commit does. The cloud's failures are in the report.
-    pub async fn pass<O: Owner>(&self, owner: &O, spec: Option<&Spec>, ledger: &Ledger, cache: &mut Cache) -> Result<Report, O::Error> {
+    pub async fn pass<O: Owner>(
+        &self,
+        owner: &O,
+        spec: Option<&Spec>,
+        ledger: &Ledger,
+        cache: &mut Cache,
+    ) -> Result<Report, O::Error> {
         // From before the observation, so that a slow one cannot make a resource seem overdue.
         let now_ms = owner.now_ms();
         let known = cache.take(ledger, now_ms);
-        let (observation, planned) = self.observe_and_plan(spec, ledger, &known, now_ms).await.map_err(O::invalid)?;
+        let (observation, planned) =
+            self.observe_and_plan(spec, ledger, &known, now_ms).await.map_err(O::invalid)?;
         let Plan { changes, actions, mut admitted, mut report } = planned;
         // The plan itself may have vacated a role, whose resource still counts against the quota.
         admitted.retain(|role| ledger.live(role).is_none());
@@ -87,16 +98,25 @@ impl<'a> Reconciler<'a> {
         let deadline = Instant::now() + SEND_WINDOW;
         let committed = if changes.is_empty() { None } else { Some(owner.commit(changes).await?) };
         let ledger = committed.as_ref().unwrap_or(ledger);
-        let changed = actions.values().flatten().filter_map(|(serial, _)| Some(ledger.entry(*serial)?.role.kind())).collect();
+        let changed = actions
+            .values()
+            .flatten()
+            .filter_map(|(serial, _)| Some(ledger.entry(*serial)?.role.kind()))
+            .collect();
         let perform = |(serial, action): (u64, Action)| async move {
             match ledger.entry(serial) {
-                Some(entry) if owner.may_write().await && Instant::now() < deadline => self.perform(owner, spec, entry, &action).await,
-                Some(_) if matches!(action, Action::Create(_)) => Outcome { changes: vec![Change::Forget(serial)], ..Outcome::default() },
+                Some(entry) if owner.may_write().await && Instant::now() < deadline => {
+                    self.perform(owner, spec, entry, &action).await
+                }
+                Some(_) if matches!(action, Action::Create(_)) => {
+                    Outcome { changes: vec![Change::Forget(serial)], ..Outcome::default() }
+                }
                 _ => Outcome::default(),
             }
         };
-        let services =
-            actions.into_values().map(|actions| stream::iter(actions).map(perform).buffer_unordered(CONCURRENT).collect::<Vec<_>>());
+        let services = actions.into_values().map(|actions| {
+            stream::iter(actions).map(perform).buffer_unordered(CONCURRENT).collect::<Vec<_>>()
+        });
         let mut changes = Vec::new();
         let mut has_failed = false;
         for outcome in join_all(services).await.into_iter().flatten() {
@@ -131,12 +151,14 @@ impl<'a> Reconciler<'a> {
             return Ok((first, planned));
         }
         first.listings.retain(|kind, _| !known.listings().contains_key(kind));
-        let second = Observation { quotas: first.quotas, ..self.client.observe(ledger, first.listings, false).await };
+        let second =
+            Observation { quotas: first.quotas, ..self.client.observe(ledger, first.listings, false).await };
         let planned = plan(self.client.cluster, spec, ledger, &second, now_ms)?;
         Ok((second, planned))
     }
 
-    /// Repairs rules, pool members, the router's interface and the targets of floating IPs, and nothing that has an entry.
+    /// Repairs rules, pool members, the router's interface and the targets of floating IPs, and nothing that
+    /// has an entry.
     pub async fn repair(&self, owner: &impl Owner, spec: &Spec, ledger: &Ledger, now_ms: u64) -> Inspection {
         let observation = self.client.observe(ledger, BTreeMap::new(), false).await;
         let (actions, problems) = plan_repairs(spec, ledger, &observation, now_ms);
@@ -153,14 +175,19 @@ impl<'a> Reconciler<'a> {
         Inspection { repairs: results, ..Inspection::of(spec, ledger, &observation, now_ms) }
     }
 
-    /// Describes each difference between the cloud and `spec` that a pass would act on or report. It changes nothing.
+    /// Describes each difference between the cloud and `spec` that a pass would act on or report. It changes
+    /// nothing.
     pub async fn differences(&self, spec: &Spec, ledger: &Ledger, now_ms: u64) -> Vec<String> {
         let observation = self.client.observe(ledger, BTreeMap::new(), false).await;
         match plan(self.client.cluster, Some(spec), ledger, &observation, now_ms) {
-            Ok(Plan { report, .. }) if !report.problems.is_empty() => report.problems.iter().map(ToString::to_string).collect(),
-            Ok(Plan { report, .. }) => {
-                report.pending.iter().map(|role| format!("the {role} is missing, busy or in need of repair")).collect()
+            Ok(Plan { report, .. }) if !report.problems.is_empty() => {
+                report.problems.iter().map(ToString::to_string).collect()
             }
+            Ok(Plan { report, .. }) => report
+                .pending
+                .iter()
+                .map(|role| format!("the {role} is missing, busy or in need of repair"))
+                .collect(),
             Err(error) => vec![error.to_string()],
         }
     }
@@ -186,32 +213,58 @@ impl<'a> Reconciler<'a> {
     /// # Errors
     /// Fails if any service could not be searched.
     pub async fn survey(&self, ledger: &Ledger, first_serial: u64) -> Result<Survey, Error> {
-        let (strays, observation) = tokio::join!(self.strays(ledger, first_serial), self.client.observe(ledger, BTreeMap::new(), false));
+        let (strays, observation) = tokio::join!(
+            self.strays(ledger, first_serial),
+            self.client.observe(ledger, BTreeMap::new(), false)
+        );
         let strays = strays?;
-        strays.unsearched.clone().map_or(Ok(Survey { cluster: self.client.cluster.to_owned(), observation, strays }), Err)
+        strays
+            .unsearched
+            .clone()
+            .map_or(Ok(Survey { cluster: self.client.cluster.to_owned(), observation, strays }), Err)
     }
 
-    async fn perform(&self, owner: &impl Owner, spec: Option<&Spec>, entry: &Entry, action: &Action) -> Outcome {
+    async fn perform(
+        &self,
+        owner: &impl Owner,
+        spec: Option<&Spec>,
+        entry: &Entry,
+        action: &Action,
+    ) -> Outcome {
         let role = &entry.role;
         let serial = entry.serial;
-        let failed =
-            |error: &Error, changes| Outcome { changes, problem: Some(Problem::of(role, error.to_string())), has_succeeded: false };
+        let failed = |error: &Error, changes| Outcome {
+            changes,
+            problem: Some(Problem::of(role, error.to_string())),
+            has_succeeded: false,
+        };
         let Action::Create(inputs) = action else {
-            return match self.client.change(role.kind(), entry.id.as_deref().unwrap_or_default(), action).await {
+            return match self
+                .client
+                .change(role.kind(), entry.id.as_deref().unwrap_or_default(), action)
+                .await
+            {
                 // Nova accepts the deletion of a stuck server again and again, which is no reason to hurry.
                 Ok(()) => Outcome { has_succeeded: role.kind() != Kind::Server, ..Outcome::default() },
                 Err(error) => failed(&error, Vec::new()),
             };
         };
-        let user_data = if let Role::Server(node) = role { owner.user_data(node, serial) } else { String::new() };
+        let user_data =
+            if let Role::Server(node) = role { owner.user_data(node, serial) } else { String::new() };
         match self.client.create(spec, entry, inputs, &user_data).await {
-            Ok(id) => Outcome { changes: vec![Change::Record(serial, id)], problem: None, has_succeeded: true },
+            Ok(id) => {
+                Outcome { changes: vec![Change::Record(serial, id)], problem: None, has_succeeded: true }
+            }
             // The intent stays open, and the next passes search for its mark.
-            Err(error) if may_have_effect(&error) => failed(&error, vec![Change::Doubt(serial, error.to_string())]),
+            Err(error) if may_have_effect(&error) => {
+                failed(&error, vec![Change::Doubt(serial, error.to_string())])
+            }
             Err(error) => {
                 let is_unsupported = error.status() == Some(NOT_IMPLEMENTED);
                 let remedy = match role {
-                    Role::Balancer if is_unsupported => "; set the label octavia_provider or octavia_lb_algorithm",
+                    Role::Balancer if is_unsupported => {
+                        "; set the label octavia_provider or octavia_lb_algorithm"
+                    }
                     Role::Port(_) if error.to_string().contains("create_port:port_security_enabled") => {
                         "; set the label port_security to the network's port_security_enabled"
                     }
@@ -233,6 +286,8 @@ fn may_have_effect(error: &Error) -> bool {
     match error {
         Error::Lost { .. } | Error::TimedOut { .. } | Error::InvalidResponse { .. } => true,
         Error::Refused { status, .. } => *status >= 500 && *status != NOT_IMPLEMENTED,
-        Error::Unreachable { .. } | Error::Credentials(_) | Error::NoEndpoint { .. } | Error::Settings(_) => false,
+        Error::Unreachable { .. } | Error::Credentials(_) | Error::NoEndpoint { .. } | Error::Settings(_) => {
+            false
+        }
     }
 }

@@ -17,7 +17,8 @@ use crate::{
 /// The state of a cluster's infrastructure, as observed at the start of a pass.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// The roles that further passes can advance. An operation on one node group need not wait for those of another.
+    /// The roles that further passes can advance. An operation on one node group need not wait for those of
+    /// another.
     pub pending: BTreeSet<Role>,
     /// Whether the pass has changed something that the next one can build on at once.
     pub progressed: bool,
@@ -103,21 +104,28 @@ impl Report {
 
     /// Describes the nodes and the load balancer.
     pub(crate) fn of(spec: Option<&Spec>, ledger: &Ledger, observation: &Observation, now_ms: u64) -> Self {
-        let resource =
-            |role| observation.resource(ledger.live(&role).filter(|entry| matches!(entry.state, State::Ready | State::Borrowed))?);
+        let resource = |role| {
+            observation.resource(
+                ledger.live(&role).filter(|entry| matches!(entry.state, State::Ready | State::Borrowed))?,
+            )
+        };
         let address = |role| resource(role)?.address.clone();
         let ipv6 = |role| resource(role)?.ipv6.get(ledger.live(&Role::Ipv6Subnet)?.id.as_ref()?).cloned();
         let api = || spec.map_or(Role::Balancer, Spec::api_role);
         // The user's floating IP may have gone to another port since it was chosen.
         let leads_to_api = spec.is_none_or(|spec| spec.borrowed(&Role::BalancerAddress).is_none())
-            || resource(Role::BalancerAddress).zip(resource(api())).is_some_and(|(address, balancer)| address.port == balancer.port);
+            || resource(Role::BalancerAddress)
+                .zip(resource(api()))
+                .is_some_and(|(address, balancer)| address.port == balancer.port);
         let describe = |node: &NodeId| {
             let server = ledger.live(&Role::Server(node.clone()));
             let stage = match server.map(|entry| (entry.state, observation.presence(entry, now_ms))) {
                 _ if spec.is_none_or(|spec| !spec.nodes.contains_key(node)) => Stage::Deleting,
                 None if Role::of_node(node).iter().any(|role| ledger.has_given_up(role)) => Stage::Failed,
                 None => Stage::Preparing,
-                Some((State::Ready, Presence::Present(server))) if server.health == Health::Ready => Stage::Running,
+                Some((State::Ready, Presence::Present(server))) if server.health == Health::Ready => {
+                    Stage::Running
+                }
                 Some((State::Ready, Presence::Unknown)) => Stage::Unknown,
                 Some((State::Ready, _)) => Stage::Down,
                 Some(_) => Stage::Building,
@@ -126,10 +134,17 @@ impl Report {
             let addresses = Addresses { fixed, floating, ipv6: ipv6(Role::Port(node.clone())) };
             (node.clone(), NodeReport { stage, server: server.and_then(|entry| entry.id.clone()), addresses })
         };
-        let leaving = ledger.entries().filter(|entry| entry.state == State::Condemned).filter_map(|entry| entry.role.node());
+        let leaving = ledger
+            .entries()
+            .filter(|entry| entry.state == State::Condemned)
+            .filter_map(|entry| entry.role.node());
         Self {
             nodes: spec.iter().flat_map(|spec| spec.nodes.keys()).chain(leaving).map(describe).collect(),
-            balancer: Addresses { fixed: address(api()), floating: address(Role::BalancerAddress).filter(|_| leads_to_api), ipv6: None },
+            balancer: Addresses {
+                fixed: address(api()),
+                floating: address(Role::BalancerAddress).filter(|_| leads_to_api),
+                ipv6: None,
+            },
             ..Self::default()
         }
     }

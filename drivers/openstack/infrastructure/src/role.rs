@@ -64,7 +64,8 @@ impl Kind {
 
 /// The job of one resource. At most one live resource has each role.
 ///
-/// The order is the priority of creation: a node's floating IP comes last, because the server can boot without it.
+/// The order is the priority of creation: a node's floating IP comes last, because the server can boot
+/// without it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Role {
     /// The nodes' network.
@@ -131,13 +132,18 @@ impl Role {
 
     /// The node group that it serves; `None` if it serves the whole cluster.
     pub fn group(&self) -> Option<&str> {
-        if let Self::ServerGroup(group) = self { Some(group) } else { self.node().map(|node| node.group.as_str()) }
+        if let Self::ServerGroup(group) = self {
+            Some(group)
+        } else {
+            self.node().map(|node| node.group.as_str())
+        }
     }
 
     /// All roles that a node can have.
     pub fn of_node(node: &NodeId) -> [Self; 9] {
         let [port, boot, data, server, address] =
-            [Self::Port, Self::BootVolume, Self::DataVolume, Self::Server, Self::Address].map(|role| role(node.clone()));
+            [Self::Port, Self::BootVolume, Self::DataVolume, Self::Server, Self::Address]
+                .map(|role| role(node.clone()));
         let [first, second, third, fourth] = Self::extra_ports(node);
         [port, boot, data, server, address, first, second, third, fourth]
     }
@@ -173,22 +179,37 @@ impl fmt::Display for Role {
 impl Spec {
     /// The roles that should have a resource.
     pub(crate) fn roles(&self) -> BTreeSet<Role> {
-        let shared = [Role::Network, Role::Subnet, Role::Ipv6Subnet, Role::Router, self.api_role(), Role::BalancerAddress];
+        let shared = [
+            Role::Network,
+            Role::Subnet,
+            Role::Ipv6Subnet,
+            Role::Router,
+            self.api_role(),
+            Role::BalancerAddress,
+        ];
         let all = shared.into_iter().chain([Tier::Masters, Tier::Workers].map(Role::SecurityGroup));
-        let all = all.chain(self.server_groups.keys().cloned().map(Role::ServerGroup)).chain(self.nodes.keys().flat_map(Role::of_node));
+        let all = all
+            .chain(self.server_groups.keys().cloned().map(Role::ServerGroup))
+            .chain(self.nodes.keys().flat_map(Role::of_node));
         all.filter(|role| self.wants(role)).collect()
     }
 
     /// The role that has the API's fixed address, if no master has.
     pub fn api_role(&self) -> Role {
-        if self.balancer.as_ref().is_some_and(|balancer| balancer.is_virtual_ip) { Role::VirtualIp } else { Role::Balancer }
+        if self.balancer.as_ref().is_some_and(|balancer| balancer.is_virtual_ip) {
+            Role::VirtualIp
+        } else {
+            Role::Balancer
+        }
     }
 
     pub(crate) fn wants(&self, role: &Role) -> bool {
         match role {
             Role::Network | Role::Subnet => true,
             Role::SecurityGroup(_) => self.port_security,
-            Role::ExtraPort(node, position) => self.nodes.get(node).is_some_and(|node| *position < node.extra_ports.len()),
+            Role::ExtraPort(node, position) => {
+                self.nodes.get(node).is_some_and(|node| *position < node.extra_ports.len())
+            }
             Role::Router => matches!(self.network, Network::Own { .. }),
             Role::ServerGroup(group) => self.server_groups.contains_key(group),
             Role::Ipv6Subnet => self.ipv6_subnet.is_some(),
@@ -211,7 +232,8 @@ impl Spec {
     /// The ID of the user's resource for a role.
     pub(crate) fn borrowed(&self, role: &Role) -> Option<&str> {
         match (&self.network, role) {
-            (Network::Existing { network: id, .. }, Role::Network) | (Network::Existing { subnet: id, .. }, Role::Subnet) => Some(id),
+            (Network::Existing { network: id, .. }, Role::Network)
+            | (Network::Existing { subnet: id, .. }, Role::Subnet) => Some(id),
             (_, Role::Ipv6Subnet) => match &self.ipv6_subnet {
                 Some(Ipv6Subnet::Existing(id)) => Some(id),
                 _ => None,
@@ -240,13 +262,20 @@ impl Spec {
                 let tier = self.nodes.get(node).map(|node| node.tier);
                 // Once the address is known, the loss of its port holds up no healing.
                 let needs_address = tier == Some(Tier::Masters) && self.balancer_address.is_none();
-                let own = tier.map(Role::SecurityGroup).into_iter().chain(needs_address.then_some(Role::VirtualIp));
+                let own =
+                    tier.map(Role::SecurityGroup).into_iter().chain(needs_address.then_some(Role::VirtualIp));
                 [Role::Network, Role::Subnet, Role::Ipv6Subnet].into_iter().chain(own).collect()
             }
-            Role::ExtraPort(node, _) => Vec::from_iter(self.nodes.get(node).map(|node| Role::SecurityGroup(node.tier))),
+            Role::ExtraPort(node, _) => {
+                Vec::from_iter(self.nodes.get(node).map(|node| Role::SecurityGroup(node.tier)))
+            }
             Role::Server(node) => {
                 let parts = [Role::Port, Role::BootVolume, Role::DataVolume].map(|part| part(node.clone()));
-                parts.into_iter().chain(Role::extra_ports(node)).chain([Role::Router, Role::ServerGroup(node.group.clone())]).collect()
+                parts
+                    .into_iter()
+                    .chain(Role::extra_ports(node))
+                    .chain([Role::Router, Role::ServerGroup(node.group.clone())])
+                    .collect()
             }
             Role::Address(node) => vec![Role::Port(node.clone()), Role::Router],
             _ => Vec::new(),

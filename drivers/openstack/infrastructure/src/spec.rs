@@ -1,7 +1,7 @@
 //! The resources that a cluster should have.
 //!
-//! Rules, pool members and the set of nodes follow a changed spec. Everything else is read when its resource is created, so a changed node
-//! needs a new index, or must be [retired](crate::Ledger::retire).
+//! Rules, pool members and the set of nodes follow a changed spec. Everything else is read when its resource
+//! is created, so a changed node needs a new index, or must be [retired](crate::Ledger::retire).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -126,7 +126,8 @@ pub struct Balancer {
 }
 
 impl Balancer {
-    /// OVN has neither timeouts nor `allowed_cidrs`. It keeps the client's address, so the masters' security group applies.
+    /// OVN has neither timeouts nor `allowed_cidrs`. It keeps the client's address, so the masters' security
+    /// group applies.
     pub fn is_ovn(&self) -> bool {
         self.provider.as_deref() == Some("ovn")
     }
@@ -143,7 +144,8 @@ pub struct NodeId {
 }
 
 impl NodeId {
-    /// The name by which users and Kubernetes know the node. `Display` gives the suffix of its resources' names.
+    /// The name by which users and Kubernetes know the node. `Display` gives the suffix of its resources'
+    /// names.
     pub fn name(&self) -> String {
         format!("{}-{:06}", self.group, self.index)
     }

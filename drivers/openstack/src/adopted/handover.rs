@@ -1,8 +1,9 @@
 //! Keeps Jeroboam and Cluster API from writing to one cluster at the same time.
 //!
-//! Members have no access to the management cluster. But Cluster API rewrites an annotation of a Node whenever it reconciles the Node's
-//! Machine, which is the first thing that it does after a pause. The operator's command has set another value on the masters, so a changed
-//! one holds the cluster. The annotation is the only record, which is therefore right after any kind of restore.
+//! Members have no access to the management cluster. But Cluster API rewrites an annotation of a Node
+//! whenever it reconciles the Node's Machine, which is the first thing that it does after a pause. The
+//! operator's command has set another value on the masters, so a changed one holds the cluster. The
+//! annotation is the only record, which is therefore right after any kind of restore.
 
 use adoption::description::{OWNER, OWNER_ANNOTATION};
 use drivers_core::{DesiredCluster, Error, limit, provision::Condition, untrusted::select::Fields};
@@ -21,7 +22,11 @@ use crate::{Settings, api::Api, owner, progress::summary, state::State, step::St
 const FIELDS: Fields = Fields::new(&[&["metadata", "name", "annotations", OWNER_ANNOTATION]]);
 
 /// Returns the reason to hold a managed cluster again. Fails if its API cannot tell.
-async fn conflict(settings: &Settings, desired: &DesiredCluster, state: &State) -> Result<Option<String>, Error> {
+async fn conflict(
+    settings: &Settings,
+    desired: &DesiredCluster,
+    state: &State,
+) -> Result<Option<String>, Error> {
     if !matches!(stage(desired), Some(Stage::Managed | Stage::Committing)) {
         return Ok(None);
     }
@@ -30,7 +35,12 @@ async fn conflict(settings: &Settings, desired: &DesiredCluster, state: &State) 
         let is_master = state.masters().any(|slot| node["metadata"]["name"] == slot.name());
         is_master.then(|| node["metadata"]["annotations"][OWNER_ANNOTATION] == OWNER)
     };
-    let masters = list_all(&api.client, "/api/v1/nodes?labelSelector=node-role.kubernetes.io/control-plane&", FIELDS, is_ours);
+    let masters = list_all(
+        &api.client,
+        "/api/v1/nodes?labelSelector=node-role.kubernetes.io/control-plane&",
+        FIELDS,
+        is_ours,
+    );
     let masters = with_timeout(limit::LOOK, "list the masters", masters).await?;
     Ok((masters.is_empty() || masters.contains(&false)).then(|| {
         let step = if stage(desired) == Some(Stage::Managed) { "manage" } else { "commit" };
@@ -45,18 +55,28 @@ pub(crate) fn is_final(desired: &DesiredCluster) -> bool {
 }
 
 /// Fails unless the owner may change the cluster now.
-pub(crate) async fn require_control(settings: &Settings, desired: &DesiredCluster, state: &State) -> Result<(), Error> {
+pub(crate) async fn require_control(
+    settings: &Settings,
+    desired: &DesiredCluster,
+    state: &State,
+) -> Result<(), Error> {
     match stage(desired) {
         // After `hand_back`, the ledger has only the workers that were added here.
         Some(Stage::Returned) if state.head.origin.is_none() => Ok(()),
-        Some(stage) if !stage.permits(Need::Workers) => Err(Error::Refused(format!("the cluster is {}: {}", stage.word(), stage.limits()))),
+        Some(stage) if !stage.permits(Need::Workers) => {
+            Err(Error::Refused(format!("the cluster is {}: {}", stage.word(), stage.limits())))
+        }
         _ => conflict(settings, desired, state).await?.map_or(Ok(()), |reason| Err(Error::Refused(reason))),
     }
 }
 
 /// As [`require_control`], for a caller that has not read the records.
 pub(crate) async fn check_control(settings: &Settings, desired: &DesiredCluster) -> Result<(), Error> {
-    if is_final(desired) { Ok(()) } else { require_control(settings, desired, &owner::read(desired).await?).await }
+    if is_final(desired) {
+        Ok(())
+    } else {
+        require_control(settings, desired, &owner::read(desired).await?).await
+    }
 }
 
 pub(crate) async fn obstacles(settings: &Settings, desired: &DesiredCluster) -> Result<Vec<Obstacle>, Error> {
@@ -64,10 +84,17 @@ pub(crate) async fn obstacles(settings: &Settings, desired: &DesiredCluster) -> 
         return Ok(Vec::new());
     }
     let state = owner::read(desired).await?;
-    let conflict = conflict(settings, desired, &state).await?.map(|reason| Obstacle { reason, ..Obstacle::default() });
-    let old = summary(state.slots.values().filter(|slot| slot.serving().machine.is_inherited).map(|slot| slot.name()), ", ");
-    let reason = format!("nodes of Cluster API cannot follow a CA rotation ({old}); first upgrade the cluster to another image");
-    let rotation = (!old.is_empty()).then(|| Obstacle { reason, reach: Reach::AllNodes.into(), ..Obstacle::default() });
+    let conflict =
+        conflict(settings, desired, &state).await?.map(|reason| Obstacle { reason, ..Obstacle::default() });
+    let old = summary(
+        state.slots.values().filter(|slot| slot.serving().machine.is_inherited).map(|slot| slot.name()),
+        ", ",
+    );
+    let reason = format!(
+        "nodes of Cluster API cannot follow a CA rotation ({old}); first upgrade the cluster to another image"
+    );
+    let rotation =
+        (!old.is_empty()).then(|| Obstacle { reason, reach: Reach::AllNodes.into(), ..Obstacle::default() });
     Ok(conflict.into_iter().chain(rotation).collect())
 }
 
@@ -99,23 +126,30 @@ pub(crate) async fn first_plan(step: Step<'_>) -> Result<Findings, Error> {
         None => {
             step.api().await?.check_readiness().await?;
             let spec = step.spec_of(&step.state)?;
-            // The adopted entries were recorded at time 0, and a missing resource counts only after some seconds.
-            Reconciler::new(&step.session, &step.cluster).differences(&spec, &step.state.ledger, u64::MAX).await
+            // The adopted entries were recorded at time 0, and a missing resource counts only after some
+            // seconds.
+            Reconciler::new(&step.session, &step.cluster)
+                .differences(&spec, &step.state.ledger, u64::MAX)
+                .await
         }
     };
     Ok(Findings { epoch: step.epoch, notes, ..Findings::default() })
 }
 
 impl State {
-    /// Drops all records but those of the workers that were added here. A shared resource that was created again here stays too, because
-    /// the cluster runs on it.
+    /// Drops all records but those of the workers that were added here. A shared resource that was created
+    /// again here stays too, because the cluster runs on it.
     pub(crate) fn hand_back(&mut self) {
         let Some(origin) = self.head.origin.take() else { return };
         let is_of_added_worker = |role: &Role| match role {
             Role::ServerGroup(_) => true,
-            _ => role.node().is_some_and(|node| self.slots.get(node).is_none_or(|slot| !slot.machine.is_inherited)),
+            _ => role
+                .node()
+                .is_some_and(|node| self.slots.get(node).is_none_or(|slot| !slot.machine.is_inherited)),
         };
-        self.ledger = self.ledger.without(|entry: &Entry| entry.serial < origin.first_own_serial || !is_of_added_worker(&entry.role));
+        self.ledger = self.ledger.without(|entry: &Entry| {
+            entry.serial < origin.first_own_serial || !is_of_added_worker(&entry.role)
+        });
         self.config = None;
         self.head.initialized = false;
         self.head.audit = None;

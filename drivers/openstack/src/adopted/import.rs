@@ -32,13 +32,15 @@ fn invalid(reason: impl std::fmt::Display) -> Error {
 
 pub(crate) fn records(desired: &DesiredCluster, description: &str) -> Result<Adopted, Error> {
     // The parser's own message may quote a key.
-    let unreadable =
-        |error: serde_json::Error| invalid(format_args!("it cannot be read at column {}; use this release's command", error.column()));
+    let unreadable = |error: serde_json::Error| {
+        invalid(format_args!("it cannot be read at column {}; use this release's command", error.column()))
+    };
     let mut state = State::default();
     let is_stack = desired.adoption.as_ref().is_some_and(|adoption| adoption.is_stack());
     let keys = match serde_json::from_str(description).map_err(unreadable)? {
         Description::Stack(stack) if is_stack && !stack.ids.is_empty() => {
-            state.head.origin = Some(Origin { cloud_name: desired.id.to_string(), stack: Some(stack), ..Origin::default() });
+            state.head.origin =
+                Some(Origin { cloud_name: desired.id.to_string(), stack: Some(stack), ..Origin::default() });
             BTreeMap::new()
         }
         Description::Servers(servers) if !is_stack => {
@@ -47,9 +49,11 @@ pub(crate) fn records(desired: &DesiredCluster, description: &str) -> Result<Ado
         }
         _ => return Err(invalid("it does not fit the source")),
     };
-    let api_address =
-        describe::provisioned(desired, &state).and_then(|found| found.api_address).ok_or_else(|| invalid("it has no address"))?;
-    let rows = state.encode()?.into_iter().map(|(name, value)| LedgerRow { name, value, ..LedgerRow::default() });
+    let api_address = describe::provisioned(desired, &state)
+        .and_then(|found| found.api_address)
+        .ok_or_else(|| invalid("it has no address"))?;
+    let rows =
+        state.encode()?.into_iter().map(|(name, value)| LedgerRow { name, value, ..LedgerRow::default() });
     Ok(Adopted { rows: rows.collect(), secret: state::encode(&keys)?, api_address })
 }
 
@@ -62,7 +66,10 @@ fn keys(secrets: &Secrets) -> Result<BTreeMap<&'static str, String>, Error> {
         (ETCD_CERTIFICATE, secrets.etcd.certificate.clone()),
         (FRONT_PROXY_KEY, secrets.front_proxy.key.clone()),
         (FRONT_PROXY_CERTIFICATE, secrets.front_proxy.certificate.clone()),
-        (ACCOUNTS_KEY, input::pem::private_key(secrets.accounts_key.as_bytes()).map_err(invalid)?.to_string()),
+        (
+            ACCOUNTS_KEY,
+            input::pem::private_key(secrets.accounts_key.as_bytes()).map_err(invalid)?.to_string(),
+        ),
         (MASTER_FILES, inherited::file_list(&secrets.master_files)?),
         (WORKER_FILES, inherited::file_list(&secrets.worker_files)?),
     ]))
@@ -86,7 +93,10 @@ fn of_servers(desired: &DesiredCluster, servers: &Servers) -> Result<State, Erro
         state.head.next_index.insert(prefix.clone(), found.nodes.len() as u64);
         for (node, index) in found.nodes.iter().zip(0..) {
             let id = NodeId { group: prefix.clone(), index };
-            resources.extend([(Role::Server(id.clone()), node.server.clone()), (Role::Port(id.clone()), node.port.clone())]);
+            resources.extend([
+                (Role::Server(id.clone()), node.server.clone()),
+                (Role::Port(id.clone()), node.port.clone()),
+            ]);
             state.slots.insert(id.clone(), slot(id, machine(desired, group, found, node)?, node)?);
         }
     }
@@ -95,7 +105,10 @@ fn of_servers(desired: &DesiredCluster, servers: &Servers) -> Result<State, Erro
     let has_balancer = servers.balancer.is_some();
     let master = state.slots.get_mut(&first).ok_or_else(|| invalid("it has no master"))?;
     match &servers.balancer {
-        Some(balancer) => state.head.balancer = Addresses { fixed: Some(balancer.address.to_string()), floating, ipv6: None },
+        Some(balancer) => {
+            state.head.balancer =
+                Addresses { fixed: Some(balancer.address.to_string()), floating, ipv6: None }
+        }
         None => (master.machine.node.floating_ip, master.addresses.floating) = (floating.is_some(), floating),
     }
     let role = if has_balancer { Role::BalancerAddress } else { Role::Address(first) };
@@ -117,7 +130,11 @@ fn check_distinct(state: &State, resources: &BTreeMap<Role, String>) -> Result<(
     if ids.len() < resources.len() || names.len() < state.slots.len() || ids.iter().any(|id| id.is_empty()) {
         return Err(invalid("a resource or a name is missing, or occurs twice"));
     }
-    if names.len() > MAX_NODES as usize { Err(invalid(format_args!("it has more than {MAX_NODES} nodes"))) } else { Ok(()) }
+    if names.len() > MAX_NODES as usize {
+        Err(invalid(format_args!("it has more than {MAX_NODES} nodes")))
+    } else {
+        Ok(())
+    }
 }
 
 fn shared_resources(servers: &Servers) -> BTreeMap<Role, String> {
@@ -135,8 +152,13 @@ fn shared_resources(servers: &Servers) -> BTreeMap<Role, String> {
 fn config(desired: &DesiredCluster, servers: &Servers) -> Result<Config, Error> {
     let template = &desired.template;
     let floating_ip = servers.floating_ip.as_ref();
-    let range = |text: &str| model::network::parse(text).map(|range| range.to_string()).ok_or_else(|| invalid("a range is no CIDR"));
-    let options = Options { pods: range(&servers.pods)?, services: range(&servers.services)?, ..Options::of(desired)? };
+    let range = |text: &str| {
+        model::network::parse(text)
+            .map(|range| range.to_string())
+            .ok_or_else(|| invalid("a range is no CIDR"))
+    };
+    let options =
+        Options { pods: range(&servers.pods)?, services: range(&servers.services)?, ..Options::of(desired)? };
     let api_server = ApiServer::of(&desired.spec.labels, &options.api_server)?;
     let mut kubeadm = servers.kubeadm.clone();
     // These follow the labels from now on, and must go with them.
@@ -144,13 +166,16 @@ fn config(desired: &DesiredCluster, servers: &Servers) -> Result<Config, Error> 
         flags.retain(|flag| api_server.flags.iter().all(|(own, _)| flag["name"] != *own));
     }
     if servers.balancer.is_none() && floating_ip.is_some_and(|address| address.is_borrowed) {
-        return Err(Error::Refused("a floating IP that the user has supplied can only be adopted on a load balancer".to_owned()));
+        return Err(Error::Refused(
+            "a floating IP that the user has supplied can only be adopted on a load balancer".to_owned(),
+        ));
     }
     let balancer = |found: &description::Balancer| Balancer {
         port: servers.port,
         floating_ip: floating_ip.is_some(),
         provider: found.provider.clone(),
-        algorithm: if found.provider.as_deref() == Some("ovn") { "SOURCE_IP_PORT" } else { "ROUND_ROBIN" }.to_owned(),
+        algorithm: if found.provider.as_deref() == Some("ovn") { "SOURCE_IP_PORT" } else { "ROUND_ROBIN" }
+            .to_owned(),
         monitor: true,
         allowed_cidrs: Vec::new(),
         flavor: None,
@@ -172,7 +197,8 @@ fn config(desired: &DesiredCluster, servers: &Servers) -> Result<Config, Error> 
         public_key: servers.public_key.clone(),
         volume_zones: Vec::new(),
         region: String::new(),
-        proxies: [&template.http_proxy, &template.https_proxy, &template.no_proxy].map(|value| value.clone().unwrap_or_default()),
+        proxies: [&template.http_proxy, &template.https_proxy, &template.no_proxy]
+            .map(|value| value.clone().unwrap_or_default()),
         options,
         api_server,
         // The first operation plans them, because that needs the members' settings.
@@ -181,7 +207,11 @@ fn config(desired: &DesiredCluster, servers: &Servers) -> Result<Config, Error> 
         needs_trust: false,
         proven: None,
         trial: None,
-        inherited: Some(Box::new(Inherited { host: servers.host.to_string(), kubeadm, ..Inherited::default() })),
+        inherited: Some(Box::new(Inherited {
+            host: servers.host.to_string(),
+            kubeadm,
+            ..Inherited::default()
+        })),
     })
 }
 

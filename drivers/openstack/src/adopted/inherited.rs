@@ -9,14 +9,17 @@ use labels::Flag;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The entries of the provisioner's secret with the files of masters and of workers, as `install_inherited_files` reads them.
+/// The entries of the provisioner's secret with the files of masters and of workers, as
+/// `install_inherited_files` reads them.
 pub(crate) const MASTER_FILES: &str = "inherited.master";
 pub(crate) const WORKER_FILES: &str = "inherited.worker";
-/// The entries with the certificates of two CAs. They cannot be derived from their keys, because Magnum has chosen their subjects.
+/// The entries with the certificates of two CAs. They cannot be derived from their keys, because Magnum has
+/// chosen their subjects.
 pub(crate) const ETCD_CERTIFICATE: &str = "etcd.crt";
 pub(crate) const FRONT_PROXY_CERTIFICATE: &str = "front-proxy.crt";
 
-/// The lists in kubeadm's `ClusterConfiguration` that gain the old items, each with the fields in which two items must differ.
+/// The lists in kubeadm's `ClusterConfiguration` that gain the old items, each with the fields in which two
+/// items must differ.
 const LISTS: [(&[&str], &[&str]); 6] = [
     (&["apiServer", "extraArgs"], &["name"]),
     (&["apiServer", "extraVolumes"], &["name", "mountPath"]),
@@ -33,12 +36,14 @@ pub(crate) struct Inherited {
     pub kubeadm: Kubeadm,
     /// By the name of the node group.
     pub node_labels: BTreeMap<String, BTreeMap<String, String>>,
-    /// The policies of the server groups, by the prefix of their nodes. One that is empty stays, because Cluster API would need it again.
+    /// The policies of the server groups, by the prefix of their nodes. One that is empty stays, because
+    /// Cluster API would need it again.
     pub server_groups: BTreeMap<String, String>,
 }
 
 impl Inherited {
-    /// Adds the old settings to our `ClusterConfiguration`. Ours win, because they follow the cluster's labels.
+    /// Adds the old settings to our `ClusterConfiguration`. Ours win, because they follow the cluster's
+    /// labels.
     pub(crate) fn extend_cluster(&self, cluster: &mut Value, has_own_registry: bool) {
         let old = &self.kubeadm.cluster;
         let registry = (!has_own_registry).then_some(&["imageRepository"][..]);
@@ -50,7 +55,9 @@ impl Inherited {
         for (path, keys) in LISTS {
             let mut items = read(cluster, path).as_array().cloned().unwrap_or_default();
             let own = items.clone();
-            let is_new = |item: &&Value| own.iter().all(|own| own != *item && keys.iter().all(|key| own[key] != item[key]));
+            let is_new = |item: &&Value| {
+                own.iter().all(|own| own != *item && keys.iter().all(|key| own[key] != item[key]))
+            };
             items.extend(read(old, path).as_array().into_iter().flatten().filter(is_new).cloned());
             if !items.is_empty() {
                 *place(cluster, path) = items.into();
@@ -60,7 +67,13 @@ impl Inherited {
 
     /// Returns the old flags of the kubelet that `own` lacks, and then those.
     pub(crate) fn kubelet_flags(&self, own: &[Flag]) -> Vec<Flag> {
-        self.kubeadm.kubelet.iter().filter(|(old, _)| own.iter().all(|(name, _)| name != old)).chain(own).cloned().collect()
+        self.kubeadm
+            .kubelet
+            .iter()
+            .filter(|(old, _)| own.iter().all(|(name, _)| name != old))
+            .chain(own)
+            .cloned()
+            .collect()
     }
 }
 
@@ -85,11 +98,14 @@ pub(super) fn file_list(files: &[File]) -> Result<String, Error> {
     files.iter().map(line).collect()
 }
 
-/// Turns the entries of the provisioner's secret into the file `inherited` of one node. An empty text is not written.
+/// Turns the entries of the provisioner's secret into the file `inherited` of one node. An empty text is not
+/// written.
 pub(crate) fn take_files(keys: &mut BTreeMap<String, String>, is_master: bool) -> String {
     let [masters, workers] = [MASTER_FILES, WORKER_FILES].map(|name| keys.remove(name).unwrap_or_default());
     let places = [(ETCD_CERTIFICATE, "etcd/ca.crt"), (FRONT_PROXY_CERTIFICATE, "front-proxy-ca.crt")];
-    let line = |(name, path)| Some(format!("644 /etc/kubernetes/pki/{path} {}\n", STANDARD.encode(keys.remove(name)?)));
+    let line = |(name, path)| {
+        Some(format!("644 /etc/kubernetes/pki/{path} {}\n", STANDARD.encode(keys.remove(name)?)))
+    };
     let certificates: String = places.into_iter().filter_map(line).collect();
     if is_master { masters + &certificates } else { workers }
 }

@@ -1,10 +1,12 @@
 //! Clusters that Magnum has created, in the [stages](model::cluster::adoption) of their adoption.
 //!
-//! `import` builds their records. The nodes of Cluster API become slots, and new nodes take the old settings (`inherited`). `handover`
-//! keeps two controllers from writing at once. A Heat `stack` is only shown and deleted.
+//! `import` builds their records. The nodes of Cluster API become slots, and new nodes take the old settings
+//! (`inherited`). `handover` keeps two controllers from writing at once. A Heat `stack` is only shown and
+//! deleted.
 //!
 //! # Invariants
-//! * No call changes the cloud or the cluster unless the stage permits it and, before the commit, Cluster API is seen to be paused.
+//! * No call changes the cloud or the cluster unless the stage permits it and, before the commit, Cluster API
+//!   is seen to be paused.
 //! * A cluster that is handed back loses only the workers that were added here.
 
 pub(super) mod handover;

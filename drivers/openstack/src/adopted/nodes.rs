@@ -14,12 +14,22 @@ use crate::{
 const ROLES: &str = "/apis/rbac.authorization.k8s.io/v1";
 
 impl State {
-    /// Gives new Nodes the labels that the old driver gave their group, and by which workloads may select them. A kubelet may not set
-    /// the role labels itself.
+    /// Gives new Nodes the labels that the old driver gave their group, and by which workloads may select
+    /// them. A kubelet may not set the role labels itself.
     async fn label_nodes(&self, api: &Api<'_>, selects: impl Fn(&Slot) -> bool) -> Result<(), Error> {
-        let Some(inherited) = self.config.as_ref().and_then(|config| config.inherited.as_ref()) else { return Ok(()) };
-        for slot in self.slots.values().filter(|slot| slot.boot == Boot::Up && !slot.machine.is_inherited && selects(slot)) {
-            let Some(labels) = inherited.node_labels.get(&slot.machine.group).filter(|labels| !labels.is_empty()) else { continue };
+        let Some(inherited) = self.config.as_ref().and_then(|config| config.inherited.as_ref()) else {
+            return Ok(());
+        };
+        for slot in self
+            .slots
+            .values()
+            .filter(|slot| slot.boot == Boot::Up && !slot.machine.is_inherited && selects(slot))
+        {
+            let Some(labels) =
+                inherited.node_labels.get(&slot.machine.group).filter(|labels| !labels.is_empty())
+            else {
+                continue;
+            };
             let path = format!("/api/v1/nodes/{}", slot.name());
             let patch = Payload::Merge(json!({"metadata": {"labels": labels}}));
             let patched = async {
@@ -34,7 +44,8 @@ impl State {
         Ok(())
     }
 
-    /// Labels the nodes that have booted since their operation has ended, and does the work of `bind_viewers` in `boot/joined-master.sh`.
+    /// Labels the nodes that have booted since their operation has ended, and does the work of `bind_viewers`
+    /// in `boot/joined-master.sh`.
     pub(crate) async fn update_adopted(&self, api: &Api<'_>) -> Result<(), Error> {
         if self.head.origin.is_none() {
             return Ok(());
@@ -42,10 +53,19 @@ impl State {
         self.label_nodes(api, |slot| slot.operation == self.head.operation).await?;
         let binding = |role: &str| {
             let role = json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role});
-            json!({"kind": "ClusterRoleBinding", "subjects": [{"kind": "Group", "name": "jeroboam:viewers"}], "roleRef": role})
+            json!({
+                "kind": "ClusterRoleBinding",
+                "subjects": [{"kind": "Group", "name": "jeroboam:viewers"}],
+                "roleRef": role,
+            })
         };
-        let rule = json!({"apiGroups": [""], "resources": ["nodes", "persistentvolumes"], "verbs": ["get", "list", "watch"]});
-        create(api, "clusterroles", "jeroboam:view-nodes", json!({"kind": "ClusterRole", "rules": [rule]})).await?;
+        let rule = json!({
+            "apiGroups": [""],
+            "resources": ["nodes", "persistentvolumes"],
+            "verbs": ["get", "list", "watch"],
+        });
+        create(api, "clusterroles", "jeroboam:view-nodes", json!({"kind": "ClusterRole", "rules": [rule]}))
+            .await?;
         create(api, "clusterrolebindings", "jeroboam:view-nodes", binding("jeroboam:view-nodes")).await?;
         create(api, "clusterrolebindings", "jeroboam:view", binding("view")).await
     }

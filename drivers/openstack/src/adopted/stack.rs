@@ -25,7 +25,8 @@ async fn find(session: &Session, id: &str) -> Result<Option<Listed>, Error> {
     struct List {
         stacks: Vec<Listed>,
     }
-    let List { stacks } = session.get(Target::HEAT, &format!("/stacks?id={}", encoded(id))).await.map_err(failed("a stack"))?;
+    let List { stacks } =
+        session.get(Target::HEAT, &format!("/stacks?id={}", encoded(id))).await.map_err(failed("a stack"))?;
     Ok(stacks.into_iter().find(|stack| stack.id == id && stack.stack_status != "DELETE_COMPLETE"))
 }
 
@@ -33,13 +34,19 @@ async fn find(session: &Session, id: &str) -> Result<Option<Listed>, Error> {
 pub(super) async fn missing(session: &Session, stack: &Stack) -> Result<Vec<String>, Error> {
     let mut missing = Vec::new();
     for id in &stack.ids {
-        missing.extend(find(session, id).await?.is_none().then(|| format!("Heat does not show the stack {id} in the cluster's project")));
+        missing.extend(
+            find(session, id)
+                .await?
+                .is_none()
+                .then(|| format!("Heat does not show the stack {id} in the cluster's project")),
+        );
     }
     Ok(missing)
 }
 
 impl Step<'_> {
-    /// Makes one pass of the deletion. The load balancers of Services go first, because they keep Heat from deleting the subnet.
+    /// Makes one pass of the deletion. The load balancers of Services go first, because they keep Heat from
+    /// deleting the subnet.
     pub(crate) async fn delete_stack(mut self, mark: &Mark, stack: &Stack) -> Result<Progress<()>, Error> {
         let working = Progress::Working { poll_after: self.settings.cloud.poll };
         let operation = mark.operation.to_string();
@@ -50,7 +57,11 @@ impl Step<'_> {
         }
         let is_new = std::mem::replace(&mut self.state.head.operation, operation.clone()) != operation;
         for id in &stack.ids {
-            let Some(Listed { stack_name, stack_status, stack_status_reason, .. }) = find(&self.session, id).await? else { continue };
+            let Some(Listed { stack_name, stack_status, stack_status_reason, .. }) =
+                find(&self.session, id).await?
+            else {
+                continue;
+            };
             let deleting = &mut self.state.head.origin.get_or_insert_default().deleting;
             deleting.retain(|_| !is_new);
             if stack_status == "DELETE_FAILED" && deleting.contains(id) {
@@ -61,7 +72,10 @@ impl Step<'_> {
             }
             if stack_status != "DELETE_IN_PROGRESS" {
                 let path = format!("/stacks/{}/{}", encoded(&stack_name), encoded(id));
-                self.session.call(Target::HEAT, Method::DELETE, &path, None).await.map_err(failure("failed to delete a stack"))?;
+                self.session
+                    .call(Target::HEAT, Method::DELETE, &path, None)
+                    .await
+                    .map_err(failure("failed to delete a stack"))?;
             }
             if !deleting.contains(id) {
                 deleting.push(id.clone());

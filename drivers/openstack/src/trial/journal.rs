@@ -29,7 +29,12 @@ pub(super) struct Journal {
 
 impl Journal {
     pub(super) fn open(path: &Path) -> Result<Self, Refusal> {
-        let file = File::options().read(true).append(true).create(true).open(path).map_err(|error| failure(path, &error))?;
+        let file = File::options()
+            .read(true)
+            .append(true)
+            .create(true)
+            .open(path)
+            .map_err(|error| failure(path, &error))?;
         file.try_lock().map_err(|_| Refusal::Busy)?;
         Ok(Self { path: path.to_owned(), file })
     }
@@ -38,13 +43,21 @@ impl Journal {
     pub(super) fn last(&self) -> Result<Option<(Uuid, Ledger)>, String> {
         let mut last = None;
         for line in BufReader::new(&self.file).split(b'\n') {
-            last = serde_json::from_slice::<Line>(&line.map_err(|error| failure(&self.path, &error))?).ok().or(last);
+            last = serde_json::from_slice::<Line>(&line.map_err(|error| failure(&self.path, &error))?)
+                .ok()
+                .or(last);
         }
-        Ok(last.and_then(|line| Some((line.trial.parse().ok()?, Ledger::restore(line.entries, [].into(), line.next_serial)))))
+        Ok(last.and_then(|line| {
+            Some((line.trial.parse().ok()?, Ledger::restore(line.entries, [].into(), line.next_serial)))
+        }))
     }
 
     pub(super) fn append(&self, trial: &str, ledger: &Ledger) -> Result<(), String> {
-        let line = Line { trial: trial.to_owned(), entries: ledger.entries().cloned().collect(), next_serial: ledger.next_serial() };
+        let line = Line {
+            trial: trial.to_owned(),
+            entries: ledger.entries().cloned().collect(),
+            next_serial: ledger.next_serial(),
+        };
         let append = || {
             // The newline comes first, because a kill may have cut the last line.
             (&self.file).write_all(format!("\n{}", serde_json::to_string(&line)?).as_bytes())?;

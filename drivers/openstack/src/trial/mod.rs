@@ -1,7 +1,7 @@
 //! Boots one server as a template's worker would boot, learns which URLs it reaches, and deletes it.
 //!
-//! The server is in the project of the driver's user, and gets no valid token. `probes` lists the URLs for `probe.sh`, `server` has the
-//! resources, and `journal` records them before they are requested.
+//! The server is in the project of the driver's user, and gets no valid token. `probes` lists the URLs for
+//! `probe.sh`, `server` has the resources, and `journal` records them before they are requested.
 
 mod journal;
 mod probes;
@@ -27,7 +27,8 @@ pub use self::probes::{Cause, Probe, Purpose};
 use self::{journal::Journal, server::Server};
 use crate::{Settings, networks, resolve, user_data};
 
-/// The labels that decide how a worker boots and what it reaches. Others may name resources that only a whole cluster has.
+/// The labels that decide how a worker boots and what it reaches. Others may name resources that only a whole
+/// cluster has.
 const LABELS: [Label; 8] = [
     labels::AVAILABILITY_ZONE,
     labels::BOOT_VOLUME_SIZE,
@@ -94,7 +95,8 @@ pub struct Outcome {
 }
 
 impl Trial<'_> {
-    /// Deletes the resources of a trial that was killed, and runs this one. It deletes its own even after `interrupt`.
+    /// Deletes the resources of a trial that was killed, and runs this one. It deletes its own even after
+    /// `interrupt`.
     ///
     /// # Errors
     /// Fails before it has created anything.
@@ -120,7 +122,15 @@ impl Trial<'_> {
         let session = self.session;
         let now_ms = self.now_ms;
         let poll = self.settings.cloud.poll;
-        Server { session, journal, now_ms, poll, trial: id.to_string(), user_data, ledger: Mutex::new(ledger) }
+        Server {
+            session,
+            journal,
+            now_ms,
+            poll,
+            trial: id.to_string(),
+            user_data,
+            ledger: Mutex::new(ledger),
+        }
     }
 
     /// Returns a cluster of the template with one worker and no data volume.
@@ -154,13 +164,15 @@ impl Trial<'_> {
         let settings = self.settings;
         let session = self.session;
         let mut desired = self.cluster();
-        let calls_cloud =
-            [labels::CLOUD_PROVIDER_ENABLED, labels::CINDER_CSI_ENABLED].iter().any(|label| label.is_on(&desired.spec.labels));
+        let calls_cloud = [labels::CLOUD_PROVIDER_ENABLED, labels::CINDER_CSI_ENABLED]
+            .iter()
+            .any(|label| label.is_on(&desired.spec.labels));
         desired.spec.labels.retain(|name, _| LABELS.iter().any(|label| label.name == name));
         let config = resolve::config(session, settings, &desired, None).await?;
         let mut nodes = std::collections::BTreeMap::new();
         for group in &desired.groups {
-            let mut node = resolve::machine(session, &config, &desired, group, &desired.template.image_id).await?.node;
+            let mut node =
+                resolve::machine(session, &config, &desired, group, &desired.template.image_id).await?.node;
             node.name = format!("jeroboam-{}-trial", self.id);
             nodes.insert(NodeId { group: "trial".to_owned(), index: 0 }, node);
         }
@@ -178,12 +190,24 @@ impl Trial<'_> {
             names: [].into(),
         };
         let granted = session.granted().await.map_err(resolve::failed("the catalog"))?;
-        let mut probes = vec![Probe::new(Purpose::Members, &settings.join_url, true), probes::of_registry(&config)];
-        probes.extend(probes::of_cloud(&granted.token.catalog, settings.cloud.region.as_deref(), calls_cloud));
+        let mut probes =
+            vec![Probe::new(Purpose::Members, &settings.join_url, true), probes::of_registry(&config)];
+        probes.extend(probes::of_cloud(
+            &granted.token.catalog,
+            settings.cloud.region.as_deref(),
+            calls_cloud,
+        ));
         // As for the join route, a proxy's password must not be in user data.
-        let proxies: String =
-            config.proxies.iter().map(|url| if url.contains(['@', '\n']) { "\n".to_owned() } else { format!("{url}\n") }).collect();
-        let files = [("trial", include_str!("probe.sh")), ("trial.urls", &probes::list(&probes)), ("trial.proxies", &proxies)];
+        let proxies: String = config
+            .proxies
+            .iter()
+            .map(|url| if url.contains(['@', '\n']) { "\n".to_owned() } else { format!("{url}\n") })
+            .collect();
+        let files = [
+            ("trial", include_str!("probe.sh")),
+            ("trial.urls", &probes::list(&probes)),
+            ("trial.proxies", &proxies),
+        ];
         let user_data = user_data::running("trial", &files, settings, &config, "trial");
         Ok((spec, probes, user_data))
     }
@@ -195,7 +219,9 @@ impl Trial<'_> {
         let mut last = String::new();
         let results = async {
             loop {
-                last = nova::console_log(self.session, &id, CONSOLE_LINES).await.unwrap_or_else(|error| error.to_string());
+                last = nova::console_log(self.session, &id, CONSOLE_LINES)
+                    .await
+                    .unwrap_or_else(|error| error.to_string());
                 match probes::read(probes, &last) {
                     Some(results) => return results,
                     None => sleep(self.settings.cloud.poll).await,
@@ -203,6 +229,10 @@ impl Trial<'_> {
             }
         };
         let results = timeout(limit, results).await;
-        results.map_err(|_| Failure::Silence(last.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default().to_owned()))
+        results.map_err(|_| {
+            Failure::Silence(
+                last.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default().to_owned(),
+            )
+        })
     }
 }

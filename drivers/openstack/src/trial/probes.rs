@@ -8,7 +8,8 @@ use crate::{kubeadm::DEFAULT_REGISTRY, state::Config};
 
 const MARK: &str = "jeroboam-trial ";
 /// The services that add-ons call.
-const SERVICES: [Target; 5] = [Target::KEYSTONE, Target::NOVA, Target::NEUTRON, Target::CINDER, Target::OCTAVIA];
+const SERVICES: [Target; 5] =
+    [Target::KEYSTONE, Target::NOVA, Target::NEUTRON, Target::CINDER, Target::OCTAVIA];
 
 /// The reason for which a node needs a URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,13 +62,20 @@ impl Probe {
     }
 }
 
-pub(super) fn of_cloud(catalog: &Catalog, region: Option<&str>, is_required: bool) -> impl Iterator<Item = Probe> {
+pub(super) fn of_cloud(
+    catalog: &Catalog,
+    region: Option<&str>,
+    is_required: bool,
+) -> impl Iterator<Item = Probe> {
     let url = move |service: Target| catalog.endpoint(service.kinds, Interface::Public, region);
-    SERVICES.into_iter().filter_map(move |service| Some(Probe::new(Purpose::Cloud(service.name), url(service)?, is_required)))
+    SERVICES
+        .into_iter()
+        .filter_map(move |service| Some(Probe::new(Purpose::Cloud(service.name), url(service)?, is_required)))
 }
 
 pub(super) fn of_registry(config: &Config) -> Probe {
-    let host = config.options.registry.split('/').next().filter(|host| !host.is_empty()).unwrap_or(DEFAULT_REGISTRY);
+    let host =
+        config.options.registry.split('/').next().filter(|host| !host.is_empty()).unwrap_or(DEFAULT_REGISTRY);
     // A registry with TLS responds to plain HTTP too, with an error.
     let scheme = if host == config.options.insecure_registry { "http" } else { "https" };
     Probe::new(Purpose::Registry, &format!("{scheme}://{host}/v2/"), true)
@@ -75,12 +83,18 @@ pub(super) fn of_registry(config: &Config) -> Probe {
 
 /// Returns the file `trial.urls`. The join client has its URL already.
 pub(super) fn list(probes: &[Probe]) -> String {
-    probes.iter().filter(|probe| probe.purpose != Purpose::Members).map(|probe| format!("{} {}\n", probe.name(), probe.url)).collect()
+    probes
+        .iter()
+        .filter(|probe| probe.purpose != Purpose::Members)
+        .map(|probe| format!("{} {}\n", probe.name(), probe.url))
+        .collect()
 }
 
 /// Returns the probes with their results, once the log has all.
 pub(super) fn read(probes: &[Probe], console: &str) -> Option<Vec<Probe>> {
-    let results = BTreeMap::from_iter(console.lines().filter_map(|line| line.split_once(MARK)?.1.trim_end().split_once(' ')));
+    let results = BTreeMap::from_iter(
+        console.lines().filter_map(|line| line.split_once(MARK)?.1.trim_end().split_once(' ')),
+    );
     // kubeadm pulls nothing if the image has the control plane.
     let is_preloaded = results.get("images")?.parse::<u32>().is_ok_and(|count| count > 0);
     let complete = |probe: &Probe| {
@@ -94,10 +108,15 @@ pub(super) fn read(probes: &[Probe], console: &str) -> Option<Vec<Probe>> {
 fn failure(result: &str) -> Option<(Cause, String)> {
     let message = result.chars().filter(|char| !char.is_control()).collect::<String>();
     if let Some(status) = message.strip_prefix("status ").filter(|status| *status != "000") {
-        return status.starts_with('5').then(|| (Cause::Response, format!("the response has the status {status}")));
+        return status
+            .starts_with('5')
+            .then(|| (Cause::Response, format!("the response has the status {status}")));
     }
     if let Some(status) = message.strip_prefix("foreign ") {
-        return Some((Cause::Response, format!("the response has the status {status}, and is not that of a member")));
+        return Some((
+            Cause::Response,
+            format!("the response has the status {status}, and is not that of a member"),
+        ));
     }
     let cause = match message.strip_prefix("curl: (").and_then(|rest| rest.split_once(')')) {
         Some(("5" | "6", _)) => Cause::Dns,

@@ -5,7 +5,9 @@ use std::{
     time::Duration,
 };
 
-use infrastructure::{Cache, Change, InvalidChange, Ledger, Owner, Reconciler, Report, Spec, Stage, spec::NodeId};
+use infrastructure::{
+    Cache, Change, InvalidChange, Ledger, Owner, Reconciler, Report, Spec, Stage, spec::NodeId,
+};
 use openstack_client::Session;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -42,11 +44,17 @@ impl Server<'_> {
         let mut last_good = Instant::now();
         loop {
             let report = self.pass(Some(spec), &mut cache).await?;
-            let running = report.nodes.values().find(|node| node.stage == Stage::Running).and_then(|node| node.server.clone());
+            let running = report
+                .nodes
+                .values()
+                .find(|node| node.stage == Stage::Running)
+                .and_then(|node| node.server.clone());
             match (report.problems.first(), running) {
                 (None, Some(id)) if report.is_settled() => return Ok(id),
                 (None, _) => last_good = Instant::now(),
-                (Some(problem), _) if report.is_settled() || last_good.elapsed() > MAX_PROBLEM_TIME => return Err(problem.to_string()),
+                (Some(problem), _) if report.is_settled() || last_good.elapsed() > MAX_PROBLEM_TIME => {
+                    return Err(problem.to_string());
+                }
                 (Some(_), _) => {}
             }
             if !report.progressed {
@@ -69,7 +77,8 @@ impl Server<'_> {
             Ok(())
         };
         let result = timeout(MAX_DELETION_TIME, passes).await;
-        let result = result.unwrap_or_else(|_| Err(cause.unwrap_or_else(|| "the deletion timed out".to_owned())));
+        let result =
+            result.unwrap_or_else(|_| Err(cause.unwrap_or_else(|| "the deletion timed out".to_owned())));
         result.map_err(|cause| format!("resources named jeroboam-{}-… are left: {cause}", self.trial))
     }
 }

@@ -9,14 +9,21 @@ use serde_json::json;
 use super::{changes::label, lived_in, world::World};
 
 fn sources(world: &World, port: u16) -> String {
-    let rules = world.list("security_groups").into_iter().flat_map(|group| group["security_group_rules"].as_array().unwrap().clone());
-    let ranges = rules.filter(|rule| rule["port_range_min"] == port).map(|rule| rule["remote_ip_prefix"].as_str().unwrap().to_owned());
+    let rules = world
+        .list("security_groups")
+        .into_iter()
+        .flat_map(|group| group["security_group_rules"].as_array().unwrap().clone());
+    let ranges = rules
+        .filter(|rule| rule["port_range_min"] == port)
+        .map(|rule| rule["remote_ip_prefix"].as_str().unwrap().to_owned());
     Vec::from_iter(BTreeSet::from_iter(ranges)).join(" ")
 }
 
 #[tokio::test]
 async fn ssh_is_closed_without_a_key_pair_except_in_older_clusters() {
-    for (mut world, at_first) in [(World::labelled(1, 1, "").await, ""), (World::new(1, 1).await, "0.0.0.0/0")] {
+    for (mut world, at_first) in
+        [(World::labelled(1, 1, "").await, ""), (World::new(1, 1).await, "0.0.0.0/0")]
+    {
         world.create().await.unwrap();
         let servers = world.ids("servers");
         world.desired.spec.label_version = model::VERSION;
@@ -41,7 +48,10 @@ async fn the_apis_ranges_change_without_cutting_off_the_nodes_the_members_or_a_u
     world.change(|after| label(after, name, "")).await.unwrap();
     assert_eq!((listener(&world), sources(&world, 6443).as_str()), (json!([]), "0.0.0.0/0"));
     world.backend.cloud(|cloud| {
-        cloud.resources.all("loadbalancers")[0]["listeners"][0]["allowed_cidrs"].as_array_mut().unwrap().push("203.0.113.0/24".into());
+        cloud.resources.all("loadbalancers")[0]["listeners"][0]["allowed_cidrs"]
+            .as_array_mut()
+            .unwrap()
+            .push("203.0.113.0/24".into());
     });
     world.change(|after| label(after, name, "198.51.100.0/24")).await.unwrap();
     assert_eq!(listener(&world), json!(["10.0.0.0/24", "127.0.0.0/8", "198.51.100.0/24", "203.0.113.0/24"]));
@@ -54,12 +64,24 @@ async fn the_apis_ranges_change_without_cutting_off_the_nodes_the_members_or_a_u
 
 #[tokio::test]
 async fn an_upgrade_drops_no_protection_and_an_older_cluster_accepts_the_labels_that_its_release_did() {
-    for (name, value) in [("ssh_allowed_cidrs", "none"), ("secrets_encryption", "true"), ("master_lb_allowed_cidrs", "192.0.2.0/24")] {
+    for (name, value) in [
+        ("ssh_allowed_cidrs", "none"),
+        ("secrets_encryption", "true"),
+        ("master_lb_allowed_cidrs", "192.0.2.0/24"),
+    ] {
         let mut protected = World::labelled(1, 0, &format!("{name}={value}")).await.desired;
         let older = World::new(1, 0).await.desired;
         protected.template.labels.clone_from(&protected.spec.labels);
-        assert!(OpenStackCapabilities.check_template(protected.subject(), &older.template).unwrap_err().contains(name));
-        assert_eq!(OpenStackCapabilities.check_template(older.subject(), &protected.template).is_err(), name == "master_lb_allowed_cidrs");
+        assert!(
+            OpenStackCapabilities
+                .check_template(protected.subject(), &older.template)
+                .unwrap_err()
+                .contains(name)
+        );
+        assert_eq!(
+            OpenStackCapabilities.check_template(older.subject(), &protected.template).is_err(),
+            name == "master_lb_allowed_cidrs"
+        );
     }
 }
 
@@ -70,7 +92,9 @@ async fn a_network_policy_that_nothing_enforces_is_a_warning() {
     let api = lived_in::create(&mut world).await;
     let calico = world.desired.template.network_driver.take();
     assert_eq!(world.keep_up().await.get(key), None);
-    api.with(|kubernetes| kubernetes.set("/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies/deny", json!({})));
+    api.with(|kubernetes| {
+        kubernetes.set("/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies/deny", json!({}))
+    });
     world.desired.template.network_driver = calico;
     assert_eq!(world.keep_up().await.get(key), None);
     world.desired.template.network_driver = Some("flannel".to_owned());

@@ -16,20 +16,34 @@ use super::world::World;
 
 const ADDRESS: &str = "https://192.0.2.1:6443";
 
-/// Holds the stacks `extra` and `main`, which have a Service's load balancer. Another cluster has a stack and a load balancer too.
+/// Holds the stacks `extra` and `main`, which have a Service's load balancer. Another cluster has a stack and
+/// a load balancer too.
 async fn held() -> World {
     let mut world = World::new(1, 1).await;
     let ids = world.backend.cloud(|cloud| {
         for cluster in [world.desired.id.to_string(), "other".to_owned()] {
             let description = format!("Kubernetes external service default/shop from cluster {cluster}");
-            cloud.resources.add("loadbalancers", json!({"name": cluster, "description": description, "provisioning_status": "ACTIVE"}));
+            cloud.resources.add(
+                "loadbalancers",
+                json!({"name": cluster, "description": description, "provisioning_status": "ACTIVE"}),
+            );
         }
         ["other", "main", "extra"].map(|name| cloud.add_foreign_stack(name))
     });
-    let adoption = Some(Box::new(Adoption { source: HEAT.to_owned(), backend_name: ids[1].clone(), ..Adoption::default() }));
-    let stack = json!({"ids": [ids[2], ids[1]], "api_address": ADDRESS, "master_addresses": ["192.0.2.1"], "node_addresses": []});
+    let adoption = Some(Box::new(Adoption {
+        source: HEAT.to_owned(),
+        backend_name: ids[1].clone(),
+        ..Adoption::default()
+    }));
+    let stack = json!({
+        "ids": [ids[2], ids[1]],
+        "api_address": ADDRESS,
+        "master_addresses": ["192.0.2.1"],
+        "node_addresses": [],
+    });
     let cluster = Cluster { id: world.desired.id, adoption, ..Cluster::default() };
-    let records = Records { cluster: &cluster, template: &world.desired.template, groups: &world.desired.groups };
+    let records =
+        Records { cluster: &cluster, template: &world.desired.template, groups: &world.desired.groups };
     let adopted = OpenStackCapabilities.adopt(records, &json!({"stack": stack}).to_string()).unwrap();
     world.store.log().rows.extend(adopted.rows.into_iter().map(|row| (row.name.clone(), row)));
     world.desired.adoption = cluster.adoption;
@@ -37,7 +51,9 @@ async fn held() -> World {
 }
 
 fn stacks(world: &World) -> String {
-    world.backend.cloud(|cloud| Vec::from_iter(cloud.stacks().into_values().flatten().map(|stack| stack.name.clone())).join(" "))
+    world.backend.cloud(|cloud| {
+        Vec::from_iter(cloud.stacks().into_values().flatten().map(|stack| stack.name.clone())).join(" ")
+    })
 }
 
 /// The requests that have deleted something, without their IDs.
@@ -75,7 +91,10 @@ async fn a_failed_deletion_names_its_cause_and_can_be_repeated() {
     let script = world.backend.script();
     world.backend.play(Script { stack_failed: 100, ..script.clone() });
     let reason = delete(&mut world, Stage::Deletable).await.unwrap_err();
-    assert!(reason.contains("Heat could not delete the stack") && reason.contains("ResourceInError"), "{reason}");
+    assert!(
+        reason.contains("Heat could not delete the stack") && reason.contains("ResourceInError"),
+        "{reason}"
+    );
     assert_eq!(stacks(&world), kept);
     world.backend.play(script);
     delete(&mut world, Stage::Deletable).await.unwrap();

@@ -1,4 +1,5 @@
-//! Changes and restores on the fake cloud, each compared with its plan. Calls to etcd need a real cluster, and are the campaign's.
+//! Changes and restores on the fake cloud, each compared with its plan. Calls to etcd need a real cluster,
+//! and are the campaign's.
 
 use std::collections::BTreeMap;
 
@@ -26,21 +27,30 @@ pub(super) fn label(desired: &mut DesiredCluster, name: &str, value: &str) {
 
 impl World {
     fn outdated(&self, after: &DesiredCluster) -> Result<Vec<Machine>, String> {
-        with_records(&self.desired, |before| with_records(after, |after| OpenStackCapabilities.outdated(before, after, &self.rows())))
+        with_records(&self.desired, |before| {
+            with_records(after, |after| OpenStackCapabilities.outdated(before, after, &self.rows()))
+        })
     }
 
     /// The names of the nodes that `edit` would replace or remove, or the refusal.
     pub(super) fn affected(&self, edit: impl FnOnce(&mut DesiredCluster)) -> String {
         let mut after = self.desired.clone();
         edit(&mut after);
-        self.outdated(&after).map_or_else(|error| error, |nodes| Vec::from_iter(nodes.into_iter().map(|node| node.name)).join(" "))
+        self.outdated(&after).map_or_else(
+            |error| error,
+            |nodes| Vec::from_iter(nodes.into_iter().map(|node| node.name)).join(" "),
+        )
     }
 
     /// Returns the names of the nodes that an operation would delete, and of those that it would create.
     fn plan(&self, operation: &Operation, snapshot: Option<&Snapshot>) -> [Vec<String>; 2] {
-        let plan =
-            with_records(&self.desired, |after| OpenStackCapabilities.plan(after, operation, snapshot, &self.rows())).unwrap().unwrap();
-        let mut names = [plan.iter().filter_map(|change| Some(change.old.clone()?.name)).collect(), Vec::new()];
+        let plan = with_records(&self.desired, |after| {
+            OpenStackCapabilities.plan(after, operation, snapshot, &self.rows())
+        })
+        .unwrap()
+        .unwrap();
+        let mut names =
+            [plan.iter().filter_map(|change| Some(change.old.clone()?.name)).collect(), Vec::new()];
         names[1].extend(plan.into_iter().filter_map(|change| Some(change.new?.name)));
         names.iter_mut().for_each(|names: &mut Vec<String>| names.sort());
         names
@@ -49,15 +59,19 @@ impl World {
     async fn difference(&self, before: &BTreeMap<String, String>) -> [Vec<String>; 2] {
         let after = self.nodes().await;
         let only_in = |one: &BTreeMap<String, String>, other: &BTreeMap<String, String>| {
-            let mut names =
-                Vec::from_iter(one.iter().filter(|(name, id)| other.get(*name) != Some(id)).map(|(name, _)| name.replace('!', "")));
+            let mut names = Vec::from_iter(
+                one.iter()
+                    .filter(|(name, id)| other.get(*name) != Some(id))
+                    .map(|(name, _)| name.replace('!', "")),
+            );
             names.sort();
             names
         };
         [only_in(before, &after), only_in(&after, before)]
     }
 
-    /// Makes a change as the conductor does, and checks its plan. After a failure, the spec is the earlier one.
+    /// Makes a change as the conductor does, and checks its plan. After a failure, the spec is the earlier
+    /// one.
     pub(super) async fn change(&mut self, edit: impl FnOnce(&mut DesiredCluster)) -> Result<(), String> {
         let stored = self.desired.clone();
         let before = self.nodes().await;
@@ -68,13 +82,23 @@ impl World {
         let roll = Some(Rollout::new(1, nodes.clone()));
         let operation = Operation { kind: Kind::ClusterChange.into(), roll, ..Operation::default() };
         let plan = self.plan(&operation, None);
-        let planned =
-            with_records(&self.desired, |after| OpenStackCapabilities.plan(after, &operation, None, &self.rows())).unwrap().unwrap();
+        let planned = with_records(&self.desired, |after| {
+            OpenStackCapabilities.plan(after, &operation, None, &self.rows())
+        })
+        .unwrap()
+        .unwrap();
         for batch in nodes.into_iter().map(|node| [node.external_id]) {
-            let mut result =
-                self.run(async |driver, mark, desired| driver.edit_nodes(mark, desired, NodeEdit::AddSuccessors(&batch)).await).await;
+            let mut result = self
+                .run(async |driver, mark, desired| {
+                    driver.edit_nodes(mark, desired, NodeEdit::AddSuccessors(&batch)).await
+                })
+                .await;
             if result.is_ok() {
-                result = self.run(async |driver, mark, desired| driver.edit_nodes(mark, desired, NodeEdit::Retire(&batch)).await).await;
+                result = self
+                    .run(async |driver, mark, desired| {
+                        driver.edit_nodes(mark, desired, NodeEdit::Retire(&batch)).await
+                    })
+                    .await;
             }
             result.inspect_err(|_| self.desired = stored.clone())?;
         }
@@ -82,7 +106,8 @@ impl World {
         assert_eq!(self.difference(&before).await, plan);
         let nodes = self.nodes().await;
         for new in planned.into_iter().filter_map(|change| change.new) {
-            let server = self.list("servers").into_iter().find(|server| server["id"] == nodes[&new.name]).unwrap();
+            let server =
+                self.list("servers").into_iter().find(|server| server["id"] == nodes[&new.name]).unwrap();
             assert_eq!(server["availability_zone"].as_str(), new.zone.as_deref(), "{}", new.name);
         }
         assert_eq!(self.outdated(&self.desired.clone()), Ok(Vec::new()));
@@ -128,12 +153,21 @@ async fn a_setting_replaces_exactly_the_nodes_that_boot_with_it() {
         assert!(world.affected(|after| label(after, name, value)).contains(refusal), "{name}");
     }
     assert_eq!(world.affected(|after| after.groups[0].node_count = 1), "master-000002 master-000001");
-    let both = world.affected(|after| (after.groups[0].node_count, after.spec.master_flavor_id) = (5, Some("large".to_owned())));
+    let both = world.affected(|after| {
+        (after.groups[0].node_count, after.spec.master_flavor_id) = (5, Some("large".to_owned()))
+    });
     assert!(both.contains("two changes"), "{both}");
 
     world.change(|after| label(after, "kubelet_options", "--v=7")).await.unwrap();
-    world.change(|after| drop(after.groups[2].node_labels.insert("tier".to_owned(), "web".to_owned()))).await.unwrap();
-    assert!(world.scripts.last().is_some_and(|script| script.contains("tier=web") && script.contains(r#"{"name":"v","value":"7"}"#)));
+    world
+        .change(|after| drop(after.groups[2].node_labels.insert("tier".to_owned(), "web".to_owned())))
+        .await
+        .unwrap();
+    assert!(
+        world.scripts.last().is_some_and(
+            |script| script.contains("tier=web") && script.contains(r#"{"name":"v","value":"7"}"#)
+        )
+    );
     world.delete().await;
 }
 
@@ -141,13 +175,23 @@ async fn a_setting_replaces_exactly_the_nodes_that_boot_with_it() {
 async fn a_failed_change_costs_no_running_node_and_is_undone_by_the_stored_spec() {
     let mut world = created(1, 3).await;
     world.broken = vec!["minion-4"];
-    assert!(world.change(|after| after.spec.flavor_id = Some("large".to_owned())).await.unwrap_err().contains("no kubelet"));
+    assert!(
+        world
+            .change(|after| after.spec.flavor_id = Some("large".to_owned()))
+            .await
+            .unwrap_err()
+            .contains("no kubelet")
+    );
     assert_eq!(world.names().await, "!minion-000004 master-000000 minion-000001 minion-000002 minion-000003");
     assert_eq!(world.affected(|_| {}), "minion-000003");
     world.change(|_| {}).await.unwrap();
     assert_eq!(world.names().await, "master-000000 minion-000001 minion-000002 minion-000005");
 
-    assert!(world.affected(|after| after.spec.master_flavor_id = Some("large".to_owned())).contains("without losing the cluster's state"));
+    assert!(
+        world
+            .affected(|after| after.spec.master_flavor_id = Some("large".to_owned()))
+            .contains("without losing the cluster's state")
+    );
     world.change(|after| after.groups[0].node_count = 3).await.unwrap();
     world.change(|after| after.spec.master_flavor_id = Some("large".to_owned())).await.unwrap();
     assert_eq!(setting(world.scripts.last().unwrap(), "START"), "join");
@@ -156,22 +200,44 @@ async fn a_failed_change_costs_no_running_node_and_is_undone_by_the_stored_spec(
 #[tokio::test]
 async fn a_restore_starts_one_master_from_the_snapshot_and_replaces_the_workers_that_it_lacks() {
     let mut world = created(3, 2).await;
-    let contents = Contents { nodes: json!({"master": 3, "minion": 1}).to_string().into_bytes(), ..Contents::default() };
+    let contents =
+        Contents { nodes: json!({"master": 3, "minion": 1}).to_string().into_bytes(), ..Contents::default() };
     let snapshot = Snapshot { attempts: 1, contents: Some(contents.clone()), ..Snapshot::default() };
     let before = world.nodes().await;
     let address = world.driver.look(&world.desired).await.unwrap().unwrap().api_address;
-    let plan = { world.plan(&Operation { kind: Kind::ClusterRestore.into(), ..Operation::default() }, Some(&snapshot)) };
+    let plan = {
+        world.plan(&Operation { kind: Kind::ClusterRestore.into(), ..Operation::default() }, Some(&snapshot))
+    };
     let unreadable = Snapshot { contents: Some(Contents { parts: 1, ..contents }), ..snapshot.clone() };
-    world.run(async |driver, mark, desired| driver.snapshots().unwrap().restore(mark, desired, &unreadable).await).await.unwrap_err();
+    world
+        .run(async |driver, mark, desired| {
+            driver.snapshots().unwrap().restore(mark, desired, &unreadable).await
+        })
+        .await
+        .unwrap_err();
     assert_eq!(world.nodes().await, before);
 
     world.scripts = Vec::new();
     world.broken = vec!["master-0"];
-    world.run(async |driver, mark, desired| driver.snapshots().unwrap().restore(mark, desired, &snapshot).await).await.unwrap_err();
-    assert_eq!((&world.nodes().await["minion-000001"], world.scripts.len()), (&before["minion-000001"], 1), "a failure costs no worker");
+    world
+        .run(async |driver, mark, desired| {
+            driver.snapshots().unwrap().restore(mark, desired, &snapshot).await
+        })
+        .await
+        .unwrap_err();
+    assert_eq!(
+        (&world.nodes().await["minion-000001"], world.scripts.len()),
+        (&before["minion-000001"], 1),
+        "a failure costs no worker"
+    );
     world.scripts = Vec::new();
     world.broken = Vec::new();
-    world.run(async |driver, mark, desired| driver.snapshots().unwrap().restore(mark, desired, &snapshot).await).await.unwrap();
+    world
+        .run(async |driver, mark, desired| {
+            driver.snapshots().unwrap().restore(mark, desired, &snapshot).await
+        })
+        .await
+        .unwrap();
     assert_eq!(world.difference(&before).await, plan);
     let starts = Vec::from_iter(world.scripts.iter().map(|script| setting(script, "START")));
     assert_eq!(

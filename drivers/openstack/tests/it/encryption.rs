@@ -8,8 +8,15 @@ use super::{changes::label, replace, world::World};
 
 /// Returns the providers of the master that has booted last.
 fn providers(world: &World) -> Value {
-    let file = world.scripts.last().unwrap().split_once("hold encryption.yaml <<'END'\n").and_then(|(_, rest)| rest.lines().next());
-    file.map_or(Value::Null, |file| serde_json::from_str::<Value>(file).unwrap()["resources"][0]["providers"].take())
+    let file = world
+        .scripts
+        .last()
+        .unwrap()
+        .split_once("hold encryption.yaml <<'END'\n")
+        .and_then(|(_, rest)| rest.lines().next());
+    file.map_or(Value::Null, |file| {
+        serde_json::from_str::<Value>(file).unwrap()["resources"][0]["providers"].take()
+    })
 }
 
 fn set(value: &str) -> impl Fn(&mut DesiredCluster) {
@@ -27,8 +34,16 @@ async fn a_new_cluster_encrypts_has_no_profiling_and_keeps_its_key_when_told_to_
     let script = &world.scripts[0];
     assert!(first[0]["secretbox"].is_object() && script.contains(r#""api.shop.test"]"#));
     assert_eq!(script.matches(r#"{"name":"profiling","value":"false"}"#).count(), 2 * 3);
-    assert!(world.affected(|after| label(after, "kubeapi_options", "--encryption-provider-config=/own")).contains("unreadable"));
-    for (name, default) in [("secrets_encryption", "True"), ("control_plane_profiling", "false"), ("kubelet_certificates", "verified")] {
+    assert!(
+        world
+            .affected(|after| label(after, "kubeapi_options", "--encryption-provider-config=/own"))
+            .contains("unreadable")
+    );
+    for (name, default) in [
+        ("secrets_encryption", "True"),
+        ("control_plane_profiling", "false"),
+        ("kubelet_certificates", "verified"),
+    ] {
         assert_eq!(world.affected(|after| label(after, name, default)), "", "{name}");
     }
     world.change(set("false")).await.unwrap();
@@ -66,8 +81,15 @@ async fn no_master_of_an_older_cluster_encrypts_before_all_can_decrypt() {
 async fn the_key_is_derived_as_in_cluster_version_18() {
     let mut world = World::labelled(1, 0, "etcd_volume_size=1").await;
     world.create().await.unwrap();
-    world.store.write(world.desired.id, 1, Vec::new(), Some(Secret::new(br#"{"etcd.key": "recorded"}"#.to_vec()))).await.unwrap();
+    world
+        .store
+        .write(world.desired.id, 1, Vec::new(), Some(Secret::new(br#"{"etcd.key": "recorded"}"#.to_vec())))
+        .await
+        .unwrap();
     replace(&mut world, "master-000000").await.unwrap();
     let key = &providers(&world)[0]["secretbox"]["keys"][0];
-    assert_eq!([&key["name"], &key["secret"]], ["jeroboam-1", "U/KaLUxcNsDJWqDMnSuRJEe0T+Jhi5ezWJDis0TBBD4="]);
+    assert_eq!(
+        [&key["name"], &key["secret"]],
+        ["jeroboam-1", "U/KaLUxcNsDJWqDMnSuRJEe0T+Jhi5ezWJDis0TBBD4="]
+    );
 }

@@ -1,4 +1,5 @@
-//! The driver's settings for the fake cloud, and the requests of its servers. The tests of `conductor` include this file by path.
+//! The driver's settings for the fake cloud, and the requests of its servers. The tests of `conductor`
+//! include this file by path.
 
 use std::time::Duration;
 
@@ -47,12 +48,24 @@ pub(crate) fn user_data(server: &Value) -> String {
 
 /// The request for its script that a server's node makes.
 pub(crate) fn request(server: &Value) -> JoinRequest {
-    let document: Value = serde_json::from_str(user_data(server).strip_prefix("#cloud-config\n").unwrap()).unwrap();
-    let file = document["write_files"].as_array().unwrap().iter().find(|file| file["path"] == "/etc/jeroboam/join.token").unwrap();
+    let document: Value =
+        serde_json::from_str(user_data(server).strip_prefix("#cloud-config\n").unwrap()).unwrap();
+    let file = document["write_files"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|file| file["path"] == "/etc/jeroboam/join.token")
+        .unwrap();
     let (cluster, token) = file["content"].as_str().unwrap().split_once('.').unwrap();
     let cluster = Uuid::try_parse(cluster).unwrap().into();
     let claim = server["id"].to_string();
-    JoinRequest { cluster, token: digest(token), claim, kubeadm_version: "v1.34.3".to_owned(), ..JoinRequest::default() }
+    JoinRequest {
+        cluster,
+        token: digest(token),
+        claim,
+        kubeadm_version: "v1.34.3".to_owned(),
+        ..JoinRequest::default()
+    }
 }
 
 /// Keeps the driver from connecting to the fake cloud's addresses, which may exist on this host's network.

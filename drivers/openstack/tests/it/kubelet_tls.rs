@@ -5,7 +5,12 @@ use drivers_core::DesiredCluster;
 use super::{changes::label, replace, world::World};
 
 fn last_verifies(world: &World) -> bool {
-    world.scripts.iter().rfind(|script| script.contains("hold init.yaml")).unwrap().contains("kubelet-certificate-authority")
+    world
+        .scripts
+        .iter()
+        .rfind(|script| script.contains("hold init.yaml"))
+        .unwrap()
+        .contains("kubelet-certificate-authority")
 }
 
 fn set(value: &str) -> impl Fn(&mut DesiredCluster) {
@@ -21,7 +26,11 @@ async fn a_new_cluster_verifies_its_kubelets_unless_the_user_manages_their_certi
     let mut world = World::labelled(1, 1, "etcd_volume_size=1").await;
     world.create().await.unwrap();
     assert!(
-        last_verifies(&world) && world.scripts.iter().all(|script| script.contains("hold serving.pem") && script.contains("tls-cert-file"))
+        last_verifies(&world)
+            && world
+                .scripts
+                .iter()
+                .all(|script| script.contains("hold serving.pem") && script.contains("tls-cert-file"))
     );
     assert!(world.affected(|after| label(after, "kubelet_options", own)).contains("would reject"));
     assert_eq!(world.affected(set("signed")), "master-000000");
@@ -43,7 +52,9 @@ async fn no_master_of_an_older_cluster_verifies_before_all_kubelets_can_pass() {
     for name in ["master-000000", "master-000001", "master-000002", "minion-000000"] {
         replace(&mut world, name).await.unwrap();
     }
-    assert!(!last_verifies(&world) && world.keep_up().await["warning.nodes"].contains("kubelet_certificates"));
+    assert!(
+        !last_verifies(&world) && world.keep_up().await["warning.nodes"].contains("kubelet_certificates")
+    );
     assert_eq!(world.affected(set("verified")), "master-000000 master-000001 master-000002");
     world.change(set("verified")).await.unwrap();
     assert!(last_verifies(&world));

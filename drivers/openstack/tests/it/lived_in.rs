@@ -55,13 +55,16 @@ pub(super) fn serve_under(api: &FakeKubernetes, ca: &CertificateAuthority) {
 pub(super) fn set_workloads(api: &FakeKubernetes, updated: u32, ca: &str) {
     for path in WORKLOADS.into_iter().chain([USERS_OWN]) {
         let status = match path.contains("daemonsets") {
-            true => json!({"desiredNumberScheduled": 2, "updatedNumberScheduled": updated, "numberAvailable": 2}),
+            true => {
+                json!({"desiredNumberScheduled": 2, "updatedNumberScheduled": updated, "numberAvailable": 2})
+            }
             false => json!({"replicas": 2, "updatedReplicas": updated, "availableReplicas": 2}),
         };
         let namespace = format!("/api/v1/namespaces/{}", path.split('/').nth(5).unwrap());
         api.with(|kubernetes| {
             kubernetes.patch(&namespace, &json!({}));
-            kubernetes.patch(&format!("{namespace}/configmaps/kube-root-ca.crt"), &json!({"data": {"ca.crt": ca}}));
+            kubernetes
+                .patch(&format!("{namespace}/configmaps/kube-root-ca.crt"), &json!({"data": {"ca.crt": ca}}));
             kubernetes.patch(path, &json!({"spec": {"minReadySeconds": 0}, "status": status}));
         });
     }
@@ -70,7 +73,8 @@ pub(super) fn set_workloads(api: &FakeKubernetes, updated: u32, ca: &str) {
 /// Returns the workloads that were patched, once for each patch.
 pub(super) fn restarted(api: &FakeKubernetes) -> Vec<&'static str> {
     let patched = Vec::from_iter(api.received().into_iter().filter(|request| request.method == "PATCH"));
-    let each = |path: &'static str| patched.iter().filter(move |request| request.path == path).map(move |_| path);
+    let each =
+        |path: &'static str| patched.iter().filter(move |request| request.path == path).map(move |_| path);
     WORKLOADS.into_iter().chain([USERS_OWN]).flat_map(each).collect()
 }
 
@@ -78,8 +82,10 @@ pub(super) fn restarted(api: &FakeKubernetes) -> Vec<&'static str> {
 pub(super) fn reconfigure(world: &mut World, change: impl FnOnce(&mut drivers_openstack::Settings)) {
     let mut changed = settings(&world.backend);
     change(&mut changed);
-    world.driver =
-        drivers::registry(&Settings { openstack: Some(changed), ..Settings::default() }).unwrap().provisioner(&world.desired).unwrap();
+    world.driver = drivers::registry(&Settings { openstack: Some(changed), ..Settings::default() })
+        .unwrap()
+        .provisioner(&world.desired)
+        .unwrap();
 }
 
 pub(super) fn mark(world: &World, operation: u128) -> Mark {
@@ -93,13 +99,19 @@ async fn a_restore_restarts_the_system_pods_once_they_would_get_the_current_ca()
     let ca = world.desired.authorities.trusted(Purpose::Cluster);
     let is_done_after = async |seconds: u64| {
         world.store.log().now_ms += seconds * 1000;
-        world.driver.snapshots().unwrap().finish_restore(&mark(&world, 1), &world.desired).await.unwrap() == Progress::Done(())
+        world.driver.snapshots().unwrap().finish_restore(&mark(&world, 1), &world.desired).await.unwrap()
+            == Progress::Done(())
     };
     set_workloads(&api, 0, "the CA of the snapshot");
     assert!(!is_done_after(0).await && restarted(&api).is_empty());
     for namespace in ["kube-system", "calico-system", "default"] {
-        let map = api.with(|kubernetes| kubernetes.get(&format!("/api/v1/namespaces/{namespace}/configmaps/kube-root-ca.crt")));
-        assert!(map["metadata"]["annotations"]["jeroboam.retry"].is_string(), "a change ends the controller's backoff in {namespace}");
+        let map = api.with(|kubernetes| {
+            kubernetes.get(&format!("/api/v1/namespaces/{namespace}/configmaps/kube-root-ca.crt"))
+        });
+        assert!(
+            map["metadata"]["annotations"]["jeroboam.retry"].is_string(),
+            "a change ends the controller's backoff in {namespace}"
+        );
     }
     set_workloads(&api, 0, &ca);
     assert!(!is_done_after(1).await);
@@ -115,11 +127,17 @@ async fn a_tenants_namespace_with_an_earlier_ca_delays_a_restore_but_cannot_fail
     let api = create(&mut world).await;
     let ca = world.desired.authorities.trusted(Purpose::Cluster);
     set_workloads(&api, 2, &ca);
-    api.with(|kubernetes| kubernetes.patch("/api/v1/namespaces/default/configmaps/kube-root-ca.crt", &json!({"data": {"ca.crt": "old"}})));
+    api.with(|kubernetes| {
+        kubernetes.patch(
+            "/api/v1/namespaces/default/configmaps/kube-root-ca.crt",
+            &json!({"data": {"ca.crt": "old"}}),
+        )
+    });
     for (seconds, is_done) in [(0, false), (1, false), (170, false), (10, true)] {
         world.store.log().now_ms += seconds * 1000;
         assert_eq!(
-            world.driver.snapshots().unwrap().finish_restore(&mark(&world, 1), &world.desired).await.unwrap() == Progress::Done(()),
+            world.driver.snapshots().unwrap().finish_restore(&mark(&world, 1), &world.desired).await.unwrap()
+                == Progress::Done(()),
             is_done
         );
     }
@@ -132,7 +150,9 @@ async fn a_restore_waits_while_the_namespaces_cas_cannot_be_listed() {
     let api = create(&mut world).await;
     let ca = world.desired.authorities.trusted(Purpose::Cluster);
     set_workloads(&api, 2, &ca);
-    let finish = async || world.driver.snapshots().unwrap().finish_restore(&mark(&world, 1), &world.desired).await.unwrap();
+    let finish = async || {
+        world.driver.snapshots().unwrap().finish_restore(&mark(&world, 1), &world.desired).await.unwrap()
+    };
     for _ in 0..3 {
         api.inject("GET", Fault::Status(500));
         assert_ne!(finish().await, Progress::Done(()));
@@ -148,23 +168,38 @@ async fn no_master_is_deleted_for_a_restore_whose_program_cannot_be_had() {
     world.desired.spec.labels.insert("container_infra_prefix".to_owned(), "mirror.test/k8s/".to_owned());
     let api = create(&mut world).await;
     let before = world.nodes().await;
-    api.with(|kubernetes| kubernetes.patch("/api/v1/nodes/master-000000", &json!({"status": {"nodeInfo": {"kubeletVersion": "v1.34.1"}}})));
-    let contents = Contents { kube_version: "v1.34.1".to_owned(), nodes: b"{}".to_vec(), ..Contents::default() };
+    api.with(|kubernetes| {
+        kubernetes.patch(
+            "/api/v1/nodes/master-000000",
+            &json!({"status": {"nodeInfo": {"kubeletVersion": "v1.34.1"}}}),
+        )
+    });
+    let contents =
+        Contents { kube_version: "v1.34.1".to_owned(), nodes: b"{}".to_vec(), ..Contents::default() };
     let snapshot = Snapshot { attempts: 1, contents: Some(contents), ..Snapshot::default() };
-    let restore = async |operation| world.driver.snapshots().unwrap().restore(&mark(&world, operation), &world.desired, &snapshot).await;
+    let restore = async |operation| {
+        world.driver.snapshots().unwrap().restore(&mark(&world, operation), &world.desired, &snapshot).await
+    };
     let kubelet = async {
         while api.with(|kubernetes| kubernetes.get(POD).is_null()) {
             tokio::task::yield_now().await;
         }
         let state = json!({"waiting": {"reason": "ErrImagePull", "message": "not found"}});
-        api.with(|kubernetes| kubernetes.patch(POD, &json!({"status": {"containerStatuses": [{"state": state}]}})));
+        api.with(|kubernetes| {
+            kubernetes.patch(POD, &json!({"status": {"containerStatuses": [{"state": state}]}}))
+        });
         std::future::pending().await
     };
-    let reason = tokio::select! { restored = restore(1) => restored, never = kubelet => never }.unwrap_err().to_string();
+    let reason = tokio::select! { restored = restore(1) => restored, never = kubelet => never }
+        .unwrap_err()
+        .to_string();
     assert!(reason.contains("mirror.test/k8s/etcd:3.6.5-0") && reason.contains("not found"), "{reason}");
     api.inject("POST", Fault::Status(500));
     assert!(restore(2).await.unwrap_err().is_final(), "an unchecked mirror");
-    assert_eq!((world.nodes().await, api.with(|kubernetes| kubernetes.get(POD))), (before.clone(), Value::Null));
+    assert_eq!(
+        (world.nodes().await, api.with(|kubernetes| kubernetes.get(POD))),
+        (before.clone(), Value::Null)
+    );
     restore(3).await.unwrap();
     assert_ne!(world.nodes().await, before);
 }
@@ -186,7 +221,10 @@ async fn a_cluster_learns_the_members_new_url_ca_and_range() {
     assert_eq!(published["metadata"]["annotations"]["jeroboam.members"], "https://new.test/v1/join bmV3IENB");
     assert_eq!(api.received().iter().filter(|request| request.method == "PATCH").count(), 1);
     let rules = json!(world.list("security_groups")).to_string();
-    assert_eq!(["192.0.2.0/24", "127.9.0.0/16", "127.0.0.0/8"].map(|range| rules.contains(range)), [true, true, false]);
+    assert_eq!(
+        ["192.0.2.0/24", "127.9.0.0/16", "127.0.0.0/8"].map(|range| rules.contains(range)),
+        [true, true, false]
+    );
 }
 
 #[tokio::test]
@@ -199,7 +237,12 @@ async fn the_objects_in_a_cluster_are_updated_while_the_cloud_is_down() {
     });
     world.driver.upkeep().unwrap().repair(2, &world.desired).await.unwrap_err();
     let published = api.with(|kubernetes| kubernetes.get(KUBELET_CONFIG));
-    assert!(published["metadata"]["annotations"]["jeroboam.members"].as_str().unwrap().starts_with("https://new.test/v1/join "));
+    assert!(
+        published["metadata"]["annotations"]["jeroboam.members"]
+            .as_str()
+            .unwrap()
+            .starts_with("https://new.test/v1/join ")
+    );
     assert!(api.received().iter().any(|request| request.path.ends_with("/validatingwebhookconfigurations")));
 }
 
@@ -223,14 +266,29 @@ async fn a_new_master_is_exempted_from_webhooks_unless_the_operator_has_turned_t
         let api = create(&mut world).await;
         reconfigure(&mut world, |settings| settings.exempts_new_nodes = exempts);
         let rules = json!([{"apiGroups": ["*"], "resources": ["*"]}]);
-        let webhook = json!({"name": "policy", "failurePolicy": "Fail", "clientConfig": {"service": {}}, "rules": rules});
+        let webhook = json!({
+            "name": "policy",
+            "failurePolicy": "Fail",
+            "clientConfig": {"service": {}},
+            "rules": rules,
+        });
         api.with(|kubernetes| kubernetes.set(WEBHOOK, json!({"webhooks": [webhook]})));
-        let contents = Contents { kube_version: "v1.34.1".to_owned(), nodes: b"{}".to_vec(), ..Contents::default() };
+        let contents =
+            Contents { kube_version: "v1.34.1".to_owned(), nodes: b"{}".to_vec(), ..Contents::default() };
         let snapshot = Snapshot { attempts: 1, contents: Some(contents), ..Snapshot::default() };
         for _ in 0..20 {
             world.store.log().now_ms += 3000;
-            world.driver.snapshots().unwrap().restore(&mark(&world, 1), &world.desired, &snapshot).await.unwrap();
+            world
+                .driver
+                .snapshots()
+                .unwrap()
+                .restore(&mark(&world, 1), &world.desired, &snapshot)
+                .await
+                .unwrap();
         }
-        assert_eq!(api.with(|kubernetes| kubernetes.get(WEBHOOK)).to_string().contains("jeroboam-new-nodes"), exempts);
+        assert_eq!(
+            api.with(|kubernetes| kubernetes.get(WEBHOOK)).to_string().contains("jeroboam-new-nodes"),
+            exempts
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! The driver `openstack` on the fake cloud. The crate `infrastructure` tests the cloud's faults, and `tests/machines` boots real nodes.
+//! The driver `openstack` on the fake cloud. The crate `infrastructure` tests the cloud's faults, and
+//! `tests/machines` boots real nodes.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod access;
@@ -34,13 +35,23 @@ fn next() -> TemplateSpec {
 
 async fn upgrade(world: &mut World, to: &TemplateSpec, name: &str) -> Result<(), String> {
     let nodes = [world.nodes().await[name].clone()];
-    world.run(async |driver, mark, desired| driver.edit_nodes(mark, desired, NodeEdit::Surge(to, &nodes)).await).await?;
-    world.run(async |driver, mark, desired| driver.edit_nodes(mark, desired, NodeEdit::Upgrade(to, &nodes)).await).await
+    world
+        .run(async |driver, mark, desired| {
+            driver.edit_nodes(mark, desired, NodeEdit::Surge(to, &nodes)).await
+        })
+        .await?;
+    world
+        .run(async |driver, mark, desired| {
+            driver.edit_nodes(mark, desired, NodeEdit::Upgrade(to, &nodes)).await
+        })
+        .await
 }
 
 async fn replace(world: &mut World, name: &str) -> Result<(), String> {
     let node = world.nodes().await[name].clone();
-    world.run(async |driver, mark, desired| driver.edit_nodes(mark, desired, NodeEdit::Replace(&node)).await).await
+    world
+        .run(async |driver, mark, desired| driver.edit_nodes(mark, desired, NodeEdit::Replace(&node)).await)
+        .await
 }
 
 /// Makes the calls of a creation until the servers run, without their nodes.
@@ -57,17 +68,32 @@ async fn masters_boot_one_at_a_time_and_only_they_get_keys() {
     let provisioned = world.create().await.unwrap();
     let vip = &world.list("loadbalancers")[0]["vip_port_id"];
     let floating = world.list("floatingips").into_iter().find(|address| address["port_id"] == *vip).unwrap();
-    assert_eq!(provisioned.api_address, Some(format!("https://{}:6443", floating["floating_ip_address"].as_str().unwrap())));
-    let (masters, workers): (Vec<_>, Vec<_>) = world.scripts.iter().partition(|script| setting(script, "PREFIX") == "master");
-    let starts: Vec<_> = masters.iter().map(|script| (setting(script, "NUMBER"), setting(script, "START"))).collect();
+    assert_eq!(
+        provisioned.api_address,
+        Some(format!("https://{}:6443", floating["floating_ip_address"].as_str().unwrap()))
+    );
+    let (masters, workers): (Vec<_>, Vec<_>) =
+        world.scripts.iter().partition(|script| setting(script, "PREFIX") == "master");
+    let starts: Vec<_> =
+        masters.iter().map(|script| (setting(script, "NUMBER"), setting(script, "START"))).collect();
     assert_eq!(starts, [("0", "init"), ("1", "join"), ("2", "join")]);
     assert!(world.scripts.iter().all(|script| script.contains("hold serving.pem")));
     assert!(masters.iter().all(|script| script.matches("BEGIN PRIVATE KEY").count() == 5));
     assert!(
         workers.len() == 2
-            && workers.iter().all(|script| script.matches("BEGIN PRIVATE KEY").count() == 2 && script.contains("hold node.key"))
+            && workers
+                .iter()
+                .all(|script| script.matches("BEGIN PRIVATE KEY").count() == 2
+                    && script.contains("hold node.key"))
     );
-    let stored = Vec::from_iter(world.store.log().rows.values().map(|row| format!("{} {}", row.name, String::from_utf8_lossy(&row.value))));
+    let stored = Vec::from_iter(
+        world
+            .store
+            .log()
+            .rows
+            .values()
+            .map(|row| format!("{} {}", row.name, String::from_utf8_lossy(&row.value))),
+    );
     for text in world.list("servers").iter().map(user_data).chain(stored) {
         assert!(!text.contains("PRIVATE KEY") && !text.starts_with("token/"), "{text}");
     }
@@ -77,14 +103,22 @@ async fn masters_boot_one_at_a_time_and_only_they_get_keys() {
     assert!(world.backend.cloud(|cloud| cloud.faults.take_requests()).is_empty(), "a poll calls the cloud");
 
     let description = format!("Kubernetes external service default/web from cluster {}", world.desired.id);
-    world.backend.cloud(|cloud| cloud.resources.add("loadbalancers", json!({"description": description, "provisioning_status": "ACTIVE"})));
+    world.backend.cloud(|cloud| {
+        cloud
+            .resources
+            .add("loadbalancers", json!({"description": description, "provisioning_status": "ACTIVE"}))
+    });
     world.delete().await;
 }
 
 #[tokio::test]
 async fn every_master_gets_the_flags_and_files_for_oidc_and_the_audit_log() {
     let mut world = World::new(3, 1).await;
-    let labels = [("oidc_issuer_url", "https://id.example"), ("oidc_client_id", "kubectl"), ("audit_log_enabled", "true")];
+    let labels = [
+        ("oidc_issuer_url", "https://id.example"),
+        ("oidc_client_id", "kubectl"),
+        ("audit_log_enabled", "true"),
+    ];
     world.desired.spec.labels.extend(labels.map(|(name, value)| (name.to_owned(), value.to_owned())));
     world.create().await.unwrap();
     assert_eq!(world.scripts.len(), 4);
@@ -92,9 +126,11 @@ async fn every_master_gets_the_flags_and_files_for_oidc_and_the_audit_log() {
         let is_master = setting(script, "PREFIX") == "master";
         assert_eq!(script.contains("hold audit-policy.yaml"), is_master);
         // Once for the first master's own start, and once for the configuration that the others start from.
-        for part in
-            [r#""value":"https://id.example""#, r#""hostPath":"/var/log/kubernetes/audit""#, r#""hostPath":"/etc/jeroboam/cloud.crt""#]
-        {
+        for part in [
+            r#""value":"https://id.example""#,
+            r#""hostPath":"/var/log/kubernetes/audit""#,
+            r#""hostPath":"/etc/jeroboam/cloud.crt""#,
+        ] {
             assert_eq!(script.matches(part).count(), if is_master { 2 } else { 0 }, "{part}");
         }
     }
@@ -108,7 +144,11 @@ async fn a_token_serves_one_node_until_it_has_booted() {
     let outcome = async |request: &JoinRequest| world.join(request).await.unwrap().outcome();
     let assert_denied = async |request: JoinRequest| {
         let index = world.store.log().index;
-        assert_eq!((outcome(&request).await, world.store.log().index), (JoinOutcome::Denied, index), "{request:?}");
+        assert_eq!(
+            (outcome(&request).await, world.store.log().index),
+            (JoinOutcome::Denied, index),
+            "{request:?}"
+        );
     };
     let success = JoinRequest { succeeded: Some(true), ..first.clone() };
     assert_denied(JoinRequest { token: first.token[..63].to_owned(), ..first.clone() }).await;
@@ -130,11 +170,18 @@ async fn a_node_that_cannot_boot_gives_its_cause() {
     world.desired.spec.labels.insert("kube_tag".to_owned(), "v1.33.4".to_owned());
     start_servers(&world).await;
     let asked = request(&world.list("servers")[0]);
-    for (version, cause) in
-        [("", "lacks kubeadm"), ("v1.30.9", "lacks kubeadm"), ("v1.34.3", "kube_tag is v1.33.4, but the image has Kubernetes v1.34.3")]
-    {
-        let response = world.join(&JoinRequest { kubeadm_version: version.to_owned(), ..asked.clone() }).await.unwrap();
-        assert!(response.outcome() == JoinOutcome::Unfit && response.text.contains(cause), "{}", response.text);
+    for (version, cause) in [
+        ("", "lacks kubeadm"),
+        ("v1.30.9", "lacks kubeadm"),
+        ("v1.34.3", "kube_tag is v1.33.4, but the image has Kubernetes v1.34.3"),
+    ] {
+        let response =
+            world.join(&JoinRequest { kubeadm_version: version.to_owned(), ..asked.clone() }).await.unwrap();
+        assert!(
+            response.outcome() == JoinOutcome::Unfit && response.text.contains(cause),
+            "{}",
+            response.text
+        );
     }
     assert!(world.create().await.unwrap_err().starts_with("master-000000: the label kube_tag"));
 
@@ -144,7 +191,12 @@ async fn a_node_that_cannot_boot_gives_its_cause() {
     start_servers(&world).await;
     world.store.log().now_ms += 60_000;
     let reason = world.create().await.unwrap_err();
-    assert!(reason.starts_with("master-000000, minion-000000: it has not reached https://api.test/v1/join within 60 s"), "{reason}");
+    assert!(
+        reason.starts_with(
+            "master-000000, minion-000000: it has not reached https://api.test/v1/join within 60 s"
+        ),
+        "{reason}"
+    );
     // The retry starts over, because the worker may have joined the first master.
     let before = world.ids("servers");
     world.nodes_join = true;
@@ -163,9 +215,13 @@ async fn a_slow_node_names_its_step_and_a_dead_one_fails_within_minutes() {
         world.driver.create(&mark, &world.desired).await.map(drop).map_err(|error| error.to_string())
     };
     let first = request(&world.list("servers")[0]);
-    let heartbeat = JoinRequest { reason: "kubeadm init".to_owned(), kubeadm_version: String::new(), ..first.clone() };
+    let heartbeat =
+        JoinRequest { reason: "kubeadm init".to_owned(), kubeadm_version: String::new(), ..first.clone() };
     let outcome = async |request: &JoinRequest| world.join(request).await.unwrap().outcome();
-    assert_eq!([outcome(&heartbeat).await, outcome(&first).await], [JoinOutcome::Denied, JoinOutcome::Script]);
+    assert_eq!(
+        [outcome(&heartbeat).await, outcome(&first).await],
+        [JoinOutcome::Denied, JoinOutcome::Script]
+    );
     // More than the 100 writes that a token has for other requests.
     for _ in 0..110 {
         assert_eq!(after(60).await, Ok(()));
@@ -175,12 +231,20 @@ async fn a_slow_node_names_its_step_and_a_dead_one_fails_within_minutes() {
     }
     assert_eq!(world.inventory().nodes[0].reason.as_deref(), Some("waiting for kubeadm init"));
     let pending = world.driver.pending(&world.desired, model::operation::Kind::ClusterCreate).await.unwrap();
-    assert_eq!(pending.description.unwrap(), "waiting for nodes to boot: master-000000 (waiting for kubeadm init)");
+    assert_eq!(
+        pending.description.unwrap(),
+        "waiting for nodes to boot: master-000000 (waiting for kubeadm init)"
+    );
 
     assert_eq!(after(3600).await, Ok(()), "the members were down");
     assert_eq!(after(170).await, Ok(()));
     let reason = after(10).await.unwrap_err();
-    assert!(reason.starts_with("master-000000: it has stopped reporting during its boot, while waiting for kubeadm init"), "{reason}");
+    assert!(
+        reason.starts_with(
+            "master-000000: it has stopped reporting during its boot, while waiting for kubeadm init"
+        ),
+        "{reason}"
+    );
     let index = world.store.log().index;
     assert_eq!((outcome(&heartbeat).await, world.store.log().index), (JoinOutcome::Noted, index));
     assert_eq!(outcome(&JoinRequest { succeeded: Some(true), ..first }).await, JoinOutcome::Noted);
@@ -197,15 +261,23 @@ async fn a_failed_group_or_node_affects_no_other() {
     world.broken = vec!["minion-1"];
     let reason = world.update().await.unwrap_err();
     assert!(reason.contains("minion-000001: no kubelet") && reason.contains("needs 9 instances"), "{reason}");
-    assert!(world.names().await.ends_with("master-000000 minion-000000 minion-000002"), "{}", world.names().await);
+    assert!(
+        world.names().await.ends_with("master-000000 minion-000000 minion-000002"),
+        "{}",
+        world.names().await
+    );
 
-    // The conductor leaves each group at the size that it has reached. The flavor of the empty one is no longer needed.
+    // The conductor leaves each group at the size that it has reached. The flavor of the empty one is no
+    // longer needed.
     let before = world.nodes().await;
     world.desired.groups[2].node_count = 0;
     world.desired.groups[2].flavor_id = Some("retired".to_owned());
     world.update().await.unwrap();
     assert_eq!(world.names().await, "master-000000 minion-000000 minion-000002 minion-000003");
-    assert_eq!((&world.nodes().await["minion-000002"], world.list("servers").len()), (&before["minion-000002"], 4));
+    assert_eq!(
+        (&world.nodes().await["minion-000002"], world.list("servers").len()),
+        (&before["minion-000002"], 4)
+    );
     world.delete().await;
 }
 
@@ -222,15 +294,28 @@ async fn an_only_master_keeps_its_address_and_volume_through_a_failed_upgrade() 
     world.broken.clear();
     let back = world.desired.template.clone();
     upgrade(&mut world, &back, "!master-000000").await.unwrap();
-    assert_eq!(Vec::from_iter(world.scripts.iter().map(|script| setting(script, "START"))), ["init", "restore", "restore", "restore"]);
+    assert_eq!(
+        Vec::from_iter(world.scripts.iter().map(|script| setting(script, "START"))),
+        ["init", "restore", "restore", "restore"]
+    );
     assert_eq!((kept(&world), world.update().await.unwrap().api_address), (before, address));
     world.delete().await;
 
     let mut world = World::new(1, 0).await;
     world.create().await.unwrap();
     let servers = world.ids("servers");
-    assert!(upgrade(&mut world, &next(), "master-000000").await.unwrap_err().contains("without losing the cluster's state"));
-    assert!(replace(&mut world, "master-000000").await.unwrap_err().contains("without losing the cluster's state"));
+    assert!(
+        upgrade(&mut world, &next(), "master-000000")
+            .await
+            .unwrap_err()
+            .contains("without losing the cluster's state")
+    );
+    assert!(
+        replace(&mut world, "master-000000")
+            .await
+            .unwrap_err()
+            .contains("without losing the cluster's state")
+    );
     assert_eq!(world.ids("servers"), servers);
 }
 
@@ -238,20 +323,24 @@ async fn an_only_master_keeps_its_address_and_volume_through_a_failed_upgrade() 
 async fn a_replaced_master_names_its_predecessors_and_a_failed_one_holds_up_no_worker() {
     let mut world = World::new(3, 1).await;
     world.create().await.unwrap();
-    let is_first = |script: &&String| (setting(script, "PREFIX"), setting(script, "NUMBER")) == ("master", "0");
+    let is_first =
+        |script: &&String| (setting(script, "PREFIX"), setting(script, "NUMBER")) == ("master", "0");
     world.broken = vec!["master-0"];
     assert_eq!(replace(&mut world, "master-000000").await, Err("master-000000: no kubelet".to_owned()));
     replace(&mut world, "minion-000000").await.unwrap();
     assert_eq!(world.names().await, "!master-000000 master-000001 master-000002 minion-000001");
     world.broken.clear();
     replace(&mut world, "!master-000000").await.unwrap();
-    let [first, second, third] = Vec::from_iter(world.scripts.iter().filter(is_first))[..] else { panic!("not three boots") };
+    let [first, second, third] = Vec::from_iter(world.scripts.iter().filter(is_first))[..] else {
+        panic!("not three boots")
+    };
     assert_eq!((setting(second, "START"), setting(third, "START")), ("join", "join"));
     let predecessors = std::collections::BTreeSet::from_iter(setting(third, "PREDECESSORS").split(' '));
     assert_eq!(predecessors, [setting(first, "ADDRESS"), setting(second, "ADDRESS")].into());
     let members = world.list("loadbalancers")[0]["members"].clone();
     assert!(
-        members.as_array().unwrap().len() == 3 && members.to_string().contains(&format!("\"{}\"", setting(third, "ADDRESS"))),
+        members.as_array().unwrap().len() == 3
+            && members.to_string().contains(&format!("\"{}\"", setting(third, "ADDRESS"))),
         "{members}"
     );
 }
@@ -261,10 +350,16 @@ async fn a_broken_image_costs_no_worker() {
     let mut world = World::new(1, 2).await;
     world.create().await.unwrap();
     world.broken = vec!["minion-2"];
-    assert_eq!(upgrade(&mut world, &next(), "minion-000000").await, Err("minion-000002: no kubelet".to_owned()));
+    assert_eq!(
+        upgrade(&mut world, &next(), "minion-000000").await,
+        Err("minion-000002: no kubelet".to_owned())
+    );
     assert_eq!(world.names().await, "!minion-000002 master-000000 minion-000000 minion-000001");
     upgrade(&mut world, &next(), "minion-000000").await.unwrap();
-    assert_eq!((world.names().await.as_str(), world.list("servers").len()), ("master-000000 minion-000001 minion-000003", 3));
+    assert_eq!(
+        (world.names().await.as_str(), world.list("servers").len()),
+        ("master-000000 minion-000001 minion-000003", 3)
+    );
 }
 
 #[tokio::test]
@@ -273,7 +368,11 @@ async fn a_lost_write_at_any_point_leaves_no_duplicate() {
         let mut world = World::new(1, 1).await;
         world.store.log().loses = Some(lost);
         world.create().await.unwrap();
-        assert_eq!((world.list("servers").len(), world.list("networks").len(), world.list("floatingips").len()), (2, 2, 2), "{lost}");
+        assert_eq!(
+            (world.list("servers").len(), world.list("networks").len(), world.list("floatingips").len()),
+            (2, 2, 2),
+            "{lost}"
+        );
         world.delete().await;
         if world.store.log().index < lost {
             assert!(lost > 15, "{lost}");
@@ -314,7 +413,10 @@ async fn an_idle_cluster_gets_its_rules_back_and_no_node() {
         cloud.resources.all("loadbalancers")[0]["members"] = json!([]);
     });
     let repaired = world.driver.upkeep().unwrap().repair(1, &world.desired).await.unwrap();
-    assert!(repaired.len() == 2 && repaired.iter().all(|result| result.starts_with("repaired")), "{repaired:?}");
+    assert!(
+        repaired.len() == 2 && repaired.iter().all(|result| result.starts_with("repaired")),
+        "{repaired:?}"
+    );
     assert_eq!(world.list("loadbalancers")[0]["members"].as_array().unwrap().len(), 3);
     assert_eq!(world.driver.upkeep().unwrap().repair(1, &world.desired).await, Ok(Vec::new()));
     let index = world.store.log().index;
@@ -331,7 +433,13 @@ async fn a_deletion_names_the_persistent_volumes_that_it_keeps() {
     world.create().await.unwrap();
     world.delete().await;
     assert_eq!(world.driver.kept(Default::default(), &world.desired).await, None);
-    let volume = |cluster: String| json!({"status": "available", "size": 1, "metadata": {"cinder.csi.openstack.org/cluster": cluster}});
+    let volume = |cluster: String| {
+        json!({
+            "status": "available",
+            "size": 1,
+            "metadata": {"cinder.csi.openstack.org/cluster": cluster},
+        })
+    };
     let [own, _] = [world.desired.id.to_string(), "another".to_owned()]
         .map(|id| world.backend.cloud(|cloud| cloud.resources.add("volumes", volume(id))));
     assert_eq!(
@@ -345,26 +453,59 @@ async fn user_data_has_the_creators_public_key_and_no_proxy_password() {
     let mut world = World::new(1, 0).await;
     world.backend.cloud(|cloud| {
         cloud.add_user("alice", "demo", &["member"]);
-        cloud.resources.add("keypairs", json!({"name": "hers", "user_id": "alice", "public_key": "ssh-ed25519 AAAA alice"}));
+        cloud.resources.add(
+            "keypairs",
+            json!({"name": "hers", "user_id": "alice", "public_key": "ssh-ed25519 AAAA alice"}),
+        );
     });
     let user = openstack_client::User::Id("alice".to_owned());
     let scope = openstack_client::Scope::Project("demo".to_owned());
-    let credentials =
-        openstack_client::Credentials::Password { user, password: openstack_client::Secret::new(testkit::backend::cloud::PASSWORD), scope };
-    let wire = std::sync::Arc::new(openstack_client::HttpTransport::new(openstack_client::Limits::default(), None).unwrap());
-    let token = openstack_client::Session::new(&world.backend.identity(), credentials, wire).granted().await.unwrap().secret.clone();
+    let credentials = openstack_client::Credentials::Password {
+        user,
+        password: openstack_client::Secret::new(testkit::backend::cloud::PASSWORD),
+        scope,
+    };
+    let wire = std::sync::Arc::new(
+        openstack_client::HttpTransport::new(openstack_client::Limits::default(), None).unwrap(),
+    );
+    let token = openstack_client::Session::new(&world.backend.identity(), credentials, wire)
+        .granted()
+        .await
+        .unwrap()
+        .secret
+        .clone();
     let mark = Mark { cluster: world.desired.id, epoch: 1, operation: uuid::Uuid::from_u128(1).into() };
     world.desired.spec.keypair = Some("missing".to_owned());
-    assert!(world.driver.credentials().unwrap().trustor(&mark, &world.desired, token.expose()).await.unwrap_err().is_final());
+    assert!(
+        world
+            .driver
+            .credentials()
+            .unwrap()
+            .trustor(&mark, &world.desired, token.expose())
+            .await
+            .unwrap_err()
+            .is_final()
+    );
     world.desired.spec.keypair = Some("hers".to_owned());
     world.desired.template.https_proxy = Some("http://u:planted@proxy:1".to_owned());
     assert_ne!(
-        world.driver.credentials().unwrap().trustor(&mark, &world.desired, token.expose()).await.unwrap().unwrap().expose(),
+        world
+            .driver
+            .credentials()
+            .unwrap()
+            .trustor(&mark, &world.desired, token.expose())
+            .await
+            .unwrap()
+            .unwrap()
+            .expose(),
         token.expose()
     );
     world.create().await.unwrap();
     let text = user_data(&world.list("servers")[0]);
-    assert!(text.contains("AAAA alice") && !text.contains("planted") && world.scripts[0].contains("planted"), "{text}");
+    assert!(
+        text.contains("AAAA alice") && !text.contains("planted") && world.scripts[0].contains("planted"),
+        "{text}"
+    );
 }
 
 #[tokio::test]
@@ -375,10 +516,18 @@ async fn a_master_stays_if_its_successor_disappears_during_the_drain() {
     let servers = world.ids("servers");
     let nodes = [before["master-000000"].clone()];
     let mark = Mark { cluster: world.desired.id, epoch: 1, operation: uuid::Uuid::max().into() };
-    world.run(async |driver, _, desired| driver.edit_nodes(&mark, desired, NodeEdit::AddSuccessors(&nodes)).await).await.unwrap();
+    world
+        .run(async |driver, _, desired| {
+            driver.edit_nodes(&mark, desired, NodeEdit::AddSuccessors(&nodes)).await
+        })
+        .await
+        .unwrap();
     let successor = world.ids("servers").into_iter().find(|id| !servers.contains(id)).unwrap();
     world.backend.cloud(|cloud| cloud.destroy("servers", successor.as_str().unwrap()));
-    let reason = world.run(async |driver, _, desired| driver.edit_nodes(&mark, desired, NodeEdit::Retire(&nodes)).await).await.unwrap_err();
+    let reason = world
+        .run(async |driver, _, desired| driver.edit_nodes(&mark, desired, NodeEdit::Retire(&nodes)).await)
+        .await
+        .unwrap_err();
     assert!(reason.contains("no longer runs"), "{reason}");
     world.update().await.unwrap();
     assert_eq!((world.nodes().await, world.ids("servers")), (before, servers));

@@ -31,7 +31,13 @@ impl Rotation {
         let api = lived_in::create(&mut world).await;
         world.set_cas(world.secrets.0.clone());
         let node = |name| {
-            let booted = request(world.list("servers").iter().find(|server| server["name"].as_str().unwrap().contains(name)).unwrap());
+            let booted = request(
+                world
+                    .list("servers")
+                    .iter()
+                    .find(|server| server["name"].as_str().unwrap().contains(name))
+                    .unwrap(),
+            );
             JoinRequest { token: booted.claim.clone(), ..booted }
         };
         let nodes = ["master", "minion"].map(node);
@@ -41,13 +47,23 @@ impl Rotation {
     /// Makes one call, and returns whether the rotation is done.
     async fn call(&self, operation: u128) -> Result<bool, String> {
         let mark = lived_in::mark(&self.world, operation);
-        let progress =
-            self.world.driver.credentials().unwrap().rotate(&mark, &self.world.desired, 1).await.map_err(|error| error.to_string())?;
+        let progress = self
+            .world
+            .driver
+            .credentials()
+            .unwrap()
+            .rotate(&mark, &self.world.desired, 1)
+            .await
+            .map_err(|error| error.to_string())?;
         Ok(progress == Progress::Done(()))
     }
 
     async fn send(&self, node: usize, succeeded: Option<bool>, reason: &str) -> (JoinOutcome, String) {
-        let response = self.world.join(&JoinRequest { succeeded, reason: reason.to_owned(), ..self.nodes[node].clone() }).await.unwrap();
+        let response = self
+            .world
+            .join(&JoinRequest { succeeded, reason: reason.to_owned(), ..self.nodes[node].clone() })
+            .await
+            .unwrap();
         (response.outcome(), response.text)
     }
 
@@ -65,7 +81,11 @@ async fn no_node_switches_before_all_trust_both_cas() {
     let secrets = rotation.world.secrets.0.clone();
     let old = secrets.authorities[0].certificate.trim();
     let new = secrets.coming[0].certificate.trim();
-    assert_eq!(rotation.send(0, None, "").await.0, JoinOutcome::Denied, "a node has no token between rotations");
+    assert_eq!(
+        rotation.send(0, None, "").await.0,
+        JoinOutcome::Denied,
+        "a node has no token between rotations"
+    );
     assert_eq!(rotation.call(1).await, Ok(false));
     let first = rotation.follow(0).await;
     assert!(file(&first, "ca.crt").is_some_and(|trusted| trusted.starts_with(old) && trusted.ends_with(new)));
@@ -73,12 +93,26 @@ async fn no_node_switches_before_all_trust_both_cas() {
     let index = rotation.world.store.log().index;
     assert_eq!(rotation.send(0, None, file(&first, "phase").unwrap()).await.0, JoinOutcome::Noted);
     assert_eq!(rotation.world.store.log().index, index, "a waiting node writes nothing");
-    let pending = rotation.world.driver.pending(&rotation.world.desired, Kind::ClusterRotate).await.unwrap().description.unwrap();
-    assert!(pending.starts_with("waiting for nodes to trust both CAs: minion-000000; failed to notify"), "{pending}");
+    let pending = rotation
+        .world
+        .driver
+        .pending(&rotation.world.desired, Kind::ClusterRotate)
+        .await
+        .unwrap()
+        .description
+        .unwrap();
+    assert!(
+        pending.starts_with("waiting for nodes to trust both CAs: minion-000000; failed to notify"),
+        "{pending}"
+    );
 
     rotation.follow(1).await;
     assert_eq!(rotation.call(1).await, Ok(false));
-    assert_eq!(rotation.send(0, None, file(&first, "phase").unwrap()).await.0, JoinOutcome::Script, "a late report counts for nothing");
+    assert_eq!(
+        rotation.send(0, None, file(&first, "phase").unwrap()).await.0,
+        JoinOutcome::Script,
+        "a late report counts for nothing"
+    );
     let master = rotation.follow(0).await;
     let worker = rotation.follow(1).await;
     assert_eq!([file(&master, "ca.crt"), file(&worker, "ca.crt")], [Some(new); 2]);
@@ -89,8 +123,15 @@ async fn no_node_switches_before_all_trust_both_cas() {
     // The tokens end only with the operation, which may still fail.
     let phase = file(&master, "phase").unwrap();
     assert_eq!(rotation.send(0, None, phase).await.0, JoinOutcome::Noted);
-    rotation.world.set_cas(ClusterSecrets { authorities: secrets.coming.clone(), coming: Vec::new(), ..secrets.clone() });
-    assert_eq!([rotation.send(0, None, phase).await.0, rotation.send(1, None, phase).await.0], [JoinOutcome::Denied; 2]);
+    rotation.world.set_cas(ClusterSecrets {
+        authorities: secrets.coming.clone(),
+        coming: Vec::new(),
+        ..secrets.clone()
+    });
+    assert_eq!(
+        [rotation.send(0, None, phase).await.0, rotation.send(1, None, phase).await.0],
+        [JoinOutcome::Denied; 2]
+    );
     assert!(rotation.world.rows().iter().all(|row| !row.name.starts_with("token/")));
     rotation.world.delete().await;
 }
@@ -118,7 +159,10 @@ async fn a_failed_switch_is_retried_from_the_old_signer() {
     assert_eq!(rotation.call(2).await, Ok(false));
     rotation.world.store.log().now_ms += 15 * 60_000;
     let reason = rotation.call(2).await.unwrap_err();
-    assert!(reason.starts_with("timed out after 15 minutes waiting for nodes to trust both CAs: minion-000000"), "{reason}");
+    assert!(
+        reason.starts_with("timed out after 15 minutes waiting for nodes to trust both CAs: minion-000000"),
+        "{reason}"
+    );
 
     let index = rotation.world.store.log().index;
     for _ in 0..150 {
@@ -126,7 +170,11 @@ async fn a_failed_switch_is_retried_from_the_old_signer() {
     }
     assert!(rotation.world.store.log().index - index <= 100);
     let worker = [rotation.world.nodes().await["minion-000000"].clone()];
-    rotation.world.run(async |driver, mark, desired| driver.edit_nodes(mark, desired, NodeEdit::Remove(&worker)).await).await.unwrap();
+    rotation
+        .world
+        .run(async |driver, mark, desired| driver.edit_nodes(mark, desired, NodeEdit::Remove(&worker)).await)
+        .await
+        .unwrap();
     assert_eq!(rotation.send(1, None, "").await.0, JoinOutcome::Denied, "a removed node");
 }
 
@@ -139,12 +187,21 @@ async fn no_node_switches_before_the_pods_of_all_add_ons_have_restarted() {
         rotation.follow(0).await;
         rotation.follow(1).await;
     };
-    let switches =
-        async || rotation.call(1).await == Ok(false) && file(&rotation.send(1, None, "").await.1, "phase").unwrap().ends_with("new");
+    let switches = async || {
+        rotation.call(1).await == Ok(false)
+            && file(&rotation.send(1, None, "").await.1, "phase").unwrap().ends_with("new")
+    };
     lived_in::set_workloads(&rotation.api, 0, &both);
     trust_both(1).await;
     assert!(!switches().await && !switches().await);
-    let pending = rotation.world.driver.pending(&rotation.world.desired, Kind::ClusterRotate).await.unwrap().description.unwrap();
+    let pending = rotation
+        .world
+        .driver
+        .pending(&rotation.world.desired, Kind::ClusterRotate)
+        .await
+        .unwrap()
+        .description
+        .unwrap();
     assert!(pending.starts_with("waiting for pods to restart: kube-system/kube-proxy"), "{pending}");
     lived_in::set_workloads(&rotation.api, 2, &both);
     assert!(switches().await);
@@ -154,14 +211,21 @@ async fn no_node_switches_before_the_pods_of_all_add_ons_have_restarted() {
     (0..2).for_each(|_| rotation.api.inject("PATCH", Fault::Status(500)));
     assert_eq!(rotation.call(2).await, Ok(false));
     rotation.world.store.log().now_ms += 180_000;
-    assert!(rotation.call(2).await.unwrap_err().starts_with("failed to restart"), "a webhook that refuses the restart");
+    assert!(
+        rotation.call(2).await.unwrap_err().starts_with("failed to restart"),
+        "a webhook that refuses the restart"
+    );
 }
 
 #[tokio::test]
 async fn a_copy_of_a_masters_secret_gets_no_key() {
     let rotation = Rotation::new().await;
     let with_copy = async |reason: &str| {
-        let request = JoinRequest { claim: "another".to_owned(), reason: reason.to_owned(), ..rotation.nodes[0].clone() };
+        let request = JoinRequest {
+            claim: "another".to_owned(),
+            reason: reason.to_owned(),
+            ..rotation.nodes[0].clone()
+        };
         rotation.world.join(&request).await.unwrap()
     };
     rotation.call(1).await.unwrap();
@@ -190,18 +254,25 @@ async fn an_expired_ca_is_renewed_for_its_rotation_and_for_new_nodes() {
     let mut rotation = Rotation::new().await;
     let (mut secrets, keyring) = rotation.world.secrets.clone();
     let now_ms = rotation.world.store.wall_ms();
-    let expired = CertificateAuthority::with_validity("expired", now_ms - 86_400_000, Duration::from_secs(60)).unwrap();
+    let expired =
+        CertificateAuthority::with_validity("expired", now_ms - 86_400_000, Duration::from_secs(60)).unwrap();
     let data_key = keyring.cluster_key(secrets.cluster, &secrets.data_key).unwrap();
     secrets.authorities[0].certificate = expired.certificate_pem().to_owned();
-    secrets.authorities[0].key.bytes = data_key.encrypt(&Purpose::Cluster.field(), &expired.key().pem().to_owned().into()).unwrap();
+    secrets.authorities[0].key.bytes =
+        data_key.encrypt(&Purpose::Cluster.field(), &expired.key().pem().to_owned().into()).unwrap();
     rotation.world.set_cas(secrets);
     lived_in::serve_under(&rotation.api, &expired);
 
     assert_eq!(rotation.call(1).await, Ok(false));
     let master = rotation.follow(0).await;
     let worker = rotation.follow(1).await;
-    let renewed = CertificateAuthority::from_pem(file(&master, "ca.crt").unwrap(), expired.key().pem()).unwrap();
-    assert!(renewed.name() == "expired" && !renewed.has_expired(now_ms) && file(&worker, "ca.crt") == file(&master, "ca.crt"));
+    let renewed =
+        CertificateAuthority::from_pem(file(&master, "ca.crt").unwrap(), expired.key().pem()).unwrap();
+    assert!(
+        renewed.name() == "expired"
+            && !renewed.has_expired(now_ms)
+            && file(&worker, "ca.crt") == file(&master, "ca.crt")
+    );
     rotation.call(1).await.unwrap();
     rotation.follow(0).await;
     rotation.follow(1).await;

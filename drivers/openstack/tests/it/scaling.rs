@@ -24,9 +24,17 @@ fn resize(node_count: u32, remove: &[&str]) -> Resize {
 #[tokio::test]
 async fn an_empty_group_has_a_template_and_the_masters_get_no_trust_for_it() {
     let mut world = autoscaled(0).await;
-    assert!(world.scripts[0].contains("\ngrpc api.test:9515\n") && world.scripts[0].contains(r#""cloudProvider":"externalgrpc""#));
-    assert!(world.scripts[0].contains("\naddon autoscaler kube-system - grpc ") && world.scripts[0].contains("\nTRUST={}\n"));
-    world.backend.cloud(|cloud| cloud.resources.add("flavors", serde_json::json!({"name": "large", "vcpus": 8, "ram": 2000})));
+    assert!(
+        world.scripts[0].contains("\ngrpc api.test:9515\n")
+            && world.scripts[0].contains(r#""cloudProvider":"externalgrpc""#)
+    );
+    assert!(
+        world.scripts[0].contains("\naddon autoscaler kube-system - grpc ")
+            && world.scripts[0].contains("\nTRUST={}\n")
+    );
+    world.backend.cloud(|cloud| {
+        cloud.resources.add("flavors", serde_json::json!({"name": "large", "vcpus": 8, "ram": 2000}))
+    });
     for (serial, name, max) in [(3, "large", Some(2)), (4, "retired", Some(2)), (5, "large", None)] {
         let mut further = group(serial, &format!("{name}-{serial}"), 0);
         further.flavor_id = Some(name.to_owned());
@@ -37,11 +45,20 @@ async fn an_empty_group_has_a_template_and_the_masters_get_no_trust_for_it() {
     }
     world.desired.spec.label_version = model::VERSION;
     world.update().await.unwrap();
-    let [default, large, retired] = &scaling::groups(&world.desired.groups, &world.rows(), &[]).unwrap()[..] else { panic!("not three") };
+    let [default, large, retired] = &scaling::groups(&world.desired.groups, &world.rows(), &[]).unwrap()[..]
+    else {
+        panic!("not three")
+    };
     assert!(default.instances.is_empty() && default.template.is_some() && retired.template.is_none());
     let template = large.template.clone().unwrap();
-    assert_eq!((template.cores, template.memory_mb, template.pods, template.resources["nvidia.com/gpu"]), (8, 1800, 110, 2));
-    assert_eq!([&template.labels["magnum.openstack.org/nodegroup"], &template.labels["kubernetes.io/arch"]], ["large-3", "arm64"]);
+    assert_eq!(
+        (template.cores, template.memory_mb, template.pods, template.resources["nvidia.com/gpu"]),
+        (8, 1800, 110, 2)
+    );
+    assert_eq!(
+        [&template.labels["magnum.openstack.org/nodegroup"], &template.labels["kubernetes.io/arch"]],
+        ["large-3", "arm64"]
+    );
 }
 
 #[tokio::test]
@@ -60,7 +77,10 @@ async fn deleting_a_failed_or_leaving_node_costs_no_other() {
     for node_count in [3, 2] {
         world.desired.groups[1].node_count = node_count;
         let group = workers(&world, &[]);
-        assert_eq!((group.target_size(), &group.instances[2].state), (3, &InstanceState::Failed("no kubelet".to_owned())));
+        assert_eq!(
+            (group.target_size(), &group.instances[2].state),
+            (3, &InstanceState::Failed("no kubelet".to_owned()))
+        );
         assert_eq!(group.delete(&failed), Ok(Some(resize(2, &["2"]))));
     }
     let server = world.nodes().await["minion-000001"].clone();
@@ -69,5 +89,8 @@ async fn deleting_a_failed_or_leaving_node_costs_no_other() {
     assert_eq!((group.delete(&running), group.increase(1)), (Ok(Some(resize(1, &["1"]))), resize(3, &[])));
     assert!(group.delete(&[format!("openstack:///{}", world.nodes().await["master-000000"])]).is_err());
     world.desired.groups[1].node_count = 1;
-    assert_eq!(workers(&world, &[Machine { external_id: server, ..Machine::default() }]).delete(&running), Ok(None));
+    assert_eq!(
+        workers(&world, &[Machine { external_id: server, ..Machine::default() }]).delete(&running),
+        Ok(None)
+    );
 }

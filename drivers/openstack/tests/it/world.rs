@@ -1,4 +1,5 @@
-//! A cluster of the driver `openstack` on the fake cloud, with its ledger in memory and nodes that do as the test says.
+//! A cluster of the driver `openstack` on the fake cloud, with its ledger in memory and nodes that do as the
+//! test says.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -70,7 +71,13 @@ impl LedgerStore for MemoryStore {
         epoch >= self.log().epoch
     }
 
-    async fn write(&self, cluster: ClusterId, epoch: u64, changes: Vec<RowChange>, secret: Option<Secret>) -> Result<u64, Error> {
+    async fn write(
+        &self,
+        cluster: ClusterId,
+        epoch: u64,
+        changes: Vec<RowChange>,
+        secret: Option<Secret>,
+    ) -> Result<u64, Error> {
         let mut log = self.log();
         if epoch < log.epoch {
             return Err(Error::Broken("the epoch is stale".to_owned()));
@@ -86,7 +93,11 @@ impl LedgerStore for MemoryStore {
             log.rows.remove(&name);
             log.rows.extend(value.map(|value| (name.clone(), LedgerRow { cluster, name, revision, value })));
         }
-        if log.loses == Some(revision) { Err(Error::Broken("the response was lost".to_owned())) } else { Ok(revision) }
+        if log.loses == Some(revision) {
+            Err(Error::Broken("the response was lost".to_owned()))
+        } else {
+            Ok(revision)
+        }
     }
 
     async fn secret(&self, _: ClusterId) -> Result<Secret, Error> {
@@ -94,7 +105,8 @@ impl LedgerStore for MemoryStore {
     }
 
     async fn tunnel(&self, cluster: ClusterId) -> Result<Option<Tunnel>, Error> {
-        let is_local = self.log().rows.values().any(|row| String::from_utf8_lossy(&row.value).contains("\"127.0.0.1\""));
+        let is_local =
+            self.log().rows.values().any(|row| String::from_utf8_lossy(&row.value).contains("\"127.0.0.1\""));
         Ok((!is_local).then(|| Tunnel { cluster, dialer: Arc::new(NoRoute) }))
     }
 
@@ -144,13 +156,16 @@ impl World {
             driver: drivers_openstack::NAME.to_owned(),
             template: TemplateSpec { image_id: "atomic".to_owned(), ..TemplateSpec::default() },
             groups: vec![group(1, DEFAULT_MASTER, masters), group(2, DEFAULT_WORKER, workers)],
-            authorities: CertificateAuthorities::new(Some(secrets.clone()), Some(keyring.clone()), false).in_use(),
+            authorities: CertificateAuthorities::new(Some(secrets.clone()), Some(keyring.clone()), false)
+                .in_use(),
             ledger: LedgerHandle::new(store.clone()),
             ..DesiredCluster::default()
         };
         desired.spec.master_lb_enabled = masters > 1;
         desired.spec.floating_ip_enabled = true;
-        let registry = drivers::registry(&Settings { openstack: Some(settings(&backend)), ..Settings::default() }).unwrap();
+        let registry =
+            drivers::registry(&Settings { openstack: Some(settings(&backend)), ..Settings::default() })
+                .unwrap();
         let driver = registry.provisioner(&desired).unwrap();
         Self {
             backend,
@@ -166,12 +181,18 @@ impl World {
         }
     }
 
-    /// A cluster of the current version with these labels, which are separated by semicolons. That of [`Self::new`] is older than 18.
+    /// A cluster of the current version with these labels, which are separated by semicolons. That of
+    /// [`Self::new`] is older than 18.
     pub(super) async fn labelled(masters: u32, workers: u32, labels: &str) -> Self {
         let mut world = Self::new(masters, workers).await;
         world.backend.cloud(|cloud| cloud.zones.extend(["a", "b", "c", "d"].map(|zone| (zone, true))));
         let spec = &mut world.desired.spec;
-        spec.labels.extend(labels.split(';').filter_map(|label| label.split_once('=')).map(|(name, value)| (name.into(), value.into())));
+        spec.labels.extend(
+            labels
+                .split(';')
+                .filter_map(|label| label.split_once('='))
+                .map(|(name, value)| (name.into(), value.into())),
+        );
         spec.created_version = model::VERSION;
         spec.label_version = model::VERSION;
         world
@@ -184,7 +205,9 @@ impl World {
 
     /// Drops the driver's tokens and caches.
     pub(super) fn restart(&mut self) {
-        let registry = drivers::registry(&Settings { openstack: Some(settings(&self.backend)), ..Settings::default() }).unwrap();
+        let registry =
+            drivers::registry(&Settings { openstack: Some(settings(&self.backend)), ..Settings::default() })
+                .unwrap();
         self.driver = registry.provisioner(&self.desired).unwrap();
     }
 
@@ -194,7 +217,8 @@ impl World {
         call: impl AsyncFn(&dyn Provisioner, &Mark, &DesiredCluster) -> Result<Progress<T>, Error>,
     ) -> Result<T, String> {
         self.operation += 1;
-        let mark = Mark { cluster: self.desired.id, epoch: 1, operation: Uuid::from_u128(self.operation).into() };
+        let mark =
+            Mark { cluster: self.desired.id, epoch: 1, operation: Uuid::from_u128(self.operation).into() };
         for _ in 0..200 {
             self.store.log().now_ms += 3000;
             match call(&*self.driver, &mark, &self.desired).await {
@@ -210,7 +234,8 @@ impl World {
         self.run(async |driver, mark, desired| driver.create(mark, desired).await).await
     }
 
-    /// Creates the cluster with a pending CA. Its API is then moved to a closed port of this host, because a rotation connects to it.
+    /// Creates the cluster with a pending CA. Its API is then moved to a closed port of this host, because a
+    /// rotation connects to it.
     pub(super) async fn create_for_rotation(&mut self) {
         self.desired.template.apiserver_port = Some(1);
         let address = self.create().await.unwrap().api_address.unwrap();
@@ -218,12 +243,16 @@ impl World {
         for row in self.store.log().rows.values_mut() {
             row.value = String::from_utf8_lossy(&row.value).replace(&host, "\"127.0.0.1\"").into_bytes();
         }
-        assert_eq!(self.driver.look(&self.desired).await.unwrap().unwrap().api_address.unwrap(), "https://127.0.0.1:1");
+        assert_eq!(
+            self.driver.look(&self.desired).await.unwrap().unwrap().api_address.unwrap(),
+            "https://127.0.0.1:1"
+        );
         self.set_cas(self.secrets.0.clone());
     }
 
     pub(super) fn set_cas(&mut self, secrets: ClusterSecrets) {
-        self.desired.authorities = CertificateAuthorities::new(Some(secrets), Some(self.secrets.1.clone()), false);
+        self.desired.authorities =
+            CertificateAuthorities::new(Some(secrets), Some(self.secrets.1.clone()), false);
     }
 
     pub(super) async fn update(&mut self) -> Result<drivers_core::Provisioned, String> {
@@ -233,9 +262,17 @@ impl World {
     /// Deletes the cluster, and checks that only the external network is left.
     pub(super) async fn delete(&mut self) {
         self.run(async |driver, mark, desired| driver.delete(mark, desired).await).await.unwrap();
-        for kind in
-            ["servers", "server_groups", "volumes", "ports", "floatingips", "loadbalancers", "routers", "subnets", "security_groups"]
-        {
+        for kind in [
+            "servers",
+            "server_groups",
+            "volumes",
+            "ports",
+            "floatingips",
+            "loadbalancers",
+            "routers",
+            "subnets",
+            "security_groups",
+        ] {
             assert_eq!(self.list(kind), Vec::<Value>::new(), "{kind}");
         }
         assert_eq!(self.list("networks").len(), 1);
@@ -248,11 +285,19 @@ impl World {
             if !self.nodes_join || self.booted.contains(id) {
                 continue;
             }
-            let Some(response) = self.join(&request(server)).await.filter(|response| response.outcome() == JoinOutcome::Script) else {
+            let Some(response) = self
+                .join(&request(server))
+                .await
+                .filter(|response| response.outcome() == JoinOutcome::Script)
+            else {
                 continue;
             };
             let succeeded = !self.broken.iter().any(|part| server["name"].as_str().unwrap().contains(part));
-            let report = JoinRequest { succeeded: Some(succeeded), reason: "no kubelet".to_owned(), ..request(server) };
+            let report = JoinRequest {
+                succeeded: Some(succeeded),
+                reason: "no kubelet".to_owned(),
+                ..request(server)
+            };
             self.scripts.push(response.text);
             self.join(&report).await;
             self.booted.insert(id.to_owned());
@@ -274,7 +319,10 @@ impl World {
     /// The nodes' external IDs by name; a name starts with `!` if its node is not ready.
     pub(super) async fn nodes(&self) -> BTreeMap<String, String> {
         let nodes = self.driver.list_nodes(&self.desired).await.unwrap().unwrap();
-        nodes.into_iter().map(|node| (format!("{}{}", if node.ready { "" } else { "!" }, node.name), node.external_id)).collect()
+        nodes
+            .into_iter()
+            .map(|node| (format!("{}{}", if node.ready { "" } else { "!" }, node.name), node.external_id))
+            .collect()
     }
 
     pub(super) async fn names(&self) -> String {
@@ -292,5 +340,11 @@ impl World {
 
 /// Returns one of a script's settings.
 pub(super) fn setting<'s>(script: &'s str, name: &str) -> &'s str {
-    script.rsplit_once("take <<'END'\n").unwrap().1.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap()
+    script
+        .rsplit_once("take <<'END'\n")
+        .unwrap()
+        .1
+        .lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix('='))
+        .unwrap()
 }

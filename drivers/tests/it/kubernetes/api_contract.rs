@@ -1,4 +1,5 @@
-//! The behaviour of the Kubernetes API that the product relies on, checked on the fake and on a real server without the product.
+//! The behaviour of the Kubernetes API that the product relies on, checked on the fake and on a real server
+//! without the product.
 
 use futures::{StreamExt, TryStreamExt};
 use http::Method;
@@ -33,7 +34,10 @@ struct Namespace {
 impl Namespace {
     async fn create(server: &Server) -> Self {
         let name = format!("contract-{}", server.cluster);
-        let created = server.http.call(Method::POST, "/api/v1/namespaces", JSON, &json!({"metadata": {"name": name}})).await;
+        let created = server
+            .http
+            .call(Method::POST, "/api/v1/namespaces", JSON, &json!({"metadata": {"name": name}}))
+            .await;
         assert_eq!(created.0, 201, "{created:?}");
         Self { http: server.http.clone(), path: format!("/api/v1/namespaces/{name}"), name }
     }
@@ -55,7 +59,13 @@ impl Namespace {
     }
 
     async fn delete(&self, path: &str, preconditions: Value) -> (u16, Value) {
-        self.call(Method::DELETE, path, JSON, json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": preconditions})).await
+        self.call(
+            Method::DELETE,
+            path,
+            JSON,
+            json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": preconditions}),
+        )
+        .await
     }
 
     /// Creates a ConfigMap as the manager `one`.
@@ -68,7 +78,13 @@ impl Namespace {
     async fn apply(&self, mut metadata: Value, data: Value) -> (u16, Value) {
         metadata["name"] = json!("a");
         let body = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data});
-        self.call(Method::PATCH, "/configmaps/a?fieldManager=one&force=true", "application/apply-patch+yaml", body).await
+        self.call(
+            Method::PATCH,
+            "/configmaps/a?fieldManager=one&force=true",
+            "application/apply-patch+yaml",
+            body,
+        )
+        .await
     }
 
     async fn remove(&self) {
@@ -86,7 +102,11 @@ fn expect(code: u16, (status, body): (u16, Value)) -> Value {
 #[track_caller]
 fn failure(code: u16, reason: &str, response: (u16, Value)) -> String {
     let body = expect(code, response);
-    assert_eq!(json!([body["kind"], body["status"], body["code"], body["reason"]]), json!(["Status", "Failure", code, reason]), "{body}");
+    assert_eq!(
+        json!([body["kind"], body["status"], body["code"], body["reason"]]),
+        json!(["Status", "Failure", code, reason]),
+        "{body}"
+    );
     body["message"].as_str().unwrap().to_owned()
 }
 
@@ -95,7 +115,12 @@ fn version(object: &Value) -> &str {
 }
 
 fn names(list: &Value) -> Vec<String> {
-    list["items"].as_array().unwrap().iter().map(|item| item["metadata"]["name"].as_str().unwrap().to_owned()).collect()
+    list["items"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|item| item["metadata"]["name"].as_str().unwrap().to_owned())
+        .collect()
 }
 
 async fn errors_have_a_status_body(server: &Server) {
@@ -103,19 +128,30 @@ async fn errors_have_a_status_body(server: &Server) {
     let space = Namespace::create(server).await;
     let named = json!({"metadata": {"name": "a"}});
     let service = json!({"metadata": {"name": "s"}, "spec": {"ports": [{"port": -1}]}});
-    for missing in
-        [space.get("/configmaps/a").await, space.merge("/configmaps/a", json!({})).await, space.delete("/configmaps/a", json!({})).await]
-    {
+    for missing in [
+        space.get("/configmaps/a").await,
+        space.merge("/configmaps/a", json!({})).await,
+        space.delete("/configmaps/a", json!({})).await,
+    ] {
         assert_eq!(failure(404, "NotFound", missing), r#"configmaps "a" not found"#);
     }
     let created = expect(201, space.post("/configmaps", named.clone()).await);
     assert_eq!(json!([created["kind"], created["metadata"]["namespace"]]), json!(["ConfigMap", space.name]));
-    assert_eq!(failure(409, "AlreadyExists", space.post("/configmaps", named.clone()).await), r#"configmaps "a" already exists"#);
+    assert_eq!(
+        failure(409, "AlreadyExists", space.post("/configmaps", named.clone()).await),
+        r#"configmaps "a" already exists"#
+    );
     let nowhere = server.http.call(Method::POST, "/api/v1/namespaces/nowhere/configmaps", JSON, &named).await;
     assert_eq!(failure(404, "NotFound", nowhere), r#"namespaces "nowhere" not found"#);
-    assert!(failure(422, "Invalid", space.post("/configmaps", json!({})).await).contains("metadata.name: Required value"));
+    assert!(
+        failure(422, "Invalid", space.post("/configmaps", json!({})).await)
+            .contains("metadata.name: Required value")
+    );
     let invalid = failure(422, "Invalid", space.post("/services", service).await);
-    assert!(invalid.contains("spec.ports[0].port: Invalid value: -1: must be between 1 and 65535"), "{invalid}");
+    assert!(
+        invalid.contains("spec.ports[0].port: Invalid value: -1: must be between 1 and 65535"),
+        "{invalid}"
+    );
     failure(415, "UnsupportedMediaType", space.call(Method::PATCH, "/configmaps/a", JSON, json!({})).await);
     space.remove().await;
 }
@@ -123,11 +159,21 @@ async fn errors_have_a_status_body(server: &Server) {
 async fn a_merge_patch_checks_and_advances_the_version(server: &Server) {
     let space = Namespace::create(server).await;
     let created = space.config_map("a", json!({"kept": "1"})).await;
-    let patch = json!({"metadata": {"resourceVersion": version(&created)}, "data": {"created": null, "added": "2"}});
+    let patch =
+        json!({"metadata": {"resourceVersion": version(&created)}, "data": {"created": null, "added": "2"}});
     let patched = expect(200, space.merge("/configmaps/a", patch.clone()).await);
-    assert_eq!((&patched["data"], &patched["metadata"]["labels"]), (&json!({"added": "2"}), &json!({"kept": "1"})));
-    assert!(version(&patched) != version(&created) && patched["metadata"]["uid"] == created["metadata"]["uid"], "{patched}");
-    assert!(failure(409, "Conflict", space.merge("/configmaps/a", patch).await).contains("the object has been modified"));
+    assert_eq!(
+        (&patched["data"], &patched["metadata"]["labels"]),
+        (&json!({"added": "2"}), &json!({"kept": "1"}))
+    );
+    assert!(
+        version(&patched) != version(&created) && patched["metadata"]["uid"] == created["metadata"]["uid"],
+        "{patched}"
+    );
+    assert!(
+        failure(409, "Conflict", space.merge("/configmaps/a", patch).await)
+            .contains("the object has been modified")
+    );
     space.remove().await;
 }
 
@@ -140,7 +186,11 @@ async fn an_apply_removes_only_fields_that_its_manager_applied(server: &Server) 
     expect(200, space.merge("/configmaps/a?fieldManager=other", json!({"data": {"foreign": "1"}})).await);
     let applied = expect(200, space.apply(json!({}), json!({"second": "1"})).await);
     assert_eq!(applied["data"], json!({"created": "1", "foreign": "1", "second": "1"}));
-    failure(409, "Conflict", space.apply(json!({"resourceVersion": version(&created)}), json!({"stale": "1"})).await);
+    failure(
+        409,
+        "Conflict",
+        space.apply(json!({"resourceVersion": version(&created)}), json!({"stale": "1"})).await,
+    );
     space.remove().await;
 }
 
@@ -183,16 +233,24 @@ async fn lists_are_selected_and_paginated(server: &Server) {
     let list = async |more: &str| expect(200, server.http.get(&format!("{ours}{more}")).await);
     let all = list("").await;
     assert_eq!(names(&all), ["a", "b", "c", "d"]);
-    assert_eq!(json!([all["kind"], all["metadata"]["continue"], all["items"][0]["kind"]]), json!(["ConfigMapList", null, null]));
+    assert_eq!(
+        json!([all["kind"], all["metadata"]["continue"], all["items"][0]["kind"]]),
+        json!(["ConfigMapList", null, null])
+    );
     assert_eq!(names(&list("%2Ca.b%2Fsize").await), ["a", "b", "d"]);
     assert_eq!(names(&list("%2Ca.b%2Fsize%3Ds").await), ["a", "d"]);
     assert_eq!(names(&expect(200, space.get("/configmaps?fieldSelector=metadata.name%3Db").await)), ["b"]);
     let mut pages = vec![list("&limit=1").await];
-    while let Some(token) = pages.last().unwrap()["metadata"]["continue"].as_str().filter(|_| pages.len() < 10) {
+    while let Some(token) =
+        pages.last().unwrap()["metadata"]["continue"].as_str().filter(|_| pages.len() < 10)
+    {
         pages.push(list(&format!("&limit=1&continue={token}")).await);
     }
     // A real server may end with an empty page.
-    assert_eq!(pages.iter().map(names).filter(|page| !page.is_empty()).collect::<Vec<_>>(), [["a"], ["b"], ["c"], ["d"]]);
+    assert_eq!(
+        pages.iter().map(names).filter(|page| !page.is_empty()).collect::<Vec<_>>(),
+        [["a"], ["b"], ["c"], ["d"]]
+    );
     space.remove().await;
 }
 
@@ -202,9 +260,16 @@ async fn a_watch_resumes_follows_its_selector_and_ends(server: &Server) {
         let response = server.http.send(Method::GET, &path, JSON, Vec::new()).await;
         assert_eq!(response.status(), 200);
         let bytes = StreamReader::new(response.into_body().into_data_stream().map_err(std::io::Error::other));
-        FramedRead::new(bytes, LinesCodec::new()).map(|line| serde_json::from_str::<Value>(&line.unwrap()).unwrap())
+        FramedRead::new(bytes, LinesCodec::new())
+            .map(|line| serde_json::from_str::<Value>(&line.unwrap()).unwrap())
     };
-    let after = |object: &Value| format!("{}/configmaps?labelSelector=watched&watch=true&resourceVersion={}", space.path, version(object));
+    let after = |object: &Value| {
+        format!(
+            "{}/configmaps?labelSelector=watched&watch=true&resourceVersion={}",
+            space.path,
+            version(object)
+        )
+    };
     space.config_map("listed", json!({"watched": "1"})).await;
     let list = expect(200, space.get("/configmaps").await);
     space.config_map("a", json!({"watched": "1"})).await;
@@ -215,11 +280,18 @@ async fn a_watch_resumes_follows_its_selector_and_ends(server: &Server) {
     }
     expect(200, space.delete("/configmaps/a", json!({})).await);
     let events: Vec<Value> = tokio::time::timeout(LIMIT, events.take(5).collect()).await.unwrap();
-    assert_eq!(events.iter().map(|event| &event["type"]).collect::<Vec<_>>(), ["ADDED", "MODIFIED", "DELETED", "ADDED", "DELETED"]);
+    assert_eq!(
+        events.iter().map(|event| &event["type"]).collect::<Vec<_>>(),
+        ["ADDED", "MODIFIED", "DELETED", "ADDED", "DELETED"]
+    );
     assert!(events.iter().all(|event| event["object"]["metadata"]["name"] == "a"), "{events:?}");
 
-    let until_end = async |path| tokio::time::timeout(LIMIT, watch(path).await.collect::<Vec<Value>>()).await.unwrap();
-    assert_eq!(until_end(format!("{}&timeoutSeconds=1", after(&events[4]["object"]))).await, [Value::Null; 0]);
+    let until_end =
+        async |path| tokio::time::timeout(LIMIT, watch(path).await.collect::<Vec<Value>>()).await.unwrap();
+    assert_eq!(
+        until_end(format!("{}&timeoutSeconds=1", after(&events[4]["object"]))).await,
+        [Value::Null; 0]
+    );
     let expired = until_end("/api/v1/pods?watch=true&resourceVersion=1".to_owned()).await;
     assert!(expired.len() == 1 && expired[0]["type"] == "ERROR", "{expired:?}");
     failure(410, "Expired", (410, expired[0]["object"].clone()));
@@ -235,30 +307,50 @@ async fn an_eviction_respects_budgets_and_preconditions(server: &Server) {
     }
     let evict = async |uid: &Value| {
         let options = json!({"preconditions": {"uid": uid}});
-        let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "db"}, "deleteOptions": options});
+        let eviction = json!({
+            "apiVersion": "policy/v1",
+            "kind": "Eviction",
+            "metadata": {"name": "db"},
+            "deleteOptions": options,
+        });
         space.post("/pods/db/eviction", eviction).await
     };
     failure(404, "NotFound", evict(&json!("any")).await);
     // The container ignores SIGTERM, so the pod is seen terminating.
     let spec = json!({"terminationGracePeriodSeconds": 20, "containers": [{"name": "c", "image": IMAGE}]});
     let pod = json!({"metadata": {"name": "db", "labels": {"app": "db"}}, "spec": spec});
-    eventually("the namespace has its service account", async || (space.post("/pods", pod.clone()).await.0 == 201).then_some(())).await;
+    eventually("the namespace has its service account", async || {
+        (space.post("/pods", pod.clone()).await.0 == 201).then_some(())
+    })
+    .await;
     let is_ready = |condition: &Value| condition["type"] == "Ready" && condition["status"] == "True";
-    let ready = |pod: &Value| pod["status"]["conditions"].as_array().is_some_and(|conditions| conditions.iter().any(is_ready));
-    let pod = eventually("the pod is ready", async || Some(space.get("/pods/db").await.1).filter(ready)).await;
+    let ready = |pod: &Value| {
+        pod["status"]["conditions"].as_array().is_some_and(|conditions| conditions.iter().any(is_ready))
+    };
+    let pod =
+        eventually("the pod is ready", async || Some(space.get("/pods/db").await.1).filter(ready)).await;
     let uid = &pod["metadata"]["uid"];
     let node = pod["spec"]["nodeName"].as_str().unwrap();
     for (node, pods) in [(node, &["db"][..]), ("another", &[])] {
         assert_eq!(names(&space.get(&format!("/pods?fieldSelector=spec.nodeName%3D{node}")).await.1), pods);
     }
 
-    let budget = json!({"metadata": {"name": "db-pdb"}, "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": "db"}}}});
+    let budget = json!({
+        "metadata": {"name": "db-pdb"},
+        "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": "db"}}},
+    });
     expect(201, server.http.call(Method::POST, &budgets, JSON, &budget).await);
-    let cause = json!({"reason": "DisruptionBudget", "message": "The disruption budget db-pdb needs 1 healthy pods and has 1 currently"});
+    let cause = json!({
+        "reason": "DisruptionBudget",
+        "message": "The disruption budget db-pdb needs 1 healthy pods and has 1 currently",
+    });
     let refused = async || {
         let response = evict(uid).await;
         let named = response.1["details"]["causes"][0] == cause;
-        assert_eq!(failure(429, "TooManyRequests", response), "Cannot evict pod as it would violate the pod's disruption budget.");
+        assert_eq!(
+            failure(429, "TooManyRequests", response),
+            "Cannot evict pod as it would violate the pod's disruption budget."
+        );
         named.then_some(())
     };
     eventually("the controller has evaluated the budget", refused).await;
@@ -273,9 +365,23 @@ async fn a_namespace_is_deleted_with_its_contents(server: &Server) {
     let space = Namespace::create(server).await;
     space.config_map("a", Value::Null).await;
     let policies = format!("/apis/networking.k8s.io/v1/namespaces/{}/networkpolicies", space.name);
-    expect(201, server.http.call(Method::POST, &policies, JSON, &json!({"metadata": {"name": "a"}, "spec": {"podSelector": {}}})).await);
+    expect(
+        201,
+        server
+            .http
+            .call(
+                Method::POST,
+                &policies,
+                JSON,
+                &json!({"metadata": {"name": "a"}, "spec": {"podSelector": {}}}),
+            )
+            .await,
+    );
     failure(409, "Conflict", space.delete("", json!({"uid": "another"})).await);
     space.remove().await;
     eventually("the namespace is gone", async || (space.get("").await.0 == 404).then_some(())).await;
-    assert_eq!((space.get("/configmaps/a").await.0, server.http.get(&format!("{policies}/a")).await.0), (404, 404));
+    assert_eq!(
+        (space.get("/configmaps/a").await.0, server.http.get(&format!("{policies}/a")).await.0),
+        (404, 404)
+    );
 }

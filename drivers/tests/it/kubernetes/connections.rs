@@ -3,7 +3,9 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use certificates::CertificateAuthority;
-use drivers_core::{About, Access, Connector as _, DesiredCluster, Engine, Error, Hint, Identity, LogOptions, Provisioned};
+use drivers_core::{
+    About, Access, Connector as _, DesiredCluster, Engine, Error, Hint, Identity, LogOptions, Provisioned,
+};
 use drivers_engines::kubernetes::{Client, KubernetesConnector};
 use futures::{StreamExt as _, stream::BoxStream};
 use testkit::backend::{Tls, kubernetes::FakeKubernetes};
@@ -29,14 +31,25 @@ impl Server {
         let ca = CertificateAuthority::new("ca", now_ms).unwrap();
         let tls = Tls::issue(ca.certificate_pem(), ca.key().pem(), fake.listener.address().ip()).unwrap();
         fake.listener.set_tls(&Tls { client_cas: String::new(), ..tls }).unwrap();
-        let access = Access { authority: Some(ca.certificate_pem().to_owned()), identity: Identity::Token("secret".to_owned()) };
-        let connector = KubernetesConnector::new(vec![Arc::new(Client::new(&fake.listener.url(), access.clone()).unwrap())], false);
+        let access = Access {
+            authority: Some(ca.certificate_pem().to_owned()),
+            identity: Identity::Token("secret".to_owned()),
+        };
+        let connector = KubernetesConnector::new(
+            vec![Arc::new(Client::new(&fake.listener.url(), access.clone()).unwrap())],
+            false,
+        );
         Self { fake, access, connector }
     }
 
     fn engine(&self, driver: &str, number: u128) -> Arc<dyn Engine> {
         let access = (driver != "attach").then(|| self.access.clone());
-        let desired = DesiredCluster { id: cluster(number), driver: driver.to_owned(), access, ..DesiredCluster::default() };
+        let desired = DesiredCluster {
+            id: cluster(number),
+            driver: driver.to_owned(),
+            access,
+            ..DesiredCluster::default()
+        };
         let provisioned = Provisioned {
             backend_id: String::new(),
             group_backend_ids: BTreeMap::new(),
@@ -64,7 +77,10 @@ impl Server {
         let mut hints = engine.watch().unwrap().hints;
         let opened = async {
             while self.requests()["/api/v1/nodes"] < before + 2 {
-                assert!(timeout(Duration::from_millis(50), hints.next()).await.is_err(), "nothing has happened yet");
+                assert!(
+                    timeout(Duration::from_millis(50), hints.next()).await.is_err(),
+                    "nothing has happened yet"
+                );
             }
         };
         timeout(LIMIT, opened).await.unwrap();
@@ -92,17 +108,25 @@ async fn polls_changes_and_watches_share_one_connection_and_logs_do_not() {
     assert_eq!(server.fake.listener.accepted(), 2);
 }
 
-/// A server limits the streams of a connection, so the watches of some hundred clusters would leave none for polls.
+/// A server limits the streams of a connection, so the watches of some hundred clusters would leave none for
+/// polls.
 #[tokio::test]
 async fn each_cluster_on_a_shared_server_has_its_own_connection() {
     let server = Server::start();
-    let mut all = [server.watch(&*server.engine("attach", 1)).await, server.watch(&*server.engine("attach", 2)).await];
+    let mut all =
+        [server.watch(&*server.engine("attach", 1)).await, server.watch(&*server.engine("attach", 2)).await];
     server.fake.with(|api| api.set_ready("n1", "Unknown"));
     for hints in &mut all {
         assert_eq!(next(hints).await, About::Machines);
     }
     assert_eq!(server.fake.listener.accepted(), 2);
-    assert!(server.fake.received().iter().all(|request| request.authorization.as_deref() == Some("Bearer secret")));
+    assert!(
+        server
+            .fake
+            .received()
+            .iter()
+            .all(|request| request.authorization.as_deref() == Some("Bearer secret"))
+    );
 }
 
 #[tokio::test]
@@ -129,6 +153,7 @@ async fn a_node_that_failed_before_the_watch_began_is_hinted() {
 #[tokio::test(start_paused = true)]
 async fn a_handshake_without_a_response_counts_as_unreachable() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let error = super::engine(&format!("https://{}", listener.local_addr().unwrap())).look().await.unwrap_err();
+    let error =
+        super::engine(&format!("https://{}", listener.local_addr().unwrap())).look().await.unwrap_err();
     assert!(matches!(&error, Error::Broken(message) if message.contains("timed out")), "{error}");
 }

@@ -34,12 +34,17 @@ async fn troubled(server: &Server) -> (FaultProxy, KubernetesEngine) {
 }
 
 async fn withdrawn(engine: &dyn Engine, mark: &Mark, wanted: &DesiredWorkload) {
-    let gone = async || (engine.withdraw(mark, wanted.id, &wanted.name).await.unwrap() == Progress::Done(())).then_some(());
+    let gone = async || {
+        (engine.withdraw(mark, wanted.id, &wanted.name).await.unwrap() == Progress::Done(())).then_some(())
+    };
     eventually("the workload is gone", gone).await;
 }
 
 /// Runs a part of the suite, and leaves nothing of the cluster behind.
-async fn inhabit<F: Future<Output = CheckResult>>(server: &Server, part: impl FnOnce(contract::Fixture) -> F) {
+async fn inhabit<F: Future<Output = CheckResult>>(
+    server: &Server,
+    part: impl FnOnce(contract::Fixture) -> F,
+) {
     let cluster = server.cluster;
     let engine = server.engine();
     let verdict = part(place(Arc::clone(&engine), IMAGE, cluster, fresh())).await;
@@ -61,7 +66,10 @@ async fn server_describes_itself(server: &Server) {
 async fn the_contract_of_workloads_holds(server: &Server) {
     inhabit(server, |place| async move { contract::workloads(&place).await }).await;
     for kind in ["pods", "services", "replicationcontrollers"] {
-        assert!(server.fake.iter().all(|fake| fake.with(|api| api.list(&format!("/api/v1/{kind}")).is_empty())), "{kind} are left");
+        assert!(
+            server.fake.iter().all(|fake| fake.with(|api| api.list(&format!("/api/v1/{kind}")).is_empty())),
+            "{kind} are left"
+        );
     }
 }
 
@@ -75,9 +83,20 @@ async fn second_manifest_removes_fields_of_the_first(server: &Server) {
         wanted.manifest = json!({"metadata": {"annotations": {key: "1"}}, "spec": {"ports": [{"port": 80}]}});
         engine.apply(&mark, &wanted).await.unwrap();
         let metadata = server.http.get(&path).await.1["metadata"].take();
-        assert_eq!(["first", "second"].map(|name| metadata["annotations"].get(name).is_some()), [key == "first", key == "second"]);
-        let owners = metadata["managedFields"].as_array().unwrap().iter().map(|entry| [&entry["manager"], &entry["operation"]]);
-        assert_eq!(owners.collect::<Vec<_>>(), [["jeroboam", "Apply"]], "what was created is owned by applying");
+        assert_eq!(
+            ["first", "second"].map(|name| metadata["annotations"].get(name).is_some()),
+            [key == "first", key == "second"]
+        );
+        let owners = metadata["managedFields"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|entry| [&entry["manager"], &entry["operation"]]);
+        assert_eq!(
+            owners.collect::<Vec<_>>(),
+            [["jeroboam", "Apply"]],
+            "what was created is owned by applying"
+        );
     }
     withdrawn(&*engine, &mark, &wanted).await;
 }
@@ -88,7 +107,10 @@ async fn changes_emit_events(server: &Server) {
     let mark = Mark { cluster, epoch: 1, operation: Uuid::from_u128(1).into() };
     let mut wanted = pod(&format!("told-{:x}", fresh() >> 100));
     wanted.id = Uuid::from_u128(fresh()).into();
-    wanted.manifest = json!({"metadata": {"name": wanted.name.name}, "spec": {"containers": [{"name": "c", "image": IMAGE}]}});
+    wanted.manifest = json!({
+        "metadata": {"name": wanted.name.name},
+        "spec": {"containers": [{"name": "c", "image": IMAGE}]},
+    });
     let mut hints = engine.watch().unwrap().hints;
     let told = async {
         while let Some(hint) = hints.next().await {
@@ -166,7 +188,10 @@ async fn logs_and_executions_of_a_pod() {
     wanted.id = Uuid::from_u128(fresh()).into();
     let command = ["sh", "-c", "echo to out; trap 'exit 0' TERM; while true; do sleep 0.1; done"];
     let container = json!({"name": "c", "image": IMAGE, "command": command, "imagePullPolicy": "Never"});
-    wanted.manifest = json!({"metadata": {"name": "speaks"}, "spec": {"terminationGracePeriodSeconds": 1, "containers": [container]}});
+    wanted.manifest = json!({
+        "metadata": {"name": "speaks"},
+        "spec": {"terminationGracePeriodSeconds": 1, "containers": [container]},
+    });
     engine.apply(&mark, &wanted).await.unwrap();
     for _ in 0..120 {
         let seen = engine.workload(wanted.id, &wanted.name).await.unwrap();
@@ -178,7 +203,10 @@ async fn logs_and_executions_of_a_pod() {
     let logs = engine.pod_logs(&wanted.name, None, &LogOptions::default()).await.unwrap();
     let logs: Vec<_> = logs.map(Result::unwrap).collect().await;
     assert_eq!(logs.concat(), b"to out\n");
-    let execution = engine.pod_execute(&mark, &wanted.name, Some("c"), "sh -c 'echo one; echo two >&2; exit 3'").await.unwrap();
+    let execution = engine
+        .pod_execute(&mark, &wanted.name, Some("c"), "sh -c 'echo one; echo two >&2; exit 3'")
+        .await
+        .unwrap();
     let output: Vec<_> = execution.output.map(Result::unwrap).collect().await;
     let output = String::from_utf8(output.concat()).unwrap();
     assert!(output.contains("one\n") && output.contains("two\n"), "{output}");

@@ -1,7 +1,8 @@
-//! A proxy that provokes rare conditions on any server. All responses are the server's own, and other clients are unaffected.
+//! A proxy that provokes rare conditions on any server. All responses are the server's own, and other clients
+//! are unaffected.
 //!
-//! The first pod watch starts at an expired version (the fake and `cargo xtask kubernetes` ensure that there is one), and the object is
-//! modified right before the first apply.
+//! The first pod watch starts at an expired version (the fake and `cargo xtask kubernetes` ensure that there
+//! is one), and the object is modified right before the first apply.
 
 use axum::{Router, body::Body, extract::State};
 use bytes::Bytes;
@@ -56,7 +57,13 @@ impl FaultProxy {
     }
 }
 
-async fn pass(State(between): State<FaultProxy>, method: Method, uri: Uri, headers: HeaderMap, body: Bytes) -> (StatusCode, Body) {
+async fn pass(
+    State(between): State<FaultProxy>,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> (StatusCode, Body) {
     let path = uri.path_and_query().unwrap().as_str();
     let kind = headers.get(CONTENT_TYPE).map_or(JSON, |kind| kind.to_str().unwrap());
     let verb = match uri.path() {

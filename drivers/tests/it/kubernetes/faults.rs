@@ -50,7 +50,9 @@ async fn lost_create_is_adopted_by_the_next_owner() {
     let lost = engine.apply(&mark(3), &pod("web")).await.unwrap_err();
     assert_eq!(lost.class(), Class::Timeout, "{lost}");
     let uid = fake.with(|api| api.get(WEB)["metadata"]["uid"].clone());
-    let Progress::Done(next) = engine.apply(&mark(4), &pod("web")).await.unwrap() else { panic!("it is applied at once") };
+    let Progress::Done(next) = engine.apply(&mark(4), &pod("web")).await.unwrap() else {
+        panic!("it is applied at once")
+    };
     assert_eq!((json!(next.external_id), next.epoch, pods(&fake)), (uid, 4, 1));
 }
 
@@ -113,17 +115,31 @@ async fn foreign_object_with_the_same_name_is_left_alone() {
 async fn refused_busy_broken_and_gone_are_distinguished() {
     let fake = start();
     let engine = engine(&fake.listener.url());
-    for (code, class) in
-        [(403, Class::Refused), (422, Class::Refused), (429, Class::Busy), (500, Class::Broken), (503, Class::Busy), (504, Class::Timeout)]
-    {
+    for (code, class) in [
+        (403, Class::Refused),
+        (422, Class::Refused),
+        (429, Class::Busy),
+        (500, Class::Broken),
+        (503, Class::Busy),
+        (504, Class::Timeout),
+    ] {
         fake.inject("POST", Fault::Status(code));
         assert_eq!(engine.apply(&mark(1), &pod("web")).await.unwrap_err().class(), class, "{code}");
     }
     let mut elsewhere = pod("web");
     elsewhere.name.namespace = "nowhere".to_owned();
-    assert_eq!(engine.apply(&mark(1), &elsewhere).await.unwrap_err().class(), Class::Refused, "there is no such namespace");
     assert_eq!(
-        engine.pod_logs(&pod("web").name, None, &drivers_core::LogOptions::default()).await.map(|_| ()).unwrap_err().class(),
+        engine.apply(&mark(1), &elsewhere).await.unwrap_err().class(),
+        Class::Refused,
+        "there is no such namespace"
+    );
+    assert_eq!(
+        engine
+            .pod_logs(&pod("web").name, None, &drivers_core::LogOptions::default())
+            .await
+            .map(|_| ())
+            .unwrap_err()
+            .class(),
         Class::Gone
     );
     assert!(!exists(&fake, WEB));
@@ -164,6 +180,8 @@ async fn dropped_call_can_be_repeated() {
     let engine = engine(&fake.listener.url());
     fake.inject("POST", Fault::Slow(60));
     drop(tokio::time::timeout(Duration::from_millis(300), engine.apply(&mark(1), &pod("web"))).await);
-    let Progress::Done(seen) = engine.apply(&mark(2), &pod("web")).await.unwrap() else { panic!("it is applied at once") };
+    let Progress::Done(seen) = engine.apply(&mark(2), &pod("web")).await.unwrap() else {
+        panic!("it is applied at once")
+    };
     assert_eq!((seen.epoch, pods(&fake)), (2, 1));
 }

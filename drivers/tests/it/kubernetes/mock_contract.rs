@@ -1,4 +1,5 @@
-//! Tests of the engine and of `attach` that change or inspect the server directly, or would be slow on a real one.
+//! Tests of the engine and of `attach` that change or inspect the server directly, or would be slow on a real
+//! one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,13 +32,23 @@ async fn nodes_and_health_are_reported() {
     let seen = engine.look().await.unwrap();
     assert_eq!((seen.health, seen.health_reason["n2.Ready"].as_str()), (Some(Health::Unhealthy), "Unknown"));
     fake.with(|api| api.etcd_failed = true);
-    assert_eq!(engine.look().await.unwrap().health_reason["api"], "HTTP 500: [-]etcd failed: reason withheld\nreadyz check failed");
+    assert_eq!(
+        engine.look().await.unwrap().health_reason["api"],
+        "HTTP 500: [-]etcd failed: reason withheld\nreadyz check failed"
+    );
 }
 
 #[tokio::test]
 async fn every_call_identifies_its_caller() {
     let fake = start();
-    let caller = Caller { member: MemberId(3), incarnation: 2, cluster: cluster(7), epoch: 812, operation: None, step: "look" };
+    let caller = Caller {
+        member: MemberId(3),
+        incarnation: 2,
+        cluster: cluster(7),
+        epoch: 812,
+        operation: None,
+        step: "look",
+    };
     caller.makes(async { engine(&fake.listener.url()).look().await }).await.unwrap();
     assert_eq!(fake.received().last().unwrap().epoch.as_deref(), Some("812"));
 }
@@ -61,9 +72,18 @@ async fn watch_reports_nodes_and_own_objects_and_resumes_after_expiry() {
     assert!(timeout(Duration::from_millis(300), hints.next()).await.is_err(), "nothing has happened yet");
     let before = lists(&fake);
     fake.with(|api| api.set_ready("n1", "True"));
-    fake.with(|api| api.set("/api/v1/namespaces/default/pods/foreign", json!({"kind": "Pod", "metadata": {"name": "foreign"}})));
+    fake.with(|api| {
+        api.set(
+            "/api/v1/namespaces/default/pods/foreign",
+            json!({"kind": "Pod", "metadata": {"name": "foreign"}}),
+        )
+    });
     fake.with(|api| api.set_ready("n1", "False"));
-    assert_eq!(next(&mut hints).await, About::Machines, "a machine that is as it was is no news, and neither is a foreign pod");
+    assert_eq!(
+        next(&mut hints).await,
+        About::Machines,
+        "a machine that is as it was is no news, and neither is a foreign pod"
+    );
     engine.apply(&mark(1), &pod("web")).await.unwrap();
     assert_eq!(next(&mut hints).await, About::Workload(pod("web").id));
     // After a compaction, the watches miss the change and relist.
@@ -88,8 +108,13 @@ async fn watch_reports_a_change_of_the_add_ons_and_no_other_config_map() {
         fake.with(|api| api.set(&format!("/api/v1/namespaces/kube-system/configmaps/{name}"), config_map));
     };
     let listed = async {
-        while !(fake.received().iter().any(|request| request.path.ends_with("/configmaps")) && lists(&fake) >= 4) {
-            assert!(timeout(Duration::from_millis(50), hints.next()).await.is_err(), "nothing has happened yet");
+        while !(fake.received().iter().any(|request| request.path.ends_with("/configmaps"))
+            && lists(&fake) >= 4)
+        {
+            assert!(
+                timeout(Duration::from_millis(50), hints.next()).await.is_err(),
+                "nothing has happened yet"
+            );
         }
     };
     timeout(Duration::from_secs(10), listed).await.unwrap();
@@ -128,9 +153,15 @@ async fn bays_on_one_server_have_a_namespace_each_and_see_nothing_of_each_other(
         let desired = bay(number);
         let provisioner = registry.provisioner(&desired).unwrap();
         let mark = drivers_core::Mark { cluster: desired.id, ..mark(1) };
-        let Progress::Done(made) = provisioner.create(&mark, &desired).await.unwrap() else { panic!("it is made at once") };
+        let Progress::Done(made) = provisioner.create(&mark, &desired).await.unwrap() else {
+            panic!("it is made at once")
+        };
         assert_eq!(provisioner.look(&desired).await.unwrap(), Some(made.clone()));
-        assert_eq!(provisioner.create(&mark, &desired).await.unwrap(), Progress::Done(made.clone()), "it is adopted");
+        assert_eq!(
+            provisioner.create(&mark, &desired).await.unwrap(),
+            Progress::Done(made.clone()),
+            "it is adopted"
+        );
         let engine = registry.connect(&desired, &made).unwrap();
         engine.apply(&mark, &pod("web")).await.unwrap();
         engines.push((desired, engine));
@@ -142,7 +173,10 @@ async fn bays_on_one_server_have_a_namespace_each_and_see_nothing_of_each_other(
     );
     for (desired, engine) in &engines {
         let seen = engine.workloads(desired.id).await.unwrap();
-        assert_eq!(seen.iter().map(|seen| (seen.name.namespace.as_str(), seen.cluster)).collect::<Vec<_>>(), [("default", desired.id)]);
+        assert_eq!(
+            seen.iter().map(|seen| (seen.name.namespace.as_str(), seen.cluster)).collect::<Vec<_>>(),
+            [("default", desired.id)]
+        );
         let mut elsewhere = pod("web");
         elsewhere.name.namespace = "kube-system".to_owned();
         assert!(engine.apply(&mark(1), &elsewhere).await.is_err(), "it has no other namespace");
@@ -152,7 +186,11 @@ async fn bays_on_one_server_have_a_namespace_each_and_see_nothing_of_each_other(
     assert_eq!(provisioner.tagged().await.unwrap().len(), 2);
     while provisioner.delete(&mark(1), desired).await.unwrap() != Progress::Done(()) {}
     assert_eq!(provisioner.look(desired).await.unwrap(), None);
-    assert_eq!(provisioner.delete(&mark(1), desired).await.unwrap(), Progress::Done(()), "what is gone is gone");
+    assert_eq!(
+        provisioner.delete(&mark(1), desired).await.unwrap(),
+        Progress::Done(()),
+        "what is gone is gone"
+    );
     let (other, engine) = &engines[1];
     assert_eq!(engine.workloads(other.id).await.unwrap().len(), 1, "the other one is still there");
 }
@@ -166,9 +204,13 @@ async fn network_policy_treats_non_pod_addresses_as_external() {
     let desired = bay(1);
     let mark = drivers_core::Mark { cluster: desired.id, ..mark(1) };
     attached(&fake).provisioner(&desired).unwrap().create(&mark, &desired).await.unwrap();
-    let path = format!("/apis/networking.k8s.io/v1/namespaces/jeroboam-{}/networkpolicies/jeroboam-tenant", desired.id);
+    let path = format!(
+        "/apis/networking.k8s.io/v1/namespaces/jeroboam-{}/networkpolicies/jeroboam-tenant",
+        desired.id
+    );
     let policy = fake.with(|api| api.get(&path));
-    let except = [1, 2].map(|place: usize| policy["spec"]["ingress"][0]["from"][place]["ipBlock"]["except"].clone());
+    let except =
+        [1, 2].map(|place: usize| policy["spec"]["ingress"][0]["from"][place]["ipBlock"]["except"].clone());
     assert_eq!(except, [json!(["10.1.0.0/24", "10.1.1.0/24"]), json!(["fd00::/64"])]);
 }
 
@@ -180,10 +222,16 @@ async fn cluster_is_created_once_on_an_external_server() {
 
 #[tokio::test]
 async fn the_scripted_backend_serves_the_same_api_and_journals_its_changes() {
-    let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::of_changes()).await.unwrap();
+    let backend =
+        Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::of_changes())
+            .await
+            .unwrap();
     contract::workloads(&place(engine(&backend.kubernetes()), "i", cluster(7), 1_000)).await.unwrap();
-    contract::provisioner(&attached_at(backend.kubernetes(), false), [&bay(1), &bay(2)], "i", 1 << 40).await.unwrap();
-    let verbs: BTreeSet<_> = backend.look(|_, journal| journal.calls().iter().map(|call| call.verb).collect());
+    contract::provisioner(&attached_at(backend.kubernetes(), false), [&bay(1), &bay(2)], "i", 1 << 40)
+        .await
+        .unwrap();
+    let verbs: BTreeSet<_> =
+        backend.look(|_, journal| journal.calls().iter().map(|call| call.verb).collect());
     assert_eq!(verbs, ["api.apply", "api.create", "api.delete"].into());
 }
 
@@ -199,8 +247,12 @@ async fn controller_replicas_follow_the_manifest() {
     let engine = engine(&fake.listener.url());
     let mut rc = pod("many");
     rc.name.kind = WorkloadKind::ReplicationController;
-    rc.manifest =
-        json!({"metadata": {"name": "many"}, "spec": {"replicas": 20, "selector": {"a": "b"}, "template": {"spec": {"containers": []}}}});
-    let Progress::Done(seen) = engine.apply(&mark(1), &rc).await.unwrap() else { panic!("it is applied at once") };
+    rc.manifest = json!({
+        "metadata": {"name": "many"},
+        "spec": {"replicas": 20, "selector": {"a": "b"}, "template": {"spec": {"containers": []}}},
+    });
+    let Progress::Done(seen) = engine.apply(&mark(1), &rc).await.unwrap() else {
+        panic!("it is applied at once")
+    };
     assert_eq!((seen.replicas, seen.ready), (Some(20), Some(20)));
 }

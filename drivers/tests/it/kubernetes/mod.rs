@@ -1,4 +1,5 @@
-//! The Kubernetes engine and the `attach` provisioner, against the test kit's fake API and, if available, a real one.
+//! The Kubernetes engine and the `attach` provisioner, against the test kit's fake API and, if available, a
+//! real one.
 
 mod api_contract;
 mod connections;
@@ -43,7 +44,11 @@ fn exists(fake: &FakeKubernetes, path: &str) -> bool {
 }
 
 fn engine(address: &str) -> Arc<dyn Engine> {
-    Arc::new(KubernetesEngine::new(Arc::new(Client::new(address, Access::default()).unwrap()), cluster(7), None))
+    Arc::new(KubernetesEngine::new(
+        Arc::new(Client::new(address, Access::default()).unwrap()),
+        cluster(7),
+        None,
+    ))
 }
 
 fn place(engine: Arc<dyn Engine>, image: &str, cluster: ClusterId, seed: u128) -> Fixture {
@@ -52,6 +57,7 @@ fn place(engine: Arc<dyn Engine>, image: &str, cluster: ClusterId, seed: u128) -
 
 fn pod(name: &str) -> DesiredWorkload {
     let manifest = json!({"metadata": {"name": name}, "spec": {"containers": [{"name": "c", "image": "i"}]}});
-    let name = WorkloadName { kind: WorkloadKind::Pod, namespace: "default".to_owned(), name: name.to_owned() };
+    let name =
+        WorkloadName { kind: WorkloadKind::Pod, namespace: "default".to_owned(), name: name.to_owned() };
     DesiredWorkload { id: Uuid::from_u128(11).into(), name, manifest }
 }

@@ -22,14 +22,20 @@ fn pod_path(name: &str) -> String {
 }
 
 fn add_pod(fake: &FakeKubernetes, name: &str, node: &str, edit: impl FnOnce(&mut Value)) {
-    let mut pod = json!({"metadata": {"labels": {"app": name}}, "spec": {"nodeName": node}, "status": {"phase": "Running"}});
+    let mut pod = json!({
+        "metadata": {"labels": {"app": name}},
+        "spec": {"nodeName": node},
+        "status": {"phase": "Running"},
+    });
     edit(&mut pod);
     fake.with(|api| api.set(&pod_path(name), pod));
 }
 
 /// Adds a disruption budget that holds the pod `db`.
 fn add_budget(fake: &FakeKubernetes) {
-    fake.with(|api| api.set(BUDGET, json!({"spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": "db"}}}})));
+    fake.with(|api| {
+        api.set(BUDGET, json!({"spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": "db"}}}}))
+    });
 }
 
 fn unschedulable(fake: &FakeKubernetes) -> bool {
@@ -38,7 +44,10 @@ fn unschedulable(fake: &FakeKubernetes) -> bool {
 
 /// Returns the names of the pods that were evicted and have not terminated yet.
 fn terminating(fake: &FakeKubernetes) -> Vec<String> {
-    let pods = fake.with(|api| api.list("/api/v1/pods")).into_iter().filter(|pod| pod["metadata"]["deletionTimestamp"].is_string());
+    let pods = fake
+        .with(|api| api.list("/api/v1/pods"))
+        .into_iter()
+        .filter(|pod| pod["metadata"]["deletionTimestamp"].is_string());
     pods.map(|pod| pod["metadata"]["name"].as_str().unwrap().to_owned()).collect()
 }
 
@@ -67,12 +76,22 @@ async fn a_drain_waits_for_the_budget_and_then_for_the_termination() {
     add_pod(&fake, "bare", "n1", |_| {});
     add_pod(&fake, "db", "n1", |_| {});
     add_pod(&fake, "elsewhere", "n2", |_| {});
-    add_pod(&fake, "daemon", "n1", |pod| pod["metadata"]["ownerReferences"] = json!([{"kind": "DaemonSet", "controller": true}]));
-    add_pod(&fake, "static", "n1", |pod| pod["metadata"]["annotations"] = json!({"kubernetes.io/config.mirror": "hash"}));
+    add_pod(&fake, "daemon", "n1", |pod| {
+        pod["metadata"]["ownerReferences"] = json!([{"kind": "DaemonSet", "controller": true}])
+    });
+    add_pod(&fake, "static", "n1", |pod| {
+        pod["metadata"]["annotations"] = json!({"kubernetes.io/config.mirror": "hash"})
+    });
     add_pod(&fake, "job", "n1", |pod| pod["status"]["phase"] = json!("Succeeded"));
     add_budget(&fake);
-    let Drain::Waiting(reason) = engine.drain(&mark(1), &request()).await.unwrap() else { panic!("the budget holds") };
-    assert!(reason.starts_with("pod default/db on node n1 cannot be evicted") && reason.contains("budget db-pdb needs"), "{reason}");
+    let Drain::Waiting(reason) = engine.drain(&mark(1), &request()).await.unwrap() else {
+        panic!("the budget holds")
+    };
+    assert!(
+        reason.starts_with("pod default/db on node n1 cannot be evicted")
+            && reason.contains("budget db-pdb needs"),
+        "{reason}"
+    );
     assert!(unschedulable(&fake));
     assert_eq!(terminating(&fake), ["bare"]);
 
@@ -107,7 +126,10 @@ async fn a_drain_ignores_successors_on_the_node_even_under_a_new_owner() {
     fake.with(|api| api.patch(N1, &json!({"spec": {"unschedulable": false}})));
     assert_eq!(drain(mark(2)).await, waiting("operator"));
     add_pod(&fake, "operator", "n1", |_| {});
-    assert_eq!(drain(Mark { operation: uuid::Uuid::from_u128(10).into(), ..mark(2) }).await, waiting("operator"));
+    assert_eq!(
+        drain(Mark { operation: uuid::Uuid::from_u128(10).into(), ..mark(2) }).await,
+        waiting("operator")
+    );
     let engine = engine(&fake.listener.url());
     engine.uncordon(&mark(2), &n1(&engine).await).await.unwrap();
     assert!(!fake.with(|api| api.get(N1))["metadata"]["annotations"].to_string().contains("jeroboam"));
@@ -124,7 +146,10 @@ async fn a_drain_reports_the_volumes_of_a_ready_node_until_they_are_detached() {
     assert!(matches!(drain(json!({"volumesInUse": ["data"]})).await, Drain::Waiting(_)));
     fake.with(|api| api.remove(&pod_path("db")));
     for status in [json!({}), json!({"volumesInUse": null, "volumesAttached": [{"name": "data"}]})] {
-        assert_eq!(drain(status).await, Drain::Detaching("volume data is still attached to node n1".to_owned()));
+        assert_eq!(
+            drain(status).await,
+            Drain::Detaching("volume data is still attached to node n1".to_owned())
+        );
     }
     assert_eq!(drain(json!({"volumesAttached": null})).await, Drain::Done);
     fake.with(|api| api.set_ready("n1", "Unknown"));
@@ -139,7 +164,12 @@ async fn an_empty_node_leaves_the_load_balancers_until_it_is_uncordoned() {
     let drain = async || engine.drain(&mark(1), &request()).await.unwrap();
     let label = || fake.with(|api| api.get(N1))["metadata"]["labels"][LABEL].clone();
     let service = |status| {
-        fake.with(|api| api.set("/api/v1/namespaces/default/services/web", json!({"spec": {"type": "LoadBalancer"}, "status": status})))
+        fake.with(|api| {
+            api.set(
+                "/api/v1/namespaces/default/services/web",
+                json!({"spec": {"type": "LoadBalancer"}, "status": status}),
+            )
+        })
     };
     service(json!({"loadBalancer": {}}));
     assert_eq!((drain().await, label()), (Drain::Done, Value::Null));
@@ -150,7 +180,10 @@ async fn an_empty_node_leaves_the_load_balancers_until_it_is_uncordoned() {
     assert!(matches!(drain().await, Drain::Waiting(_)) && label().is_null());
     fake.with(|api| api.remove(&pod_path("web")));
     for _ in 0..2 {
-        assert_eq!((drain().await, label()), (Drain::LeavingBalancers(Duration::from_secs(30)), json!("true")));
+        assert_eq!(
+            (drain().await, label()),
+            (Drain::LeavingBalancers(Duration::from_secs(30)), json!("true"))
+        );
     }
     engine.uncordon(&mark(1), &n1(&engine).await).await.unwrap();
     assert_eq!(label(), Value::Null);
@@ -246,7 +279,10 @@ async fn addons_are_part_of_the_health_within_limits() {
     let (health, reasons) = look(json!({"flannel": "ok\n"})).await;
     assert_eq!((health, json!(reasons)), (Health::Healthy, json!({"addon.flannel": "ok"})));
     let (health, reasons) = look(json!({"flannel": "ok", "csi": "failed: no\nchart"})).await;
-    assert_eq!((health, json!(reasons)), (Health::Unhealthy, json!({"addon.flannel": "ok", "addon.csi": "failed: no chart"})));
+    assert_eq!(
+        (health, json!(reasons)),
+        (Health::Unhealthy, json!({"addon.flannel": "ok", "addon.csi": "failed: no chart"}))
+    );
 
     let many = (0..500).map(|number| (format!("a{number}"), json!("ok")));
     let (health, reasons) = look(many.chain([("z".repeat(253), json!("é".repeat(10_000)))]).collect()).await;
@@ -258,8 +294,11 @@ async fn addons_are_part_of_the_health_within_limits() {
 async fn a_cluster_on_a_shared_server_has_no_nodes_and_no_addons() {
     let fake = start();
     let client = Arc::new(Client::new(&fake.listener.url(), Access::default()).unwrap());
-    let engine: Arc<dyn Engine> = Arc::new(KubernetesEngine::new(client, cluster(7), Some("tenant".to_owned())));
-    fake.with(|api| api.set(ADDONS, json!({"metadata": {"name": "jeroboam-addons"}, "data": {"csi": "installing"}})));
+    let engine: Arc<dyn Engine> =
+        Arc::new(KubernetesEngine::new(client, cluster(7), Some("tenant".to_owned())));
+    fake.with(|api| {
+        api.set(ADDONS, json!({"metadata": {"name": "jeroboam-addons"}, "data": {"csi": "installing"}}))
+    });
     assert_eq!(engine.look().await.unwrap().health, Some(Health::Healthy));
     assert!(!engine.drains());
     assert_eq!(engine.drain(&mark(1), &request()).await.unwrap_err().class(), Class::Refused);

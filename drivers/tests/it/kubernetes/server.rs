@@ -1,5 +1,5 @@
-//! The two servers of the contract tests: the fake, and the real one whose kubeconfig is at `JEROBOAM_TEST_KUBERNETES` (see
-//! `cargo xtask kubernetes env`).
+//! The two servers of the contract tests: the fake, and the real one whose kubeconfig is at
+//! `JEROBOAM_TEST_KUBERNETES` (see `cargo xtask kubernetes env`).
 
 use std::{io::Write, path::PathBuf, sync::Arc, time::Duration};
 
@@ -64,7 +64,10 @@ impl Server {
             skipped("JEROBOAM_TEST_KUBERNETES names no kubeconfig; `cargo xtask kubernetes up` starts one");
             return None;
         };
-        Some(Self::new(kubeconfig::read(&path).unwrap(), Config::try_from(Kubeconfig::read_from(&path).unwrap()).unwrap()))
+        Some(Self::new(
+            kubeconfig::read(&path).unwrap(),
+            Config::try_from(Kubeconfig::read_from(&path).unwrap()).unwrap(),
+        ))
     }
 
     fn new(server: kubeconfig::Server, mut config: Config) -> Self {
@@ -72,7 +75,12 @@ impl Server {
         config.proxy_url = None;
         config.default_retry = false;
         let client = Arc::new(Client::new(&server.address, server.access).unwrap());
-        Self { cluster: Uuid::from_u128(fresh()).into(), http: Http(config.try_into().unwrap()), fake: None, client }
+        Self {
+            cluster: Uuid::from_u128(fresh()).into(),
+            http: Http(config.try_into().unwrap()),
+            fake: None,
+            client,
+        }
     }
 
     pub(super) fn engine(&self) -> Arc<dyn Engine> {
@@ -85,13 +93,25 @@ impl Server {
 pub(super) struct Http(kube::Client);
 
 impl Http {
-    pub(super) async fn send(&self, method: Method, path: &str, content_type: &str, body: Vec<u8>) -> Response<Body> {
+    pub(super) async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        content_type: &str,
+        body: Vec<u8>,
+    ) -> Response<Body> {
         let request = Request::builder().method(method).uri(path).header(CONTENT_TYPE, content_type);
         self.0.send(request.body(Body::from(body)).unwrap()).await.unwrap()
     }
 
     /// Returns the status and the body. A body that is not JSON becomes a string.
-    pub(super) async fn call(&self, method: Method, path: &str, content_type: &str, body: &Value) -> (u16, Value) {
+    pub(super) async fn call(
+        &self,
+        method: Method,
+        path: &str,
+        content_type: &str,
+        body: &Value,
+    ) -> (u16, Value) {
         let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
         let response = self.send(method, path, content_type, body).await;
         let status = response.status().as_u16();
@@ -112,7 +132,9 @@ pub(super) fn fresh() -> u128 {
 
 pub(super) fn skipped(why: &str) {
     // Bypasses the test harness, which captures the output of passing tests.
-    std::io::stderr().write_all(format!("SKIPPED: no Kubernetes to test against: {why}\n").as_bytes()).unwrap();
+    std::io::stderr()
+        .write_all(format!("SKIPPED: no Kubernetes to test against: {why}\n").as_bytes())
+        .unwrap();
 }
 
 /// Polls until `check` returns a value.

@@ -26,7 +26,12 @@ enum Start {
 /// Describes a client whose commands are in the directory of its name.
 macro_rules! client {
     ($name:literal, $start:expr) => {
-        Client { name: $name, commands: include_str!(concat!("../../../clients/", $name, "/commands")), old_keystone: false, start: $start }
+        Client {
+            name: $name,
+            commands: include_str!(concat!("../../../clients/", $name, "/commands")),
+            old_keystone: false,
+            start: $start,
+        }
     };
 }
 
@@ -44,7 +49,8 @@ pub(super) const CLIENTS: &[Client] = &[
 ];
 
 impl Client {
-    /// Returns the executable and its leading arguments. `installed` is the target directory of `cargo xtask clients install`.
+    /// Returns the executable and its leading arguments. `installed` is the target directory of
+    /// `cargo xtask clients install`.
     pub(super) fn program(&self, installed: &Path) -> (PathBuf, Vec<String>) {
         let programs = self.programs(installed);
         match self.start {

@@ -51,7 +51,9 @@ impl Step {
 /// [`Error::Setup`] with the line that means nothing.
 pub(super) fn read(client: &str, text: &str) -> Result<Vec<Step>, Error> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with("//"));
-    lines.map(|line| step(line).ok_or_else(|| Error::Setup(format!("{client}: invalid command {line:?}")))).collect()
+    lines
+        .map(|line| step(line).ok_or_else(|| Error::Setup(format!("{client}: invalid command {line:?}"))))
+        .collect()
 }
 
 fn step(line: &str) -> Option<Step> {
@@ -79,7 +81,8 @@ mod tests {
 
     #[test]
     fn lines_are_read() {
-        let text = "// nobody\n\n$ magnum bay-list\n#! magnum bay-show x\n$? magnum pod-list\nuntil bays/web\ngone bays/web\n";
+        let text = "// nobody\n\n$ magnum bay-list\n#! magnum bay-show x\n$? magnum pod-list\nuntil \
+                    bays/web\ngone bays/web\n";
         let typed = |who, expected, words: &str| Step::Type(who, expected, words.to_owned());
         assert_eq!(
             read("x", text).unwrap(),
@@ -101,7 +104,10 @@ mod tests {
         for client in CLIENTS {
             let steps = read(client.name, client.commands).unwrap();
             let removes = |words: &str| words.contains("delete") || words.contains("absent");
-            let removed = steps.iter().filter(|step| matches!(step, Step::Type(_, Expected::Done, words) if removes(words))).count();
+            let removed = steps
+                .iter()
+                .filter(|step| matches!(step, Step::Type(_, Expected::Done, words) if removes(words)))
+                .count();
             assert!(steps.len() > 8 && removed >= 2, "{}", client.name);
         }
     }

@@ -29,18 +29,33 @@ struct Counts {
     otherwise: u64,
 }
 
-/// Reports the results and violations. Also writes the table of all commands and the transcripts to the directory.
+/// Reports the results and violations. Also writes the table of all commands and the transcripts to the
+/// directory.
 pub(super) fn judge(all: &[ClientResults], directory: &Path, summary: &mut Summary) -> Result<(), Error> {
     let columns = ["client", "commands", "done", "refused", "same as baseline", "different", "longest s"];
-    let mut short = Table::new("Published clients behind the load balancer while members are killed and restarted in turn", &columns);
+    let mut short = Table::new(
+        "Published clients behind the load balancer while members are killed and restarted in turn",
+        &columns,
+    );
     let mut long = Table::new("All commands", &["client", "command", "baseline", "under kills"]);
     for told in all {
         let counts = one(told, &mut long, summary);
-        files::write(&directory.join(told.client.name).join("healthy.txt"), &screen(&told.steps, &told.healthy))?;
+        files::write(
+            &directory.join(told.client.name).join("healthy.txt"),
+            &screen(&told.steps, &told.healthy),
+        )?;
         files::write(&directory.join(told.client.name).join("dying.txt"), &screen(&told.steps, &told.dying))?;
         let longest = told.dying.iter().map(|ended| ended.took.as_secs()).max().unwrap_or(0);
         let Counts { all, refused, otherwise } = counts;
-        short.values(&[&told.client.name, &all, &(all - refused), &refused, &(all - otherwise), &otherwise, &longest]);
+        short.values(&[
+            &told.client.name,
+            &all,
+            &(all - refused),
+            &refused,
+            &(all - otherwise),
+            &otherwise,
+            &longest,
+        ]);
     }
     files::write(&directory.join("clients.md"), &long.to_string())?;
     summary.table(long);
@@ -74,7 +89,8 @@ fn one(told: &ClientResults, table: &mut Table, summary: &mut Summary) -> Counts
             counts.all += 1;
             counts.refused += u64::from(refused(healthy));
             counts.otherwise += u64::from(otherwise.is_some());
-            let first = if refused(healthy) { format!("refused: {}", last(healthy)) } else { "done".to_owned() };
+            let first =
+                if refused(healthy) { format!("refused: {}", last(healthy)) } else { "done".to_owned() };
             let then = otherwise.unwrap_or_else(|| "same".to_owned());
             table.row(&[told.client.name.to_owned(), words, first, then]);
         }

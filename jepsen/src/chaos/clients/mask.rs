@@ -1,6 +1,8 @@
-//! Normalizes the output that varies between runs: ids, times, addresses, secrets, and the order of rows sorted by id.
+//! Normalizes the output that varies between runs: ids, times, addresses, secrets, and the order of rows
+//! sorted by id.
 //!
-//! Each value is replaced by a placeholder, column padding by one space, and the lines are sorted. The results must then be identical.
+//! Each value is replaced by a placeholder, column padding by one space, and the lines are sorted. The
+//! results must then be identical.
 
 use std::sync::LazyLock;
 
@@ -66,7 +68,10 @@ fn kinds(text: &str) -> String {
     let mut rest = text;
     while let Some(first) = rest.chars().next() {
         let begins = !out.chars().next_back().is_some_and(|last| last.is_ascii_alphanumeric());
-        let found = KINDS.iter().filter(|_| begins).find_map(|(word, pattern)| Some((*word, pattern.captures(rest)?.get(1)?.end())));
+        let found = KINDS
+            .iter()
+            .filter(|_| begins)
+            .find_map(|(word, pattern)| Some((*word, pattern.captures(rest)?.get(1)?.end())));
         let (word, length) = found.unwrap_or((&rest[..first.len_utf8()], first.len_utf8()));
         out.push_str(word);
         rest = rest.get(length..).unwrap_or_default();
@@ -141,7 +146,10 @@ and longer
             ("5f6c0ffee0000000000000000000000", "5f6c0ffee0000000000000000000000"),
             ("version 1.14 of 3", "version 1.14 of 3"),
             ("\"report_count\": 12,", "\"report_count\": <fleeting>"),
-            ("| 1 | n1 | magnum-conductor | up | False |", "| 1 | n1 | magnum-conductor | <fleeting> | False |"),
+            (
+                "| 1 | n1 | magnum-conductor | up | False |",
+                "| 1 | n1 | magnum-conductor | <fleeting> | False |",
+            ),
             ("a -- b --- c", "a -- b --- c"),
         ] {
             assert_eq!(line(text), masked);

@@ -1,11 +1,13 @@
 //! Runs the Magnum clients published since 2015 while members are killed.
 //!
-//! Each client runs all its commands twice, behind the shipped load balancer configuration and with tokens of a real Keystone: once against
-//! healthy members (the baseline), and once while a member is killed and restarted about every 20 s. Exit status, stdout and stderr must be
-//! the same both times. In the baseline, each command must also succeed or be refused as expected.
+//! Each client runs all its commands twice, behind the shipped load balancer configuration and with tokens of
+//! a real Keystone: once against healthy members (the baseline), and once while a member is killed and
+//! restarted about every 20 s. Exit status, stdout and stderr must be the same both times. In the baseline,
+//! each command must also succeed or be refused as expected.
 //!
-//! Clusters that are resized use the scripted Heat. Containers run on a real Docker Engine, and pods on a real Kubernetes if the client
-//! supports them. Command durations are not checked, since Python's startup time dominates them.
+//! Clusters that are resized use the scripted Heat. Containers run on a real Docker Engine, and pods on a
+//! real Kubernetes if the client supports them. Command durations are not checked, since Python's startup
+//! time dominates them.
 
 mod client;
 mod cloud;
@@ -87,8 +89,9 @@ impl Prerequisites {
     /// # Errors
     /// Names the missing prerequisite and how to get it.
     pub fn find() -> Result<Self, String> {
-        let told =
-            |name: &str, task: &str| std::env::var(name).map_err(|_| format!("{name} is not set; `cargo xtask {task} env` prints it"));
+        let told = |name: &str, task: &str| {
+            std::env::var(name).map_err(|_| format!("{name} is not set; `cargo xtask {task} env` prints it"))
+        };
         Ok(Self {
             keystone: told("JEROBOAM_TEST_KEYSTONE", "keystone")?,
             password: told("JEROBOAM_TEST_KEYSTONE_PASSWORD", "keystone")?,
@@ -128,7 +131,8 @@ pub async fn run(options: &Options, prerequisites: &Prerequisites, plan: &Plan) 
         ..Script::default()
     };
     let tuning = [("conductor.look_min", "1s"), ("conductor.look_max", "4s")];
-    let (mut harness, backend) = Harness::with_cloud(&options, "clients", 3, &tuning, (script, Journal::default())).await?;
+    let (mut harness, backend) =
+        Harness::with_cloud(&options, "clients", 3, &tuning, (script, Journal::default())).await?;
     let outcome = on(&mut harness, &backend, &clients, (&cloud, prerequisites), plan).await;
     if containers {
         sweep(&harness).await?;
@@ -154,7 +158,11 @@ async fn on(
     let mut summary = Summary::default();
     let (told, kills) = twice(harness, &shells, plan).await?;
     judge::judge(&told, &harness.directory, &mut summary)?;
-    let coverage = Coverage::default().with("members killed", kills.all, 2).with("kills with commands in flight", kills.busy, 2);
+    let coverage = Coverage::default().with("members killed", kills.all, 2).with(
+        "kills with commands in flight",
+        kills.busy,
+        2,
+    );
     summary.coverage("clients", coverage);
     if let Err(late) = outside::gone(harness.api_client.roster(), backend, SETTLE_LIMIT).await {
         summary.finding(format!("objects remain at the end: {late}"));
@@ -176,12 +184,18 @@ async fn sweep(harness: &Harness) -> Result<(), Error> {
 fn chosen(plan: &Plan, prerequisites: &Prerequisites) -> Result<Vec<&'static Client>, Error> {
     let wanted = |client: &&Client| plan.only.is_empty() || plan.only.iter().any(|name| name == client.name);
     let clients: Vec<_> = client::CLIENTS.iter().filter(wanted).collect();
-    let missing: Vec<_> =
-        clients.iter().filter(|client| !client.is_installed(&prerequisites.installed)).map(|client| client.name).collect();
+    let missing: Vec<_> = clients
+        .iter()
+        .filter(|client| !client.is_installed(&prerequisites.installed))
+        .map(|client| client.name)
+        .collect();
     if missing.is_empty() {
         return Ok(clients);
     }
-    Err(Error::Setup(format!("client {0} is not installed; run `cargo xtask clients install {0}`", missing.join(" "))))
+    Err(Error::Setup(format!(
+        "client {0} is not installed; run `cargo xtask clients install {0}`",
+        missing.join(" ")
+    )))
 }
 
 fn know_pods(clients: &[&Client]) -> bool {
@@ -206,7 +220,11 @@ async fn open(
     balancer: &Balancer,
     directory: &Path,
 ) -> Result<(Vec<Shell>, Option<Program>), Error> {
-    let doorway = if clients.iter().any(|client| client.old_keystone) { Some(cloud.doorway(directory).await?) } else { None };
+    let doorway = if clients.iter().any(|client| client.old_keystone) {
+        Some(cloud.doorway(directory).await?)
+    } else {
+        None
+    };
     let administrator = Endpoint::new("haproxy", balancer.url(), &cloud.admin.token)?;
 
     let mut templates = Vec::new();
@@ -221,7 +239,11 @@ async fn open(
     for &client in clients {
         let project = cloud.project(client.name).await?;
         let doorway = doorway.as_ref().filter(|_| client.old_keystone).map(|(_, url)| url.as_str());
-        let words = ["first", "second"].into_iter().zip(templates.iter().cloned()).chain([("project", project.id.clone())]).collect();
+        let words = ["first", "second"]
+            .into_iter()
+            .zip(templates.iter().cloned())
+            .chain([("project", project.id.clone())])
+            .collect();
         shells.push(Shell {
             client,
             steps: commands::read(client.name, client.commands)?,
@@ -238,12 +260,19 @@ async fn open(
 }
 
 /// Creates a public template.
-async fn publish(front: &Endpoint, name: &str, image: &str, (coe, driver): (&str, &str)) -> Result<String, Error> {
+async fn publish(
+    front: &Endpoint,
+    name: &str,
+    image: &str,
+    (coe, driver): (&str, &str),
+) -> Result<String, Error> {
     let body = json!({"name": name, "image_id": image, "keypair_id": "me", "coe": coe, "driver": driver,
         "external_network_id": "public", "public": true});
     let request = Request { method: Method::POST, body: Some(body), ..Request::get("/v1/clustertemplates") };
     let reply = front.ask(&request.newest(), ASKED).await?;
-    baymodel::uuid(&reply).map(str::to_owned).ok_or_else(|| Error::Setup(format!("the template {name} has no uuid: {}", reply.body)))
+    baymodel::uuid(&reply)
+        .map(str::to_owned)
+        .ok_or_else(|| Error::Setup(format!("the template {name} has no uuid: {}", reply.body)))
 }
 
 /// Creates a client's working directory with the files that its commands use.
@@ -269,7 +298,11 @@ struct Kills {
 }
 
 /// Runs all clients twice: the baseline, then under kills.
-async fn twice(harness: &mut Harness, shells: &[Shell], plan: &Plan) -> Result<(Vec<ClientResults>, Kills), Error> {
+async fn twice(
+    harness: &mut Harness,
+    shells: &[Shell],
+    plan: &Plan,
+) -> Result<(Vec<ClientResults>, Kills), Error> {
     let healthy = run_all(shells, plan.together, "healthy").await?;
     let over = AtomicBool::new(false);
     let typing = async {
@@ -282,7 +315,12 @@ async fn twice(harness: &mut Harness, shells: &[Shell], plan: &Plan) -> Result<(
     let dying = dying?;
     let kills = kills?;
     let pairs = shells.iter().zip(healthy.into_iter().zip(dying));
-    let told = pairs.map(|(shell, (healthy, dying))| ClientResults { client: shell.client, steps: shell.steps.clone(), healthy, dying });
+    let told = pairs.map(|(shell, (healthy, dying))| ClientResults {
+        client: shell.client,
+        steps: shell.steps.clone(),
+        healthy,
+        dying,
+    });
     Ok((told.collect(), kills))
 }
 
@@ -294,13 +332,25 @@ async fn run_all(shells: &[Shell], together: usize, when: &str) -> Result<Vec<Ve
     let done = AtomicU64::new(0);
     let run = async |shell: &Shell| {
         let _seat = seats.acquire().await;
-        shell.run(|step| progress.at(done.fetch_add(1, Ordering::Relaxed), &format!("{}: {}", shell.client.name, step.words()))).await
+        shell
+            .run(|step| {
+                progress.at(
+                    done.fetch_add(1, Ordering::Relaxed),
+                    &format!("{}: {}", shell.client.name, step.words()),
+                )
+            })
+            .await
     };
     join_all(shells.iter().map(run)).await.into_iter().collect()
 }
 
 /// Kills and restarts members in turn until all clients have finished.
-async fn kill(harness: &mut Harness, plan: &Plan, busy: &InFlight, over: &AtomicBool) -> Result<Kills, Error> {
+async fn kill(
+    harness: &mut Harness,
+    plan: &Plan,
+    busy: &InFlight,
+    over: &AtomicBool,
+) -> Result<Kills, Error> {
     let mut kills = Kills::default();
     let targets = [Target::Leader, Target::Follower, Target::Owner];
     for target in targets.into_iter().cycle() {
@@ -312,7 +362,9 @@ async fn kill(harness: &mut Harness, plan: &Plan, busy: &InFlight, over: &Atomic
         // There is no owner while there are no bays.
         let found = target.find(&harness.cluster, &mut harness.rng).await;
         let victim = match found {
-            Err(Error::Setup(_)) if target == Target::Owner => Target::Leader.find(&harness.cluster, &mut harness.rng).await?,
+            Err(Error::Setup(_)) if target == Target::Owner => {
+                Target::Leader.find(&harness.cluster, &mut harness.rng).await?
+            }
             found => found?,
         };
         kills.busy += u64::from(busy.load(Ordering::Relaxed) > 0);

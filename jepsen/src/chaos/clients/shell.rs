@@ -86,24 +86,37 @@ impl Shell {
     }
 
     async fn typed(&self, who: Role, words: &str) -> Result<Ended, Error> {
-        let wrong = |reason: String| Error::Program { program: format!("{} {words}", self.client.name), reason };
+        let wrong =
+            |reason: String| Error::Program { program: format!("{} {words}", self.client.name), reason };
         let (program, mut arguments) = self.client.program(&self.installed);
-        let words = self.words.iter().fold(words.to_owned(), |words, (name, value)| words.replace(&format!("{{{name}}}"), value));
+        let words = self
+            .words
+            .iter()
+            .fold(words.to_owned(), |words, (name, value)| words.replace(&format!("{{{name}}}"), value));
         arguments.extend(shlex::split(&words).unwrap_or_default().into_iter().skip(1));
         let own = if who == Role::Member { &self.member } else { &self.administrator };
         let mut command = Command::new(program);
-        command.args(arguments).env_clear().envs(self.environment()).envs(own.iter().map(|(name, value)| (name, value)));
+        command
+            .args(arguments)
+            .env_clear()
+            .envs(self.environment())
+            .envs(own.iter().map(|(name, value)| (name, value)));
         command.current_dir(&self.directory).stdin(Stdio::null()).kill_on_drop(true);
         self.busy.fetch_add(1, Ordering::Relaxed);
         let output = timeout(LIMIT, command.output()).await;
         self.busy.fetch_sub(1, Ordering::Relaxed);
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         match output {
-            Ok(Ok(output)) => {
-                Ok(Ended { code: output.status.code(), out: text(&output.stdout), errors: text(&output.stderr), ..Ended::default() })
-            }
+            Ok(Ok(output)) => Ok(Ended {
+                code: output.status.code(),
+                out: text(&output.stdout),
+                errors: text(&output.stderr),
+                ..Ended::default()
+            }),
             Ok(Err(error)) => Err(wrong(error.to_string())),
-            Err(_) => Ok(Ended { errors: format!("timed out after {} s", LIMIT.as_secs()), ..Ended::default() }),
+            Err(_) => {
+                Ok(Ended { errors: format!("timed out after {} s", LIMIT.as_secs()), ..Ended::default() })
+            }
         }
     }
 
@@ -132,10 +145,18 @@ impl Shell {
         while began.elapsed() < SETTLE_LIMIT {
             last = match self.front.send(&Request::get(format!("/v1/{object}")).newest(), ATTEMPT).await {
                 Attempt::Answered(reply) if reply.status == 404 => {
-                    return Ended { code: Some(i32::from(!gone)), out: "gone".to_owned(), ..Ended::default() };
+                    return Ended {
+                        code: Some(i32::from(!gone)),
+                        out: "gone".to_owned(),
+                        ..Ended::default()
+                    };
                 }
                 Attempt::Answered(reply) if reply.status == 200 && !gone && rests(&reply.body) => {
-                    return Ended { code: Some(0), out: text(&reply.body, "status").to_owned(), ..Ended::default() };
+                    return Ended {
+                        code: Some(0),
+                        out: text(&reply.body, "status").to_owned(),
+                        ..Ended::default()
+                    };
                 }
                 other => other.to_string(),
             };
@@ -151,7 +172,8 @@ impl Shell {
         for uuid in rows.iter().filter_map(|row| row.get("uuid").and_then(Value::as_str)) {
             let request = Request { method: Method::DELETE, ..Request::get(format!("/v1/nodes/{uuid}")) };
             match self.front.send(&request, ATTEMPT).await {
-                // With 409 the node's cluster is left. An error here would hide the command that failed to delete it.
+                // With 409 the node's cluster is left. An error here would hide the command that failed to
+                // delete it.
                 Attempt::Answered(reply) if matches!(reply.status, 200..300 | 409) => {}
                 other => return Err(Error::Setup(format!("failed to delete the node {uuid}: {other}"))),
             }

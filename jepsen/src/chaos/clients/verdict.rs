@@ -29,8 +29,8 @@ pub(super) fn refused(ended: &Ended) -> bool {
     ended.code != Some(0) || says(" failed") || says("_FAILED") || says("not create a")
 }
 
-/// Removes the fields that depend on whether Kubernetes has scheduled and started the pods when a create returns. Later commands that
-/// show the object are compared in full.
+/// Removes the fields that depend on whether Kubernetes has scheduled and started the pods when a create
+/// returns. Later commands that show the object are compared in full.
 pub(super) fn comparable(step: &Step, ended: &Ended) -> Ended {
     let pod = step.words().contains(" pod-create ");
     let controller = step.words().contains(" rc-create ");
@@ -43,11 +43,14 @@ pub(super) fn comparable(step: &Step, ended: &Ended) -> Ended {
 
 /// Describes how the result differs from the baseline, if it does.
 pub(super) fn otherwise(healthy: &Ended, dying: &Ended) -> Option<String> {
-    let code = |ended: &Ended| ended.code.map_or_else(|| "no exit status".to_owned(), |code| code.to_string());
+    let code =
+        |ended: &Ended| ended.code.map_or_else(|| "no exit status".to_owned(), |code| code.to_string());
     if healthy.code != dying.code {
         return Some(format!("exited with {} instead of {}: {}", code(dying), code(healthy), last(dying)));
     }
-    [(&healthy.out, &dying.out), (&healthy.errors, &dying.errors)].into_iter().find_map(|(before, now)| unlike(before, now))
+    [(&healthy.out, &dying.out), (&healthy.errors, &dying.errors)]
+        .into_iter()
+        .find_map(|(before, now)| unlike(before, now))
 }
 
 fn unlike(before: &str, now: &str) -> Option<String> {
@@ -65,7 +68,8 @@ fn unlike(before: &str, now: &str) -> Option<String> {
 
 /// Returns the last line of stderr, or else of stdout.
 pub(super) fn last(ended: &Ended) -> String {
-    let line = |text: &str| text.lines().rev().map(str::trim).find(|line| !line.is_empty()).map(str::to_owned);
+    let line =
+        |text: &str| text.lines().rev().map(str::trim).find(|line| !line.is_empty()).map(str::to_owned);
     let line = line(&ended.errors).or_else(|| line(&ended.out)).unwrap_or_default();
     line.chars().take(WIDTH).collect()
 }
@@ -82,7 +86,8 @@ mod tests {
     fn expected_successes_and_refusals_are_checked() {
         let step = |expected| Step::Type(Role::Member, expected, "magnum bay-delete web".to_owned());
         let done = ended(0, "accepted");
-        let refusals = [ended(1, ""), ended(0, "Delete for bay web failed: no"), ended(0, "| status | CREATE_FAILED |")];
+        let refusals =
+            [ended(1, ""), ended(0, "Delete for bay web failed: no"), ended(0, "| status | CREATE_FAILED |")];
         assert!(healthy(&step(Expected::Done), &done).is_ok());
         assert!(healthy(&step(Expected::Refused), &done).is_err());
         for refusal in &refusals {
@@ -96,10 +101,12 @@ mod tests {
 
     #[test]
     fn only_a_create_may_count_other_ready_pods() {
-        let shown = |cause: &str| ended(0, &format!("| replicas | 20 |\n| problem | {{'cause': '{cause}'}} |\n"));
+        let shown =
+            |cause: &str| ended(0, &format!("| replicas | 20 |\n| problem | {{'cause': '{cause}'}} |\n"));
         let differs = |command: &str, cause| {
             let step = Step::Type(Role::Member, Expected::Done, format!("magnum {command} web-rc"));
-            otherwise(&comparable(&step, &shown("0 of 20 pods are ready")), &comparable(&step, &shown(cause))).is_some()
+            otherwise(&comparable(&step, &shown("0 of 20 pods are ready")), &comparable(&step, &shown(cause)))
+                .is_some()
         };
         assert!(!differs("rc-create", "14 of 20 pods are ready"));
         assert!(differs("rc-create", "it has failed"));
@@ -112,7 +119,11 @@ mod tests {
         let healthy = ended(0, "| name | web |\n| status | CREATE_COMPLETE |");
         assert_eq!(otherwise(&healthy, &ended(0, "| status  | CREATE_COMPLETE |\n| name | web |")), None);
         assert!(otherwise(&healthy, &ended(1, "503 Service Unavailable")).unwrap().contains("503"));
-        assert!(otherwise(&healthy, &ended(0, "| name | web |\n| status | CREATE_FAILED |")).unwrap().contains("CREATE_FAILED"));
+        assert!(
+            otherwise(&healthy, &ended(0, "| name | web |\n| status | CREATE_FAILED |"))
+                .unwrap()
+                .contains("CREATE_FAILED")
+        );
         let complaint = Ended { errors: "Connection aborted".to_owned(), ..healthy.clone() };
         assert!(otherwise(&healthy, &complaint).is_some());
         assert!(otherwise(&healthy, &Ended::default()).unwrap().contains("no exit status"));

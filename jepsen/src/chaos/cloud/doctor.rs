@@ -1,4 +1,5 @@
-//! Runs `jeroboam doctor` against the real cloud. A working configuration must pass; a wrong password must be reported with its fix.
+//! Runs `jeroboam doctor` against the real cloud. A working configuration must pass; a wrong password must be
+//! reported with its fix.
 //!
 //! Findings about the host (disk, clocks, certificates) are shown but not checked.
 
@@ -35,13 +36,18 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
         }
     }
     if about(&findings, "images").iter().any(|finding| text(finding, "found").contains(UNFIT)) {
-        summary.finding(format!("doctor lists the image {UNFIT} as usable, although it lacks the required properties"));
+        summary.finding(format!(
+            "doctor lists the image {UNFIT} as usable, although it lacks the required properties"
+        ));
     }
 
     let said = about(&harness.cluster.doctor(&[MISTAKE]).await?, "trustees");
     summary.table(table("jeroboam doctor with a wrong password for the trustee domain", &said));
-    if !said.iter().any(|finding| text(finding, "verdict") == "mend" && text(finding, "cure").contains("keystone.trustee_domain")) {
-        summary.finding(format!("doctor should explain how to fix a wrong {}, but reports {said:?}", MISTAKE.0));
+    if !said.iter().any(|finding| {
+        text(finding, "verdict") == "mend" && text(finding, "cure").contains("keystone.trustee_domain")
+    }) {
+        summary
+            .finding(format!("doctor should explain how to fix a wrong {}, but reports {said:?}", MISTAKE.0));
     }
 
     harness.finish(None, summary).await

@@ -33,14 +33,35 @@ struct FailureCase {
 
 /// Returns all cases. `network` has no router.
 fn all(network: &str) -> [FailureCase; 6] {
-    let failure_case = |words, template, bay, reason: &'static [&'static str]| FailureCase { words, template, bay, reason };
+    let failure_case =
+        |words, template, bay, reason: &'static [&'static str]| FailureCase { words, template, bay, reason };
     [
         failure_case("quota exceeded", json!({"docker_volume_size": 100_000}), json!({}), &["quota"]),
         failure_case("no such image", json!({"image_id": "no-such-image"}), json!({}), &["no-such-image"]),
-        failure_case("no such flavor", json!({"flavor_id": "no-such-flavor"}), json!({}), &["no-such-flavor"]),
-        failure_case("network without an external gateway", json!({"fixed_network": network}), json!({}), &["reachable"]),
-        failure_case("no such volume type", json!({"labels": {"docker_volume_type": "no-such-type"}}), json!({}), &["no-such-type"]),
-        failure_case("machines never boot", json!({}), json!({"create_timeout": 2}), &["timed out", "timeout", "deadline"]),
+        failure_case(
+            "no such flavor",
+            json!({"flavor_id": "no-such-flavor"}),
+            json!({}),
+            &["no-such-flavor"],
+        ),
+        failure_case(
+            "network without an external gateway",
+            json!({"fixed_network": network}),
+            json!({}),
+            &["reachable"],
+        ),
+        failure_case(
+            "no such volume type",
+            json!({"labels": {"docker_volume_type": "no-such-type"}}),
+            json!({}),
+            &["no-such-type"],
+        ),
+        failure_case(
+            "machines never boot",
+            json!({}),
+            json!({"create_timeout": 2}),
+            &["timed out", "timeout", "deadline"],
+        ),
     ]
 }
 
@@ -54,13 +75,17 @@ struct Run<'a> {
 
 /// Runs this part.
 pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Error> {
-    // Validate only networks before accepting a bay; otherwise some of these cases would be rejected up front.
+    // Validate only networks before accepting a bay; otherwise some of these cases would be rejected up
+    // front.
     let mut harness = cloud.harness(options, "doomed", &[("lookups.services", "[\"neutron\"]")]).await?;
     let network = isolated_network(cloud).await?;
     have_keypair(&cloud.stacks).await?;
     let before = cloud.things().await?;
     let client = client(&mut harness, &cloud.stacks)?;
-    let table = Table::new("bays whose creation must fail", &["cause", "reported after the cloud, ms", "helpful", "status reason"]);
+    let table = Table::new(
+        "bays whose creation must fail",
+        &["cause", "reported after the cloud, ms", "helpful", "status reason"],
+    );
     let mut run = Run { harness: &mut harness, cloud, client, table, slowest: Duration::ZERO };
     let mut summary = Summary::default();
     let failure_cases = all(&network);
@@ -74,7 +99,11 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
     let slowest = run.slowest;
     summary.table(table);
     if options.targets && slowest > SOON {
-        summary.missed(format!("a bay failed {} ms after its stack; the limit is {} ms", slowest.as_millis(), SOON.as_millis()));
+        summary.missed(format!(
+            "a bay failed {} ms after its stack; the limit is {} ms",
+            slowest.as_millis(),
+            SOON.as_millis()
+        ));
     }
     summary.coverage("doomed", Coverage::default().with("failed bays", failed, 6));
     cloud.stacks.must(Method::DELETE, NETWORK, &format!("/networks/{network}"), None).await?;
@@ -83,8 +112,12 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
 
 /// Creates a network with a subnet but no router, and returns its id.
 async fn isolated_network(cloud: &Cloud) -> Result<String, Error> {
-    let network = cloud.stacks.create(NETWORK, "network", json!({"name": format!("{}-lonely", cloud.word)})).await?;
-    cloud.stacks.create(NETWORK, "subnet", json!({"network_id": network, "ip_version": 4, "cidr": "10.98.0.0/24"})).await?;
+    let network =
+        cloud.stacks.create(NETWORK, "network", json!({"name": format!("{}-lonely", cloud.word)})).await?;
+    cloud
+        .stacks
+        .create(NETWORK, "subnet", json!({"network_id": network, "ip_version": 4, "cidr": "10.98.0.0/24"}))
+        .await?;
     Ok(network)
 }
 
@@ -97,11 +130,17 @@ fn over(usual: Value, more: &Value) -> Value {
 
 impl Run<'_> {
     /// Runs one case and returns whether the bay failed.
-    async fn one(&mut self, failure_case: FailureCase, before: &BTreeSet<String>, summary: &mut Summary) -> Result<bool, Error> {
+    async fn one(
+        &mut self,
+        failure_case: FailureCase,
+        before: &BTreeSet<String>,
+        summary: &mut Summary,
+    ) -> Result<bool, Error> {
         let fields = over(self.cloud.template("doomed"), &failure_case.template);
         let request = cluster::template(fields, self.harness.rng.key());
         let Some(model) = self.client.expect_created(&request, summary).await else { return Ok(false) };
-        let usual = json!({"name": "doomed", "cluster_template_id": model, "node_count": 1, "master_count": 1});
+        let usual =
+            json!({"name": "doomed", "cluster_template_id": model, "node_count": 1, "master_count": 1});
         let request = cluster::create(over(usual, &failure_case.bay), self.harness.rng.key());
         let Some(bay) = self.client.expect_created(&request, summary).await else { return Ok(false) };
 
@@ -119,7 +158,8 @@ impl Run<'_> {
         }
         let short: String = reason.chars().take(120).collect();
         let helps = if right { "yes" } else { "no" };
-        let late = late.map_or_else(|| "no stack was created".to_owned(), |late| late.as_millis().to_string());
+        let late =
+            late.map_or_else(|| "no stack was created".to_owned(), |late| late.as_millis().to_string());
         self.table.row(&[failure_case.words.to_owned(), late, helps.to_owned(), short]);
 
         let request = cluster::delete(&bay, self.harness.rng.key());

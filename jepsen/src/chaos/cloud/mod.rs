@@ -1,7 +1,8 @@
 //! Tests bays on the real OpenStack that `cargo xtask openstack up` starts.
 //!
-//! The harness queries Heat, Neutron, Nova, Cinder, Octavia and Keystone directly to see what the members created or leaked. The machines
-//! never boot, so the harness sends their boot signals and `engine` stands in for the masters.
+//! The harness queries Heat, Neutron, Nova, Cinder, Octavia and Keystone directly to see what the members
+//! created or leaked. The machines never boot, so the harness sends their boot signals and `engine` stands in
+//! for the masters.
 //!
 //! * `lives`: bay lifecycles while the owner is killed, then a search for secrets in the members' files.
 //! * `doctor`: `jeroboam doctor` accepts this cloud and detects a wrong password.
@@ -9,8 +10,8 @@
 //! * `failing_creates` (`--only doomed`): bays that cannot be created report why.
 //! * `volumes`: containers acquire and release Cinder volumes while their owner is killed.
 //!
-//! Each run creates its own projects, so any resource left in them was leaked. The projects and their users are not deleted. If the cloud
-//! has Barbican, it holds the bays' CA keys.
+//! Each run creates its own projects, so any resource left in them was leaked. The projects and their users
+//! are not deleted. If the cloud has Barbican, it holds the bays' CA keys.
 
 mod doctor;
 mod engine;
@@ -43,7 +44,8 @@ pub struct Plan {
     /// Only this part; may be repeated
     #[arg(long, value_parser = PARTS)]
     pub only: Vec<String>,
-    /// Bay lifecycles; up to twice as many run, until there were four mid-operation kills per requested lifecycle
+    /// Bay lifecycles; up to twice as many run, until there were four mid-operation kills per requested
+    /// lifecycle
     #[arg(long, default_value_t = 5)]
     pub lives: u64,
 }
@@ -59,7 +61,8 @@ pub struct Prerequisites {
 const PARTS: [&str; 5] = ["doctor", "tenants", "doomed", "volumes", "lives"];
 /// The key pair that bays use. Every user has one of this name.
 const KEYPAIR: &str = "chaos";
-const PUBLIC_KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1m4sMZzAF8rBLfeFeVGIAyDnA9G3QPJmcfGgm7yPbz test";
+const PUBLIC_KEY: &str =
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1m4sMZzAF8rBLfeFeVGIAyDnA9G3QPJmcfGgm7yPbz test";
 /// Time limit for one attempt. The member first calls Keystone and other services.
 const ATTEMPT: Duration = Duration::from_secs(20);
 /// Time limit for one request, including retries.
@@ -91,7 +94,10 @@ impl Prerequisites {
     pub fn find() -> Result<Self, String> {
         let told = |name: &str| {
             std::env::var(name).map_err(|_| {
-                format!("SKIPPED: no cloud ({name} is not set); `cargo xtask openstack up` starts one, `cargo xtask openstack env` prints its variables")
+                format!(
+                    "SKIPPED: no cloud ({name} is not set); `cargo xtask openstack up` starts one, `cargo \
+                     xtask openstack env` prints its variables"
+                )
             })
         };
         let keystone = told("JEROBOAM_TEST_OPENSTACK")?.trim_end_matches('/').to_owned();
@@ -103,7 +109,9 @@ impl Prerequisites {
 pub async fn run(options: &Options, prerequisites: &Prerequisites, plan: &Plan) -> Result<Summary, Error> {
     let mut cloud = Cloud::enter(prerequisites).await?;
     let mut summary = Summary::default();
-    for part in PARTS.into_iter().filter(|part| plan.only.is_empty() || plan.only.iter().any(|only| only == part)) {
+    for part in
+        PARTS.into_iter().filter(|part| plan.only.is_empty() || plan.only.iter().any(|only| only == part))
+    {
         // Tokens expire after an hour, so each part gets new ones.
         cloud.renew().await?;
         let result = match part {
@@ -134,16 +142,25 @@ struct Cloud {
 
 impl Cloud {
     async fn enter(prerequisites: &Prerequisites) -> Result<Self, Error> {
-        let admin = Session::open(&prerequisites.keystone, &prerequisites.password, ("admin", "admin")).await?;
+        let admin =
+            Session::open(&prerequisites.keystone, &prerequisites.password, ("admin", "admin")).await?;
         let word = format!("chaos-{:x}", RandomSource::fresh_seed());
         let stacks = enrol(prerequisites, &admin, &word).await?;
-        have_keypair(&Session::open(&prerequisites.keystone, &prerequisites.password, ("demo", "demo")).await?).await?;
+        have_keypair(
+            &Session::open(&prerequisites.keystone, &prerequisites.password, ("demo", "demo")).await?,
+        )
+        .await?;
         // Two runs on one machine must use different ranges.
         let range = format!("127.77.{}", std::process::id() % 250 + 1);
-        let network = admin.create(NETWORK, "network", json!({"name": word, "router:external": true})).await?;
+        let network =
+            admin.create(NETWORK, "network", json!({"name": word, "router:external": true})).await?;
         let pool = json!([{"start": format!("{range}.10"), "end": format!("{range}.40")}]);
         let subnet = json!({
-            "network_id": network, "ip_version": 4, "cidr": format!("{range}.0/24"), "enable_dhcp": false, "allocation_pools": pool,
+            "network_id": network,
+            "ip_version": 4,
+            "cidr": format!("{range}.0/24"),
+            "enable_dhcp": false,
+            "allocation_pools": pool,
         });
         admin.create(NETWORK, "subnet", subnet).await?;
         Ok(Self { prerequisites: prerequisites.clone(), admin, stacks, word, range })
@@ -159,7 +176,9 @@ impl Cloud {
     async fn leave(&mut self) -> Result<(), Error> {
         self.renew().await?;
         for network in self.admin.list(NETWORK, &format!("/networks?name={}", self.word), "networks").await? {
-            self.admin.must(Method::DELETE, NETWORK, &format!("/networks/{}", text(&network, "id")), None).await?;
+            self.admin
+                .must(Method::DELETE, NETWORK, &format!("/networks/{}", text(&network, "id")), None)
+                .await?;
         }
         Ok(())
     }
@@ -169,18 +188,23 @@ impl Cloud {
         Session::open(&self.prerequisites.keystone, &self.prerequisites.password, (name, name)).await
     }
 
-    /// Creates a tenant in whose project the service user may act. Also returns a view of the cloud with that project as the stack project.
+    /// Creates a tenant in whose project the service user may act. Also returns a view of the cloud with that
+    /// project as the stack project.
     async fn tenant(&self, name: &str) -> Result<(Session, Self), Error> {
         let name = format!("{}-{name}", self.word);
         let session = enrol(&self.prerequisites, &self.admin, &name).await?;
         admit(&self.admin, &self.stacks.user, &session.project).await?;
-        let stacks = Session::open(&self.prerequisites.keystone, &self.prerequisites.password, (&self.word, &name)).await?;
+        let stacks =
+            Session::open(&self.prerequisites.keystone, &self.prerequisites.password, (&self.word, &name))
+                .await?;
         Ok((session, Self { stacks, ..self.clone() }))
     }
 
-    /// Starts members that use this cloud's Keystone and Heat, with stacks in this run's project and trusts enabled.
+    /// Starts members that use this cloud's Keystone and Heat, with stacks in this run's project and trusts
+    /// enabled.
     async fn harness(&self, options: &Options, name: &str, more: &[(&str, &str)]) -> Result<Harness, Error> {
-        let secret = files::write(&options.directory.join(name).join("password"), &self.prerequisites.password)?;
+        let secret =
+            files::write(&options.directory.join(name).join("password"), &self.prerequisites.password)?;
         let tuning = [
             ("keystone.auth_url", self.prerequisites.keystone.as_str()),
             ("keystone.username", "admin"),
@@ -213,29 +237,52 @@ impl Cloud {
     /// Returns the fields of a template for this cloud's Heat.
     fn template(&self, name: &str) -> Value {
         json!({
-            "name": name, "coe": "kubernetes", "driver": "heat", "image_id": "atomic", "keypair_id": KEYPAIR, "flavor_id": "m1.small",
-            "master_flavor_id": "m1.small", "external_network_id": self.word, "docker_volume_size": 1,
+            "name": name,
+            "coe": "kubernetes",
+            "driver": "heat",
+            "image_id": "atomic",
+            "keypair_id": KEYPAIR,
+            "flavor_id": "m1.small",
+            "master_flavor_id": "m1.small",
+            "external_network_id": self.word,
+            "docker_volume_size": 1,
         })
     }
 
-    /// Returns every resource in the stack project with its kind, plus the user's key pairs and Heat's trusts.
+    /// Returns every resource in the stack project with its kind, plus the user's key pairs and Heat's
+    /// trusts.
     async fn things(&self) -> Result<BTreeSet<String>, Error> {
         let mut things = BTreeSet::new();
         for (service, path, key) in KINDS.into_iter().filter(|(service, ..)| self.stacks.has(*service)) {
-            let own = |row: &Value| row.get("project_id").and_then(Value::as_str).is_none_or(|project| project == self.stacks.project);
+            let own = |row: &Value| {
+                row.get("project_id")
+                    .and_then(Value::as_str)
+                    .is_none_or(|project| project == self.stacks.project)
+            };
             let rows = self.stacks.list(service, path, key).await?;
             things.extend(rows.iter().filter(|row| own(row)).map(|row| format!("{key} {}", text(row, "id"))));
         }
         let path = format!("/OS-TRUST/trusts?trustor_user_id={}", self.stacks.user);
-        things.extend(self.stacks.list(IDENTITY, &path, "trusts").await?.iter().map(|row| format!("trusts {}", text(row, "id"))));
+        things.extend(
+            self.stacks
+                .list(IDENTITY, &path, "trusts")
+                .await?
+                .iter()
+                .map(|row| format!("trusts {}", text(row, "id"))),
+        );
         let pairs = self.stacks.list(COMPUTE, "/os-keypairs", "keypairs").await?;
-        things.extend(pairs.iter().filter_map(|row| Some(format!("keypairs {}", text(row.get("keypair")?, "name")))));
+        things.extend(
+            pairs.iter().filter_map(|row| Some(format!("keypairs {}", text(row.get("keypair")?, "name")))),
+        );
         Ok(things)
     }
 
     /// Stacks that there ever were for a bay, with their states.
     async fn stacks_ever(&self, bay: &str) -> Result<Vec<String>, Error> {
-        let listed = self.stacks.list(HEAT, &format!("/stacks?show_deleted=True&name=jeroboam-{bay}"), "stacks").await?;
+        let listed = self
+            .stacks
+            .list(HEAT, &format!("/stacks?show_deleted=True&name=jeroboam-{bay}"), "stacks")
+            .await?;
         Ok(listed.iter().map(|stack| text(stack, "stack_status").to_owned()).collect())
     }
 
@@ -243,7 +290,10 @@ impl Cloud {
     async fn trustees(&self, bay: &str) -> Result<usize, Error> {
         let mut count = 0;
         for domain in self.admin.list(IDENTITY, "/domains?name=trustees", "domains").await? {
-            let users = self.admin.list(IDENTITY, &format!("/users?domain_id={}", text(&domain, "id")), "users").await?;
+            let users = self
+                .admin
+                .list(IDENTITY, &format!("/users?domain_id={}", text(&domain, "id")), "users")
+                .await?;
             count += users.iter().filter(|user| text(user, "name").contains(bay)).count();
         }
         Ok(count)
@@ -254,8 +304,12 @@ impl Cloud {
         if !self.admin.has(KEYS) {
             return Ok(Vec::new());
         }
-        let listed = self.admin.list(KEYS, &format!("/secrets?limit=100&name=jeroboam-{bay}"), "secrets").await?;
-        Ok(listed.iter().filter_map(|row| Some(format!("/secrets/{}", text(row, "secret_ref").rsplit_once('/')?.1))).collect())
+        let listed =
+            self.admin.list(KEYS, &format!("/secrets?limit=100&name=jeroboam-{bay}"), "secrets").await?;
+        Ok(listed
+            .iter()
+            .filter_map(|row| Some(format!("/secrets/{}", text(row, "secret_ref").rsplit_once('/')?.1)))
+            .collect())
     }
 
     /// Waits until the cloud has no resource of a deleted bay. Leaked or duplicated resources are violations.
@@ -266,7 +320,9 @@ impl Cloud {
             let keys = self.keys(bay).await?;
             Ok((trustees, now.difference(before).cloned().chain(keys).collect::<Vec<_>>()))
         };
-        let (trustees, left) = Wait::every_ms(1000, LEFT).last(leaks, |(trustees, left)| *trustees == 0 && left.is_empty()).await?;
+        let (trustees, left) = Wait::every_ms(1000, LEFT)
+            .last(leaks, |(trustees, left)| *trustees == 0 && left.is_empty())
+            .await?;
         if trustees > 0 || !left.is_empty() {
             summary.finding(format!("the deleted bay {bay} leaked {trustees} trustees and {left:?}"));
             return Ok(false);
@@ -281,22 +337,38 @@ impl Cloud {
     /// Returns the trustee passwords that were passed to a bay's machines.
     async fn passwords(&self, bay: &str) -> Result<BTreeSet<String>, Error> {
         let servers = self.stacks.list(COMPUTE, "/servers/detail", "servers").await?;
-        let told = servers.iter().filter_map(|server| server.get("metadata")).filter(|told| text(told, "jeroboam.cluster") == bay);
-        Ok(told.map(|told| text(told, "jeroboam.trustee_password").to_owned()).filter(|password| !password.is_empty()).collect())
+        let told = servers
+            .iter()
+            .filter_map(|server| server.get("metadata"))
+            .filter(|told| text(told, "jeroboam.cluster") == bay);
+        Ok(told
+            .map(|told| text(told, "jeroboam.trustee_password").to_owned())
+            .filter(|password| !password.is_empty())
+            .collect())
     }
 
     /// Returns the server ids of a bay's workers.
     async fn minions(&self, bay: &str) -> Result<BTreeSet<String>, Error> {
         let begin = format!("jeroboam-{bay}-minion-");
         let servers = self.stacks.list(COMPUTE, "/servers", "servers").await?;
-        Ok(servers.iter().filter(|server| text(server, "name").starts_with(&begin)).map(|server| text(server, "id").to_owned()).collect())
+        Ok(servers
+            .iter()
+            .filter(|server| text(server, "name").starts_with(&begin))
+            .map(|server| text(server, "id").to_owned())
+            .collect())
     }
 }
 
 /// Creates a project and a user of this name.
 async fn enrol(prerequisites: &Prerequisites, admin: &Session, name: &str) -> Result<Session, Error> {
     let project = admin.create(IDENTITY, "project", json!({"name": name, "domain_id": "default"})).await?;
-    let user = admin.create(IDENTITY, "user", json!({"name": name, "password": prerequisites.password, "domain_id": "default"})).await?;
+    let user = admin
+        .create(
+            IDENTITY,
+            "user",
+            json!({"name": name, "password": prerequisites.password, "domain_id": "default"}),
+        )
+        .await?;
     admit(admin, &user, &project).await?;
     Session::open(&prerequisites.keystone, &prerequisites.password, (name, name)).await
 }
@@ -305,7 +377,14 @@ async fn enrol(prerequisites: &Prerequisites, admin: &Session, name: &str) -> Re
 async fn admit(admin: &Session, user: &str, project: &str) -> Result<(), Error> {
     for role in admin.list(IDENTITY, "/roles", "roles").await? {
         if ["member", "heat_stack_owner", "creator", "load-balancer_member"].contains(&text(&role, "name")) {
-            admin.must(Method::PUT, IDENTITY, &format!("/projects/{project}/users/{user}/roles/{}", text(&role, "id")), None).await?;
+            admin
+                .must(
+                    Method::PUT,
+                    IDENTITY,
+                    &format!("/projects/{project}/users/{user}/roles/{}", text(&role, "id")),
+                    None,
+                )
+                .await?;
         }
     }
     Ok(())
@@ -324,7 +403,11 @@ async fn have_keypair(session: &Session) -> Result<(), Error> {
 fn client(harness: &mut Harness, session: &Session) -> Result<ApiClient, Error> {
     let mut members = Vec::new();
     for member in harness.cluster.members() {
-        members.push(Endpoint::new(&member.endpoint.name, &format!("http://{}", member.address), &session.token)?);
+        members.push(Endpoint::new(
+            &member.endpoint.name,
+            &format!("http://{}", member.address),
+            &session.token,
+        )?);
     }
     Ok(ApiClient::new(Roster::of(members), ATTEMPT, RETRY_LIMIT))
 }
@@ -351,10 +434,13 @@ async fn speak(session: &Session, bay: &str, told: &mut BTreeSet<String>) -> Res
     for stack in session.list(HEAT, &format!("/stacks?name=jeroboam-{bay}"), "stacks").await? {
         let path = format!("/stacks/jeroboam-{bay}/{}/resources?nested_depth=4", text(&stack, "id"));
         for row in session.list(HEAT, &path, "resources").await? {
-            let waits =
-                text(&row, "resource_type") == "OS::Heat::WaitConditionHandle" && text(&row, "resource_status") == "CREATE_COMPLETE";
-            let Some(handle) = handle(&row).filter(|handle| waits && !told.contains(*handle)) else { continue };
-            let (status, _) = session.ask(Method::POST, HEAT, &format!("/stacks/{handle}/signal"), Some(&said)).await?;
+            let waits = text(&row, "resource_type") == "OS::Heat::WaitConditionHandle"
+                && text(&row, "resource_status") == "CREATE_COMPLETE";
+            let Some(handle) = handle(&row).filter(|handle| waits && !told.contains(*handle)) else {
+                continue;
+            };
+            let (status, _) =
+                session.ask(Method::POST, HEAT, &format!("/stacks/{handle}/signal"), Some(&said)).await?;
             if status < 300 {
                 told.insert(handle.to_owned());
             }

@@ -1,14 +1,18 @@
 //! Checks that two projects, each with a bay, cannot see, use or delete each other's resources.
 //!
-//! The stacks belong to these projects. Each project requests all the other's resources from Jeroboam, Neutron, Nova, Cinder and Heat, and
-//! the keys of both from Barbican. Every request must be refused as if the resource did not exist, and the resource must survive.
+//! The stacks belong to these projects. Each project requests all the other's resources from Jeroboam,
+//! Neutron, Nova, Cinder and Heat, and the keys of both from Barbican. Every request must be refused as if
+//! the resource did not exist, and the resource must survive.
 
 use std::collections::BTreeSet;
 
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{ATTEMPT, Cloud, Engine, KEYS, KINDS, NETWORK, Service, Session, VOLUME, WORK, boot, client, engine::KUBERNETES, have_keypair};
+use super::{
+    ATTEMPT, Cloud, Engine, KEYS, KINDS, NETWORK, Service, Session, VOLUME, WORK, boot, client,
+    engine::KUBERNETES, have_keypair,
+};
 use crate::{
     Error,
     chaos::{Harness, Options},
@@ -52,15 +56,25 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
     for name in TENANTS {
         tenants.extend(create_tenant(&mut harness, (cloud, name), &mut engine, &mut summary).await?);
     }
-    let mut table = Table::new("attempts to access another project's resources", &["project", "service", "attempts", "not refused"]);
+    let mut table = Table::new(
+        "attempts to access another project's resources",
+        &["project", "service", "attempts", "not refused"],
+    );
     let mut tried = 0;
     if let [one, two] = tenants.as_slice() {
         for (who, whose) in [(one, two), (two, one)] {
             let members = of_members(who, whose, &mut summary).await?;
             let services = of_services(who, &whose.there, &mut summary).await?;
             let keys = of_barbican(who, whose, &mut summary).await?;
-            for (asked, came) in [("Jeroboam", members), ("Neutron, Nova, Cinder, Heat", services), ("Barbican", keys)] {
-                table.row(&[who.name.to_owned(), asked.to_owned(), came.all.to_string(), came.wrong.to_string()]);
+            for (asked, came) in
+                [("Jeroboam", members), ("Neutron, Nova, Cinder, Heat", services), ("Barbican", keys)]
+            {
+                table.row(&[
+                    who.name.to_owned(),
+                    asked.to_owned(),
+                    came.all.to_string(),
+                    came.wrong.to_string(),
+                ]);
                 tried += came.all;
             }
         }
@@ -74,7 +88,8 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
         tenant.home.gone(&tenant.bay, &tenant.before, &mut summary).await?;
     }
     let things = tenants.iter().map(|tenant| tenant.there.len() as u64).sum();
-    let coverage = Coverage::default().with("bays", tenants.len() as u64, 2).with("cloud resources", things, 20);
+    let coverage =
+        Coverage::default().with("bays", tenants.len() as u64, 2).with("cloud resources", things, 20);
     summary.coverage("tenants", coverage.with("attempts", tried, 100));
     harness.finish(None, summary).await
 }
@@ -114,9 +129,16 @@ async fn create_tenant(
 /// Returns all requests that concern a bay and its objects.
 fn questions(whose: &Tenant) -> Vec<Request> {
     let Tenant { model, bay, pair, .. } = whose;
-    let ask = |method: Method, path: String, body: Option<Value>| Request { method, body, ..Request::get(path) }.newest();
+    let ask = |method: Method, path: String, body: Option<Value>| {
+        Request { method, body, ..Request::get(path) }.newest()
+    };
     let mut all = Vec::new();
-    for path in [format!("clusters/{bay}"), format!("bays/{bay}"), format!("clustertemplates/{model}"), format!("baymodels/{model}")] {
+    for path in [
+        format!("clusters/{bay}"),
+        format!("bays/{bay}"),
+        format!("clustertemplates/{model}"),
+        format!("baymodels/{model}"),
+    ] {
         let rename = json!([{"op": "replace", "path": "/name", "value": "mine"}]);
         all.extend(
             [(Method::GET, None), (Method::PATCH, Some(rename)), (Method::DELETE, None)]
@@ -126,12 +148,18 @@ fn questions(whose: &Tenant) -> Vec<Request> {
     for path in ["kubeconfig", "nodegroups", "operations", "events"] {
         all.push(ask(Method::GET, format!("/v1/clusters/{bay}/{path}"), None));
     }
-    for (path, body) in [("resize", json!({"node_count": 3})), ("upgrade", json!({"cluster_template": model}))] {
+    for (path, body) in
+        [("resize", json!({"node_count": 3})), ("upgrade", json!({"cluster_template": model}))]
+    {
         all.push(ask(Method::POST, format!("/v1/clusters/{bay}/actions/{path}"), Some(body)));
     }
-    all.extend([Method::GET, Method::PATCH].map(|method| ask(method, format!("/v1/certificates/{bay}"), None)));
+    all.extend(
+        [Method::GET, Method::PATCH].map(|method| ask(method, format!("/v1/certificates/{bay}"), None)),
+    );
     all.push(ask(Method::PATCH, format!("/v1/credentials/{bay}"), None));
-    all.extend([Method::GET, Method::DELETE].map(|method| ask(method, format!("/v1/x509keypairs/{pair}"), None)));
+    all.extend(
+        [Method::GET, Method::DELETE].map(|method| ask(method, format!("/v1/x509keypairs/{pair}"), None)),
+    );
     let named = [
         ("certificates", json!({"cluster_uuid": bay, "csr": "none"})),
         ("x509keypairs", json!({"bay_uuid": bay, "name": "mine"})),
@@ -142,13 +170,29 @@ fn questions(whose: &Tenant) -> Vec<Request> {
     all
 }
 
-/// Requests all of another project's objects from Jeroboam, and checks that the project's own lists contain none of them.
+/// Requests all of another project's objects from Jeroboam, and checks that the project's own lists contain
+/// none of them.
 async fn of_members(who: &Tenant, whose: &Tenant, summary: &mut Summary) -> Result<Attempts, Error> {
     let mut tried = Attempts::default();
     let member = who.client.roster().first()?;
-    let lists = ["clusters", "bays", "clustertemplates", "baymodels", "x509keypairs", "nodes", "containers", "pods", "services", "rcs"];
+    let lists = [
+        "clusters",
+        "bays",
+        "clustertemplates",
+        "baymodels",
+        "x509keypairs",
+        "nodes",
+        "containers",
+        "pods",
+        "services",
+        "rcs",
+    ];
     let lists = lists.map(|list| Request::get(format!("/v1/{list}")).newest());
-    for (request, listed) in questions(whose).into_iter().map(|request| (request, false)).chain(lists.map(|request| (request, true))) {
+    for (request, listed) in questions(whose)
+        .into_iter()
+        .map(|request| (request, false))
+        .chain(lists.map(|request| (request, true)))
+    {
         let (status, body) = match member.send(&request, ATTEMPT).await {
             Attempt::Answered(reply) => (reply.status, reply.body.to_string()),
             Attempt::Unreachable(reason) | Attempt::Lost(reason) => (0, reason),
@@ -156,7 +200,8 @@ async fn of_members(who: &Tenant, whose: &Tenant, summary: &mut Summary) -> Resu
         // A missing object is a bad request if the body names it, and not found if the path does.
         let right = if listed { status == 200 } else { matches!(status, 400 | 404) };
         // A refusal may repeat the id that was asked for.
-        let told = body.contains(&whose.secret) || (listed && (body.contains(&whose.bay) || body.contains(&whose.model)));
+        let told = body.contains(&whose.secret)
+            || (listed && (body.contains(&whose.bay) || body.contains(&whose.model)));
         tried.all += 1;
         if !right || told {
             tried.wrong += 1;
@@ -178,7 +223,11 @@ fn resource_path(kind: &str, id: &str) -> Option<(Service, String, Vec<Use>)> {
     let uses = match kind {
         "networks" => vec![
             (NETWORK, "/ports", json!({"port": {"network_id": id}})),
-            (NETWORK, "/subnets", json!({"subnet": {"network_id": id, "ip_version": 4, "cidr": "10.99.0.0/24"}})),
+            (
+                NETWORK,
+                "/subnets",
+                json!({"subnet": {"network_id": id, "ip_version": 4, "cidr": "10.99.0.0/24"}}),
+            ),
         ],
         "security_groups" => {
             let rule = json!({"security_group_id": id, "direction": "ingress", "protocol": "tcp"});
@@ -191,7 +240,11 @@ fn resource_path(kind: &str, id: &str) -> Option<(Service, String, Vec<Use>)> {
 }
 
 /// Requests all resources of the other project's bay directly from the cloud.
-async fn of_services(who: &Tenant, there: &BTreeSet<String>, summary: &mut Summary) -> Result<Attempts, Error> {
+async fn of_services(
+    who: &Tenant,
+    there: &BTreeSet<String>,
+    summary: &mut Summary,
+) -> Result<Attempts, Error> {
     let mut tried = Attempts::default();
     let mut seen = String::new();
     for (service, path, _) in KINDS.into_iter().filter(|(service, ..)| who.session.has(*service)) {
@@ -201,13 +254,18 @@ async fn of_services(who: &Tenant, there: &BTreeSet<String>, summary: &mut Summa
         let Some((kind, id)) = thing.split_once(' ') else { continue };
         let Some((service, path, uses)) = resource_path(kind, id) else { continue };
         let own = [Method::GET, Method::DELETE].map(|method| (method, service, path.clone(), None));
-        let others = uses.into_iter().map(|(service, path, body)| (Method::POST, service, path.to_owned(), Some(body)));
+        let others = uses
+            .into_iter()
+            .map(|(service, path, body)| (Method::POST, service, path.to_owned(), Some(body)));
         for (method, service, path, body) in own.into_iter().chain(others) {
             let (status, answer) = who.session.ask(method.clone(), service, &path, body.as_ref()).await?;
             tried.all += 1;
             if !(400..500).contains(&status) {
                 tried.wrong += 1;
-                summary.finding(format!("{} sent {method} {path} to the cloud for a bay's resource and got {status} {answer}", who.name));
+                summary.finding(format!(
+                    "{} sent {method} {path} to the cloud for a bay's resource and got {status} {answer}",
+                    who.name
+                ));
             }
         }
         if seen.contains(id) {
@@ -246,7 +304,10 @@ async fn without_keys(tenant: &Tenant, summary: &mut Summary) -> Result<(), Erro
         tenant.home.admin.must(Method::DELETE, KEYS, &path, None).await?;
     }
     if !(signed && answers(503).await) {
-        summary.finding("a kubeconfig request should succeed while the keys are in Barbican, and return 503 without them".to_owned());
+        summary.finding(
+            "a kubeconfig request should succeed while the keys are in Barbican, and return 503 without them"
+                .to_owned(),
+        );
     }
     Ok(())
 }
@@ -255,7 +316,10 @@ async fn without_keys(tenant: &Tenant, summary: &mut Summary) -> Result<(), Erro
 async fn leave(harness: &mut Harness, tenant: &Tenant, summary: &mut Summary) -> Result<(), Error> {
     let now = tenant.home.things().await?;
     if !tenant.there.is_subset(&now) {
-        summary.finding(format!("resources missing after the attempts: {:?}", tenant.there.difference(&now).collect::<Vec<_>>()));
+        summary.finding(format!(
+            "resources missing after the attempts: {:?}",
+            tenant.there.difference(&now).collect::<Vec<_>>()
+        ));
     }
     let request = cluster::delete(&tenant.bay, harness.rng.key());
     tenant.client.expect_success(&request, summary).await;

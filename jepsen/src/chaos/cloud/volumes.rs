@@ -1,6 +1,7 @@
 //! Attaches and releases a real Cinder volume for a container, killing the bay's owner during each action.
 //!
-//! Exactly one volume must be created and attached, and none may remain. The Docker Engine is the scripted one.
+//! Exactly one volume must be created and attached, and none may remain. The Docker Engine is the scripted
+//! one.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -20,8 +21,10 @@ use crate::{
 };
 
 /// Per container, the volume states in which the owner is killed: during the create, and during the delete.
-const MOMENTS: [(&[&str], &[&str]); 2] =
-    [(&["creating", "available"], &["detaching", "available"]), (&["reserved", "attaching", "in-use"], &["deleting", NONE])];
+const MOMENTS: [(&[&str], &[&str]); 2] = [
+    (&["creating", "available"], &["detaching", "available"]),
+    (&["reserved", "attaching", "in-use"], &["deleting", NONE]),
+];
 /// The pseudo-state for a missing volume.
 const NONE: &str = "none";
 
@@ -50,7 +53,10 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
     load.stop().await;
     made?;
 
-    let table = Table::new("container volumes on a real Cinder", &["request", "kill -9 of the owner at", "final state"]);
+    let table = Table::new(
+        "container volumes on a real Cinder",
+        &["request", "kill -9 of the owner at", "final state"],
+    );
     let mut run = Run { harness: &mut harness, cloud, client, bay, kills: 0, table };
     for moments in MOMENTS {
         run.container(moments, &mut summary).await?;
@@ -64,7 +70,12 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
     harness.finish(None, summary).await
 }
 
-async fn ask_for_bay(harness: &mut Harness, cloud: &Cloud, client: &ApiClient, summary: &mut Summary) -> Option<String> {
+async fn ask_for_bay(
+    harness: &mut Harness,
+    cloud: &Cloud,
+    client: &ApiClient,
+    summary: &mut Summary,
+) -> Option<String> {
     let mut template = cloud.template("volumes");
     let own = [("coe", json!("swarm")), ("volume_driver", json!("cinder")), ("apiserver_port", json!(PORT))];
     template.as_object_mut()?.extend(own.map(|(name, value)| (name.to_owned(), value)));
@@ -74,8 +85,17 @@ async fn ask_for_bay(harness: &mut Harness, cloud: &Cloud, client: &ApiClient, s
 }
 
 impl Run<'_> {
-    async fn container(&mut self, (coming, going): (&[&str], &[&str]), summary: &mut Summary) -> Result<(), Error> {
-        let body = json!({"name": "db", "image": "db", "bay_uuid": self.bay, "volumes": [{"mount_path": "/data", "size": 1}]});
+    async fn container(
+        &mut self,
+        (coming, going): (&[&str], &[&str]),
+        summary: &mut Summary,
+    ) -> Result<(), Error> {
+        let body = json!({
+            "name": "db",
+            "image": "db",
+            "bay_uuid": self.bay,
+            "volumes": [{"mount_path": "/data", "size": 1}],
+        });
         let create = Request::change(Method::POST, "/v1/containers", Some(body), self.harness.rng.key());
         if let Some(uuid) = self.kill_during(&create, coming, "in-use", summary).await? {
             let delete = container::delete(&uuid, self.harness.rng.key());
@@ -84,7 +104,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Sends a request, kills the owner at the given volume state, and checks the final state in Cinder. Returns the uuid in the response.
+    /// Sends a request, kills the owner at the given volume state, and checks the final state in Cinder.
+    /// Returns the uuid in the response.
     async fn kill_during(
         &mut self,
         request: &Request,
@@ -99,15 +120,21 @@ impl Run<'_> {
         self.kills += u64::from(killed < answered);
         let state = self.state().await?;
         if state != wanted {
-            summary.finding(format!("after {} {} the volume should be {wanted}, but is {state}", request.method, request.path));
+            summary.finding(format!(
+                "after {} {} the volume should be {wanted}, but is {state}",
+                request.method, request.path
+            ));
         }
         self.table.row(&[request.method.to_string(), at, state]);
         Ok(reply.as_ref().and_then(baymodel::uuid).map(str::to_owned))
     }
 
-    /// Kills the owner and returns the volume state and the time of the kill. The wait for a missed state is bounded.
+    /// Kills the owner and returns the volume state and the time of the kill. The wait for a missed state is
+    /// bounded.
     async fn kill_at(&mut self, moment: &[&str]) -> Result<(String, Instant), Error> {
-        let state = Wait::every_ms(100, LEFT).last(async || self.state().await, |state| moment.contains(&state.as_str())).await?;
+        let state = Wait::every_ms(100, LEFT)
+            .last(async || self.state().await, |state| moment.contains(&state.as_str()))
+            .await?;
         let now = Instant::now();
         self.harness.fail_over(&self.bay).await?;
         Ok((state, now))
@@ -117,7 +144,8 @@ impl Run<'_> {
     async fn state(&self) -> Result<String, Error> {
         let all = self.cloud.stacks.list(VOLUME, "/volumes/detail", "volumes").await?;
         let of_container = |volume: &&Value| volume.pointer("/metadata/jeroboam.container").is_some();
-        let states: Vec<&str> = all.iter().filter(of_container).map(|volume| text(volume, "status")).collect();
+        let states: Vec<&str> =
+            all.iter().filter(of_container).map(|volume| text(volume, "status")).collect();
         Ok(if states.is_empty() { NONE.to_owned() } else { states.join(" and ") })
     }
 }

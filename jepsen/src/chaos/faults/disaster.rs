@@ -1,4 +1,5 @@
-//! Events that may cost acknowledged writes. Each tells the run exactly which writes those are; any other loss is a violation.
+//! Events that may cost acknowledged writes. Each tells the run exactly which writes those are; any other
+//! loss is a violation.
 
 use std::time::Duration;
 
@@ -40,7 +41,10 @@ pub(super) async fn strike(run: &mut FaultRun, disaster: &Disaster) -> Result<()
 }
 
 /// Returns the victims and the evidence. The members are started, but the operator has not acted yet.
-async fn lose_majority(run: &mut FaultRun, loss: &MajorityLoss) -> Result<(Vec<String>, Option<String>), Error> {
+async fn lose_majority(
+    run: &mut FaultRun,
+    loss: &MajorityLoss,
+) -> Result<(Vec<String>, Option<String>), Error> {
     let leader = run.leader().await?;
     let mut victims = run.harness.cluster.names();
     let members = victims.len();
@@ -72,15 +76,25 @@ async fn lose_majority(run: &mut FaultRun, loss: &MajorityLoss) -> Result<(Vec<S
     for (victim, fault) in victims.iter().zip(&loss.faults) {
         faults.push(run.begin_on(*fault, victim).await?);
     }
-    let installed = faults.iter().all(|fault| run.injector.fault(*fault).is_some_and(|fault| fault.evidence.is_some()));
+    let installed =
+        faults.iter().all(|fault| run.injector.fault(*fault).is_some_and(|fault| fault.evidence.is_some()));
     let unreplicated = if loss.survivors == Survivors::Lagging { cut..killed } else { killed..killed };
-    run.majority_fault =
-        Some(MajorityFault { victims: victims.clone(), unreplicated, diverges_from: loss.can_diverge().then_some(killed) });
+    run.majority_fault = Some(MajorityFault {
+        victims: victims.clone(),
+        unreplicated,
+        diverges_from: loss.can_diverge().then_some(killed),
+    });
     if loss.is_undetectable(members) {
         // Victims that were only rolled back still have what was written before their copies.
-        let only_rollbacks = loss.faults.iter().all(|fault| matches!(fault, FaultSpec::Revert | FaultSpec::Rollback));
+        let only_rollbacks =
+            loss.faults.iter().all(|fault| matches!(fault, FaultSpec::Revert | FaultSpec::Rollback));
         let since = if only_rollbacks { copied } else { cut };
-        run.permitted_losses.push(PermittedLoss { reason: Reason::Undetectable, acknowledged: since..killed, kept_index: 0, from: killed });
+        run.permitted_losses.push(PermittedLoss {
+            reason: Reason::Undetectable,
+            acknowledged: since..killed,
+            kept_index: 0,
+            from: killed,
+        });
     }
     if let Some(partition) = partition.take_if(|_| loss.survivors == Survivors::Lagging) {
         discard_undelivered(run, &victims, &survivors).await?;
@@ -102,9 +116,13 @@ async fn lose_majority(run: &mut FaultRun, loss: &MajorityLoss) -> Result<(Vec<S
     Ok((victims, installed.then(|| format!("survivors {}: {:?}", survivors.join(" "), loss.survivors))))
 }
 
-/// Keeps lagging survivors lagging. Entries that reached them after the victims' restart would put them in the situation of survivors that
-/// were cut off, with other permitted losses.
-async fn discard_undelivered(run: &mut FaultRun, victims: &[String], survivors: &[String]) -> Result<(), Error> {
+/// Keeps lagging survivors lagging. Entries that reached them after the victims' restart would put them in
+/// the situation of survivors that were cut off, with other permitted losses.
+async fn discard_undelivered(
+    run: &mut FaultRun,
+    victims: &[String],
+    survivors: &[String],
+) -> Result<(), Error> {
     let testbed = &run.injector.testbed;
     let cluster = &mut run.harness.cluster;
     let mut bytes = 0;
@@ -114,11 +132,13 @@ async fn discard_undelivered(run: &mut FaultRun, victims: &[String], survivors: 
             bytes += testbed.host_of(cluster.member(victim)?)?.destroy_connections(address).await?;
         }
     }
-    run.summary.note(format!("discarded {bytes} bytes that the killed victims had not delivered to the survivors"));
+    run.summary
+        .note(format!("discarded {bytes} bytes that the killed victims had not delivered to the survivors"));
     Ok(())
 }
 
-/// Saves a backup, loses the group, and rebuilds it on new hosts whose clocks are off by `skews`. Returns the last member.
+/// Saves a backup, loses the group, and rebuilds it on new hosts whose clocks are off by `skews`. Returns the
+/// last member.
 pub(super) async fn restore(run: &mut FaultRun, skews: &[i64]) -> Result<String, Error> {
     let [first, joiners @ ..] = skews else { return Err(Error::Setup("a restore needs a host".to_owned())) };
     let file = run.harness.directory.join("group.backup");
@@ -129,7 +149,12 @@ pub(super) async fn restore(run: &mut FaultRun, skews: &[i64]) -> Result<String,
     run.create_through(&members, "after-backup", CREATES_AT_RISK).await?;
     run.harness.cluster.kill_all().await?;
     let stopped = run.now();
-    run.permitted_losses.push(PermittedLoss { reason: Reason::Accepted, acknowledged: saved..stopped, kept_index: 0, from: stopped });
+    run.permitted_losses.push(PermittedLoss {
+        reason: Reason::Accepted,
+        acknowledged: saved..stopped,
+        kept_index: 0,
+        from: stopped,
+    });
 
     let host = run.injector.testbed.add_host(*first).await?;
     let mut last = run.harness.cluster.restore(&file, host).await?;

@@ -70,19 +70,24 @@ impl Job {
     /// The arguments of `chaos` that repeat this run.
     fn command(&self) -> String {
         let mut command = match &self.task {
-            Task::Seeded(setup) => format!("faults --members {} --workload {}", setup.members, cli_name(&setup.workload)),
+            Task::Seeded(setup) => {
+                format!("faults --members {} --workload {}", setup.members, cli_name(&setup.workload))
+            }
             Task::Scenario(scenario) => format!("scenarios --only {}", cli_name(scenario)),
         };
         if let Task::Seeded(setup) = &self.task
             && setup.kinds != FaultKind::value_variants()
         {
-            command += &format!(" --faults {}", setup.kinds.iter().map(cli_name).collect::<Vec<_>>().join(","));
+            command +=
+                &format!(" --faults {}", setup.kinds.iter().map(cli_name).collect::<Vec<_>>().join(","));
         }
-        let tuning: String = self.options.tuning.iter().map(|(key, value)| format!(" --set {key}={value}")).collect();
+        let tuning: String =
+            self.options.tuning.iter().map(|(key, value)| format!(" --set {key}={value}")).collect();
         format!("{command} --seed {}{tuning}", self.options.seed)
     }
 
-    /// Runs the job, and repeats it while its verdict is unknown for lack of coverage. Returns the last result and the number of attempts.
+    /// Runs the job, and repeats it while its verdict is unknown for lack of coverage. Returns the last
+    /// result and the number of attempts.
     pub(super) async fn run(&self) -> Result<(RunResult, u32), Error> {
         for attempt in 1..ATTEMPTS {
             let result = self.run_in_sandbox().await?;
@@ -115,16 +120,27 @@ impl Job {
     }
 
     async fn await_sandbox(&self) -> Result<RunResult, Error> {
-        let failed = |reason: String| Error::Program { program: format!("chaos {}", Self::SUBCOMMAND), reason };
+        let failed =
+            |reason: String| Error::Program { program: format!("chaos {}", Self::SUBCOMMAND), reason };
         let errors = self.directory().join("stderr.txt");
         let result = self.directory().join("result.json");
-        let mut command = sandbox::command(&std::env::current_exe().map_err(|error| failed(error.to_string()))?);
-        command.arg(Self::SUBCOMMAND).arg(serde_json::to_string(self).map_err(|error| failed(error.to_string()))?);
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(&errors).map_err(Error::file("create", &errors))?);
-        let status = timeout(RUN_LIMIT, command.status()).await.map_err(|_| failed(format!("killed after {} s", RUN_LIMIT.as_secs())))?;
+        let mut command =
+            sandbox::command(&std::env::current_exe().map_err(|error| failed(error.to_string()))?);
+        command
+            .arg(Self::SUBCOMMAND)
+            .arg(serde_json::to_string(self).map_err(|error| failed(error.to_string()))?);
+        command
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(File::create(&errors).map_err(Error::file("create", &errors))?);
+        let status = timeout(RUN_LIMIT, command.status())
+            .await
+            .map_err(|_| failed(format!("killed after {} s", RUN_LIMIT.as_secs())))?;
         let status = status.map_err(|error| failed(error.to_string()))?;
         let result = fs::read(&result).ok().and_then(|json| serde_json::from_slice(&json).ok());
-        result.ok_or_else(|| failed(format!("no result, {status}: {}", fs::read_to_string(&errors).unwrap_or_default())))
+        result.ok_or_else(|| {
+            failed(format!("no result, {status}: {}", fs::read_to_string(&errors).unwrap_or_default()))
+        })
     }
 
     /// Runs the job in this process, which must be in a sandbox, and writes its report and its result.
@@ -151,7 +167,8 @@ impl Job {
             Err(error) => summary.error("start", &error),
         }
         let result = self.report(&summary, &timeline, owner_changes, losses, started)?;
-        let json = serde_json::to_string(&result).map_err(|error| Error::Setup(format!("cannot encode the result: {error}")))?;
+        let json = serde_json::to_string(&result)
+            .map_err(|error| Error::Setup(format!("cannot encode the result: {error}")))?;
         write(&self.directory().join("result.json"), &json)?;
         Ok(result.verdict)
     }
@@ -172,7 +189,11 @@ impl Job {
         losses: Losses,
         started: Instant,
     ) -> Result<RunResult, Error> {
-        let installed = timeline.faults.iter().filter(|fault| fault.evidence.is_some()).counts_by(|fault| fault.spec.kind());
+        let installed = timeline
+            .faults
+            .iter()
+            .filter(|fault| fault.evidence.is_some())
+            .counts_by(|fault| fault.spec.kind());
         let result = RunResult {
             name: self.name(),
             command: self.command(),

@@ -1,4 +1,5 @@
-//! Observes log time as a client can: an idempotency key lasts 24 hours of it, so a jump makes a retry create a second object.
+//! Observes log time as a client can: an idempotency key lasts 24 hours of it, so a jump makes a retry create
+//! a second object.
 
 use super::run::{FaultRun, UNRECORDED};
 use crate::{
@@ -23,7 +24,9 @@ impl KeyProbe {
     pub(super) async fn check(&self, run: &mut FaultRun, event: &str) -> Result<(), Error> {
         for _ in run.harness.cluster.names() {
             if run.harness.api_client.create(&self.request).await? != self.uuid {
-                run.summary.finding(format!("duplicated: a retry with the same idempotency key created a second object after {event}"));
+                run.summary.finding(format!(
+                    "duplicated: a retry with the same idempotency key created a second object after {event}"
+                ));
                 break;
             }
         }

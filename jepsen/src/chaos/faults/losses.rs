@@ -19,7 +19,8 @@ use crate::{
     rest::baymodel,
 };
 
-/// Compares the creates with the health samples and with each member's list. `other` are the name prefixes of other workloads.
+/// Compares the creates with the health samples and with each member's list. `other` are the name prefixes of
+/// other workloads.
 pub(super) async fn check(run: &mut FaultRun, recovered: bool, other: &[&str]) -> Result<(), Error> {
     sample_all(run).await;
     let lists = lists(run, recovered, other).await?;
@@ -44,12 +45,17 @@ pub(super) async fn check(run: &mut FaultRun, recovered: bool, other: &[&str]) -
     let accepted = run.losses.accepted;
     let undetectable = run.losses.undetectable;
     let [acknowledged, refused, unknown, lost, twice] =
-        [report.acknowledged, report.refused, report.unknown, report.lost, report.twice].map(|count| count as u64);
+        [report.acknowledged, report.refused, report.unknown, report.lost, report.twice]
+            .map(|count| count as u64);
     let acknowledged = acknowledged + accepted + undetectable;
     let unknown = unknown - accepted - undetectable;
-    let mut table =
-        Table::new("creates", &["acknowledged", "refused", "unknown", "lost", "duplicated", "accepted loss", "undetectable loss"]);
-    table.row(&[acknowledged, refused, unknown, lost, twice, accepted, undetectable].map(|count| count.to_string()));
+    let mut table = Table::new(
+        "creates",
+        &["acknowledged", "refused", "unknown", "lost", "duplicated", "accepted loss", "undetectable loss"],
+    );
+    table.row(
+        &[acknowledged, refused, unknown, lost, twice, accepted, undetectable].map(|count| count.to_string()),
+    );
     run.summary.table(table);
     let coverage = Coverage::default().with("acknowledged creates", acknowledged, 10).with(
         "healthy samples",
@@ -60,23 +66,32 @@ pub(super) async fn check(run: &mut FaultRun, recovered: bool, other: &[&str]) -
     Ok(())
 }
 
-/// Samples every member now, and returns whether any sample so far shows a healthy member without an acknowledged create.
+/// Samples every member now, and returns whether any sample so far shows a healthy member without an
+/// acknowledged create.
 pub(super) async fn is_hidden(run: &FaultRun) -> bool {
     sample_all(run).await;
-    !health::check(&operation::pair(&run.creates.since(0)), &run.health.samples(), &run.permitted_losses).is_empty()
+    !health::check(&operation::pair(&run.creates.since(0)), &run.health.samples(), &run.permitted_losses)
+        .is_empty()
 }
 
 async fn sample_all(run: &FaultRun) {
     join_all(run.harness.api_client.roster().all().iter().map(|member| run.health.sample(member))).await;
 }
 
-async fn lists(run: &FaultRun, recovered: bool, other: &[&str]) -> Result<BTreeMap<String, Vec<Listed>>, Error> {
+async fn lists(
+    run: &FaultRun,
+    recovered: bool,
+    other: &[&str],
+) -> Result<BTreeMap<String, Vec<Listed>>, Error> {
     let members = run.harness.api_client.roster().all();
     let mut lists = BTreeMap::new();
     for (member, list) in members.iter().zip(join_all(members.iter().map(baymodel::list)).await) {
         match list {
             Ok(mut list) => {
-                list.retain(|one| !one.name.starts_with(UNRECORDED) && !other.iter().any(|prefix| one.name.starts_with(prefix)));
+                list.retain(|one| {
+                    !one.name.starts_with(UNRECORDED)
+                        && !other.iter().any(|prefix| one.name.starts_with(prefix))
+                });
                 lists.insert(member.name.to_string(), list);
             }
             Err(error) if recovered => return Err(error),

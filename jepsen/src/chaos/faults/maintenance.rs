@@ -41,8 +41,14 @@ pub(super) async fn perform(run: &mut FaultRun, maintenance: Maintenance) -> Res
     Ok(())
 }
 
-/// Kills the leader in the joint configuration. Nobody repeats the command until a new leader has left that configuration.
-async fn interrupt_change(run: &mut FaultRun, change: Change, leader: &str, follower: &str) -> Result<Option<String>, Error> {
+/// Kills the leader in the joint configuration. Nobody repeats the command until a new leader has left that
+/// configuration.
+async fn interrupt_change(
+    run: &mut FaultRun,
+    change: Change,
+    leader: &str,
+    follower: &str,
+) -> Result<Option<String>, Error> {
     let number = run.number(follower)?;
     let mut command = vec!["member".to_owned(), format!("{change:?}").to_lowercase(), number.clone()];
     let mut voter = follower.to_owned();
@@ -82,8 +88,10 @@ async fn interrupt_change(run: &mut FaultRun, change: Change, leader: &str, foll
         let limit = JOINT_ENDS_WITHIN.as_secs();
         let status = console.status(leader).await;
         let health = status.health();
-        run.summary
-            .finding(format!("the joint configuration of `{command}` stays {limit} s after its leader was killed; status: {health}"));
+        run.summary.finding(format!(
+            "the joint configuration of `{command}` stays {limit} s after its leader was killed; status: \
+             {health}"
+        ));
     }
     run.harness.cluster.promote(&voter).await?;
     if change == Change::Replace {
@@ -92,11 +100,16 @@ async fn interrupt_change(run: &mut FaultRun, change: Change, leader: &str, foll
     Ok(interrupted.then(|| format!("{leader} was killed in the joint configuration of `{command}`")))
 }
 
-/// Waits until some member is in a joint configuration, or until none is. Returns whether that happened within the limit.
+/// Waits until some member is in a joint configuration, or until none is. Returns whether that happened
+/// within the limit.
 async fn await_joint(members: &[Endpoint], wanted: bool, limit: Duration) -> bool {
     // A member that does not respond proves neither.
-    let joint =
-        async || join_all(members.iter().map(admin::status)).await.iter().any(|one| one.as_ref().map_or(!wanted, |one| one.changing));
+    let joint = async || {
+        join_all(members.iter().map(admin::status))
+            .await
+            .iter()
+            .any(|one| one.as_ref().map_or(!wanted, |one| one.changing))
+    };
     Wait::every_ms(10, limit).holds(async || Ok(joint().await == wanted)).await.unwrap_or(false)
 }
 
@@ -114,11 +127,15 @@ async fn reuse_token(run: &mut FaultRun, follower: &str) -> Result<String, Error
     let host = run.injector.testbed.add_host(0).await?;
     let mut clone = run.harness.cluster.duplicate(follower, host)?;
     clone.spawn(&[])?;
-    Wait::every_ms(50, REFUSED_WITHIN).holds(async || Ok(!clone.program.is_running() || admin::is_ready(&clone.endpoint).await)).await?;
+    Wait::every_ms(50, REFUSED_WITHIN)
+        .holds(async || Ok(!clone.program.is_running() || admin::is_ready(&clone.endpoint).await))
+        .await?;
     let code = clone.program.unexpected_exit().and_then(|status| status.code());
     let message = clone.program.last_line();
     if code.is_none_or(|code| code == 0) || !names_a_problem(&message) {
-        run.summary.finding(format!("a second host with the used token of {follower} did not exit with a clear error: {message}"));
+        run.summary.finding(format!(
+            "a second host with the used token of {follower} did not exit with a clear error: {message}"
+        ));
     }
     clone.program.kill().await?;
     Ok(format!("a second host started with the token of {follower}: {message}"))

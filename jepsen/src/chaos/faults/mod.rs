@@ -1,7 +1,8 @@
-//! Campaigns on the [testbed](crate::testbed): seeded combinations of faults, and scripted scenarios. See `docs/internals/testing.md`.
+//! Campaigns on the [testbed](crate::testbed): seeded combinations of faults, and scripted scenarios. See
+//! `docs/internals/testing.md`.
 //!
-//! This file is the supervisor. It starts each run as a [`Job`] in a sandbox of its own, so that runs cannot disturb each other's
-//! network, and collects the results.
+//! This file is the supervisor. It starts each run as a [`Job`] in a sandbox of its own, so that runs cannot
+//! disturb each other's network, and collects the results.
 
 mod disaster;
 mod job;
@@ -47,7 +48,9 @@ impl FromStr for Seeds {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let range = text.split_once("..").and_then(|(first, end)| Some(first.parse::<u64>().ok()?..end.parse().ok()?));
+        let range = text
+            .split_once("..")
+            .and_then(|(first, end)| Some(first.parse::<u64>().ok()?..end.parse().ok()?));
         let range = range.filter(|range| !range.is_empty() && range.end - range.start <= MAX_SEEDS);
         range.map(Self).ok_or_else(|| format!("must be A..B with A < B and at most {MAX_SEEDS} seeds"))
     }
@@ -94,14 +97,19 @@ pub async fn run_seeds(options: &Options, plan: &SeededPlan) -> Result<Summary, 
     // Sorted, so that the order on the command line does not change a seed's schedule.
     let permitted = |kind: &FaultKind| plan.faults.is_empty() || plan.faults.contains(kind);
     let kinds: Vec<FaultKind> = FaultKind::value_variants().iter().copied().filter(permitted).collect();
-    let task = Task::Seeded(seeded::Setup { members: plan.members, workload: plan.workload, kinds: kinds.clone() });
-    let jobs = seeds.map(|seed| Job { options: Options { seed, ..options.clone() }, task: task.clone() }).collect();
+    let task =
+        Task::Seeded(seeded::Setup { members: plan.members, workload: plan.workload, kinds: kinds.clone() });
+    let jobs =
+        seeds.map(|seed| Job { options: Options { seed, ..options.clone() }, task: task.clone() }).collect();
     let (results, mut summary) = supervise("faults", options, jobs, plan.parallel).await?;
 
     let runs = results.len() as u64;
     let least = u64::from(runs >= SEEDS_FOR_FULL_COVERAGE);
     let count = |kind| results.iter().filter_map(|result| result.installed.get(kind)).sum::<usize>() as u64;
-    summary.coverage("installed", kinds.iter().fold(Coverage::default(), |all, kind| all.with(kind.name(), count(kind), least)));
+    summary.coverage(
+        "installed",
+        kinds.iter().fold(Coverage::default(), |all, kind| all.with(kind.name(), count(kind), least)),
+    );
     if plan.workload == Workload::Ownership {
         let changes = results.iter().map(|result| result.owner_changes).sum();
         summary.coverage("ownership", Coverage::default().with("owner changes", changes, runs));
@@ -111,8 +119,15 @@ pub async fn run_seeds(options: &Options, plan: &SeededPlan) -> Result<Summary, 
     table.row(&[Verdict::True, Verdict::False, Verdict::Unknown].map(count));
     summary.table(table);
     let mut note_losses = |cause: &str, count: fn(&RunResult) -> u64| {
-        let runs: Vec<String> = results.iter().filter(|run| count(run) > 0).map(|run| format!("{} ({})", run.name, count(run))).collect();
-        summary.note(format!("runs that lost creates {cause}: {}", if runs.is_empty() { "none".to_owned() } else { runs.join(", ") }));
+        let runs: Vec<String> = results
+            .iter()
+            .filter(|run| count(run) > 0)
+            .map(|run| format!("{} ({})", run.name, count(run)))
+            .collect();
+        summary.note(format!(
+            "runs that lost creates {cause}: {}",
+            if runs.is_empty() { "none".to_owned() } else { runs.join(", ") }
+        ));
     };
     note_losses("to a majority's rollback that no survivor could reveal", |run| run.losses.undetectable);
     note_losses("to the operator's recover or restore", |run| run.losses.accepted);
@@ -123,7 +138,8 @@ pub async fn run_seeds(options: &Options, plan: &SeededPlan) -> Result<Summary, 
 pub async fn run_scenarios(options: &Options, plan: &ScenarioPlan) -> Result<Summary, Error> {
     let wanted = |scenario: &&Scenario| plan.only.is_empty() || plan.only.contains(scenario);
     let scenarios = Scenario::value_variants().iter().filter(wanted);
-    let jobs = scenarios.map(|scenario| Job { options: options.clone(), task: Task::Scenario(*scenario) }).collect();
+    let jobs =
+        scenarios.map(|scenario| Job { options: options.clone(), task: Task::Scenario(*scenario) }).collect();
     let (results, mut summary) = supervise("scenarios", options, jobs, plan.parallel).await?;
     let mut table = Table::new("scenarios", &["scenario", "verdict", "seconds"]);
     for result in &results {
@@ -134,8 +150,14 @@ pub async fn run_scenarios(options: &Options, plan: &ScenarioPlan) -> Result<Sum
     Ok(summary)
 }
 
-/// Runs the jobs, and rewrites the index after each, so that an interrupted campaign has one. Results are in the order of the jobs.
-async fn supervise(title: &str, options: &Options, jobs: Vec<Job>, parallel: u8) -> Result<(Vec<RunResult>, Summary), Error> {
+/// Runs the jobs, and rewrites the index after each, so that an interrupted campaign has one. Results are in
+/// the order of the jobs.
+async fn supervise(
+    title: &str,
+    options: &Options,
+    jobs: Vec<Job>,
+    parallel: u8,
+) -> Result<(Vec<RunResult>, Summary), Error> {
     let progress = Progress::new(title, jobs.len() as u64);
     let index = options.directory.join("index.html");
     let mut running = stream::iter(jobs.iter().enumerate())
@@ -159,7 +181,11 @@ async fn supervise(title: &str, options: &Options, jobs: Vec<Job>, parallel: u8)
     for result in &results {
         let directory = options.directory.join(&result.name);
         let problem = result.problems.first().map_or("", String::as_str);
-        let words = format!("{problem}\n    directory: {}\n    repeat: chaos {}", directory.display(), result.command);
+        let words = format!(
+            "{problem}\n    directory: {}\n    repeat: chaos {}",
+            directory.display(),
+            result.command
+        );
         match result.verdict {
             Verdict::True => {}
             Verdict::False => summary.finding(format!("{}: {words}", result.name)),

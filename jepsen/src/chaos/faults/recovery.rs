@@ -1,7 +1,8 @@
 //! The operator's part after all faults are healed, and the rules for members that exit.
 //!
-//! A member that has exited is restarted once, as a service manager would. If it exits again after it has lost data, it is removed
-//! and a new member joins. Every other member must serve, unless a majority has lost data: see [`quorum_loss`].
+//! A member that has exited is restarted once, as a service manager would. If it exits again after it has
+//! lost data, it is removed and a new member joins. Every other member must serve, unless a majority has lost
+//! data: see [`quorum_loss`].
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -46,7 +47,8 @@ const PROBLEM_WORDS: [&str; 17] = [
     "disk is full",
 ];
 
-/// Brings the cluster back to its full size with all members serving. Returns whether that succeeded; if not, adds a finding.
+/// Brings the cluster back to its full size with all members serving. Returns whether that succeeded; if not,
+/// adds a finding.
 pub(super) async fn restore_service(run: &mut FaultRun) -> Result<bool, Error> {
     let stopped = match await_members(run).await? {
         Group::Serving { stopped } => stopped,
@@ -59,7 +61,9 @@ pub(super) async fn restore_service(run: &mut FaultRun) -> Result<bool, Error> {
         Group::Late => return Ok(false),
     };
     if let Some(intact) = stopped.iter().find(|member| !run.injector.has_lost_data(member)) {
-        run.summary.finding(format!("liveness: {intact} exits again after a restart, although its data was not damaged"));
+        run.summary.finding(format!(
+            "liveness: {intact} exits again after a restart, although its data was not damaged"
+        ));
         return Ok(false);
     }
     if stopped.is_empty() {
@@ -107,8 +111,11 @@ async fn await_members(run: &mut FaultRun) -> Result<Group, Error> {
             running.push(member.endpoint.clone());
         }
         let key = run.harness.rng.key();
-        let failures: Vec<String> =
-            join_all(running.iter().map(|member| probe(member, &key))).await.into_iter().filter_map(Result::err).collect();
+        let failures: Vec<String> = join_all(running.iter().map(|member| probe(member, &key)))
+            .await
+            .into_iter()
+            .filter_map(Result::err)
+            .collect();
         if failures.is_empty() {
             return Ok(Group::Serving { stopped });
         }
@@ -116,7 +123,8 @@ async fn await_members(run: &mut FaultRun) -> Result<Group, Error> {
             last_served = Instant::now();
         }
         if run.majority_fault.is_some()
-            && let Some(announcement) = quorum_loss::announcement(run, &running, &stopped, last_served.elapsed()).await
+            && let Some(announcement) =
+                quorum_loss::announcement(run, &running, &stopped, last_served.elapsed()).await
         {
             return Ok(Group::Halted { announcement });
         }
@@ -124,9 +132,13 @@ async fn await_members(run: &mut FaultRun) -> Result<Group, Error> {
             let limit = RECOVERY.as_secs();
             let failures = failures.join("; ");
             let console = run.harness.cluster.console();
-            let describe = async |member: &Endpoint| format!("{}: {}", member.name, console.status(&member.name).await);
+            let describe =
+                async |member: &Endpoint| format!("{}: {}", member.name, console.status(&member.name).await);
             let statuses = join_all(running.iter().map(describe)).await.join("; ");
-            run.summary.finding(format!("liveness: {limit} s after the last heal, {failures}; stopped: {stopped:?}; status of {statuses}"));
+            run.summary.finding(format!(
+                "liveness: {limit} s after the last heal, {failures}; stopped: {stopped:?}; status of \
+                 {statuses}"
+            ));
             return Ok(Group::Late);
         }
         sleep(POLL).await;
@@ -141,9 +153,17 @@ async fn probe(member: &Endpoint, key: &str) -> Result<(), String> {
     }
     let failed = |error: Error| format!("{name} is ready but does not serve: {error}");
     member.ask(&Request::get("/v1/baymodels?limit=1"), PROBE).await.map_err(failed)?;
-    // The digest reads every row, so a member finds latent damage now and not in the middle of the final checks.
-    timeout(PROBE, admin::replica(member)).await.map_err(|_| failed(Error::late("its digest", PROBE)))?.map_err(failed)?;
-    member.ask(&baymodel::create(&format!("{UNRECORDED}{name}"), 0, format!("{key}-{name}")), PROBE).await.map(drop).map_err(failed)
+    // The digest reads every row, so a member finds latent damage now and not in the middle of the final
+    // checks.
+    timeout(PROBE, admin::replica(member))
+        .await
+        .map_err(|_| failed(Error::late("its digest", PROBE)))?
+        .map_err(failed)?;
+    member
+        .ask(&baymodel::create(&format!("{UNRECORDED}{name}"), 0, format!("{key}-{name}")), PROBE)
+        .await
+        .map(drop)
+        .map_err(failed)
 }
 
 /// Adds a finding for each exit that breaks the rules, and a note for each other one.
@@ -151,7 +171,9 @@ pub(super) fn check_exits(run: &mut FaultRun) {
     for exit in run.injector.exits() {
         match objection(exit) {
             Some(objection) => run.summary.finding(format!("{} {objection}: {}", exit.member, exit.message)),
-            None => run.summary.note(format!("{} stopped with a clear message: {}", exit.member, exit.message)),
+            None => {
+                run.summary.note(format!("{} stopped with a clear message: {}", exit.member, exit.message))
+            }
         }
     }
 }
@@ -182,7 +204,15 @@ mod tests {
         let accepted = |code, message: &str, after_storage_fault| {
             let member = "n1".to_owned();
             let message = message.to_owned();
-            objection(&MemberExit { member, noticed: 0, code, message, after_storage_fault, after_wrong_certificate: true }).is_none()
+            objection(&MemberExit {
+                member,
+                noticed: 0,
+                code,
+                message,
+                after_storage_fault,
+                after_wrong_certificate: true,
+            })
+            .is_none()
         };
         let clear = "jeroboam: the log is damaged";
         assert!(accepted(Some(3), clear, true));

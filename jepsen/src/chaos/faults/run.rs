@@ -72,18 +72,21 @@ pub(super) struct FaultRun {
 impl FaultRun {
     pub(super) async fn start(options: &Options, name: &str, settings: RunSettings) -> Result<Self, Error> {
         let clock = Clock::start();
-        let mut testbed = Testbed::create(&options.directory.join(name), settings.storage, settings.memory_cap).await?;
+        let mut testbed =
+            Testbed::create(&options.directory.join(name), settings.storage, settings.memory_cap).await?;
         let mut hosts = Vec::new();
         for _ in 0..settings.members {
             hosts.push(testbed.add_host(0).await?);
         }
-        // Every run has the scripted backend: by default a member would use the Docker Engine of the real host.
+        // Every run has the scripted backend: by default a member would use the Docker Engine of the real
+        // host.
         let rng = RandomSource::seeded(options.seed).fork("backend");
         let backend = Backend::start_on(GATEWAY, clock, rng, Script::default(), Journal::default()).await?;
         let endpoint = backend.endpoint();
         let mut tuning: Vec<(&str, &str)> = settings.tuning;
         tuning.push(("drivers.docker.endpoint", &endpoint));
-        let members = Settings { placements: hosts.into(), ..options.members(name, settings.members, &tuning) };
+        let members =
+            Settings { placements: hosts.into(), ..options.members(name, settings.members, &tuning) };
         let harness = Harness::start(clock, options, name, members).await?;
         let injector = Injector::new(testbed, Arc::clone(&harness.recorder));
         Ok(Self {
@@ -183,18 +186,31 @@ impl FaultRun {
         load
     }
 
-    /// Makes recorded creates one after the other, with retries, through these members only. All must be acknowledged.
-    pub(super) async fn create_through(&mut self, members: &[impl AsRef<str>], prefix: &str, count: u64) -> Result<(), Error> {
-        let roster = Roster::of(members.iter().map(|member| self.endpoint(member.as_ref())).collect::<Result<_, _>>()?);
-        let client = ApiClient::new(roster, self.harness.api_client.attempt, self.harness.api_client.retry_limit);
+    /// Makes recorded creates one after the other, with retries, through these members only. All must be
+    /// acknowledged.
+    pub(super) async fn create_through(
+        &mut self,
+        members: &[impl AsRef<str>],
+        prefix: &str,
+        count: u64,
+    ) -> Result<(), Error> {
+        let roster = Roster::of(
+            members.iter().map(|member| self.endpoint(member.as_ref())).collect::<Result<_, _>>()?,
+        );
+        let client =
+            ApiClient::new(roster, self.harness.api_client.attempt, self.harness.api_client.retry_limit);
         for name in (0..count).map(|number| format!("{prefix}-{number}")) {
             let begin = creates::invoke(&self.creates, &name);
             let answer = client.send(&baymodel::create(&name, 0, self.harness.rng.key())).await;
             self.creates.record(creates::completed(begin, answer.clone()));
             match answer {
                 Answer::Done(_) => {}
-                Answer::Refused(reply) => return Err(Error::Setup(format!("the create of {name} was refused: {}", reply.body))),
-                Answer::Unknown(why) => return Err(Error::late(format!("the create of {name} ({why})"), client.retry_limit)),
+                Answer::Refused(reply) => {
+                    return Err(Error::Setup(format!("the create of {name} was refused: {}", reply.body)));
+                }
+                Answer::Unknown(why) => {
+                    return Err(Error::late(format!("the create of {name} ({why})"), client.retry_limit));
+                }
             }
         }
         Ok(())
@@ -212,7 +228,8 @@ impl FaultRun {
         if load.stop().await { Ok(()) } else { Err(Error::Setup("a client task panicked".to_owned())) }
     }
 
-    /// Heals all faults, and waits until all members serve and have caught up. Returns whether they did; if not, that is a finding.
+    /// Heals all faults, and waits until all members serve and have caught up. Returns whether they did; if
+    /// not, that is a finding.
     pub(super) async fn recover(&mut self) -> Result<bool, Error> {
         self.injector.end_all(&mut self.harness.cluster).await?;
         if !recovery::restore_service(self).await? {
@@ -227,7 +244,11 @@ impl FaultRun {
         if recovered {
             self.harness.final_checks(&mut self.summary).await?;
         } else {
-            self.harness.cluster.complaints().into_iter().for_each(|complaint| self.summary.finding(complaint));
+            self.harness
+                .cluster
+                .complaints()
+                .into_iter()
+                .for_each(|complaint| self.summary.finding(complaint));
         }
         recovery::check_exits(self);
         Ok(())
@@ -238,6 +259,10 @@ impl FaultRun {
         if !Arc::ptr_eq(&self.creates, &self.harness.recorder) {
             operations.extend(operation::pair(&self.creates.since(0)));
         }
-        Timeline { faults: self.injector.faults().to_vec(), exits: self.injector.exits().to_vec(), operations }
+        Timeline {
+            faults: self.injector.faults().to_vec(),
+            exits: self.injector.exits().to_vec(),
+            operations,
+        }
     }
 }

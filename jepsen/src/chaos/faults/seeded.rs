@@ -32,7 +32,8 @@ use crate::{
 
 /// The time under load before the snapshots and copies are taken, and again before the first fault.
 const WARM_UP: Duration = Duration::from_millis(500);
-/// A member that does not report its role this fast is not targeted as the leader: waiting would shift the schedule.
+/// A member that does not report its role this fast is not targeted as the leader: waiting would shift the
+/// schedule.
 const LEADER_QUERY: Duration = Duration::from_millis(150);
 /// The load is light, about 150 operations per second, so that several runs fit on two cores.
 const REGISTER_CLIENTS: Shape = Shape { clients: 8, operations: u64::MAX, pause: Duration::from_millis(100) };
@@ -42,7 +43,8 @@ const EXTRA_BURSTS: usize = 3;
 /// The name prefixes of the templates that the two workloads create.
 const WORKLOAD_TEMPLATES: [&str; 2] = ["r-", "churn"];
 /// A lease that the faults of a short run outlast.
-const SHORT_LEASE: [(&str, &str); 3] = [("conductor.lease", "1500ms"), ("conductor.margin", "500ms"), ("api.default_quota", "1000000")];
+const SHORT_LEASE: [(&str, &str); 3] =
+    [("conductor.lease", "1500ms"), ("conductor.margin", "500ms"), ("api.default_quota", "1000000")];
 
 /// The clients of a seeded run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
@@ -68,7 +70,8 @@ impl Setup {
 
     pub(super) fn settings(&self, seed: u64) -> RunSettings {
         let schedule = self.schedule(seed);
-        let storage = if schedule.contains(FaultKind::FullDisk) { Storage::PrivateDisk } else { Storage::Shared };
+        let storage =
+            if schedule.contains(FaultKind::FullDisk) { Storage::PrivateDisk } else { Storage::Shared };
         // With a short log a lagging member needs a snapshot; with the default it gets entries.
         let mut tuning = if seed.is_multiple_of(2) { SHORT_LOG.to_vec() } else { Vec::new() };
         if self.workload == Workload::Ownership {
@@ -77,7 +80,12 @@ impl Setup {
         if schedule.contains(FaultKind::WrongCertificate) {
             tuning.push(QUICK_RELOAD);
         }
-        RunSettings { members: self.members, storage, memory_cap: schedule.contains(FaultKind::MemoryFlood).then_some(MEMORY_CAP), tuning }
+        RunSettings {
+            members: self.members,
+            storage,
+            memory_cap: schedule.contains(FaultKind::MemoryFlood).then_some(MEMORY_CAP),
+            tuning,
+        }
     }
 
     pub(super) async fn run(&self, run: &mut FaultRun, seed: u64) -> Result<(), Error> {
@@ -100,7 +108,10 @@ impl Setup {
             Workload::Ownership => ownership(run, schedule).await?,
         };
         // The workloads' checkers permit no loss, so a disaster comes after them.
-        let Some(disaster) = schedule.disaster.as_ref().filter(|_| recovered && !run.summary.has_findings()) else { return Ok(recovered) };
+        let Some(disaster) = schedule.disaster.as_ref().filter(|_| recovered && !run.summary.has_findings())
+        else {
+            return Ok(recovered);
+        };
         disaster::strike(run, disaster).await?;
         require_procedure(run, disaster.kind());
         let load = run.start_creates("after-disaster", CREATES_PER_SECOND);
@@ -109,7 +120,8 @@ impl Setup {
 }
 
 async fn registers(run: &mut FaultRun, schedule: &Schedule) -> Result<bool, Error> {
-    let registers = Registers::new(run.harness.api_client.clone(), Arc::clone(&run.harness.recorder), REGISTER_CLIENTS);
+    let registers =
+        Registers::new(run.harness.api_client.clone(), Arc::clone(&run.harness.recorder), REGISTER_CLIENTS);
     let mut load = run.start_creates("create", CREATES_PER_SECOND);
     registers.run(&mut load, &run.harness.rng.fork("registers"));
     let recovered = inject(run, schedule).await? && recover_under(run, load).await?;
@@ -124,12 +136,21 @@ async fn registers(run: &mut FaultRun, schedule: &Schedule) -> Result<bool, Erro
 
 async fn ownership(run: &mut FaultRun, schedule: &Schedule) -> Result<bool, Error> {
     let fence = run.harness.rng.percent(50);
-    let plan = churn::Plan { changes: 0, bays: 2 * run.harness.cluster.names().len(), clients: 2, stale: 0, short: true };
+    let plan = churn::Plan {
+        changes: 0,
+        bays: 2 * run.harness.cluster.names().len(),
+        clients: 2,
+        stale: 0,
+        short: true,
+    };
     let mut work = churn::Work::begin(&run.harness, &run.backend, &plan).await?;
     run.separate_creates()?;
     let load = run.start_creates("create", CREATES_PER_SECOND / 3);
     // Late calls outlast the short lease, so that they act under their caller's successor.
-    run.backend.play(Script { late: (10, Duration::from_secs(2), Duration::from_secs(4)), ..Script::troubled(fence) });
+    run.backend.play(Script {
+        late: (10, Duration::from_secs(2), Duration::from_secs(4)),
+        ..Script::troubled(fence)
+    });
     let mut recovered = inject(run, schedule).await?;
     run.backend.play(Script { fence, ..Script::default() });
     recovered = recovered && recover_under(run, load).await?;
@@ -141,7 +162,10 @@ async fn ownership(run: &mut FaultRun, schedule: &Schedule) -> Result<bool, Erro
         return outside::judge(&run.backend, &run.harness.directory, &mut run.summary).map(|_| false);
     }
     work.judge(&mut run.harness, &run.backend, &mut run.summary).await?;
-    run.summary.coverage("ownership", Coverage::default().with("bays and containers exercised", work.objects(), plan.bays as u64));
+    run.summary.coverage(
+        "ownership",
+        Coverage::default().with("bays and containers exercised", work.objects(), plan.bays as u64),
+    );
     Ok(true)
 }
 
@@ -186,11 +210,18 @@ async fn inject(run: &mut FaultRun, schedule: &Schedule) -> Result<bool, Error> 
 type Played = Vec<(usize, FaultId)>;
 
 fn is_installed(run: &FaultRun, played: &Played, index: usize) -> bool {
-    played.iter().any(|(one, id)| *one == index && run.injector.fault(*id).is_some_and(|fault| fault.evidence.is_some()))
+    played.iter().any(|(one, id)| {
+        *one == index && run.injector.fault(*id).is_some_and(|fault| fault.evidence.is_some())
+    })
 }
 
 /// Plays the faults of a schedule. `original` maps their indexes to those in the run's schedule.
-async fn play(run: &mut FaultRun, schedule: &Schedule, original: impl Fn(usize) -> usize, played: &mut Played) -> Result<(), Error> {
+async fn play(
+    run: &mut FaultRun,
+    schedule: &Schedule,
+    original: impl Fn(usize) -> usize,
+    played: &mut Played,
+) -> Result<(), Error> {
     let start = Instant::now();
     let mut begun = BTreeMap::new();
     for (at, index, action) in schedule.actions() {
@@ -216,7 +247,12 @@ async fn play(run: &mut FaultRun, schedule: &Schedule, original: impl Fn(usize) 
 
 /// Makes the verdict unknown unless a procedure of this kind had its effect.
 fn require_procedure(run: &mut FaultRun, kind: FaultKind) {
-    let installed = run.injector.faults().iter().filter(|fault| fault.spec.kind() == kind && fault.evidence.is_some()).count();
+    let installed = run
+        .injector
+        .faults()
+        .iter()
+        .filter(|fault| fault.spec.kind() == kind && fault.evidence.is_some())
+        .count();
     run.summary.coverage("procedure", Coverage::default().with(kind.name(), installed as u64, 1));
 }
 
@@ -243,9 +279,15 @@ async fn choose_victims(run: &mut FaultRun, fault: &ScheduledFault) -> Vec<Strin
     let members = run.harness.cluster.members();
     let mut order = fault.order.clone();
     if fault.leader_first {
-        let statuses = join_all(members.iter().map(|member| timeout(LEADER_QUERY, admin::status(&member.endpoint)))).await;
-        let statuses = statuses.into_iter().enumerate().filter_map(|(position, status)| Some((position, status.ok()?.ok()?)));
-        let leader = statuses.filter(|(_, status)| status.role == "leader").max_by_key(|(_, status)| status.term);
+        let statuses =
+            join_all(members.iter().map(|member| timeout(LEADER_QUERY, admin::status(&member.endpoint))))
+                .await;
+        let statuses = statuses
+            .into_iter()
+            .enumerate()
+            .filter_map(|(position, status)| Some((position, status.ok()?.ok()?)));
+        let leader =
+            statuses.filter(|(_, status)| status.role == "leader").max_by_key(|(_, status)| status.term);
         order.sort_by_key(|position| leader.as_ref().is_none_or(|(leader, _)| leader != position));
     }
     let eligible = order.into_iter().filter_map(|position| {
@@ -255,15 +297,24 @@ async fn choose_victims(run: &mut FaultRun, fault: &ScheduledFault) -> Vec<Strin
     eligible.take(fault.victims).collect()
 }
 
-/// A run proves something only if most of its faults were installed, overlapped, and met a cluster that was at work.
+/// A run proves something only if most of its faults were installed, overlapped, and met a cluster that was
+/// at work.
 fn coverage(run: &FaultRun, schedule: &Schedule, played: &Played) -> Coverage {
     let timeline = run.timeline();
-    let installed: Vec<_> = played.iter().filter_map(|(_, id)| run.injector.fault(*id)).filter(|fault| fault.evidence.is_some()).collect();
-    let overlapping =
-        installed.iter().filter(|fault| installed.iter().any(|other| other.began < fault.began && Some(fault.began) < other.ended));
-    let window =
-        installed.iter().map(|fault| fault.began).min().unwrap_or(0)..installed.iter().filter_map(|fault| fault.ended).max().unwrap_or(0);
-    let writes = timeline.operations.iter().filter(|one| one.f != Verb::Read && one.outcome == Outcome::Ok && window.contains(&one.ended));
+    let installed: Vec<_> = played
+        .iter()
+        .filter_map(|(_, id)| run.injector.fault(*id))
+        .filter(|fault| fault.evidence.is_some())
+        .collect();
+    let overlapping = installed.iter().filter(|fault| {
+        installed.iter().any(|other| other.began < fault.began && Some(fault.began) < other.ended)
+    });
+    let window = installed.iter().map(|fault| fault.began).min().unwrap_or(0)
+        ..installed.iter().filter_map(|fault| fault.ended).max().unwrap_or(0);
+    let writes = timeline
+        .operations
+        .iter()
+        .filter(|one| one.f != Verb::Read && one.outcome == Outcome::Ok && window.contains(&one.ended));
     let planned = schedule.faults.len() as u64;
     let lossy = |kind: FaultKind| kind.loses_data();
     let planned_losses = schedule.faults.iter().filter(|fault| lossy(fault.spec.kind())).count() as u64;
@@ -273,7 +324,11 @@ fn coverage(run: &FaultRun, schedule: &Schedule, played: &Played) -> Coverage {
             (0..schedule.faults.len()).filter(|index| is_installed(run, played, *index)).count() as u64,
             (planned * 2).div_ceil(3).max(1),
         )
-        .with("faults that lose data", installed.iter().filter(|fault| lossy(fault.spec.kind())).count() as u64, planned_losses.min(1))
+        .with(
+            "faults that lose data",
+            installed.iter().filter(|fault| lossy(fault.spec.kind())).count() as u64,
+            planned_losses.min(1),
+        )
         .with("faults begun during another", overlapping.count() as u64, u64::from(planned > planned_losses))
         .with("writes acknowledged between the first fault and the last heal", writes.count() as u64, 1)
 }

@@ -26,8 +26,9 @@ impl Report {
     fn parse(text: &str) -> Result<Self, Error> {
         let mut report = Self::default();
         for line in text.lines() {
-            let said: Value = serde_json::from_str(line)
-                .map_err(|error| Error::Setup(format!("failed to parse the fuzzer's report: {error}: {line}")))?;
+            let said: Value = serde_json::from_str(line).map_err(|error| {
+                Error::Setup(format!("failed to parse the fuzzer's report: {error}: {line}"))
+            })?;
             for (status, count) in said.get("statuses").and_then(Value::as_object).into_iter().flatten() {
                 *report.statuses.entry(status.clone()).or_default() += count.as_u64().unwrap_or_default();
             }

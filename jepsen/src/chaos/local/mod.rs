@@ -1,8 +1,9 @@
 //! Creates a Kubernetes on this host, runs pods, rotates its CA and resizes it while its owner is killed.
 //!
-//! Results are checked against the host's Docker and against the bay's API server, using kubeconfigs issued by the members. The owner is
-//! killed in both rotation phases that the nodes see. A certificate of the old CA must be accepted until the master enters the second phase
-//! and never afterwards, and no container may stop.
+//! Results are checked against the host's Docker and against the bay's API server, using kubeconfigs issued
+//! by the members. The owner is killed in both rotation phases that the nodes see. A certificate of the old
+//! CA must be accepted until the master enters the second phase and never afterwards, and no container may
+//! stop.
 
 pub(super) mod user;
 
@@ -45,23 +46,52 @@ struct Run<'a> {
 /// Runs the campaign with machines of this image.
 pub async fn run(options: &Options, image: &str) -> Result<Summary, Error> {
     if !docker::has_image(image).await {
-        return Err(Error::Setup(format!("Docker has no node image {image}; build it with cargo xtask node-image kubernetes")));
+        return Err(Error::Setup(format!(
+            "Docker has no node image {image}; build it with cargo xtask node-image kubernetes"
+        )));
     }
-    let mut harness = Harness::set(options, "local", 3, &[("conductor.look_min", "2s"), ("conductor.look_max", "5s")]).await?;
-    let fields = json!({"name": "machines", "image_id": image, "keypair_id": "chaos", "coe": "kubernetes", "driver": "local"});
+    let mut harness =
+        Harness::set(options, "local", 3, &[("conductor.look_min", "2s"), ("conductor.look_max", "5s")])
+            .await?;
+    let fields = json!({
+        "name": "machines",
+        "image_id": image,
+        "keypair_id": "chaos",
+        "coe": "kubernetes",
+        "driver": "local",
+    });
     let request = cluster::template(fields, harness.rng.key());
-    let fields = json!({"name": "local", "cluster_template_id": harness.api_client.create(&request).await?, "node_count": 1});
+    let fields = json!({
+        "name": "local",
+        "cluster_template_id": harness.api_client.create(&request).await?,
+        "node_count": 1,
+    });
     let request = cluster::create(fields, harness.rng.key());
     let bay = harness.api_client.create(&request).await?;
     let progress = Progress::new("local", PHASES);
     let table = Table::new("Kubernetes on this host", &["phase", "correct", "took, s"]);
-    let mut run = Run { harness: &mut harness, bay, progress, phases: (0, Instant::now()), served: 0, table, summary: Summary::default() };
+    let mut run = Run {
+        harness: &mut harness,
+        bay,
+        progress,
+        phases: (0, Instant::now()),
+        served: 0,
+        table,
+        summary: Summary::default(),
+    };
     let outcome = Box::pin(run.life()).await;
     let Run { bay, phases: (phases, _), served, table, mut summary, .. } = run;
     docker::sweep(&bay).await?;
     summary.table(table);
     summary.add("local", outcome.map(|()| Summary::default()));
-    summary.coverage("local", Coverage::default().with("phases", phases, PHASES).with("requests served during the rotation", served, 1));
+    summary.coverage(
+        "local",
+        Coverage::default().with("phases", phases, PHASES).with(
+            "requests served during the rotation",
+            served,
+            1,
+        ),
+    );
     harness.finish(None, summary).await
 }
 
@@ -95,7 +125,10 @@ impl Run<'_> {
         self.change(Method::PATCH, format!("/v1/certificates/{}", self.bay), None).await?;
         let (asked, killed) = tokio::join!(ask_until_new(&user, &master), async {
             for phase in ["both", "new"] {
-                until(&format!("rotation phase {phase}"), async || Ok(is_in_rotation_phase(&master, phase).await)).await?;
+                until(&format!("rotation phase {phase}"), async || {
+                    Ok(is_in_rotation_phase(&master, phase).await)
+                })
+                .await?;
                 self.harness.fail_over(&self.bay).await?;
             }
             self.wait_until_idle("UPDATE_COMPLETE").await
@@ -111,7 +144,10 @@ impl Run<'_> {
             (user.is_served().await, "the new certificate is accepted"),
             (before.len() == 2 && user.column(PODS, containers).await? == before, "containers keep running"),
         ];
-        promises.iter().filter(|(kept, _)| !kept).for_each(|(_, words)| self.summary.finding(format!("expected: {words}")));
+        promises
+            .iter()
+            .filter(|(kept, _)| !kept)
+            .for_each(|(_, words)| self.summary.finding(format!("expected: {words}")));
         self.row("rotate the CA", promises.iter().all(|(kept, _)| *kept));
         Ok(user)
     }
@@ -119,31 +155,62 @@ impl Run<'_> {
     /// Creates a pod that serves its hostname, and a service for it.
     async fn serve(&mut self) -> Result<(), Error> {
         self.pod("web", &self.machine(1).await?, "exec httpd -f -h /etc").await?;
-        self.put("services", "web", json!({"clusterIP": SERVICE, "selector": {"app": "web"}, "ports": [{"port": 80}]})).await
+        self.put(
+            "services",
+            "web",
+            json!({"clusterIP": SERVICE, "selector": {"app": "web"}, "ports": [{"port": 80}]}),
+        )
+        .await
     }
 
     /// Starts a pod on this machine that calls the service, and checks the response in its log.
     async fn call(&mut self, phase: &str, user: &User, name: &str, machine: usize) -> Result<(), Error> {
-        let ask = format!("until timeout 3 wget -qO- http://{SERVICE}/hostname 2>/dev/null; do sleep 1; done; exec sleep 100000");
+        let ask = format!(
+            "until timeout 3 wget -qO- http://{SERVICE}/hostname 2>/dev/null; do sleep 1; done; exec sleep \
+             100000"
+        );
         self.pod(name, &self.machine(machine).await?, &ask).await?;
-        until(phase, async || Ok(user.get(&format!("{PODS}/{name}/log")).await?.1.lines().any(|line| line == "web"))).await?;
+        until(phase, async || {
+            Ok(user.get(&format!("{PODS}/{name}/log")).await?.1.lines().any(|line| line == "web"))
+        })
+        .await?;
         self.row(phase, true);
         Ok(())
     }
 
     async fn pod(&mut self, name: &str, machine: &str, command: &str) -> Result<(), Error> {
-        let container = json!({"name": name, "image": "jeroboam/busybox:1", "command": ["sh", "-c", command]});
+        let container =
+            json!({"name": name, "image": "jeroboam/busybox:1", "command": ["sh", "-c", command]});
         let place = json!({"kubernetes.io/hostname": machine});
-        self.put("pods", name, json!({"nodeSelector": place, "tolerations": [{"operator": "Exists"}], "containers": [container]})).await
+        self.put(
+            "pods",
+            name,
+            json!({
+                "nodeSelector": place,
+                "tolerations": [{"operator": "Exists"}],
+                "containers": [container],
+            }),
+        )
+        .await
     }
 
     async fn put(&mut self, collection: &str, name: &str, spec: Value) -> Result<(), Error> {
         let manifest = json!({"metadata": {"name": name, "labels": {"app": name}}, "spec": spec}).to_string();
-        self.change(Method::POST, format!("/v1/{collection}"), Some(json!({"bay_uuid": self.bay, "manifest": manifest}))).await
+        self.change(
+            Method::POST,
+            format!("/v1/{collection}"),
+            Some(json!({"bay_uuid": self.bay, "manifest": manifest})),
+        )
+        .await
     }
 
     async fn resize(&mut self, nodes: usize) -> Result<(), Error> {
-        self.change(Method::POST, format!("/v1/clusters/{}/actions/resize", self.bay), Some(json!({"node_count": nodes}))).await?;
+        self.change(
+            Method::POST,
+            format!("/v1/clusters/{}/actions/resize", self.bay),
+            Some(json!({"node_count": nodes})),
+        )
+        .await?;
         self.struck("UPDATE_COMPLETE").await
     }
 
@@ -151,8 +218,13 @@ impl Run<'_> {
     async fn agreed(&mut self, phase: &str, user: &User, count: usize) -> Result<(), Error> {
         let here = self.machines().await?;
         let nodes = user.column("nodes", "/metadata/name").await?;
-        let shown = async || cluster::show(self.harness.api_client.roster(), &self.bay).await.map(Option::unwrap_or_default);
-        until("the bay to be healthy", async || Ok(cluster::text(&shown().await?, "health_status") == "HEALTHY")).await?;
+        let shown = async || {
+            cluster::show(self.harness.api_client.roster(), &self.bay).await.map(Option::unwrap_or_default)
+        };
+        until("the bay to be healthy", async || {
+            Ok(cluster::text(&shown().await?, "health_status") == "HEALTHY")
+        })
+        .await?;
         self.row(phase, here.len() == count && here == nodes);
         Ok(())
     }
@@ -163,7 +235,11 @@ impl Run<'_> {
 
     /// Returns the name of a machine. The master is the first.
     async fn machine(&self, place: usize) -> Result<String, Error> {
-        self.machines().await?.into_iter().nth(place).ok_or_else(|| Error::Setup(format!("the bay has no node {place}")))
+        self.machines()
+            .await?
+            .into_iter()
+            .nth(place)
+            .ok_or_else(|| Error::Setup(format!("the bay has no node {place}")))
     }
 
     async fn struck(&mut self, status: &str) -> Result<(), Error> {
@@ -173,7 +249,9 @@ impl Run<'_> {
 
     /// Waits until the work is done; with another status than this there is no use in going on.
     async fn wait_until_idle(&mut self, status: &str) -> Result<(), Error> {
-        let shown = cluster::wait_until_idle(self.harness.api_client.roster(), &self.bay, WORK).await?.unwrap_or_default();
+        let shown = cluster::wait_until_idle(self.harness.api_client.roster(), &self.bay, WORK)
+            .await?
+            .unwrap_or_default();
         if cluster::text(&shown, "status") == status {
             return Ok(());
         }
@@ -196,7 +274,11 @@ impl Run<'_> {
 
     fn row(&mut self, phase: &str, right: bool) {
         let (behind, began) = self.phases;
-        self.table.row(&[phase.to_owned(), (if right { "yes" } else { "no" }).to_owned(), began.elapsed().as_secs().to_string()]);
+        self.table.row(&[
+            phase.to_owned(),
+            (if right { "yes" } else { "no" }).to_owned(),
+            began.elapsed().as_secs().to_string(),
+        ]);
         if !right {
             self.summary.finding(format!("phase failed: {phase}"));
         }
@@ -205,7 +287,8 @@ impl Run<'_> {
     }
 }
 
-/// Sends requests until the master trusts only the new CA. Returns the success of each one that finished before then.
+/// Sends requests until the master trusts only the new CA. Returns the success of each one that finished
+/// before then.
 async fn ask_until_new(user: &User, master: &str) -> Vec<bool> {
     let mut asked = Vec::new();
     let end = Instant::now() + WORK;

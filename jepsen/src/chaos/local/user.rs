@@ -19,21 +19,35 @@ pub(in crate::chaos) struct User {
 }
 
 impl User {
-    /// Takes the client certificate from one kubeconfig and the server from another. Each request opens a new connection, so that the
-    /// certificate is verified again.
+    /// Takes the client certificate from one kubeconfig and the server from another. Each request opens a new
+    /// connection, so that the certificate is verified again.
     pub(super) fn new(who: &Value, server: &Value) -> Result<Self, Error> {
-        let text = |config: &Value, pointer: &str| config.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
+        let text = |config: &Value, pointer: &str| {
+            config.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned()
+        };
         let data = |config, pointer| BASE64_STANDARD.decode(text(config, pointer)).map_err(failed);
-        let own = [data(who, "/users/0/user/client-certificate-data")?, data(who, "/users/0/user/client-key-data")?].concat();
-        let authority = Certificate::from_pem(&data(server, "/clusters/0/cluster/certificate-authority-data")?).map_err(failed)?;
-        let client = Client::builder().no_proxy().timeout(ASKED).http1_only().pool_max_idle_per_host(0).tls_certs_only([authority]);
+        let own = [
+            data(who, "/users/0/user/client-certificate-data")?,
+            data(who, "/users/0/user/client-key-data")?,
+        ]
+        .concat();
+        let authority =
+            Certificate::from_pem(&data(server, "/clusters/0/cluster/certificate-authority-data")?)
+                .map_err(failed)?;
+        let client = Client::builder()
+            .no_proxy()
+            .timeout(ASKED)
+            .http1_only()
+            .pool_max_idle_per_host(0)
+            .tls_certs_only([authority]);
         let client = client.identity(Identity::from_pem(&own).map_err(failed)?).build().map_err(failed)?;
         Ok(Self { client, server: text(server, "/clusters/0/cluster/server") })
     }
 
     /// Sends a GET below `/api/v1/` and returns status and body.
     pub(in crate::chaos) async fn get(&self, path: &str) -> Result<(u16, String), Error> {
-        let answer = self.client.get(format!("{}/api/v1/{path}", self.server)).send().await.map_err(failed)?;
+        let answer =
+            self.client.get(format!("{}/api/v1/{path}", self.server)).send().await.map_err(failed)?;
         Ok((answer.status().as_u16(), answer.text().await.map_err(failed)?))
     }
 

@@ -10,7 +10,8 @@ use clap::ValueEnum;
 use super::point::{Point, Trigger};
 use crate::{RandomSource, lock};
 
-/// The fault injected at a point. Its name on the command line is also that in the product's fault point syntax.
+/// The fault injected at a point. Its name on the command line is also that in the product's fault point
+/// syntax.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Fault {
     /// The task panics.
@@ -71,7 +72,13 @@ impl fmt::Display for Cell {
 }
 
 /// Returns all cells of a campaign: every point with every applicable fault, `runs` times.
-pub fn all(points: &[(&'static Point, bool)], faults: &[Fault], runs: u64, docker: bool, rng: &mut RandomSource) -> Vec<Cell> {
+pub fn all(
+    points: &[(&'static Point, bool)],
+    faults: &[Fault],
+    runs: u64,
+    docker: bool,
+    rng: &mut RandomSource,
+) -> Vec<Cell> {
     let mut cells = Vec::new();
     for (point, answer) in points {
         for fault in faults.iter().filter(|fault| **fault != Fault::Lost || *answer) {

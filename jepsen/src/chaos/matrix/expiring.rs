@@ -1,4 +1,5 @@
-//! Creates a bay every few seconds whose creation hangs and times out after a minute, so that one is ready when a cell needs it.
+//! Creates a bay every few seconds whose creation hangs and times out after a minute, so that one is ready
+//! when a cell needs it.
 
 use std::{
     ops::Range,
@@ -57,7 +58,12 @@ pub(super) struct ExpiringBays {
 }
 
 impl ExpiringBays {
-    pub(super) fn new(api_client: ApiClient, backend: Arc<Backend>, model: &str, mut rng: RandomSource) -> Self {
+    pub(super) fn new(
+        api_client: ApiClient,
+        backend: Arc<Backend>,
+        model: &str,
+        mut rng: RandomSource,
+    ) -> Self {
         let made = Arc::new(Mutex::new(Vec::new()));
         let api_client = api_client.with_retry_limit(Duration::from_secs(30));
         let model = model.to_owned();
@@ -65,7 +71,9 @@ impl ExpiringBays {
         let maker = async move {
             for number in 0..MOST {
                 let name = format!("doomed-{number}-{}", rng.between(0, 1_000_000));
-                if let Answer::Done(reply) = api_client.send(&bay::create_within(&name, &model, 1, rng.key())).await {
+                if let Answer::Done(reply) =
+                    api_client.send(&bay::create_within(&name, &model, 1, rng.key())).await
+                {
                     let bay = baymodel::uuid(&reply).unwrap_or_default().to_owned();
                     backend.hold(&bay);
                     lock(&bays).push(ExpiringBay { bay, accepted: Instant::now() });

@@ -50,12 +50,21 @@ pub(super) fn judge(cells: &[Cell], outcomes: &[Outcome], summary: &mut Summary)
     let reached = all().filter(|(_, outcome)| outcome.reached).count() as u64;
     let accepted: u64 = outcomes.iter().map(|outcome| outcome.accepted).sum();
     let ended: u64 = outcomes.iter().map(|outcome| outcome.ended).sum();
-    let mut table =
-        Table::new("operations by backend", &["backend", "cells", "accepted", "ended", "stale calls attempted", "stale effects"]);
+    let mut table = Table::new(
+        "operations by backend",
+        &["backend", "cells", "accepted", "ended", "stale calls attempted", "stale effects"],
+    );
     for behind in [BackendKind::Plain, BackendKind::Fence, BackendKind::Docker, BackendKind::Nothing] {
-        let of: Vec<_> = all().filter(|(cell, _)| cell.behind == behind).map(|(_, outcome)| outcome).collect();
+        let of: Vec<_> =
+            all().filter(|(cell, _)| cell.behind == behind).map(|(_, outcome)| outcome).collect();
         let sum = |of_one: fn(&Outcome) -> u64| of.iter().map(|one| of_one(one)).sum::<u64>();
-        let counts = [of.len() as u64, sum(|one| one.accepted), sum(|one| one.ended), sum(|one| one.stale), sum(|one| one.stale_effective)];
+        let counts = [
+            of.len() as u64,
+            sum(|one| one.accepted),
+            sum(|one| one.ended),
+            sum(|one| one.stale),
+            sum(|one| one.stale_effective),
+        ];
         let words = match behind {
             BackendKind::Plain => "scripted, no fence",
             BackendKind::Fence => "scripted, fence",
@@ -64,12 +73,16 @@ pub(super) fn judge(cells: &[Cell], outcomes: &[Outcome], summary: &mut Summary)
         };
         table.row(&[&[words.to_owned()][..], &counts.map(|count| count.to_string())].concat());
     }
-    let mut grid = Table::new("crash matrix: passed runs", &["point", "panic", "kill -9", "SIGSTOP", "lost reply"]);
+    let mut grid =
+        Table::new("crash matrix: passed runs", &["point", "panic", "kill -9", "SIGSTOP", "lost reply"]);
     rows(cells, outcomes).iter().for_each(|row| grid.row(row));
     summary.table(grid);
     summary.table(table);
-    let coverage =
-        Coverage::default().with("points reached", reached, cells.len() as u64).with("operations finished", ended, accepted.max(1));
+    let coverage = Coverage::default().with("points reached", reached, cells.len() as u64).with(
+        "operations finished",
+        ended,
+        accepted.max(1),
+    );
     summary.coverage("matrix", coverage);
 }
 
@@ -79,7 +92,9 @@ fn rows(cells: &[Cell], outcomes: &[Outcome]) -> Vec<Vec<String>> {
         sums.entry((cell.point.name, cell.fault)).or_default().add(outcome);
     }
     let row = |name: &'static str| {
-        let faults = Fault::value_variants().iter().map(|fault| sums.get(&(name, *fault)).map_or("-".to_owned(), |sum| sum.words()));
+        let faults = Fault::value_variants()
+            .iter()
+            .map(|fault| sums.get(&(name, *fault)).map_or("-".to_owned(), |sum| sum.words()));
         std::iter::once(name.to_owned()).chain(faults).collect()
     };
     cells.iter().map(|cell| cell.point.name).unique().map(row).collect()
@@ -87,9 +102,14 @@ fn rows(cells: &[Cell], outcomes: &[Outcome]) -> Vec<Vec<String>> {
 
 /// Renders the matrix as Markdown.
 pub(super) fn markdown(cells: &[Cell], outcomes: &[Outcome], seconds: u64, seed: u64) -> String {
-    let mut page =
-        format!("# The crash matrix\n\n{} cells in {seconds} s, seed {seed}. In each cell: the number of passed runs.\n\n", cells.len());
-    page.push_str("| point | panic | kill -9 | SIGSTOP for two leases | lost reply |\n|---|---|---|---|---|\n");
+    let mut page = format!(
+        "# The crash matrix\n\n{} cells in {seconds} s, seed {seed}. In each cell: the number of passed \
+         runs.\n\n",
+        cells.len()
+    );
+    page.push_str(
+        "| point | panic | kill -9 | SIGSTOP for two leases | lost reply |\n|---|---|---|---|---|\n",
+    );
     for row in rows(cells, outcomes) {
         let (name, sums) = row.split_first().map_or(("", &[][..]), |(name, sums)| (name.as_str(), sums));
         page.push_str(&format!("| `{name}` | {} |\n", sums.join(" | ")));
@@ -103,7 +123,8 @@ mod tests {
     use crate::{Verdict, chaos::matrix::point::POINTS};
 
     fn cells() -> Vec<Cell> {
-        let cell = |number, fault| Cell { number, point: &POINTS[0], fault, time: 1, behind: BackendKind::Plain };
+        let cell =
+            |number, fault| Cell { number, point: &POINTS[0], fault, time: 1, behind: BackendKind::Plain };
         vec![cell(0, Fault::Kill), cell(1, Fault::Kill), cell(2, Fault::Stop)]
     }
 

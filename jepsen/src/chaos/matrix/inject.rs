@@ -63,8 +63,10 @@ impl CellRunner {
     /// Orders are given to members that run.
     async fn while_running(&mut self, cell: &Cell) -> Result<bool, Error> {
         let trigger = cell.point.trigger;
-        let mut held = matches!(trigger, Trigger::Drain | Trigger::Observation | Trigger::Orphan).then(|| self.begin(cell.number, true));
-        let running = if let Some(held) = &mut held { held.running(RUNS).await } else { Some(Default::default()) };
+        let mut held = matches!(trigger, Trigger::Drain | Trigger::Observation | Trigger::Orphan)
+            .then(|| self.begin(cell.number, true));
+        let running =
+            if let Some(held) = &mut held { held.running(RUNS).await } else { Some(Default::default()) };
         let Some((bay, container)) = running else { return Ok(false) };
         let members = self.select_members(cell.point.target).await?;
         if !self.arm(cell, &members).await? {
@@ -112,8 +114,14 @@ impl CellRunner {
             hit = self.hit_within(cell.point.name, RUNS) => return hit,
             () = writes => {}
         }
-        let told: Vec<Endpoint> =
-            self.harness.api_client.roster().all().into_iter().filter(|one| members.iter().any(|name| **name == *one.name)).collect();
+        let told: Vec<Endpoint> = self
+            .harness
+            .api_client
+            .roster()
+            .all()
+            .into_iter()
+            .filter(|one| members.iter().any(|name| **name == *one.name))
+            .collect();
         tokio::select! {
             hit = self.hit_within(cell.point.name, HIT * 2) => hit,
             () = compact(&told, RUNS) => None,
@@ -142,7 +150,8 @@ impl CellRunner {
         Ok(None)
     }
 
-    /// Returns the owner of a bay that is about to expire, or `None` if there is no such bay or the leader owns it.
+    /// Returns the owner of a bay that is about to expire, or `None` if there is no such bay or the leader
+    /// owns it.
     async fn owner_of_the_next_to_expire(&mut self) -> Result<Option<String>, Error> {
         let Some(bay) = self.expiring.as_ref().and_then(ExpiringBays::nearly_over) else { return Ok(None) };
         let leader = self.harness.cluster.leader(HIT).await?;
@@ -175,7 +184,9 @@ impl CellRunner {
     }
 
     async fn by_drain(&mut self, cell: &Cell, bay: &str) -> Result<bool, Error> {
-        let Some(owner) = self.harness.cluster.busiest_owner(|cluster| cluster == bay).await else { return Ok(false) };
+        let Some(owner) = self.harness.cluster.busiest_owner(|cluster| cluster == bay).await else {
+            return Ok(false);
+        };
         self.harness.cluster.drain(&owner, true).await?;
         let hit = self.hit_within(cell.point.name, HIT).await;
         let reached = self.heal_if_hit(cell, hit).await?;
@@ -193,14 +204,19 @@ impl CellRunner {
             Ok(self.outside.seen(bay).await?.iter().all(|one| known.contains(&one.container)))
         };
         if !Wait::every_ms(100, SWEPT).holds(swept).await? {
-            self.outcomes.found(cell.number, format!("the orphan {uuid} of bay {bay} still exists after {} s", SWEPT.as_secs()));
+            self.outcomes.found(
+                cell.number,
+                format!("the orphan {uuid} of bay {bay} still exists after {} s", SWEPT.as_secs()),
+            );
         }
         Ok(reached)
     }
 
-    /// Orders are given to a member that is started: one that was down, for so long that it needs a snapshot if that is the way.
+    /// Orders are given to a member that is started: one that was down, for so long that it needs a snapshot
+    /// if that is the way.
     async fn at_start(&mut self, cell: &Cell) -> Result<bool, Error> {
-        let target = if cell.point.trigger == Trigger::Install { ArmTarget::Follower } else { cell.point.target };
+        let target =
+            if cell.point.trigger == Trigger::Install { ArmTarget::Follower } else { cell.point.target };
         let Some(victim) = self.select_members(target).await?.into_iter().next() else { return Ok(false) };
         let stood = self.harness.cluster.applied().await;
         self.harness.cluster.member(&victim)?.program.kill().await?;
@@ -222,15 +238,26 @@ impl CellRunner {
         self.writes("missed", MISSED).await;
         let purged = async || {
             self.harness.cluster.compact().await;
-            Ok(self.harness.cluster.statuses().await.iter().filter(|one| one.name != victim).all(|one| one.purged > stood))
+            Ok(self
+                .harness
+                .cluster
+                .statuses()
+                .await
+                .iter()
+                .filter(|one| one.name != victim)
+                .all(|one| one.purged > stood))
         };
-        Wait::every_ms(100, RUNS).until(&format!("the other members to purge their logs beyond index {stood}"), purged).await
+        Wait::every_ms(100, RUNS)
+            .until(&format!("the other members to purge their logs beyond index {stood}"), purged)
+            .await
     }
 
     /// Writes `entries` entries through any member. Concurrent writes would share entries.
     fn writes(&mut self, name: &str, entries: usize) -> impl Future<Output = ()> + use<> {
         let api_client = self.harness.api_client.clone();
-        let requests: Vec<_> = (0..entries).map(|number| baymodel::create(&format!("{name}-{number}"), 1, self.rng.key())).collect();
+        let requests: Vec<_> = (0..entries)
+            .map(|number| baymodel::create(&format!("{name}-{number}"), 1, self.rng.key()))
+            .collect();
         async move {
             for request in &requests {
                 api_client.send(request).await;
@@ -239,7 +266,8 @@ impl CellRunner {
     }
 }
 
-/// Repeatedly asks members to snapshot and purge. Each request is awaited, because a dropped one is cancelled midway.
+/// Repeatedly asks members to snapshot and purge. Each request is awaited, because a dropped one is cancelled
+/// midway.
 async fn compact(members: &[Endpoint], limit: Duration) {
     let started = Instant::now();
     while started.elapsed() < limit {

@@ -1,7 +1,8 @@
-//! One lifecycle: creates a bay; creates, starts, stops and deletes a container in it; deletes the bay; checks for leaks.
+//! One lifecycle: creates a bay; creates, starts, stops and deletes a container in it; deletes the bay;
+//! checks for leaks.
 //!
-//! Requests are retried with the same idempotency key until they get a response, and each acknowledgement is compared with the backend's
-//! state. A cell can pause a lifecycle while its container runs.
+//! Requests are retried with the same idempotency key until they get a response, and each acknowledgement is
+//! compared with the backend's state. A cell can pause a lifecycle while its container runs.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,8 +21,8 @@ use crate::{
     rest::{Answer, ApiClient, Reply, Request, bay, baymodel, container},
 };
 
-/// Time limit for an accepted operation. The product's own deadlines are an hour or more; here owners are lost every few seconds, and each
-/// new one waits for its predecessor's calls.
+/// Time limit for an accepted operation. The product's own deadlines are an hour or more; here owners are
+/// lost every few seconds, and each new one waits for its predecessor's calls.
 const LIMIT: Duration = Duration::from_secs(300);
 /// Time limit for a deleted bay's resources to disappear.
 const SWEPT: Duration = Duration::from_secs(45);
@@ -41,9 +42,9 @@ impl BackendProbe {
     /// Containers with the bay's label.
     pub(super) async fn seen(&self, bay: &str) -> Result<Vec<Seen>, Error> {
         match self {
-            Self::Scripted(backend) => {
-                Ok(backend.look(|world, _| world.inventory(bay).into_iter().filter(|one| !one.container.is_empty()).collect()))
-            }
+            Self::Scripted(backend) => Ok(backend.look(|world, _| {
+                world.inventory(bay).into_iter().filter(|one| !one.container.is_empty()).collect()
+            })),
             Self::Docker => docker::containers(bay).await,
         }
     }
@@ -52,7 +53,9 @@ impl BackendProbe {
     pub(super) async fn left(&self, bay: &str) -> Result<bool, Error> {
         match self {
             Self::Scripted(backend) => Ok(backend.look(|world, _| world.clusters().contains(bay))),
-            Self::Docker => Ok(!docker::containers(bay).await?.is_empty() || !docker::networks(bay).await?.is_empty()),
+            Self::Docker => {
+                Ok(!docker::containers(bay).await?.is_empty() || !docker::networks(bay).await?.is_empty())
+            }
         }
     }
 
@@ -66,8 +69,16 @@ impl BackendProbe {
     /// Creates a container that the members do not know.
     pub(super) fn plant_orphan(&self, bay: &str, uuid: &str) {
         if let Self::Scripted(backend) = self {
-            let labels = json!({"jeroboam.cluster": bay, "jeroboam.container": uuid, "jeroboam.epoch": "1", "jeroboam.operation": uuid});
-            backend.happen(&format!("POST /containers/create?name=jeroboam-{uuid}"), &json!({"Image": "i", "Labels": labels}));
+            let labels = json!({
+                "jeroboam.cluster": bay,
+                "jeroboam.container": uuid,
+                "jeroboam.epoch": "1",
+                "jeroboam.operation": uuid,
+            });
+            backend.happen(
+                &format!("POST /containers/create?name=jeroboam-{uuid}"),
+                &json!({"Image": "i", "Labels": labels}),
+            );
         }
     }
 }
@@ -75,7 +86,8 @@ impl BackendProbe {
 /// The uuids of the bay and of its container, once that runs.
 type Running = Option<(String, String)>;
 
-/// A handle for observing a lifecycle. One that is held pauses while its container runs, until this is dropped.
+/// A handle for observing a lifecycle. One that is held pauses while its container runs, until this is
+/// dropped.
 #[derive(Debug)]
 pub(super) struct LifecycleHandle {
     /// Closes when the lifecycle ends.
@@ -107,8 +119,12 @@ pub(super) struct Lifecycle {
 }
 
 impl Lifecycle {
-    /// Returns the task that runs the lifecycle, and its handle. The task returns its cell and, if the bay was created, its uuid.
-    pub(super) fn start(mut self, held: bool) -> (impl Future<Output = (usize, Option<String>)>, LifecycleHandle) {
+    /// Returns the task that runs the lifecycle, and its handle. The task returns its cell and, if the bay
+    /// was created, its uuid.
+    pub(super) fn start(
+        mut self,
+        held: bool,
+    ) -> (impl Future<Output = (usize, Option<String>)>, LifecycleHandle) {
         let (running, progress) = watch::channel(None);
         let (hold, released) = oneshot::channel();
         self.api_client = self.api_client.with_attempt(Duration::from_secs(20)).with_retry_limit(LIMIT);
@@ -134,8 +150,12 @@ impl Lifecycle {
         let what = format!("{} {}", request.method, request.path);
         match self.api_client.send(&request).await {
             Answer::Done(reply) => Ok(reply),
-            Answer::Refused(reply) => Err(self.broken(format!("{what} was refused: {} {}", reply.status, reply.body))),
-            Answer::Unknown(why) => Err(self.broken(format!("{what} had no outcome within {} s: {why}", LIMIT.as_secs()))),
+            Answer::Refused(reply) => {
+                Err(self.broken(format!("{what} was refused: {} {}", reply.status, reply.body)))
+            }
+            Answer::Unknown(why) => {
+                Err(self.broken(format!("{what} had no outcome within {} s: {why}", LIMIT.as_secs())))
+            }
         }
     }
 
@@ -163,15 +183,27 @@ impl Lifecycle {
         Ok(bay)
     }
 
-    /// Returns the first status that satisfies `enough`, or the last one at the time limit. `None` means that the bay does not exist.
+    /// Returns the first status that satisfies `enough`, or the last one at the time limit. `None` means that
+    /// the bay does not exist.
     async fn until(&self, bay: &str, enough: impl Fn(&str) -> bool) -> Option<String> {
         let started = Instant::now();
         let mut last = Some("never observed".to_owned());
         while started.elapsed() < LIMIT {
             let request = Request::get(format!("/v1/bays/{bay}"));
-            match self.api_client.with_retry_limit(Duration::from_secs(5)).with_attempt(Duration::from_secs(2)).send(&request).await {
+            match self
+                .api_client
+                .with_retry_limit(Duration::from_secs(5))
+                .with_attempt(Duration::from_secs(2))
+                .send(&request)
+                .await
+            {
                 Answer::Done(reply) => {
-                    let status = reply.body.get("status").and_then(|status| status.as_str()).unwrap_or_default().to_owned();
+                    let status = reply
+                        .body
+                        .get("status")
+                        .and_then(|status| status.as_str())
+                        .unwrap_or_default()
+                        .to_owned();
                     let done = enough(&status);
                     last = Some(status);
                     if done {
@@ -186,7 +218,12 @@ impl Lifecycle {
         last
     }
 
-    async fn container(&mut self, bay: &str, running: &watch::Sender<Running>, released: oneshot::Receiver<()>) -> Result<(), Aborted> {
+    async fn container(
+        &mut self,
+        bay: &str,
+        running: &watch::Sender<Running>,
+        released: oneshot::Receiver<()>,
+    ) -> Result<(), Aborted> {
         let request = container::create(&format!("{}-c", self.name), bay, &self.image, self.rng.key());
         let uuid = baymodel::uuid(&self.act(request).await?).unwrap_or_default().to_owned();
         self.outside_is(bay, &uuid, &["created", "exited"]).await?;
@@ -203,7 +240,8 @@ impl Lifecycle {
         self.outside_is(bay, &uuid, &[]).await
     }
 
-    /// Sends a container's action. It counts as accepted and finished, since such actions respond on completion.
+    /// Sends a container's action. It counts as accepted and finished, since such actions respond on
+    /// completion.
     async fn act(&mut self, request: Request) -> Result<Reply, Aborted> {
         let reply = self.send(request).await?;
         self.accepted();
@@ -213,14 +251,20 @@ impl Lifecycle {
 
     /// Checks that the backend has the container exactly once, in an acknowledged state.
     async fn outside_is(&self, bay: &str, container: &str, states: &[&str]) -> Result<(), Aborted> {
-        let seen = self.outside.seen(bay).await.map_err(|error| self.broken(format!("failed to inspect the backend: {error}")))?;
+        let seen = self
+            .outside
+            .seen(bay)
+            .await
+            .map_err(|error| self.broken(format!("failed to inspect the backend: {error}")))?;
         for finding in inventory::check_sample(&seen) {
             self.broken(finding.to_string());
         }
         let state = seen.iter().find(|one| one.container == container).map(|one| one.state.as_str());
         let right = state.map_or(states.is_empty(), |state| states.contains(&state));
         if !right {
-            self.broken(format!("container {container} is {state:?} in the backend; expected one of {states:?}"));
+            self.broken(format!(
+                "container {container} is {state:?} in the backend; expected one of {states:?}"
+            ));
         }
         Ok(())
     }
@@ -231,7 +275,10 @@ impl Lifecycle {
         self.accepted();
         match self.until(bay, |status| status == "DELETE_FAILED").await {
             None => self.ended(),
-            Some(status) => return Err(self.broken(format!("the deleted bay {bay} is still {status} after {} s", LIMIT.as_secs()))),
+            Some(status) => {
+                return Err(self
+                    .broken(format!("the deleted bay {bay} is still {status} after {} s", LIMIT.as_secs())));
+            }
         }
         let started = Instant::now();
         loop {
@@ -240,7 +287,9 @@ impl Lifecycle {
                 Ok(true) if started.elapsed() > SWEPT => {
                     return Err(self.broken(format!("orphans: the deleted bay {bay} leaked resources")));
                 }
-                Err(error) if started.elapsed() > SWEPT => return Err(self.broken(format!("failed to inspect the backend: {error}"))),
+                Err(error) if started.elapsed() > SWEPT => {
+                    return Err(self.broken(format!("failed to inspect the backend: {error}")));
+                }
                 _ => sleep(POLL_INTERVAL).await,
             }
         }

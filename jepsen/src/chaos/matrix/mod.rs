@@ -1,12 +1,13 @@
 //! The crash matrix: repeatedly injects every applicable fault at every fault point of real members.
 //!
-//! The members run the test build `jeroboam-faulty`, which can panic, kill itself, stop itself or drop a reply at a fault point. The checks
-//! are black-box: client acknowledgements, API lists, the scripted backend's journal and Docker's listing. A cell that did not reach its
-//! point is reported as such, not as passed.
+//! The members run the test build `jeroboam-faulty`, which can panic, kill itself, stop itself or drop a
+//! reply at a fault point. The checks are black-box: client acknowledgements, API lists, the scripted
+//! backend's journal and Docker's listing. A cell that did not reach its point is reported as such, not as
+//! passed.
 //!
-//! [`point`] lists the trigger of each point, and [`cell`] defines cells and outcomes. `runner` runs cells on one Raft group (several run
-//! in parallel), `inject` implements the triggers, `lifecycle` and `expiring` are the workloads, `pki` runs the cells that need no members,
-//! and `grid` renders the result.
+//! [`point`] lists the trigger of each point, and [`cell`] defines cells and outcomes. `runner` runs cells on
+//! one Raft group (several run in parallel), `inject` implements the triggers, `lifecycle` and `expiring` are
+//! the workloads, `pki` runs the cells that need no members, and `grid` renders the result.
 
 pub mod cell;
 mod expiring;
@@ -76,7 +77,8 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     let mut rng = RandomSource::seeded(options.seed).fork("matrix");
     if !(plan.without_docker || docker::is_available().await && docker::has_image(&options.image).await) {
         return Err(Error::Setup(format!(
-            "no Docker Engine with the image {} is reachable; pass --without-docker to skip the cells that need it",
+            "no Docker Engine with the image {} is reachable; pass --without-docker to skip the cells that \
+             need it",
             options.image
         )));
     }
@@ -99,7 +101,8 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     let seconds = started.elapsed().as_secs();
     summary.note(format!("{} cells of {} points in {seconds} s", cells.len(), points.len()));
     let path = plan.markdown.clone().unwrap_or_else(|| options.directory.join("matrix.md"));
-    std::fs::write(&path, grid::markdown(&cells, &all, seconds, options.seed)).map_err(Error::file("write", &path))?;
+    std::fs::write(&path, grid::markdown(&cells, &all, seconds, options.seed))
+        .map_err(Error::file("write", &path))?;
     summary.note(format!("Markdown report: {}", path.display()));
     Ok(summary)
 }
@@ -108,33 +111,54 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
 async fn no_trace(binary: &Path) -> Result<(), Error> {
     // A search in this unoptimised crate would take minutes on a binary with debug information.
     let mut grep = tokio::process::Command::new("grep");
-    grep.env("LC_ALL", "C").arg("-aoF").args(POINTS.iter().flat_map(|point| ["-e", point.name])).arg("--").arg(binary);
+    grep.env("LC_ALL", "C")
+        .arg("-aoF")
+        .args(POINTS.iter().flat_map(|point| ["-e", point.name]))
+        .arg("--")
+        .arg(binary);
     let output = grep.output().await.map_err(Error::file("search", binary))?;
     match (String::from_utf8_lossy(&output.stdout).lines().next(), output.status.code()) {
-        (Some(point), _) => {
-            Err(Error::Setup(format!("{} contains the fault point {point}, so it is not a production build", binary.display())))
-        }
+        (Some(point), _) => Err(Error::Setup(format!(
+            "{} contains the fault point {point}, so it is not a production build",
+            binary.display()
+        ))),
         (None, Some(1)) => Ok(()),
-        (None, _) => Err(Error::Setup(format!("cannot search {}: {}", binary.display(), String::from_utf8_lossy(&output.stderr).trim()))),
+        (None, _) => Err(Error::Setup(format!(
+            "cannot search {}: {}",
+            binary.display(),
+            String::from_utf8_lossy(&output.stderr).trim()
+        ))),
     }
 }
 
 /// Returns the binary's fault points, with their triggers and whether a reply can be lost there.
 async fn points(plan: &Plan, faulty: &Path) -> Result<Vec<(&'static Point, bool)>, Error> {
     let out = run_program(faulty, &["fault", "points", "--json"], Duration::from_secs(30)).await?;
-    let rows: Vec<Value> = serde_json::from_str(&out).map_err(|error| Error::Setup(format!("failed to list the fault points: {error}")))?;
+    let rows: Vec<Value> = serde_json::from_str(&out)
+        .map_err(|error| Error::Setup(format!("failed to list the fault points: {error}")))?;
     let text = |row: &Value| row.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
-    let known: BTreeMap<String, bool> =
-        rows.iter().map(|row| (text(row), row.get("answer").and_then(Value::as_bool).unwrap_or(false))).collect();
-    let strange: Vec<&str> = POINTS.iter().map(|point| point.name).filter(|name| !known.contains_key(*name)).collect();
-    let untried: Vec<&String> = known.keys().filter(|name| !POINTS.iter().any(|point| point.name == **name)).collect();
+    let known: BTreeMap<String, bool> = rows
+        .iter()
+        .map(|row| (text(row), row.get("answer").and_then(Value::as_bool).unwrap_or(false)))
+        .collect();
+    let strange: Vec<&str> =
+        POINTS.iter().map(|point| point.name).filter(|name| !known.contains_key(*name)).collect();
+    let untried: Vec<&String> =
+        known.keys().filter(|name| !POINTS.iter().any(|point| point.name == **name)).collect();
     if !strange.is_empty() || !untried.is_empty() {
         return Err(Error::Setup(format!(
-            "the fault point lists differ: unknown to the binary {strange:?}, unknown to the harness {untried:?}"
+            "the fault point lists differ: unknown to the binary {strange:?}, unknown to the harness \
+             {untried:?}"
         )));
     }
-    let wanted = |point: &&Point| plan.only.is_empty() || plan.only.iter().any(|only| point.name.starts_with(only.as_str()));
-    Ok(POINTS.iter().filter(wanted).map(|point| (point, known.get(point.name).copied().unwrap_or(false))).collect())
+    let wanted = |point: &&Point| {
+        plan.only.is_empty() || plan.only.iter().any(|only| point.name.starts_with(only.as_str()))
+    };
+    Ok(POINTS
+        .iter()
+        .filter(wanted)
+        .map(|point| (point, known.get(point.name).copied().unwrap_or(false)))
+        .collect())
 }
 
 /// Samples and renumbers `size` cells. Cells that wait for a deadline are excluded, to keep the sample quick.
@@ -175,16 +199,22 @@ async fn all_runners(options: &Options, plan: &Plan, cells: &[Cell], outcomes: &
             workers.push(Work { options, behind, number, queue, outcomes, progress: Arc::clone(&progress) });
         }
     }
-    // One task is enough: the slow work happens in the members and in the lifecycles, which have their own tasks.
-    let run = async |work: Work| work.run().await.inspect_err(|error| progress.say(&format!("HARNESS  a worker has failed: {error}")));
+    // One task is enough: the slow work happens in the members and in the lifecycles, which have their own
+    // tasks.
+    let run = async |work: Work| {
+        work.run().await.inspect_err(|error| progress.say(&format!("HARNESS  a worker has failed: {error}")))
+    };
     let ended = futures::future::join_all(workers.into_iter().map(run)).await;
     ended.into_iter().filter_map(Result::err).collect()
 }
 
 /// Shuffles the cells, putting those that wait for a deadline last.
 fn ordered(cells: &[Cell], behind: BackendKind, rng: &mut RandomSource) -> VecDeque<Cell> {
-    let mut of: Vec<(u64, Cell)> =
-        cells.iter().filter(|cell| cell.behind == behind).map(|cell| (rng.between(0, u64::MAX), *cell)).collect();
+    let mut of: Vec<(u64, Cell)> = cells
+        .iter()
+        .filter(|cell| cell.behind == behind)
+        .map(|cell| (rng.between(0, u64::MAX), *cell))
+        .collect();
     of.sort_by_key(|(order, cell)| (cell.point.trigger == Trigger::Expiry, *order));
     of.into_iter().map(|(_, cell)| cell).collect()
 }
@@ -192,14 +222,16 @@ fn ordered(cells: &[Cell], behind: BackendKind, rng: &mut RandomSource) -> VecDe
 /// Returns the number of Raft groups for each backend.
 fn shares(cells: &[Cell], parallel: usize) -> Vec<(BackendKind, usize)> {
     let count = |behind| cells.iter().filter(|cell| cell.behind == behind).count();
-    let members: usize = [BackendKind::Plain, BackendKind::Fence, BackendKind::Docker].map(count).iter().sum();
+    let members: usize =
+        [BackendKind::Plain, BackendKind::Fence, BackendKind::Docker].map(count).iter().sum();
     [BackendKind::Nothing, BackendKind::Plain, BackendKind::Fence, BackendKind::Docker]
         .into_iter()
         .filter(|behind| count(*behind) > 0)
         .map(|behind| {
             let fair = (count(behind) * parallel).div_ceil(members.max(1));
             // The engine has room for some thirty networks only.
-            let most = if matches!(behind, BackendKind::Docker | BackendKind::Nothing) { 2 } else { parallel };
+            let most =
+                if matches!(behind, BackendKind::Docker | BackendKind::Nothing) { 2 } else { parallel };
             (behind, fair.clamp(1, most.min(count(behind))))
         })
         .collect()
@@ -241,7 +273,9 @@ impl Work {
         while let Some(cell) = next(&self.queue) {
             last = cell.number;
             let (waiting, deadline_cells) = left(&self.queue);
-            if let Some(expiring) = runner.expiring.as_mut().filter(|_| deadline_cells > 0 && waiting - deadline_cells < SOON) {
+            if let Some(expiring) =
+                runner.expiring.as_mut().filter(|_| deadline_cells > 0 && waiting - deadline_cells < SOON)
+            {
                 expiring.begin();
             }
             let struck = runner.inject(&cell).await;
@@ -281,9 +315,14 @@ mod tests {
         let mut rng = RandomSource::seeded(1);
         let cells = cell::all(&points, Fault::value_variants(), 3, true, &mut rng);
         assert_eq!(cells.len(), POINTS.len() * 4 * 3);
-        let of_all: usize = shares(&cells, 6).iter().map(|(behind, _)| ordered(&cells, *behind, &mut rng).len()).sum();
+        let of_all: usize =
+            shares(&cells, 6).iter().map(|(behind, _)| ordered(&cells, *behind, &mut rng).len()).sum();
         assert_eq!(of_all, cells.len());
-        assert!(ordered(&cells, BackendKind::Plain, &mut rng).back().is_some_and(|cell| cell.point.trigger == Trigger::Expiry));
+        assert!(
+            ordered(&cells, BackendKind::Plain, &mut rng)
+                .back()
+                .is_some_and(|cell| cell.point.trigger == Trigger::Expiry)
+        );
         let some = sampled(cells, 10, &mut rng);
         assert_eq!(some.iter().map(|cell| cell.number).collect::<Vec<_>>(), (0..10).collect::<Vec<_>>());
     }

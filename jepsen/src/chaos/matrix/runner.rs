@@ -1,8 +1,8 @@
 //! Runs cells one after another on one Raft group of three members.
 //!
-//! A cell arms a fault point, starts a lifecycle (or another trigger), waits for the fault and restores the member. Its lifecycle continues
-//! during the next cells and is checked when it ends, so recovery overlaps with later faults. Every object belongs to one cell, so each
-//! finding can be attributed.
+//! A cell arms a fault point, starts a lifecycle (or another trigger), waits for the fault and restores the
+//! member. Its lifecycle continues during the next cells and is checked when it ends, so recovery overlaps
+//! with later faults. Every object belongs to one cell, so each finding can be attributed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -71,7 +71,12 @@ pub(super) struct CellRunner {
 
 impl CellRunner {
     /// Starts the members in a directory called `name`.
-    pub(super) async fn start(options: &Options, name: &str, behind: BackendKind, outcomes: Outcomes) -> Result<Self, Error> {
+    pub(super) async fn start(
+        options: &Options,
+        name: &str,
+        behind: BackendKind,
+        outcomes: Outcomes,
+    ) -> Result<Self, Error> {
         let audit = options.directory.join(format!("{name}-audit.jsonl")).display().to_string();
         let lease = format!("{}ms", LEASE.as_millis());
         let kept = KEPT.to_string();
@@ -95,15 +100,19 @@ impl CellRunner {
                 late: LATE,
                 ..Script::default()
             };
-            let (harness, backend) = Harness::with_backend(options, name, 3, &keys, (script, Journal::of_changes())).await?;
+            let (harness, backend) =
+                Harness::with_backend(options, name, 3, &keys, (script, Journal::of_changes())).await?;
             (harness, Some(Arc::new(backend)))
         };
         let mut rng = harness.rng.fork("cells");
         let model = harness.api_client.create(&baymodel::create("matrix", 0, rng.key())).await?;
         let statuses = Sampler::start(&harness);
         let outside = backend.clone().map_or(BackendProbe::Docker, BackendProbe::Scripted);
-        let image = if behind == BackendKind::Docker { options.image.clone() } else { "scripted:1".to_owned() };
-        let expiring = backend.clone().map(|backend| ExpiringBays::new(harness.api_client.clone(), backend, &model, rng.fork("doom")));
+        let image =
+            if behind == BackendKind::Docker { options.image.clone() } else { "scripted:1".to_owned() };
+        let expiring = backend
+            .clone()
+            .map(|backend| ExpiringBays::new(harness.api_client.clone(), backend, &model, rng.fork("doom")));
         Ok(Self {
             name: name.to_owned(),
             harness,
@@ -167,13 +176,15 @@ impl CellRunner {
 
     /// Arms a cell's point on these members.
     ///
-    /// Returns false if one is down. The previous cell may have hit two members, and the second may have exited only now.
+    /// Returns false if one is down. The previous cell may have hit two members, and the second may have
+    /// exited only now.
     pub(super) async fn arm(&mut self, cell: &Cell, members: &[String]) -> Result<bool, Error> {
         self.forget_logs();
         let order = cell.order();
         let words = ["fault", "arm", &order];
         let told = members.iter().map(|name| self.harness.cluster.tell(name, &words));
-        let told: Vec<(&String, Result<String, Error>)> = members.iter().zip(futures::future::join_all(told).await).collect();
+        let told: Vec<(&String, Result<String, Error>)> =
+            members.iter().zip(futures::future::join_all(told).await).collect();
         for (name, answer) in told {
             // The member may have reached the point before it responded.
             if let Err(error) = answer
@@ -190,7 +201,8 @@ impl CellRunner {
 
     /// Resumes and disarms all members.
     ///
-    /// A member that stops itself at this moment cannot respond, so it is resumed and asked again. `ready` reports one that never responds.
+    /// A member that stops itself at this moment cannot respond, so it is resumed and asked again. `ready`
+    /// reports one that never responds.
     pub(super) async fn free(&mut self) -> Result<(), Error> {
         let (limit, times) = HEARD;
         for _ in 0..times {
@@ -208,7 +220,8 @@ impl CellRunner {
 
     /// Disarms all members that respond. A stopped one does not.
     pub(super) async fn disarm(&mut self, but: Option<&str>) {
-        let names: Vec<String> = self.harness.cluster.names().into_iter().filter(|name| Some(name.as_str()) != but).collect();
+        let names: Vec<String> =
+            self.harness.cluster.names().into_iter().filter(|name| Some(name.as_str()) != but).collect();
         let told = names.iter().map(|name| self.harness.cluster.tell(name, &["fault", "clear"]));
         for answer in futures::future::join_all(told).await {
             // A member that is down has no armed points.
@@ -219,7 +232,8 @@ impl CellRunner {
     /// Skips the current contents of the log files.
     pub(super) fn forget_logs(&mut self) {
         for member in self.harness.cluster.members() {
-            let length = std::fs::metadata(member.program.log()).map_or(0, |data| usize::try_from(data.len()).unwrap_or(0));
+            let length = std::fs::metadata(member.program.log())
+                .map_or(0, |data| usize::try_from(data.len()).unwrap_or(0));
             self.read.insert(member.endpoint.name.to_string(), length);
         }
     }
@@ -273,10 +287,12 @@ impl CellRunner {
     /// Chooses a downtime that ends either within the lease or after the takeover.
     async fn away(&mut self) {
         let over = LEASE + Duration::from_millis(800);
-        sleep(if self.rng.percent(50) { Duration::from_millis(self.rng.between(0, 500)) } else { over }).await;
+        sleep(if self.rng.percent(50) { Duration::from_millis(self.rng.between(0, 500)) } else { over })
+            .await;
     }
 
-    /// Makes all members serve. One that runs but does not serve is a violation, unless a late fault or an aborted cell left it stopped.
+    /// Makes all members serve. One that runs but does not serve is a violation, unless a late fault or an
+    /// aborted cell left it stopped.
     pub(super) async fn ready(&mut self, cell: usize) -> Result<(), Error> {
         for name in self.harness.cluster.names() {
             let program = &mut self.harness.cluster.member(&name)?.program;
@@ -293,7 +309,10 @@ impl CellRunner {
             if let Err(error) = served {
                 let program = &mut self.harness.cluster.member(&name)?.program;
                 let still = if program.is_paused() { "is stopped" } else { "is not stopped" };
-                let words = format!("running but not serving: {error}; the process {still}, last log line: {}", program.last_line());
+                let words = format!(
+                    "running but not serving: {error}; the process {still}, last log line: {}",
+                    program.last_line()
+                );
                 program.kill().await?;
                 self.outcomes.found(cell, words);
                 self.harness.cluster.restart(&name).await?;
@@ -323,7 +342,8 @@ impl CellRunner {
         if timeout(LAST, lifecycles).await.is_err() {
             self.outcomes.found(last, "lifecycles did not finish");
         }
-        // After a panic, a member serves until its running steps end or time out. Those of the expiring bays always time out.
+        // After a panic, a member serves until its running steps end or time out. Those of the expiring bays
+        // always time out.
         while disarmed.elapsed() < SHUTDOWN_LIMIT {
             self.ready(last).await?;
             sleep(ENDING).await;
@@ -352,7 +372,10 @@ impl CellRunner {
             // Evaluate the deadline before listing, so that the list is newer.
             let late: Vec<bool> = overdue.iter().map(ExpiringBay::is_overdue).collect();
             let Some(bays) = self.listing().await else {
-                self.outcomes.found(last, "failed to list the bays on any member, so the timed-out bays cannot be checked");
+                self.outcomes.found(
+                    last,
+                    "failed to list the bays on any member, so the timed-out bays cannot be checked",
+                );
                 return;
             };
             overdue = overdue
@@ -365,13 +388,25 @@ impl CellRunner {
     }
 
     /// Returns the bay if it is still in progress and not yet overdue. Records any violation.
-    fn still_waits(&mut self, last: usize, expiring_bay: ExpiringBay, late: bool, bays: &Bays) -> Option<ExpiringBay> {
+    fn still_waits(
+        &mut self,
+        last: usize,
+        expiring_bay: ExpiringBay,
+        late: bool,
+        bays: &Bays,
+    ) -> Option<ExpiringBay> {
         match bays.all.iter().find(|bay| bay.uuid == expiring_bay.bay) {
-            None => self.outcomes.found(last, format!("bay {} was accepted and never deleted, but is not listed", expiring_bay.bay)),
-            Some(bay) if !bay.status.ends_with("_IN_PROGRESS") => self.outcomes.note(last, |outcome| outcome.ended += 1),
-            Some(bay) if late => {
-                self.outcomes.found(last, format!("bay {} is still {} a minute after its deadline", expiring_bay.bay, bay.status))
+            None => self.outcomes.found(
+                last,
+                format!("bay {} was accepted and never deleted, but is not listed", expiring_bay.bay),
+            ),
+            Some(bay) if !bay.status.ends_with("_IN_PROGRESS") => {
+                self.outcomes.note(last, |outcome| outcome.ended += 1)
             }
+            Some(bay) if late => self.outcomes.found(
+                last,
+                format!("bay {} is still {} a minute after its deadline", expiring_bay.bay, bay.status),
+            ),
             Some(_) => return Some(expiring_bay),
         }
         None
@@ -379,7 +414,10 @@ impl CellRunner {
 
     /// Lists all bays, retrying until a member responds, since an election may be in progress.
     async fn listing(&self) -> Option<Bays> {
-        Wait::every_ms(200, SETTLE_LIMIT).find("a list", async || Ok(outside::list(self.harness.api_client.roster()).await)).await.ok()
+        Wait::every_ms(200, SETTLE_LIMIT)
+            .find("a list", async || Ok(outside::list(self.harness.api_client.roster()).await))
+            .await
+            .ok()
     }
 
     /// Checks for unexpected panics and exits, and for differing states.
@@ -393,18 +431,26 @@ impl CellRunner {
             return;
         }
         match self.harness.replicas().await {
-            Ok(findings) => findings.iter().for_each(|finding| self.outcomes.found(last, finding.to_string())),
+            Ok(findings) => {
+                findings.iter().for_each(|finding| self.outcomes.found(last, finding.to_string()))
+            }
             Err(late) => self.outcomes.found(last, format!("liveness: {late}")),
         }
     }
 
-    /// Checks that deleted bays leaked nothing and that complete ones have exactly one network, allowing time for calls in flight.
+    /// Checks that deleted bays leaked nothing and that complete ones have exactly one network, allowing time
+    /// for calls in flight.
     async fn check_orphans(&self, last: usize) {
         let Some(backend) = &self.backend else { return };
         let leaks = async || Ok(self.listing().await.map(|bays| outside::left_of(&bays, backend)));
-        match Wait::every_ms(200, SETTLE_LIMIT).last(leaks, |leaks| leaks.as_ref().is_none_or(Vec::is_empty)).await {
+        match Wait::every_ms(200, SETTLE_LIMIT)
+            .last(leaks, |leaks| leaks.as_ref().is_none_or(Vec::is_empty))
+            .await
+        {
             Ok(Some(findings)) => self.attribute_findings(&findings, last),
-            _ => self.outcomes.found(last, "failed to list the bays on any member, so orphans cannot be checked"),
+            _ => self
+                .outcomes
+                .found(last, "failed to list the bays on any member, so orphans cannot be checked"),
         }
     }
 
@@ -437,22 +483,34 @@ impl CellRunner {
 
     /// Containers the API lists for a bay.
     pub(super) async fn listed(&self, bay: &str) -> BTreeSet<String> {
-        let list = self.harness.api_client.roster().ask_any(|member| async move { container::list(&member, bay).await }).await;
+        let list = self
+            .harness
+            .api_client
+            .roster()
+            .ask_any(|member| async move { container::list(&member, bay).await })
+            .await;
         list.into_iter().flatten().map(|one| one.uuid).collect()
     }
 }
 
 /// Checks the journal per bay and attributes each report to a cell.
 ///
-/// That is the cell of the bay's lifecycle. The last cell gets the rest: expired bays, creates without an outcome, and calls without a bay.
-/// The same invariants apply to them.
-fn by_cell(calls: Vec<Call>, fence: bool, bays: &BTreeMap<String, usize>, last: usize) -> Vec<(usize, effects::Report)> {
+/// That is the cell of the bay's lifecycle. The last cell gets the rest: expired bays, creates without an
+/// outcome, and calls without a bay. The same invariants apply to them.
+fn by_cell(
+    calls: Vec<Call>,
+    fence: bool,
+    bays: &BTreeMap<String, usize>,
+    last: usize,
+) -> Vec<(usize, effects::Report)> {
     let mut of_bay: BTreeMap<String, Vec<Call>> = BTreeMap::new();
     for call in calls {
         let bay = call.caller.as_ref().map_or_else(String::new, |caller| caller.cluster.to_string());
         of_bay.entry(bay).or_default().push(call);
     }
-    let judged = of_bay.into_iter().map(|(bay, calls)| (bays.get(&bay).copied().unwrap_or(last), effects::check(&calls, fence)));
+    let judged = of_bay
+        .into_iter()
+        .map(|(bay, calls)| (bays.get(&bay).copied().unwrap_or(last), effects::check(&calls, fence)));
     judged.collect()
 }
 
@@ -466,7 +524,12 @@ mod tests {
 
     fn made(place: u64, bay: Option<&str>) -> Call {
         let call = synthetic::call(place, bay.unwrap_or("nobody's"), 4, 4, Outcome::Made);
-        Call { caller: bay.zip(call.caller.clone()).map(|(bay, caller)| Caller { cluster: bay.into(), ..caller }), ..call }
+        Call {
+            caller: bay
+                .zip(call.caller.clone())
+                .map(|(bay, caller)| Caller { cluster: bay.into(), ..caller }),
+            ..call
+        }
     }
 
     #[test]
@@ -474,8 +537,10 @@ mod tests {
         let bays = BTreeMap::from([("a".to_owned(), 3)]);
         let calls = vec![made(1, Some("a")), made(2, Some("doomed")), made(3, Some("doomed")), made(4, None)];
         let judged = by_cell(calls, false, &bays, 9);
-        let found: Vec<_> =
-            judged.iter().flat_map(|(cell, report)| report.findings.iter().map(move |one| (*cell, one.invariant))).collect();
+        let found: Vec<_> = judged
+            .iter()
+            .flat_map(|(cell, report)| report.findings.iter().map(move |one| (*cell, one.invariant)))
+            .collect();
         assert_eq!(found, [(9, "every call identifies its caller"), (9, "no duplicate")]);
         assert!(judged.iter().any(|(cell, report)| *cell == 3 && report.effective == 1));
     }

@@ -139,14 +139,24 @@ impl Client {
         let read = self.clock.now();
         let mut seen = lock(&self.seen);
         if replies.len() < 2 {
-            seen.fail(kind, format!("{what}: only {} members responded to the read within {} s", replies.len(), BOTH.as_secs()));
+            seen.fail(
+                kind,
+                format!(
+                    "{what}: only {} members responded to the read within {} s",
+                    replies.len(),
+                    BOTH.as_secs()
+                ),
+            );
             return None;
         }
         for reply in replies.iter().filter(|reply| !write.shows.holds(reply)) {
             let Reply { member, status, body, .. } = reply;
             seen.miss(
                 kind,
-                format!("{what} returned {}; {member} then returned {status} {body}, expected {:?}", write.status, write.shows),
+                format!(
+                    "{what} returned {}; {member} then returned {status} {body}, expected {:?}",
+                    write.status, write.shows
+                ),
             );
         }
         seen.pairs.push(Pair { kind, verb: write.verb, began, acknowledged, read });
@@ -159,7 +169,8 @@ impl Client {
         (write.verb != Verb::Remove).then_some(object)
     }
 
-    /// Reads from two different members, so at least one did not serve the write. Members that are down or unavailable are skipped.
+    /// Reads from two different members, so at least one did not serve the write. Members that are down or
+    /// unavailable are skipped.
     async fn both(&mut self, request: &Request) -> Vec<Reply> {
         let started = Instant::now();
         let mut members = self.roster.all();
@@ -169,7 +180,8 @@ impl Client {
         let mut replies: Vec<Reply> = Vec::new();
         while replies.len() < 2 && started.elapsed() < BOTH && !members.is_empty() {
             let asked: Vec<Endpoint> = members.drain(..(2 - replies.len()).min(members.len())).collect();
-            let attempts = futures::future::join_all(asked.iter().map(|member| member.send(request, READ))).await;
+            let attempts =
+                futures::future::join_all(asked.iter().map(|member| member.send(request, READ))).await;
             for (member, attempt) in asked.into_iter().zip(attempts) {
                 match attempt {
                     Attempt::Answered(reply) if reply.status < 429 => replies.push(reply),

@@ -21,7 +21,10 @@ pub(super) struct Fixture {
 const SETTLE_LIMIT: Duration = Duration::from_secs(60);
 
 /// Creates one fixture per client, each with a cluster for node groups.
-pub(super) async fn create_all(harness: &mut Harness, (clients, image): (usize, &str)) -> Result<Vec<Fixture>, Error> {
+pub(super) async fn create_all(
+    harness: &mut Harness,
+    (clients, image): (usize, &str),
+) -> Result<Vec<Fixture>, Error> {
     let model = harness.create_template("pairs").await?;
     let mut fixtures = Vec::new();
     for client in 0..clients {
@@ -30,8 +33,11 @@ pub(super) async fn create_all(harness: &mut Harness, (clients, image): (usize, 
         fixtures.push(Fixture { model: model.clone(), home, image: image.to_owned(), grove });
     }
     for bay in fixtures.iter().flat_map(|fixture| [&fixture.home, &fixture.grove]) {
-        let complete = async || Ok(bay::status(&harness.api_client.roster().first()?, bay).await? == "CREATE_COMPLETE");
-        Wait::every_ms(50, SETTLE_LIMIT).until(&format!("bay {bay} to reach CREATE_COMPLETE"), complete).await?;
+        let complete =
+            async || Ok(bay::status(&harness.api_client.roster().first()?, bay).await? == "CREATE_COMPLETE");
+        Wait::every_ms(50, SETTLE_LIMIT)
+            .until(&format!("bay {bay} to reach CREATE_COMPLETE"), complete)
+            .await?;
     }
     Ok(fixtures)
 }

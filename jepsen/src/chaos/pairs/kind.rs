@@ -82,8 +82,17 @@ impl fmt::Display for Kind {
 
 impl Kind {
     /// All kinds. Some builds of the product lack the last two.
-    pub(super) const ALL: [Self; 9] =
-        [Self::Baymodel, Self::Template, Self::Node, Self::Quota, Self::Container, Self::Bay, Self::Cluster, Self::Federation, Self::Group];
+    pub(super) const ALL: [Self; 9] = [
+        Self::Baymodel,
+        Self::Template,
+        Self::Node,
+        Self::Quota,
+        Self::Container,
+        Self::Bay,
+        Self::Cluster,
+        Self::Federation,
+        Self::Group,
+    ];
 
     /// Returns the kind's relative frequency. Kinds with asynchronous operations stay busy for longer.
     pub(super) fn weight(self) -> u64 {
@@ -138,20 +147,38 @@ impl Kind {
 
     /// Builds a create. `value` must be unique.
     pub(super) fn make(self, fixture: &Fixture, name: &str, value: u64) -> Write {
-        let model = || json!({"name": name, "image_id": "i", "keypair_id": "chaos", "coe": "swarm", "labels": {"v": value.to_string()}});
+        let model = || {
+            json!({
+                "name": name,
+                "image_id": "i",
+                "keypair_id": "chaos",
+                "coe": "swarm",
+                "labels": {"v": value.to_string()},
+            })
+        };
         let (body, status, shows) = match self {
-            Self::Baymodel | Self::Template => (model(), 201, json!({"name": name, "labels": {"v": value.to_string()}})),
-            Self::Node => (json!({"type": "virt", "image_id": name}), 201, json!({"type": "virt", "image_id": name})),
+            Self::Baymodel | Self::Template => {
+                (model(), 201, json!({"name": name, "labels": {"v": value.to_string()}}))
+            }
+            Self::Node => {
+                (json!({"type": "virt", "image_id": name}), 201, json!({"type": "virt", "image_id": name}))
+            }
             Self::Quota => {
                 let quota = json!({"project_id": name, "resource": "Cluster", "hard_limit": value});
                 (quota.clone(), 201, quota)
             }
             Self::Container => {
-                let body = json!({"name": name, "image": fixture.image, "bay_uuid": fixture.home, "command": "sleep 1000"});
+                let body = json!({
+                    "name": name,
+                    "image": fixture.image,
+                    "bay_uuid": fixture.home,
+                    "command": "sleep 1000",
+                });
                 (body, 201, json!({"name": name, "bay_uuid": fixture.home}))
             }
             Self::Bay | Self::Cluster => {
-                let (template, status) = if self == Self::Bay { ("baymodel_id", 201) } else { ("cluster_template_id", 202) };
+                let (template, status) =
+                    if self == Self::Bay { ("baymodel_id", 201) } else { ("cluster_template_id", 202) };
                 let body = json!({"name": name, template: fixture.model, "node_count": machines(value)});
                 (body, status, json!({"name": name, "node_count": machines(value)}))
             }
@@ -161,7 +188,12 @@ impl Kind {
                 json!({"name": name, "properties": {"dns-zone": name}}),
             ),
             Self::Group => {
-                let body = json!({"name": name, "node_count": 1, "role": "spare", "max_node_count": machines(value)});
+                let body = json!({
+                    "name": name,
+                    "node_count": 1,
+                    "role": "spare",
+                    "max_node_count": machines(value),
+                });
                 (body.clone(), 202, body)
             }
         };
@@ -186,21 +218,45 @@ impl Kind {
                 let quota = json!({"hard_limit": value});
                 (self.ask(Method::PATCH, &object.path, Some(quota.clone())), 202, quota)
             }
-            Self::Container if rng.percent(40) => (patch(&[("/name", json!(name))]), 200, json!({"name": name})),
+            Self::Container if rng.percent(40) => {
+                (patch(&[("/name", json!(name))]), 200, json!({"name": name}))
+            }
             Self::Container => {
                 let (act, status) = if object.runs { ("stop", "Stopped") } else { ("start", "Running") };
-                (self.ask(Method::PUT, format!("{}/{act}", object.path), None), 200, json!({"status": status}))
+                (
+                    self.ask(Method::PUT, format!("{}/{act}", object.path), None),
+                    200,
+                    json!({"status": status}),
+                )
             }
-            Self::Bay => (patch(&[("/node_count", json!(machines(value)))]), 200, json!({"node_count": machines(value)})),
-            Self::Cluster if rng.percent(50) => {
-                (patch(&[("/node_count", json!(machines(value)))]), 202, json!({"node_count": machines(value)}))
-            }
+            Self::Bay => (
+                patch(&[("/node_count", json!(machines(value)))]),
+                200,
+                json!({"node_count": machines(value)}),
+            ),
+            Self::Cluster if rng.percent(50) => (
+                patch(&[("/node_count", json!(machines(value)))]),
+                202,
+                json!({"node_count": machines(value)}),
+            ),
             Self::Cluster => {
                 let size = json!({"node_count": machines(value)});
-                (self.ask(Method::POST, format!("{}/actions/resize", object.path), Some(size.clone())), 202, size)
+                (
+                    self.ask(Method::POST, format!("{}/actions/resize", object.path), Some(size.clone())),
+                    202,
+                    size,
+                )
             }
-            Self::Federation => (patch(&[("/properties/dns-zone", json!(name))]), 202, json!({"properties": {"dns-zone": name}})),
-            Self::Group => (patch(&[("/max_node_count", json!(machines(value)))]), 202, json!({"max_node_count": machines(value)})),
+            Self::Federation => (
+                patch(&[("/properties/dns-zone", json!(name))]),
+                202,
+                json!({"properties": {"dns-zone": name}}),
+            ),
+            Self::Group => (
+                patch(&[("/max_node_count", json!(machines(value)))]),
+                202,
+                json!({"max_node_count": machines(value)}),
+            ),
         };
         Write { verb: Verb::Change, request, status, shows: Shows::These(shows) }
     }
@@ -213,7 +269,12 @@ impl Kind {
             Self::Quota => Shows::Without("id"),
             _ => Shows::Gone,
         };
-        Write { verb: Verb::Remove, request: self.ask(Method::DELETE, &object.path, None), status: 204, shows }
+        Write {
+            verb: Verb::Remove,
+            request: self.ask(Method::DELETE, &object.path, None),
+            status: 204,
+            shows,
+        }
     }
 }
 
@@ -229,7 +290,9 @@ impl Shows {
         match self {
             Self::These(fields) => reply.status == 200 && holds(&reply.body, fields),
             Self::Gone => reply.status == 404,
-            Self::Going => reply.status == 404 || field("status").and_then(Value::as_str) == Some("DELETE_IN_PROGRESS"),
+            Self::Going => {
+                reply.status == 404 || field("status").and_then(Value::as_str) == Some("DELETE_IN_PROGRESS")
+            }
             Self::Without(name) => reply.status == 200 && field(name).is_none(),
         }
     }
@@ -238,7 +301,9 @@ impl Shows {
 /// Returns whether `shown` contains everything in `wanted`.
 fn holds(shown: &Value, wanted: &Value) -> bool {
     match wanted {
-        Value::Object(fields) => fields.iter().all(|(name, wanted)| shown.get(name).is_some_and(|shown| holds(shown, wanted))),
+        Value::Object(fields) => {
+            fields.iter().all(|(name, wanted)| shown.get(name).is_some_and(|shown| holds(shown, wanted)))
+        }
         _ => shown == wanted,
     }
 }

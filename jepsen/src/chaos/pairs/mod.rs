@@ -1,11 +1,13 @@
 //! Checks read-after-write consistency: after a 2xx write, any member must return the new state.
 //!
-//! Clients without retries or idempotency keys write through the shipped load balancer configuration, then read from two members directly,
-//! so at least one read goes to a member that did not serve the write. Each client has its own objects, so the expected state is exact. A
-//! pair is a write and its reads. The leader is killed repeatedly; a kill counts towards coverage if it falls within a pair, ideally
-//! between the write and the reads.
+//! Clients without retries or idempotency keys write through the shipped load balancer configuration, then
+//! read from two members directly, so at least one read goes to a member that did not serve the write. Each
+//! client has its own objects, so the expected state is exact. A pair is a write and its reads. The leader is
+//! killed repeatedly; a kill counts towards coverage if it falls within a pair, ideally between the write and
+//! the reads.
 //!
-//! Not covered: key pairs and certificates, which other tests create, and stale reads, which a client must request by header.
+//! Not covered: key pairs and certificates, which other tests create, and stale reads, which a client must
+//! request by header.
 
 mod client;
 mod fixture;
@@ -56,7 +58,8 @@ const SETTLE_LIMIT: Duration = Duration::from_secs(60);
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let script = (Script::default(), Journal::of_changes());
-    let (mut harness, backend) = Harness::with_backend(options, "pairs", 3, &[("api.default_quota", "1000000")], script).await?;
+    let (mut harness, backend) =
+        Harness::with_backend(options, "pairs", 3, &[("api.default_quota", "1000000")], script).await?;
     let (balancer, front) = harness.start_balancer().await?;
     let fixtures = fixture::create_all(&mut harness, (plan.clients, options.image.as_str())).await?;
     let seen = Shared::default();
@@ -65,7 +68,13 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
         let roster = harness.api_client.roster().clone();
         let clock = harness.recorder.clock();
         let rng = harness.rng.fork(&format!("client-{number}"));
-        let client = Client::new(format!("pair-{number}"), (front.clone(), roster), (clock, rng), fixture, (&Kind::ALL, seen.clone()));
+        let client = Client::new(
+            format!("pair-{number}"),
+            (front.clone(), roster),
+            (clock, rng),
+            fixture,
+            (&Kind::ALL, seen.clone()),
+        );
         load.add(client.run(load.stop_signal()));
     }
     let killed = kill(&mut harness, plan, &seen).await;

@@ -76,21 +76,36 @@ impl Observations {
     /// Tabulates the pairs by kind.
     pub(super) fn by_kind(&self, kinds: &[Kind], kills: &[u64]) -> Table {
         let title = "A write through the load balancer, then reads from two members, without retries";
-        let mut table = Table::new(title, &["kind", "pairs", "created", "updated", "deleted", "hit by a kill", "stale", "failed"]);
+        let mut table = Table::new(
+            title,
+            &["kind", "pairs", "created", "updated", "deleted", "hit by a kill", "stale", "failed"],
+        );
         for kind in kinds {
-            let verbs = [Verb::Make, Verb::Change, Verb::Remove].map(|verb| self.of(*kind).filter(|pair| pair.verb == verb).count() as u64);
+            let verbs = [Verb::Make, Verb::Change, Verb::Remove]
+                .map(|verb| self.of(*kind).filter(|pair| pair.verb == verb).count() as u64);
             let hit = self.of(*kind).filter(|pair| kills.iter().any(|kill| pair.hit(*kill))).count() as u64;
             let [stale, failed] = self.wrong.get(kind).copied().unwrap_or_default();
             let [made, changed, removed] = verbs;
-            table.values(&[kind, &(made + changed + removed), &made, &changed, &removed, &hit, &stale, &failed]);
+            table.values(&[
+                kind,
+                &(made + changed + removed),
+                &made,
+                &changed,
+                &removed,
+                &hit,
+                &stale,
+                &failed,
+            ]);
         }
         table
     }
 
     /// Tabulates the totals.
     pub(super) fn in_all(&self, kills: &[u64]) -> Table {
-        let wrong = self.wrong.values().fold([0, 0], |[stale, failed], one| [stale + one[0], failed + one[1]]);
-        let most = |time: fn(&Pair) -> u64| format!("{:.0}", millis(self.pairs.iter().map(time).max().unwrap_or(0)));
+        let wrong =
+            self.wrong.values().fold([0, 0], |[stale, failed], one| [stale + one[0], failed + one[1]]);
+        let most =
+            |time: fn(&Pair) -> u64| format!("{:.0}", millis(self.pairs.iter().map(time).max().unwrap_or(0)));
         let cells: Cells<'_> = &[
             ("pairs", &self.pairs.len()),
             ("leaders killed", &kills.len()),

@@ -1,4 +1,5 @@
-//! Tests the check against a fake server with three addresses: a correct one passes, and one that serves stale reads fails.
+//! Tests the check against a fake server with three addresses: a correct one passes, and one that serves
+//! stale reads fails.
 
 use std::{
     collections::BTreeMap,
@@ -33,7 +34,11 @@ async fn make(State(world): State<World>, Json(mut body): Json<Value>) -> (Statu
     (StatusCode::CREATED, Json(body))
 }
 
-async fn change(State(world): State<World>, Path(uuid): Path<String>, Json(patch): Json<Value>) -> StatusCode {
+async fn change(
+    State(world): State<World>,
+    Path(uuid): Path<String>,
+    Json(patch): Json<Value>,
+) -> StatusCode {
     let mut world = lock(&world);
     let forms = world.get_mut(&uuid).unwrap();
     let mut form = forms.last().unwrap().clone();
@@ -59,7 +64,9 @@ fn show(world: &World, uuid: &str, behind: usize) -> (StatusCode, Json<Value>) {
 
 /// One address, which lags behind by the given number of writes.
 fn member(world: &World, behind: usize) -> Router {
-    let read = move |State(world): State<World>, Path(uuid): Path<String>| async move { show(&world, &uuid, behind) };
+    let read = move |State(world): State<World>, Path(uuid): Path<String>| async move {
+        show(&world, &uuid, behind)
+    };
     Router::new()
         .route("/v1/baymodels", post(make))
         .route("/v1/baymodels/{uuid}", get(read).patch(change).delete(remove))
@@ -73,7 +80,8 @@ async fn play(behind: usize) -> Observations {
     let seen = Shared::default();
     let addresses = (roster.first().unwrap(), roster);
     let rng = (Clock::start(), RandomSource::seeded(7));
-    let mut client = Client::new("c".to_owned(), addresses, rng, Fixture::default(), (&[Kind::Baymodel], seen.clone()));
+    let mut client =
+        Client::new("c".to_owned(), addresses, rng, Fixture::default(), (&[Kind::Baymodel], seen.clone()));
     for _ in 0..60 {
         client.step().await;
     }
@@ -93,7 +101,11 @@ async fn correct_product_shows_every_write() {
 #[tokio::test]
 async fn a_member_that_is_a_write_behind_is_found() {
     let seen = play(1).await;
-    assert!(seen.stale.len() > 2 && seen.stale.iter().all(|words| words.contains("n3 then returned")), "{:?}", seen.stale);
+    assert!(
+        seen.stale.len() > 2 && seen.stale.iter().all(|words| words.contains("n3 then returned")),
+        "{:?}",
+        seen.stale
+    );
     assert!(seen.failed.is_empty());
 }
 

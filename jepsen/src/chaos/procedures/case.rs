@@ -29,9 +29,12 @@ pub(super) struct Case<'a> {
 
 impl fmt::Display for Case<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some((index, moment, victim)) = self.interruption else { return write!(formatter, "{}/uninterrupted", self.procedure.name) };
+        let Some((index, moment, victim)) = self.interruption else {
+            return write!(formatter, "{}/uninterrupted", self.procedure.name);
+        };
         let Step { name, host, .. } = self.procedure.steps[index];
-        formatter.write_str(&format!("{}/{name}-{host}/{moment:?}-{victim:?}", self.procedure.name).to_lowercase())
+        formatter
+            .write_str(&format!("{}/{name}-{host}/{moment:?}-{victim:?}", self.procedure.name).to_lowercase())
     }
 }
 
@@ -41,7 +44,8 @@ pub(super) fn interrupted(procedure: &Procedure) -> Vec<Case<'_>> {
     let mut cases = Vec::new();
     for (index, step) in procedure.steps.iter().enumerate() {
         let after = running_after(running.clone(), step);
-        let mut add = |moment, victim| cases.push(Case { procedure, interruption: Some((index, moment, victim)) });
+        let mut add =
+            |moment, victim| cases.push(Case { procedure, interruption: Some((index, moment, victim)) });
         if step.actions.iter().any(|action| action.is_command()) {
             add(Moment::During, Victim::Command);
         }
@@ -59,7 +63,11 @@ pub(super) fn interrupted(procedure: &Procedure) -> Vec<Case<'_>> {
 /// A member that runs alone is one victim, not three.
 fn victims(running: &BTreeSet<Host>, affected: Host) -> impl Iterator<Item = Victim> {
     let others = running.iter().any(|host| *host != affected);
-    let exist = [(Victim::Member, running.contains(&affected)), (Victim::Leader, others), (Victim::All, running.len() > 1)];
+    let exist = [
+        (Victim::Member, running.contains(&affected)),
+        (Victim::Leader, others),
+        (Victim::All, running.len() > 1),
+    ];
     exist.into_iter().filter_map(|(victim, exists)| exists.then_some(victim))
 }
 
@@ -81,10 +89,14 @@ mod tests {
 
     #[test]
     fn each_case_has_its_own_name_and_a_victim_that_exists() {
-        let names: Vec<_> = catalog::all().iter().flat_map(interrupted).map(|case| case.to_string()).collect();
+        let names: Vec<_> =
+            catalog::all().iter().flat_map(interrupted).map(|case| case.to_string()).collect();
         assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len());
         let of = |step| names.iter().filter_map(|name| name.strip_prefix(step)).collect::<Vec<_>>().join(" ");
-        assert_eq!(of("demote/demote-3/"), "during-command during-member during-leader during-all after-member after-leader after-all");
+        assert_eq!(
+            of("demote/demote-3/"),
+            "during-command during-member during-leader during-all after-member after-leader after-all"
+        );
         assert_eq!(of("restart/stop-2/"), "during-member during-leader during-all after-leader after-all");
         assert_eq!(of("recover/recover-1/"), "during-command");
     }

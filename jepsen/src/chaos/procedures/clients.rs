@@ -38,8 +38,14 @@ impl Clients {
                 for number in 0..CLUSTERS {
                     let bay = harness.create_bay(&format!("cluster-{number}"), &template).await?;
                     let private = harness.rng.key();
-                    let body = json!({"name": "pair", "bay_uuid": bay, "certificate": "public", "private_key": private});
-                    let request = Request::change(Method::POST, "/v1/x509keypairs", Some(body), harness.rng.key());
+                    let body = json!({
+                        "name": "pair",
+                        "bay_uuid": bay,
+                        "certificate": "public",
+                        "private_key": private,
+                    });
+                    let request =
+                        Request::change(Method::POST, "/v1/x509keypairs", Some(body), harness.rng.key());
                     self.secrets.push((harness.api_client.create(&request).await?, private));
                 }
             }
@@ -63,7 +69,10 @@ impl Clients {
                     registers.push(harness.create_template(&baymodel::register_name(0)).await?);
                 }
                 for _ in 0..BACKLOG_ROUNDS {
-                    let writes: Vec<_> = registers.iter().map(|register| baymodel::write(register, 0, None, harness.rng.key())).collect();
+                    let writes: Vec<_> = registers
+                        .iter()
+                        .map(|register| baymodel::write(register, 0, None, harness.rng.key()))
+                        .collect();
                     let replies = join_all(writes.iter().map(|write| harness.api_client.create(write))).await;
                     replies.into_iter().try_for_each(|reply| reply.map(drop))?;
                 }

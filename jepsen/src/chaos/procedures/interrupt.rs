@@ -42,7 +42,12 @@ enum Kill {
 }
 
 impl Run<'_> {
-    pub(super) async fn schedule_kill(&mut self, victim: Victim, host: Host, expected: Timing) -> Result<(), Error> {
+    pub(super) async fn schedule_kill(
+        &mut self,
+        victim: Victim,
+        host: Host,
+        expected: Timing,
+    ) -> Result<(), Error> {
         let percent = u32::try_from(self.harness.rng.fork("kill").between(10, 90)).unwrap_or(0);
         self.interrupter.pending = Some(match victim {
             Victim::Command => Kill::Command(expected.commands * percent / 100),
@@ -65,8 +70,13 @@ impl Run<'_> {
         })
     }
 
-    /// Awaits some work of a step, and kills when the time has come. Dropping a command's future kills its process.
-    pub(super) async fn interruptible<T>(&mut self, is_command: bool, work: impl Future<Output = T>) -> Result<T, Error> {
+    /// Awaits some work of a step, and kills when the time has come. Dropping a command's future kills its
+    /// process.
+    pub(super) async fn interruptible<T>(
+        &mut self,
+        is_command: bool,
+        work: impl Future<Output = T>,
+    ) -> Result<T, Error> {
         let mut work = Box::pin(work);
         let started = Instant::now();
         let Interrupter { spent, involves_members, .. } = self.interrupter;
@@ -98,10 +108,15 @@ impl Run<'_> {
 
     /// Waits before the next poll. The pauses grow, so that a long wait costs little.
     pub(super) async fn pause(&mut self, waited: Duration) -> Result<(), Error> {
-        self.interruptible(false, sleep((waited / 4).clamp(Duration::from_millis(20), Duration::from_secs(1)))).await
+        self.interruptible(
+            false,
+            sleep((waited / 4).clamp(Duration::from_millis(20), Duration::from_secs(1))),
+        )
+        .await
     }
 
-    /// Kills those of the victims that run, and restarts them without waiting for them. Returns whether there was one.
+    /// Kills those of the victims that run, and restarts them without waiting for them. Returns whether there
+    /// was one.
     pub(super) async fn kill_and_restart(&mut self, victims: &[Host]) -> Result<bool, Error> {
         let mut names = self.running();
         names.retain(|name| victims.iter().any(|host| self.name(*host) == *name));

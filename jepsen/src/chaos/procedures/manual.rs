@@ -16,7 +16,8 @@ const SIGNS: [&str; 10] = [
     "jeroboam pki ",
 ];
 
-/// The sections that look like procedures and are not in the catalog. A file's name stands for all its sections.
+/// The sections that look like procedures and are not in the catalog. A file's name stands for all its
+/// sections.
 const LEFT_OUT: &[&str] = &[
     // They change no member of a running group.
     "diagnostics.md",
@@ -52,11 +53,13 @@ fn every_procedure_of_the_manual_is_in_the_catalog_or_left_out_for_a_reason() {
                 SIGNS.iter().any(|sign| line.starts_with(sign));
         }
     }
-    let listed: Vec<_> = super::catalog::all().iter().flat_map(|procedure| procedure.sections).chain(LEFT_OUT).collect();
+    let listed: Vec<_> =
+        super::catalog::all().iter().flat_map(|procedure| procedure.sections).chain(LEFT_OUT).collect();
     let covers = |entry: &str, section: &str| section == entry || section.starts_with(&format!("{entry}#"));
     for entry in &listed {
         assert!(sections.keys().any(|section| covers(entry, section)), "the manual has no section {entry}");
     }
-    sections.retain(|section, is_procedure| *is_procedure && !listed.iter().any(|entry| covers(entry, section)));
+    sections
+        .retain(|section, is_procedure| *is_procedure && !listed.iter().any(|entry| covers(entry, section)));
     assert!(sections.is_empty(), "add these to catalog.rs or to LEFT_OUT: {:?}", sections.keys());
 }

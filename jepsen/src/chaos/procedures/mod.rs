@@ -1,7 +1,9 @@
-//! Interrupts each procedure of the operator's manual during and after each of its steps, on a new group for every case.
+//! Interrupts each procedure of the operator's manual during and after each of its steps, on a new group for
+//! every case.
 //!
-//! `catalog` lists the procedures in the terms of `step`, and `case` enumerates their interruptions. `run` executes one case: `operator`
-//! performs its actions while `clients` write, `interrupt` kills, and `rule` checks the result.
+//! `catalog` lists the procedures in the terms of `step`, and `case` enumerates their interruptions. `run`
+//! executes one case: `operator` performs its actions while `clients` write, `interrupt` kills, and `rule`
+//! checks the result.
 
 mod case;
 mod catalog;
@@ -79,12 +81,16 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     let mut summary = Summary::default();
     let mut procedures = catalog::all();
     if plan.previous.is_none() {
-        procedures.retain(|procedure| !procedure.before.iter().any(|step| step.actions.contains(&Action::Install(Release::Previous))));
+        procedures.retain(|procedure| {
+            !procedure.before.iter().any(|step| step.actions.contains(&Action::Install(Release::Previous)))
+        });
         summary.note("left out without --previous: upgrade, roll-back");
     }
     let [controls, cases] = select(&procedures, plan, options.seed);
     if plan.list {
-        cases.iter().for_each(|case| println!("{:50} {}", case.to_string(), case.procedure.sections.join(", ")));
+        cases
+            .iter()
+            .for_each(|case| println!("{:50} {}", case.to_string(), case.procedure.sections.join(", ")));
         return Ok(summary);
     }
     // Commands run in the directory of their case.
@@ -95,7 +101,8 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
         shim: shim::compile(&options.directory).await?,
     };
     let mut outcomes = campaign.run_all(&controls, plan, &BTreeMap::new()).await;
-    let timings = outcomes.iter().map(|(case, outcome)| (case.procedure.name, outcome.timings.clone())).collect();
+    let timings =
+        outcomes.iter().map(|(case, outcome)| (case.procedure.name, outcome.timings.clone())).collect();
     outcomes.extend(campaign.run_all(&cases, plan, &timings).await);
 
     let mut table = Table::new("procedures", &["procedure", "steps", "cases", "passed"]);
@@ -109,11 +116,16 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
         match outcome.summary.verdict() {
             Verdict::True => {}
             Verdict::False => summary.finding(format!("{case}: {}", outcome.summary.problems().join("; "))),
-            Verdict::Unknown => summary.error(&case.to_string(), &Error::Setup(outcome.summary.problems().join("; "))),
+            Verdict::Unknown => {
+                summary.error(&case.to_string(), &Error::Setup(outcome.summary.problems().join("; ")))
+            }
         }
     }
     let kills = outcomes.iter().filter(|(_, outcome)| outcome.interrupted).count() as u64;
-    summary.coverage("procedures", Coverage::default().with("cases", outcomes.len() as u64, 1).with("kills", kills, cases.len() as u64));
+    summary.coverage(
+        "procedures",
+        Coverage::default().with("cases", outcomes.len() as u64, 1).with("kills", kills, cases.len() as u64),
+    );
     Ok(summary)
 }
 
@@ -125,22 +137,38 @@ fn select<'a>(procedures: &'a [Procedure], plan: &Plan, seed: u64) -> [Vec<Case<
         RandomSource::seeded(seed).shuffle(&mut cases);
         cases.truncate(sample);
     }
-    let needed = |control: &Case<'_>| matches(control) || cases.iter().any(|case| case.procedure.name == control.procedure.name);
-    [procedures.iter().map(|procedure| Case { procedure, interruption: None }).filter(needed).collect(), cases]
+    let needed = |control: &Case<'_>| {
+        matches(control) || cases.iter().any(|case| case.procedure.name == control.procedure.name)
+    };
+    [
+        procedures.iter().map(|procedure| Case { procedure, interruption: None }).filter(needed).collect(),
+        cases,
+    ]
 }
 
 impl Campaign {
-    async fn run_all<'a>(&self, cases: &[Case<'a>], plan: &Plan, timings: &BTreeMap<&str, Vec<Timing>>) -> Vec<(Case<'a>, Outcome)> {
+    async fn run_all<'a>(
+        &self,
+        cases: &[Case<'a>],
+        plan: &Plan,
+        timings: &BTreeMap<&str, Vec<Timing>>,
+    ) -> Vec<(Case<'a>, Outcome)> {
         let progress = Progress::new("procedures", cases.len() as u64);
         let runs = stream::iter(cases).map(async |case| {
-            let expected = case.interruption.and_then(|(step, ..)| timings.get(case.procedure.name)?.get(step).copied());
+            let expected =
+                case.interruption.and_then(|(step, ..)| timings.get(case.procedure.name)?.get(step).copied());
             (*case, self.run_case(*case, expected.unwrap_or_default()).await)
         });
-        let reported = runs.buffer_unordered(plan.parallel.get()).enumerate().map(|(done, (case, outcome))| {
-            progress.at(done as u64 + 1, &case.to_string());
-            outcome.summary.problems().first().inspect(|problem| progress.say(&format!("{case}: {problem}")));
-            (case, outcome)
-        });
+        let reported =
+            runs.buffer_unordered(plan.parallel.get()).enumerate().map(|(done, (case, outcome))| {
+                progress.at(done as u64 + 1, &case.to_string());
+                outcome
+                    .summary
+                    .problems()
+                    .first()
+                    .inspect(|problem| progress.say(&format!("{case}: {problem}")));
+                (case, outcome)
+            });
         reported.collect().await
     }
 

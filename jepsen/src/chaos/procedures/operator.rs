@@ -1,4 +1,5 @@
-//! Performs the actions. After an interruption the operator does only what the manual or the command's message says.
+//! Performs the actions. After an interruption the operator does only what the manual or the command's
+//! message says.
 
 use std::{path::Path, process::Command, time::Duration};
 
@@ -143,7 +144,9 @@ impl Run<'_> {
             Config::WithoutToken => return self.harness.cluster.set_entry(&self.name(host), &entry),
             Config::Bootstrap => entry = Entry::Bootstrap,
             Config::Voter => entry = Entry::Token(self.invited.take().unwrap_or_default(), Joins::AsVoter),
-            Config::Learner => entry = Entry::Token(self.invited.take().unwrap_or_default(), Joins::AsLearner),
+            Config::Learner => {
+                entry = Entry::Token(self.invited.take().unwrap_or_default(), Joins::AsLearner)
+            }
             Config::Restored => self.numbers.extend([(host, RESTORED)]),
             Config::NewAddress => placement.address = self.placement(host + 100).address,
             Config::MovedData => placement.data.set_file_name("moved"),
@@ -157,7 +160,9 @@ impl Run<'_> {
         let campaign = self.campaign;
         let binary: &Path = match release {
             Release::Current => &campaign.options.binary,
-            Release::Previous => campaign.previous.as_ref().ok_or_else(|| Error::Setup("--previous is missing".to_owned()))?,
+            Release::Previous => {
+                campaign.previous.as_ref().ok_or_else(|| Error::Setup("--previous is missing".to_owned()))?
+            }
         };
         self.harness.cluster.use_binary(binary);
         if let Ok(member) = self.member(host) {
@@ -171,7 +176,8 @@ impl Run<'_> {
         let endpoint = self.member(host)?.endpoint.clone();
         let started = Instant::now();
         while self.member(host)?.program.is_running() && started.elapsed() < LIMIT {
-            let applied = self.interruptible(false, admin::status(&endpoint)).await?.map_or(0, |status| status.applied);
+            let applied =
+                self.interruptible(false, admin::status(&endpoint)).await?.map_or(0, |status| status.applied);
             if applied > index {
                 return self.note(&format!("  applied {applied}"));
             }
@@ -186,7 +192,8 @@ impl Run<'_> {
             let mut signalled = None;
             while self.running().contains(name) {
                 require(started.elapsed() < LIMIT, format!("{name} still runs"))?;
-                // One signal for each process: a kill may have brought another, and a second signal would cut the shutdown short.
+                // One signal for each process: a kill may have brought another, and a second signal would cut
+                // the shutdown short.
                 let program = &mut self.harness.cluster.member(name)?.program;
                 if std::mem::replace(&mut signalled, program.id()) != program.id() {
                     program.ask_to_stop()?;
@@ -215,23 +222,34 @@ impl Run<'_> {
             Condition::Votes | Condition::OwnsNothing => {
                 let list = self.query(host, "member list").await?;
                 let row = rows(&list).find(|row| row["number"] == number).unwrap_or(&Value::Null);
-                let holds = if condition == Condition::Votes { row["voter"] == true } else { row["bays"] == 0 };
-                require(holds, format!("member {number} has the role {} and {} clusters", row["role"], row["bays"]))
+                let holds =
+                    if condition == Condition::Votes { row["voter"] == true } else { row["bays"] == 0 };
+                require(
+                    holds,
+                    format!("member {number} has the role {} and {} clusters", row["role"], row["bays"]),
+                )
             }
             Condition::Keys(count) => {
                 let status = self.query(host, "secrets status").await?;
-                require(rows(&status["keys"]).map(|key| rows(&key["members"]).count()).eq(vec![members; count]), status.to_string())
+                require(
+                    rows(&status["keys"]).map(|key| rows(&key["members"]).count()).eq(vec![members; count]),
+                    status.to_string(),
+                )
             }
             Condition::Rotated => {
                 let status = self.query(host, "secrets status").await?;
-                require(rows(&status["keys"]).filter(|key| key["data_keys"] != 0).count() == 1, status.to_string())
+                require(
+                    rows(&status["keys"]).filter(|key| key["data_keys"] != 0).count() == 1,
+                    status.to_string(),
+                )
             }
         }
     }
 }
 
 pub(super) fn parse(output: &str) -> Result<Value, Error> {
-    serde_json::from_str(output).map_err(|error| Error::Setup(format!("a command printed no JSON: {error}: {output}")))
+    serde_json::from_str(output)
+        .map_err(|error| Error::Setup(format!("a command printed no JSON: {error}: {output}")))
 }
 
 pub(super) fn rows(list: &Value) -> impl Iterator<Item = &Value> {

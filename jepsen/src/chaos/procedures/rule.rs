@@ -23,24 +23,43 @@ impl Run<'_> {
             result => result?,
         }
         self.survive(procedure, tolerated).await?;
-        self.until_done("one healthy group again", async |run| run.is_one_healthy_group(&voters).await).await?;
+        self.until_done("one healthy group again", async |run| run.is_one_healthy_group(&voters).await)
+            .await?;
         self.clients.perform(&mut self.harness, Traffic::Pause).await?;
         self.harness.final_checks(summary).await?;
         let (_, creates) = self.harness.check_creates(summary).await?;
-        summary.coverage("the case", Coverage::default().with("acknowledged creates", creates.acknowledged as u64, 3));
+        summary.coverage(
+            "the case",
+            Coverage::default().with("acknowledged creates", creates.acknowledged as u64, 3),
+        );
         Ok(())
     }
 
     async fn is_one_healthy_group(&mut self, voters: &[u64]) -> Result<(), Error> {
-        let group = self.group.clone().map_or_else(|| files::read(&self.harness.directory.join("pki/cluster.id")), Ok)?;
-        let members = self.harness.cluster.members().iter().sorted_by_key(|member| member.number).collect_vec();
+        let group = self
+            .group
+            .clone()
+            .map_or_else(|| files::read(&self.harness.directory.join("pki/cluster.id")), Ok)?;
+        let members =
+            self.harness.cluster.members().iter().sorted_by_key(|member| member.number).collect_vec();
         let all = members.iter().map(|member| json!([member.number, member.peer])).collect_vec();
-        let expected =
-            json!({"group": group.trim(), "health": "healthy", "members": all, "voters": voters, "draining": [], "finalized": true});
+        let expected = json!({
+            "group": group.trim(),
+            "health": "healthy",
+            "members": all,
+            "voters": voters,
+            "draining": [],
+            "finalized": true,
+        });
         let mut leaders = Vec::new();
         for member in members {
             let status = parse(&member.cli().run(&["status", "--json"], LIMIT).await?)?;
-            let with = |flag| rows(&status["members"]).filter(|row| row[flag] == true).map(|row| &row["number"]).collect_vec();
+            let with = |flag| {
+                rows(&status["members"])
+                    .filter(|row| row[flag] == true)
+                    .map(|row| &row["number"])
+                    .collect_vec()
+            };
             let found = json!({
                 "group": status["cluster"],
                 "health": status["health"],
@@ -67,21 +86,37 @@ impl Run<'_> {
     async fn all_claim(&mut self, tolerated: usize) -> Result<(), Error> {
         for member in self.harness.cluster.members() {
             let status = parse(&member.cli().run(&["status", "--json"], LIMIT).await?)?;
-            let claim = status.get("tolerated_failures").ok_or_else(|| Error::Setup("the status has no tolerated failures".to_owned()))?;
-            require(*claim == tolerated, format!("{} claims {claim}, not {tolerated}", member.endpoint.name))?;
+            let claim = status
+                .get("tolerated_failures")
+                .ok_or_else(|| Error::Setup("the status has no tolerated failures".to_owned()))?;
+            require(
+                *claim == tolerated,
+                format!("{} claims {claim}, not {tolerated}", member.endpoint.name),
+            )?;
         }
         Ok(())
     }
 
-    /// Kills that many voters, the leader first, and writes. Their restart also needs new peer connections, which tests the certificates.
+    /// Kills that many voters, the leader first, and writes. Their restart also needs new peer connections,
+    /// which tests the certificates.
     async fn survive(&mut self, procedure: &Procedure, failures: usize) -> Result<(), Error> {
         let leader = self.harness.cluster.leader(LIMIT).await?;
-        let victims = procedure.voters.iter().sorted_by_key(|host| self.name(**host) != leader).take(failures).collect_vec();
+        let victims = procedure
+            .voters
+            .iter()
+            .sorted_by_key(|host| self.name(**host) != leader)
+            .take(failures)
+            .collect_vec();
         for host in &victims {
             self.member(**host)?.program.kill().await?;
         }
-        let write =
-            async |run: &mut Self| run.harness.create_template("survived").await.map(drop).map_err(|error| failure(error.to_string()));
+        let write = async |run: &mut Self| {
+            run.harness
+                .create_template("survived")
+                .await
+                .map(drop)
+                .map_err(|error| failure(error.to_string()))
+        };
         self.until_done(&format!("a write without the hosts {victims:?}"), write).await?;
         victims.iter().try_for_each(|host| self.member(**host)?.program.start())
     }

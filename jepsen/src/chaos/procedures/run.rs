@@ -28,7 +28,8 @@ const TUNING: [(&str, &str); 5] = [
     ("conductor.margin", "500ms"),
     ("api.default_quota", "1000000"),
 ];
-/// Added to each fsync of the interrupted step, so that a kill falls between its durable changes rather than into a program's start.
+/// Added to each fsync of the interrupted step, so that a kill falls between its durable changes rather than
+/// into a program's start.
 const SYNC_DELAY_MS: i64 = 30;
 
 pub(super) struct Run<'a> {
@@ -54,7 +55,8 @@ impl<'a> Run<'a> {
     /// Prepares a directory with a peer CA. The steps start the members.
     pub(super) async fn start(campaign: &'a Campaign, name: &str) -> Result<Self, Error> {
         let backend = (Script::default(), Journal::of_changes());
-        let (mut harness, _backend) = Harness::with_backend(&campaign.options, name, 0, &TUNING, backend).await?;
+        let (mut harness, _backend) =
+            Harness::with_backend(&campaign.options, name, 0, &TUNING, backend).await?;
         harness.api_client = harness.api_client.with_attempt(LIMIT / 6).with_retry_limit(LIMIT);
         let log = harness.directory.join("operator.log");
         Ok(Self {
@@ -74,11 +76,19 @@ impl<'a> Run<'a> {
     }
 
     /// Performs the procedure and checks the result. `expected` is the duration of the interrupted step.
-    pub(super) async fn execute(mut self, case: Case<'_>, expected: Timing, outcome: &mut Outcome) -> Result<(), Error> {
+    pub(super) async fn execute(
+        mut self,
+        case: Case<'_>,
+        expected: Timing,
+        outcome: &mut Outcome,
+    ) -> Result<(), Error> {
         self.perform(&case.procedure.before).await?;
         for (index, step) in case.procedure.steps.iter().enumerate() {
             let here = case.interruption.filter(|(at, ..)| *at == index);
-            self.shim.set(ShimField::SyncDelay, if here.is_some() || case.interruption.is_none() { SYNC_DELAY_MS } else { 0 })?;
+            self.shim.set(
+                ShimField::SyncDelay,
+                if here.is_some() || case.interruption.is_none() { SYNC_DELAY_MS } else { 0 },
+            )?;
             self.interrupter = Interrupter::default();
             if let Some((_, Moment::During, victim)) = here {
                 self.schedule_kill(victim, step.host, expected).await?;
@@ -102,20 +112,31 @@ impl<'a> Run<'a> {
     async fn perform(&mut self, steps: &[Step]) -> Result<(), Error> {
         for Step { name, host, actions } in steps {
             for action in *actions {
-                self.until_done(&format!("{name}-{host}: {action:?}"), async |run| Box::pin(run.attempt(*action, *host)).await).await?;
+                self.until_done(&format!("{name}-{host}: {action:?}"), async |run| {
+                    Box::pin(run.attempt(*action, *host)).await
+                })
+                .await?;
             }
         }
         Ok(())
     }
 
-    /// Repeats an attempt while it fails with [`Error::Program`]. A member that exits by itself ends the case.
-    pub(super) async fn until_done(&mut self, what: &str, attempt: impl AsyncFn(&mut Self) -> Result<(), Error>) -> Result<(), Error> {
+    /// Repeats an attempt while it fails with [`Error::Program`]. A member that exits by itself ends the
+    /// case.
+    pub(super) async fn until_done(
+        &mut self,
+        what: &str,
+        attempt: impl AsyncFn(&mut Self) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         self.note(what)?;
         let started = Instant::now();
         let mut last = String::new();
         while started.elapsed() < LIMIT {
             for member in self.harness.cluster.members() {
-                member.program.unexpected_exit().map_or(Ok(()), |status| Err(member.program.ended(status)))?;
+                member
+                    .program
+                    .unexpected_exit()
+                    .map_or(Ok(()), |status| Err(member.program.ended(status)))?;
             }
             match attempt(self).await {
                 Err(Error::Program { reason, .. }) if reason == last => {}
@@ -131,7 +152,8 @@ impl<'a> Run<'a> {
     }
 
     pub(super) fn note(&mut self, line: &str) -> Result<(), Error> {
-        writeln!(self.log, "{:7.3} {line}", self.started.elapsed().as_secs_f64()).map_err(Error::file("write", "operator.log"))
+        writeln!(self.log, "{:7.3} {line}", self.started.elapsed().as_secs_f64())
+            .map_err(Error::file("write", "operator.log"))
     }
 
     pub(super) fn number(&self, host: Host) -> u64 {
@@ -149,7 +171,9 @@ impl<'a> Run<'a> {
 
     pub(super) fn running(&mut self) -> Vec<String> {
         let members = self.harness.cluster.members().iter_mut();
-        members.filter_map(|member| member.program.is_running().then(|| member.endpoint.name.to_string())).collect()
+        members
+            .filter_map(|member| member.program.is_running().then(|| member.endpoint.name.to_string()))
+            .collect()
     }
 
     pub(super) fn placement(&self, host: Host) -> Placement {

@@ -31,15 +31,17 @@ pub(super) struct Step {
 
 /// Something that the operator does, and repeats until it succeeds.
 ///
-/// In a text, `{host}` is the affected host's directory, `{member}` its member's number, `{peer}` its peer address, `{4}` the number of the
-/// member on host 4, and `{group}` the option `--cluster ID` after a recovery or a restore.
+/// In a text, `{host}` is the affected host's directory, `{member}` its member's number, `{peer}` its peer
+/// address, `{4}` the number of the member on host 4, and `{group}` the option `--cluster ID` after a
+/// recovery or a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
     /// A command through another running member, if there is one.
     Run(&'static str),
     /// A command with the affected member's configuration.
     Local(&'static str),
-    /// A command that refuses to overwrite the path in the second field, so the operator first deletes what is there.
+    /// A command that refuses to overwrite the path in the second field, so the operator first deletes what
+    /// is there.
     Pki(&'static str, &'static str),
     /// `member add`, and the revocation of any token that an interrupted attempt has left.
     Invite,
@@ -55,9 +57,11 @@ pub(super) enum Action {
     Configure(Config),
     /// Installs a program for the next start.
     Install(Release),
-    /// Starts the member, and waits until it has applied an entry. A new member has then only begun to catch up.
+    /// Starts the member, and waits until it has applied an entry. A new member has then only begun to catch
+    /// up.
     Start,
-    /// Waits until the member has applied the first part of the [`Traffic::Backlog`]. That may take no time, so kills come only after it.
+    /// Waits until the member has applied the first part of the [`Traffic::Backlog`]. That may take no time,
+    /// so kills come only after it.
     Replay,
     /// Sends SIGTERM, and waits for the exit.
     Stop,
@@ -113,14 +117,30 @@ pub(super) enum Traffic {
 impl Action {
     /// Whether this is a command that changes something, so that killing it matters.
     pub(super) fn is_command(self) -> bool {
-        matches!(self, Self::Run(_) | Self::Local(_) | Self::Pki(..) | Self::Invite | Self::Lead | Self::Recover | Self::Restore)
+        matches!(
+            self,
+            Self::Run(_)
+                | Self::Local(_)
+                | Self::Pki(..)
+                | Self::Invite
+                | Self::Lead
+                | Self::Recover
+                | Self::Restore
+        )
     }
 
     /// Whether running members work on this, so that a kill during it differs from one before or after it.
     pub(super) fn involves_members(self) -> bool {
         matches!(
             self,
-            Self::Run(_) | Self::Local(_) | Self::Invite | Self::Lead | Self::Start | Self::Stop | Self::StopAll | Self::Await(_)
+            Self::Run(_)
+                | Self::Local(_)
+                | Self::Invite
+                | Self::Lead
+                | Self::Start
+                | Self::Stop
+                | Self::StopAll
+                | Self::Await(_)
         )
     }
 }

@@ -32,7 +32,9 @@ pub(super) async fn measure(run: &mut Run<'_>, figures: &mut Figures) -> Result<
     let bays = number(run.bays);
     figures.put(Figure::Accepted, bays * 60.0 / accepted.as_secs_f64(), 0);
     figures.put(Figure::Completed, bays * 60.0 / complete.as_secs_f64(), 0);
-    for (figure, spent, before) in [(Figure::ConductCpu, spent.0, before.0), (Figure::CreateCpu, spent.1, before.1)] {
+    for (figure, spent, before) in
+        [(Figure::ConductCpu, spent.0, before.0), (Figure::CreateCpu, spent.1, before.1)]
+    {
         figures.put(figure, spent.saturating_sub(before).as_secs_f64() * 1e3 / bays, 2);
     }
     figures.put(Figure::CreateEntries, number(entries) / bays, 2);

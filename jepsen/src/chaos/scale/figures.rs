@@ -119,7 +119,9 @@ impl Figures {
     }
 
     fn cell(&self, figure: Figure) -> String {
-        let Some(&(_, value, decimals)) = self.values.iter().find(|(other, ..)| *other == figure) else { return "-".to_owned() };
+        let Some(&(_, value, decimals)) = self.values.iter().find(|(other, ..)| *other == figure) else {
+            return "-".to_owned();
+        };
         let mark = if figure.goal().met(value, self.lease) { "" } else { " MISSED" };
         format!("{value:.decimals$}{mark}")
     }
@@ -170,9 +172,15 @@ mod tests {
         let columns = [(shape, figures)];
         let missed = missed(&columns);
         assert_eq!(missed.len(), 2, "{missed:?}");
-        assert!(missed[0].contains("50.5, goal <= 50") && missed[1].contains("twice: 1, goal = 0"), "{missed:?}");
+        assert!(
+            missed[0].contains("50.5, goal <= 50") && missed[1].contains("twice: 1, goal = 0"),
+            "{missed:?}"
+        );
         let shown = table(10, &columns).to_string();
-        assert!(shown.contains("50.5 MISSED") && shown.contains("<= 7") && !shown.contains("7.00 MISSED"), "{shown}");
+        assert!(
+            shown.contains("50.5 MISSED") && shown.contains("<= 7") && !shown.contains("7.00 MISSED"),
+            "{shown}"
+        );
     }
 
     #[test]

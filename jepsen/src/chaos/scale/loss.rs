@@ -1,4 +1,5 @@
-//! Kills a member and measures how fast its bays get new owners, at what cost, and whether its operations resume.
+//! Kills a member and measures how fast its bays get new owners, at what cost, and whether its operations
+//! resume.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -63,10 +64,17 @@ pub(super) async fn at_rest(run: &mut Run<'_>, figures: &mut Figures) -> Result<
 }
 
 async fn reowned(run: &Run<'_>, owned: &BTreeMap<String, u64>) -> Result<(), Error> {
-    let left = |rows: &[Ownership]| rows.iter().filter(|row| row.member == 0 || owned.get(&row.cluster) == Some(&row.epoch)).count();
+    let left = |rows: &[Ownership]| {
+        rows.iter().filter(|row| row.member == 0 || owned.get(&row.cluster) == Some(&row.epoch)).count()
+    };
     let done = |rows: &Vec<Ownership>| left(rows) == 0 && !rows.is_empty();
-    let rows = Wait::every_ms(50, OWNERLESS).last(async || Ok(run.harness.cluster.ownership().await), done).await?;
-    if done(&rows) { Ok(()) } else { Err(Error::late(format!("a new owner for {} bays", left(&rows)), OWNERLESS)) }
+    let rows =
+        Wait::every_ms(50, OWNERLESS).last(async || Ok(run.harness.cluster.ownership().await), done).await?;
+    if done(&rows) {
+        Ok(())
+    } else {
+        Err(Error::late(format!("a new owner for {} bays", left(&rows)), OWNERLESS))
+    }
 }
 
 /// Asks for an even share for all, as an operator does after a repair, and waits until it is there.
@@ -85,24 +93,32 @@ async fn even_again(run: &mut Run<'_>, figures: &mut Figures) -> Result<(), Erro
     Ok(())
 }
 
-/// Kills a member that does not lead while the backend is busy with creations of its; how many of them were open.
+/// Kills a member that does not lead while the backend is busy with creations of its; how many of them were
+/// open.
 pub(super) async fn at_work(run: &mut Run<'_>, figures: &mut Figures) -> Result<u64, Error> {
     run.backend.play(Script { change: SLOW, ..Script::default() });
     let more = (run.bays * OPEN.0 / 100).max(OPEN.1);
     let victim = Target::Follower.find(&run.harness.cluster, &mut run.harness.rng).await?;
-    let uuids = hang::create_all(&run.harness.api_client, &mut run.harness.rng, &run.model, "open-", more).await?;
+    let uuids =
+        hang::create_all(&run.harness.api_client, &mut run.harness.rng, &run.model, "open-", more).await?;
     let open = under_way(run, &victim, &uuids).await?;
     let started = Instant::now();
     let wait = Wait::every_ms(250, COMPLETE);
     Fault::Kill.install(&mut run.harness.cluster, &victim, &run.harness.recorder)?;
-    Wait::every_ms(20, OWNERLESS).until("the new owners to resume the killed member's creates", async || Ok(gone_on(run, &open))).await?;
+    Wait::every_ms(20, OWNERLESS)
+        .until("the new owners to resume the killed member's creates", async || Ok(gone_on(run, &open)))
+        .await?;
     figures.put(Figure::Open, number(open.len()), 0);
     figures.put(Figure::GoOn, started.elapsed().as_secs_f64(), 2);
     let wanted: BTreeSet<&String> = uuids.iter().collect();
-    let count = async || Ok(outside::count(&run.harness, "CREATE_COMPLETE", |uuid| wanted.contains(uuid)).await);
+    let count =
+        async || Ok(outside::count(&run.harness, "CREATE_COMPLETE", |uuid| wanted.contains(uuid)).await);
     let complete = wait.last(count, |complete| *complete == uuids.len()).await?;
     if complete != uuids.len() {
-        return Err(Error::late(format!("{} bays to reach CREATE_COMPLETE ({complete} did)", uuids.len()), COMPLETE));
+        return Err(Error::late(
+            format!("{} bays to reach CREATE_COMPLETE ({complete} did)", uuids.len()),
+            COMPLETE,
+        ));
     }
     figures.put(Figure::Complete, started.elapsed().as_secs_f64(), 1);
     run.backend.play(Script::default());
@@ -111,18 +127,28 @@ pub(super) async fn at_work(run: &mut Run<'_>, figures: &mut Figures) -> Result<
 }
 
 /// Waits until the victim has calls in flight, and returns their bays and epochs.
-async fn under_way(run: &mut Run<'_>, victim: &str, uuids: &[String]) -> Result<BTreeMap<String, u64>, Error> {
+async fn under_way(
+    run: &mut Run<'_>,
+    victim: &str,
+    uuids: &[String],
+) -> Result<BTreeMap<String, u64>, Error> {
     let number = run.harness.cluster.member(victim)?.number;
     let ours: BTreeSet<&str> = uuids.iter().map(String::as_str).collect();
     let open = |journal: &Journal| -> BTreeMap<String, u64> {
         let pending = journal.calls().iter().filter(|call| call.judged.is_none());
-        let callers = pending.filter_map(|call| call.caller.as_ref()).filter(|caller| caller.member == number);
+        let callers =
+            pending.filter_map(|call| call.caller.as_ref()).filter(|caller| caller.member == number);
         let callers = callers.filter(|caller| ours.contains(&*caller.cluster));
         callers.map(|caller| (caller.cluster.to_string(), caller.epoch)).collect()
     };
-    let open =
-        Wait::every_ms(20, SLOW.1 * 2).last(async || Ok(run.backend.look(|_, journal| open(journal))), |open| !open.is_empty()).await?;
-    if open.is_empty() { Err(Error::Setup("the member to be killed had no create in flight".to_owned())) } else { Ok(open) }
+    let open = Wait::every_ms(20, SLOW.1 * 2)
+        .last(async || Ok(run.backend.look(|_, journal| open(journal))), |open| !open.is_empty())
+        .await?;
+    if open.is_empty() {
+        Err(Error::Setup("the member to be killed had no create in flight".to_owned()))
+    } else {
+        Ok(open)
+    }
 }
 
 /// Returns whether each of these bays has had a call in a later epoch.

@@ -1,8 +1,9 @@
 //! Measures the cost of many bays on few members, and the takeover time after a member is lost.
 //!
-//! Each group size runs the same steps: many concurrent creates, polls counted in the backend's journal, a long list, kill -9 of an idle
-//! member, and kill -9 of a busy one. Unless stated otherwise the scripted backend responds immediately, so only the product is measured.
-//! Rates and latencies depend on this machine, which runs members, backend and clients; counts are exact.
+//! Each group size runs the same steps: many concurrent creates, polls counted in the backend's journal, a
+//! long list, kill -9 of an idle member, and kill -9 of a busy one. Unless stated otherwise the scripted
+//! backend responds immediately, so only the product is measured. Rates and latencies depend on this machine,
+//! which runs members, backend and clients; counts are exact.
 
 mod create;
 mod figures;
@@ -77,7 +78,9 @@ impl FromStr for Shape {
         let number = |text: &str| text.trim().parse().ok();
         match (number(voters), number(learners)) {
             (Some(voters @ 1..=7), Some(learners @ 0..=7)) => Ok(Self { voters, learners }),
-            _ => Err(format!("invalid group size {text:?}; expected VOTERS or VOTERS+LEARNERS, such as 3 or 3+2")),
+            _ => Err(format!(
+                "invalid group size {text:?}; expected VOTERS or VOTERS+LEARNERS, such as 3 or 3+2"
+            )),
         }
     }
 }
@@ -110,7 +113,11 @@ struct Run<'a> {
 }
 
 async fn one(options: &Options, shape: Shape, bays: usize, figures: &mut Figures) -> Result<Summary, Error> {
-    let tuning = [("api.default_quota", "1000000"), ("conductor.look_min", INTERVAL), ("conductor.look_max", INTERVAL)];
+    let tuning = [
+        ("api.default_quota", "1000000"),
+        ("conductor.look_min", INTERVAL),
+        ("conductor.look_max", INTERVAL),
+    ];
     let name = format!("scale-{}-{}", shape.voters, shape.learners);
     let script = (Script::default(), Journal::of_changes());
     let (mut harness, backend) = Harness::with_backend(options, &name, shape.voters, &tuning, script).await?;
@@ -133,7 +140,11 @@ async fn one(options: &Options, shape: Shape, bays: usize, figures: &mut Figures
         let lost = loss::at_rest(&mut run, figures).await?;
         progress.at(4, "kill -9 of a member during creates");
         let open = loss::at_work(&mut run, figures).await?;
-        coverage = coverage.with("bays of the killed member", lost, 1).with("open operations of the killed member", open, 1);
+        coverage = coverage.with("bays of the killed member", lost, 1).with(
+            "open operations of the killed member",
+            open,
+            1,
+        );
     }
     progress.at(5, "final checks");
     let mut summary = Summary::default();

@@ -1,7 +1,8 @@
 //! Checks that each bay is polled on schedule, by exactly one member.
 //!
-//! The poll interval is set to 30 s, plus up to 20 % jitter. Consecutive polls of a bay in one epoch must therefore be 30 to 36 s apart; a
-//! new owner's initial listing is extra. Every poll is checked individually, not on average.
+//! The poll interval is set to 30 s, plus up to 20 % jitter. Consecutive polls of a bay in one epoch must
+//! therefore be 30 to 36 s apart; a new owner's initial listing is extra. Every poll is checked individually,
+//! not on average.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -80,7 +81,8 @@ mod tests {
     use crate::backend::journal::Poll;
 
     fn window(polls: &[(u64, u64)]) -> Polls {
-        let polls = polls.iter().map(|(second, epoch)| Poll { at: second * 1_000_000_000, epoch: *epoch }).collect();
+        let polls =
+            polls.iter().map(|(second, epoch)| Poll { at: second * 1_000_000_000, epoch: *epoch }).collect();
         Polls { polls, members: [1].into() }
     }
 
@@ -95,7 +97,11 @@ mod tests {
         assert_eq!(judged(&[(5, 1), (20, 1), (50, 1), (85, 1)]), (1, 0), "twice in an interval");
         assert_eq!(judged(&[(5, 1), (70, 1), (105, 1)]), (0, 1), "an interval without a look");
         assert_eq!(judged(&[]), (0, 1));
-        assert_eq!(judged(&[(5, 1), (36, 1), (40, 2), (71, 2), (104, 2)]), (0, 0), "a new owner looks at once");
+        assert_eq!(
+            judged(&[(5, 1), (36, 1), (40, 2), (71, 2), (104, 2)]),
+            (0, 0),
+            "a new owner looks at once"
+        );
         assert_eq!(judged(&[(5, 1), (36, 1), (40, 2), (45, 2), (76, 2)]), (1, 0), "but once");
     }
 }

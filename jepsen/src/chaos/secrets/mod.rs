@@ -1,8 +1,9 @@
 //! Plants secrets during bay lifecycles, then searches every file that the members wrote for their plaintext.
 //!
-//! Each bay is a stack on the scripted cloud, which receives the bay's CA key and so reveals it to the harness. Each bay also gets a key
-//! pair with a private key generated here. The master key and then the data keys are rotated while secrets are read through every member;
-//! no read may fail. The run also kills owners, takes snapshots and a backup by the documented procedure, and uses verbose logging.
+//! Each bay is a stack on the scripted cloud, which receives the bay's CA key and so reveals it to the
+//! harness. Each bay also gets a key pair with a private key generated here. The master key and then the data
+//! keys are rotated while secrets are read through every member; no read may fail. The run also kills owners,
+//! takes snapshots and a backup by the documented procedure, and uses verbose logging.
 //!
 //! Control strings, which are similar but not secret, prove that the search works.
 
@@ -72,12 +73,16 @@ struct Reads {
 
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
-    let script = Script { stack: (Duration::from_millis(50), Duration::from_millis(400)), ..Script::default() };
-    let tuning = [("api.default_quota", "1000000"), ("secrets.key_reload", "50ms"), ("log.filter", TALKATIVE)];
-    let (mut harness, backend) = Harness::with_cloud(options, "secrets", 3, &tuning, (script, Journal::of_changes())).await?;
+    let script =
+        Script { stack: (Duration::from_millis(50), Duration::from_millis(400)), ..Script::default() };
+    let tuning =
+        [("api.default_quota", "1000000"), ("secrets.key_reload", "50ms"), ("log.filter", TALKATIVE)];
+    let (mut harness, backend) =
+        Harness::with_cloud(options, "secrets", 3, &tuning, (script, Journal::of_changes())).await?;
     let secret = Needles::default();
     let open = Needles::default();
-    let mut lives = Run { harness: &mut harness, backend: &backend, bays: Vec::new(), secret, open, moved: 0 };
+    let mut lives =
+        Run { harness: &mut harness, backend: &backend, bays: Vec::new(), secret, open, moved: 0 };
     let mut summary = Summary::default();
     let reads = lives.all(plan, &mut summary).await?;
     let mut secret = lives.secret;
@@ -98,7 +103,11 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     for failed in reads.failed.iter().take(5) {
         summary.finding(format!("a read failed during the master key rotation: {failed}"));
     }
-    summary.note(format!("during the master key rotation, {} private keys were read and {} reads failed", reads.all, reads.failed.len()));
+    summary.note(format!(
+        "during the master key rotation, {} private keys were read and {} reads failed",
+        reads.all,
+        reads.failed.len()
+    ));
     let bays = plan.bays as u64;
     let coverage = Coverage::default()
         // Each bay has one pattern for its key pair and three for its CA key.
@@ -147,11 +156,18 @@ impl Run<'_> {
     /// Creates the bays while the owner of one is killed.
     async fn create(&mut self, bays: usize) -> Result<(), Error> {
         let fields = json!({
-            "name": "secrets", "image_id": "first", "keypair_id": "chaos", "coe": "swarm", "driver": "heat", "external_network_id": "public",
+            "name": "secrets",
+            "image_id": "first",
+            "keypair_id": "chaos",
+            "coe": "swarm",
+            "driver": "heat",
+            "external_network_id": "public",
         });
         let request = cluster::template(fields, self.harness.rng.key());
         let model = self.harness.api_client.create(&request).await?;
-        self.bays = hang::create_all(&self.harness.api_client, &mut self.harness.rng, &model, "secret-", bays).await?;
+        self.bays =
+            hang::create_all(&self.harness.api_client, &mut self.harness.rng, &model, "secret-", bays)
+                .await?;
         self.fail_over().await?;
         self.complete("CREATE_COMPLETE").await?;
         self.backend.look(|world, _| {
@@ -182,9 +198,13 @@ impl Run<'_> {
         for bay in &self.bays {
             let private = canary(&mut self.harness.rng);
             let public = canary(&mut self.harness.rng);
-            let body = json!({"name": "pair", "bay_uuid": bay, "certificate": public, "private_key": private});
-            let request = Request::change(Method::POST, "/v1/x509keypairs", Some(body), self.harness.rng.key());
-            let Some(reply) = self.harness.api_client.expect_success(&request, summary).await else { continue };
+            let body =
+                json!({"name": "pair", "bay_uuid": bay, "certificate": public, "private_key": private});
+            let request =
+                Request::change(Method::POST, "/v1/x509keypairs", Some(body), self.harness.rng.key());
+            let Some(reply) = self.harness.api_client.expect_success(&request, summary).await else {
+                continue;
+            };
             self.secret.add("the private key of a key pair", &private);
             self.open.add("a certificate", &public);
             pairs.extend(baymodel::uuid(&reply).map(|uuid| Pair { uuid: uuid.to_owned(), private }));
@@ -193,14 +213,16 @@ impl Run<'_> {
     }
 
     async fn resize(&mut self, summary: &mut Summary) -> Result<(), Error> {
-        let requests: Vec<Request> = self.bays.iter().map(|bay| cluster::resize(bay, 2, &[], self.harness.rng.key())).collect();
+        let requests: Vec<Request> =
+            self.bays.iter().map(|bay| cluster::resize(bay, 2, &[], self.harness.rng.key())).collect();
         self.ask(&requests, summary).await;
         self.fail_over().await?;
         self.complete("UPDATE_COMPLETE").await
     }
 
     async fn remove(&mut self, summary: &mut Summary) -> Result<(), Error> {
-        let requests: Vec<Request> = self.bays.iter().map(|bay| bay::delete(bay, self.harness.rng.key())).collect();
+        let requests: Vec<Request> =
+            self.bays.iter().map(|bay| bay::delete(bay, self.harness.rng.key())).collect();
         self.ask(&requests, summary).await;
         outside::gone(self.harness.api_client.roster(), self.backend, SETTLE_LIMIT).await
     }
@@ -247,7 +269,11 @@ async fn read(member: Endpoint, pairs: Arc<Vec<Pair>>, reads: Arc<Mutex<Reads>>,
             return;
         }
         let wrong = match member.send(&Request::get(format!("/v1/x509keypairs/{}", pair.uuid)), READ).await {
-            Attempt::Answered(reply) if reply.body.get("private_key").and_then(Value::as_str) == Some(pair.private.as_str()) => None,
+            Attempt::Answered(reply)
+                if reply.body.get("private_key").and_then(Value::as_str) == Some(pair.private.as_str()) =>
+            {
+                None
+            }
             other => Some(other.to_string()),
         };
         let mut reads = lock(&reads);
@@ -261,7 +287,8 @@ pub(super) fn places(names: &[String]) -> Vec<String> {
     names.iter().flat_map(|name| [name.clone(), format!("{name}.log")]).collect()
 }
 
-/// Searches all files under these paths for secrets. Returns the number of paths that contain a control string.
+/// Searches all files under these paths for secrets. Returns the number of paths that contain a control
+/// string.
 pub(super) fn judge(
     directory: &Path,
     places: &[String],
@@ -283,11 +310,20 @@ pub(super) fn judge(
             for what in secret.found(&text) {
                 hits += 1;
                 let words = format!("found {what} in {}", file.display());
-                summary.findings(&[Finding { invariant: "no plaintext secret", words, key: None, at: None }], &[]);
+                summary.findings(
+                    &[Finding { invariant: "no plaintext secret", words, key: None, at: None }],
+                    &[],
+                );
             }
         }
         known += u64::from(plain > 0);
-        table.row(&[place.clone(), all.len().to_string(), (bytes >> 20).to_string(), hits.to_string(), plain.to_string()]);
+        table.row(&[
+            place.clone(),
+            all.len().to_string(),
+            (bytes >> 20).to_string(),
+            hits.to_string(),
+            plain.to_string(),
+        ]);
     }
     summary.table(table);
     Ok(known)

@@ -42,7 +42,8 @@ impl Needles {
         let lines: Vec<&str> = pem.lines().filter(|line| !line.starts_with('-')).collect();
         // A P-256 key in PKCS #8 is a common 36-byte prefix, the private scalar and the public key.
         let number = decoded(&lines.concat()).get(36..68).map(<[u8]>::to_vec);
-        let texts = [lines.first().and_then(|line| line.get(48..)), lines.get(1).and_then(|line| line.get(..24))];
+        let texts =
+            [lines.first().and_then(|line| line.get(48..)), lines.get(1).and_then(|line| line.get(..24))];
         for part in texts.into_iter().flatten().map(|text| text.as_bytes().to_vec()).chain(number) {
             self.add(what, part);
         }
@@ -64,7 +65,10 @@ impl Needles {
     #[expect(clippy::expect_used, reason = "only gigabytes of patterns exceed the automaton's limits")]
     pub(super) fn found(&self, bytes: &[u8]) -> BTreeSet<&str> {
         let search = AhoCorasick::new(self.all.iter().map(|(_, text)| text)).expect("few patterns");
-        search.find_overlapping_iter(bytes).map(|found| self.all[found.pattern().as_usize()].0.as_str()).collect()
+        search
+            .find_overlapping_iter(bytes)
+            .map(|found| self.all[found.pattern().as_usize()].0.as_str())
+            .collect()
     }
 }
 
@@ -118,7 +122,9 @@ AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
         let mut needles = Needles::default();
         needles.add_key("key", PEM);
         let number: Vec<u8> = (0..32).collect();
-        for text in [number.as_slice(), b"{AAECAwQFBgcICQoL\\nDA0O", b"DA0ODxAREhMUFRYXGBkaGxwd", PEM.as_bytes()] {
+        for text in
+            [number.as_slice(), b"{AAECAwQFBgcICQoL\\nDA0O", b"DA0ODxAREhMUFRYXGBkaGxwd", PEM.as_bytes()]
+        {
             assert_eq!(needles.found(text), BTreeSet::from(["key"]), "{text:?}");
         }
         // The prefix that all such keys share.
@@ -129,8 +135,14 @@ AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
     fn unknown_key_is_found_by_its_format() {
         let mut needles = Needles::default();
         needles.add_any_key();
-        assert_eq!(needles.found(PEM.as_bytes()), BTreeSet::from(["a private key in PEM", "a private key in base64"]));
-        assert_eq!(needles.found(&decoded(PEM.lines().nth(1).unwrap())), BTreeSet::from(["a private key in DER"]));
+        assert_eq!(
+            needles.found(PEM.as_bytes()),
+            BTreeSet::from(["a private key in PEM", "a private key in base64"])
+        );
+        assert_eq!(
+            needles.found(&decoded(PEM.lines().nth(1).unwrap())),
+            BTreeSet::from(["a private key in DER"])
+        );
     }
 
     #[test]

@@ -1,8 +1,10 @@
-//! A rolling upgrade from the previous release, a rollback, a second upgrade and its finalization, all under load.
+//! A rolling upgrade from the previous release, a rollback, a second upgrade and its finalization, all under
+//! load.
 //!
-//! Clients create templates and bays during every step. The load pauses between steps, so that the digests of members with different programs can
-//! be compared at one log index. Snapshots cross the version boundary in both directions, and a join token of the previous release stays unused
-//! until the end. Each program finishes operations of the driver `openstack` that the other has begun.
+//! Clients create templates and bays during every step. The load pauses between steps, so that the digests of
+//! members with different programs can be compared at one log index. Snapshots cross the version boundary in
+//! both directions, and a join token of the previous release stays unused until the end. Each program
+//! finishes operations of the driver `openstack` that the other has begun.
 
 mod openstack;
 
@@ -51,11 +53,19 @@ struct Run {
 pub async fn run(options: &Options, previous: &Path) -> Result<Summary, Error> {
     let old = Options { binary: previous.to_owned(), ..options.clone() };
     // A short log, so that a new member needs a snapshot.
-    let mut tuning = vec![("api.default_quota", "1000000"), ("raft.keep_entries", "100"), ("raft.purge_interval", "1s")];
+    let mut tuning =
+        vec![("api.default_quota", "1000000"), ("raft.keep_entries", "100"), ("raft.purge_interval", "1s")];
     let clusters = Clusters::start(previous, &options.directory).await?;
-    tuning.extend(clusters.iter().flat_map(|clusters| &clusters.settings).map(|(key, value)| (key.as_str(), value.as_str())));
-    let script = Script { change: (Duration::from_millis(50), Duration::from_millis(450)), ..Script::default() };
-    let (mut harness, backend) = Harness::with_backend(&old, "upgrade", 3, &tuning, (script, Journal::of_changes())).await?;
+    tuning.extend(
+        clusters
+            .iter()
+            .flat_map(|clusters| &clusters.settings)
+            .map(|(key, value)| (key.as_str(), value.as_str())),
+    );
+    let script =
+        Script { change: (Duration::from_millis(50), Duration::from_millis(450)), ..Script::default() };
+    let (mut harness, backend) =
+        Harness::with_backend(&old, "upgrade", 3, &tuning, (script, Journal::of_changes())).await?;
     let template = harness.create_template("bays").await?;
     let mut run = Run {
         bays: Bays::new(harness.api_client.clone(), &template),
@@ -80,25 +90,43 @@ impl Run {
         self.hand_over_clusters(true).await?;
 
         for name in ["n1", "n2", "n3"] {
-            self.held_step(&format!("upgrade {name}"), held, async |cluster| switch(cluster, name, &current).await).await?;
+            self.held_step(&format!("upgrade {name}"), held, async |cluster| {
+                switch(cluster, name, &current).await
+            })
+            .await?;
             if name != "n3" {
                 self.expect_refused_finalize(held).await?;
             }
         }
         self.hand_over_clusters(true).await?;
-        self.held_step("roll back n3 by replacing it", held, async |cluster| replace(cluster, "n3", &previous).await).await?;
+        self.held_step("roll back n3 by replacing it", held, async |cluster| {
+            replace(cluster, "n3", &previous).await
+        })
+        .await?;
         self.expect_refused_finalize(held).await?;
         for name in ["n1", "n2"] {
-            self.held_step(&format!("roll back {name}"), held, async |cluster| switch(cluster, name, &previous).await).await?;
+            self.held_step(&format!("roll back {name}"), held, async |cluster| {
+                switch(cluster, name, &previous).await
+            })
+            .await?;
         }
         self.hand_over_clusters(true).await?;
 
-        let remaining: Vec<String> = self.harness.cluster.names().into_iter().filter(|name| name != "n2").collect();
-        self.held_step("upgrade n2 by replacing it", held, async |cluster| replace(cluster, "n2", &current).await).await?;
+        let remaining: Vec<String> =
+            self.harness.cluster.names().into_iter().filter(|name| name != "n2").collect();
+        self.held_step("upgrade n2 by replacing it", held, async |cluster| {
+            replace(cluster, "n2", &current).await
+        })
+        .await?;
         for name in &remaining {
-            self.held_step(&format!("upgrade {name}"), held, async |cluster| switch(cluster, name, &current).await).await?;
+            self.held_step(&format!("upgrade {name}"), held, async |cluster| {
+                switch(cluster, name, &current).await
+            })
+            .await?;
         }
-        let raised = self.step("finalize", async |cluster| cluster.tell("n1", &["upgrade", "finalize"]).await.map(drop)).await?;
+        let raised = self
+            .step("finalize", async |cluster| cluster.tell("n1", &["upgrade", "finalize"]).await.map(drop))
+            .await?;
         self.hand_over_clusters(false).await?;
         if raised != self.supported_version().await? {
             self.summary.finding(format!("finalizing left the cluster version at {raised}"));
@@ -106,13 +134,24 @@ impl Run {
 
         // A release with the same cluster version can always be rolled back to.
         if raised > held {
-            self.step("refuse a late rollback of n1", async |cluster| late_rollback(cluster, "n1", (&previous, &current)).await).await?;
+            self.step("refuse a late rollback of n1", async |cluster| {
+                late_rollback(cluster, "n1", (&previous, &current)).await
+            })
+            .await?;
         }
-        self.step("join with the old token", async |cluster| cluster.admit(token, Joins::AsVoter).await.map(drop)).await.map(drop)
+        self.step("join with the old token", async |cluster| {
+            cluster.admit(token, Joins::AsVoter).await.map(drop)
+        })
+        .await
+        .map(drop)
     }
 
     /// Performs `action` under load, compares the digests, and returns the cluster version.
-    async fn step(&mut self, name: &str, action: impl AsyncFnOnce(&mut Cluster) -> Result<(), Error>) -> Result<u64, Error> {
+    async fn step(
+        &mut self,
+        name: &str,
+        action: impl AsyncFnOnce(&mut Cluster) -> Result<(), Error>,
+    ) -> Result<u64, Error> {
         self.steps += 1;
         let prefix = format!("step{}", self.steps);
         let rng = self.harness.rng.fork(&prefix);
@@ -127,20 +166,41 @@ impl Run {
             return Err(Error::Setup(format!("the clients did not keep up the load in the step \"{name}\"")));
         }
 
-        let differences = self.harness.replicas().await.map_err(|late| Error::Setup(format!("after the step \"{name}\": {late}")))?;
+        let differences = self
+            .harness
+            .replicas()
+            .await
+            .map_err(|late| Error::Setup(format!("after the step \"{name}\": {late}")))?;
         self.summary.findings(&differences, &[]);
-        let status = self.harness.cluster.member("n1")?.endpoint.ask(&Request::get("/v1/jeroboam/status"), LIMIT).await?;
-        let version =
-            status.body["cluster_version"].as_u64().ok_or_else(|| Error::Setup("the status has no cluster version".to_owned()))?;
-        self.table.row(&[name.to_owned(), version.to_string(), if differences.is_empty() { "equal" } else { "DIFFER" }.to_owned()]);
+        let status = self
+            .harness
+            .cluster
+            .member("n1")?
+            .endpoint
+            .ask(&Request::get("/v1/jeroboam/status"), LIMIT)
+            .await?;
+        let version = status.body["cluster_version"]
+            .as_u64()
+            .ok_or_else(|| Error::Setup("the status has no cluster version".to_owned()))?;
+        self.table.row(&[
+            name.to_owned(),
+            version.to_string(),
+            if differences.is_empty() { "equal" } else { "DIFFER" }.to_owned(),
+        ]);
         Ok(version)
     }
 
     /// A step after which the cluster version must still be `held`.
-    async fn held_step(&mut self, name: &str, held: u64, action: impl AsyncFnOnce(&mut Cluster) -> Result<(), Error>) -> Result<(), Error> {
+    async fn held_step(
+        &mut self,
+        name: &str,
+        held: u64,
+        action: impl AsyncFnOnce(&mut Cluster) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         let version = self.step(name, action).await?;
         if version != held {
-            self.summary.finding(format!("the cluster version went from {held} to {version} in the step \"{name}\""));
+            self.summary
+                .finding(format!("the cluster version went from {held} to {version} in the step \"{name}\""));
         }
         Ok(())
     }
@@ -156,7 +216,9 @@ impl Run {
     async fn supported_version(&mut self) -> Result<u64, Error> {
         self.harness.cluster.use_binary(&self.current);
         let status = self.harness.cluster.tell("n1", &["upgrade", "status", "--json"]).await?;
-        let version = serde_json::from_str::<serde_json::Value>(&status).ok().and_then(|status| status["supported_version"].as_u64());
+        let version = serde_json::from_str::<serde_json::Value>(&status)
+            .ok()
+            .and_then(|status| status["supported_version"].as_u64());
         version.ok_or_else(|| Error::Setup(format!("the upgrade status has no supported version: {status}")))
     }
 
@@ -166,7 +228,9 @@ impl Run {
         }
         match self.harness.cluster.tell("n1", &["upgrade", "finalize"]).await {
             Err(error) if error.to_string().contains("upgrade or remove these members first") => {}
-            other => self.summary.finding(format!("finalizing with a member of the previous release resulted in {other:?}")),
+            other => self
+                .summary
+                .finding(format!("finalizing with a member of the previous release resulted in {other:?}")),
         }
         Ok(())
     }
@@ -176,7 +240,9 @@ impl Run {
         summary.table(table);
         let compare = async || {
             let mut listed = outside::must_list(harness.api_client.roster()).await?;
-            listed.all.retain(|bay| clusters.as_ref().is_none_or(|clusters| !clusters.uuids.contains(&bay.uuid)));
+            listed
+                .all
+                .retain(|bay| clusters.as_ref().is_none_or(|clusters| !clusters.uuids.contains(&bay.uuid)));
             Ok([bays.wrong(&listed.all), outside::left_of(&listed, backend)].concat())
         };
         let wrong = Wait::every_ms(1000, LIMIT).last(compare, Vec::is_empty).await?;
@@ -190,9 +256,15 @@ impl Run {
         let templates = report.acknowledged as u64;
         let created = bays.expected_states().len() as u64;
         let mut writes = Table::new("writes", &["templates", "bays", "failed", "lost", "duplicated"]);
-        writes.row(&[templates, created, failed, report.lost as u64, report.twice as u64].map(|count| count.to_string()));
+        writes.row(
+            &[templates, created, failed, report.lost as u64, report.twice as u64]
+                .map(|count| count.to_string()),
+        );
         summary.table(writes);
-        summary.coverage("upgrade", Coverage::default().with("templates", templates, 1000).with("bays", created, 100));
+        summary.coverage(
+            "upgrade",
+            Coverage::default().with("templates", templates, 1000).with("bays", created, 100),
+        );
 
         harness.finish(Some(backend), summary).await
     }
@@ -219,7 +291,9 @@ async fn switch(cluster: &mut Cluster, name: &str, binary: &Path) -> Result<(), 
 /// Replaces a member by a new one that runs `binary` and receives a snapshot from the other program.
 async fn replace(cluster: &mut Cluster, name: &str, binary: &Path) -> Result<(), Error> {
     if cluster.statuses().await.iter().any(|status| status.purged == 0) {
-        return Err(Error::Setup("a log has not been purged, so a new member would need no snapshot".to_owned()));
+        return Err(Error::Setup(
+            "a log has not been purged, so a new member would need no snapshot".to_owned(),
+        ));
     }
     cluster.use_binary(binary);
     cluster.add(Joins::AsVoter).await?;
@@ -227,7 +301,11 @@ async fn replace(cluster: &mut Cluster, name: &str, binary: &Path) -> Result<(),
 }
 
 /// After finalization the previous release must stop with an error, and leave the data usable.
-async fn late_rollback(cluster: &mut Cluster, name: &str, (previous, current): (&Path, &Path)) -> Result<(), Error> {
+async fn late_rollback(
+    cluster: &mut Cluster,
+    name: &str,
+    (previous, current): (&Path, &Path),
+) -> Result<(), Error> {
     stop(cluster, name).await?;
     let program = &mut cluster.member(name)?.program;
     program.set_binary(previous);

@@ -1,4 +1,5 @@
-//! Clusters of the driver `openstack` whose new servers boot only after all members have changed their program.
+//! Clusters of the driver `openstack` whose new servers boot only after all members have changed their
+//! program.
 
 use std::{collections::BTreeMap, net::Ipv4Addr, path::Path, time::Duration};
 
@@ -31,8 +32,14 @@ impl Clusters {
             return Ok(None);
         }
         // Runs side by side get different addresses.
-        let cloud = BootingCloud::start(Ipv4Addr::new(127, 94, std::process::id().to_le_bytes()[0], 1)).await?;
-        Ok(Some(Self { settings: cloud.member_settings("chaos", directory)?, uuids: Vec::new(), cloud, servers: BTreeMap::new() }))
+        let cloud =
+            BootingCloud::start(Ipv4Addr::new(127, 94, std::process::id().to_le_bytes()[0], 1)).await?;
+        Ok(Some(Self {
+            settings: cloud.member_settings("chaos", directory)?,
+            uuids: Vec::new(),
+            cloud,
+            servers: BTreeMap::new(),
+        }))
     }
 
     /// Adds a worker to each cluster, creates one more cluster, and waits until only the boots are missing.
@@ -45,10 +52,12 @@ impl Clusters {
         for (uuid, workers) in self.uuids.iter().rev().zip(2..) {
             api_client.must(&cluster::resize(uuid, workers, &[], rng.key())).await?;
         }
-        let fields = json!({"name": format!("openstack-{}", self.uuids.len()), "cluster_template_id": "openstack"});
+        let fields =
+            json!({"name": format!("openstack-{}", self.uuids.len()), "cluster_template_id": "openstack"});
         self.uuids.push(api_client.create(&cluster::create(fields, rng.key()).newest()).await?);
         for uuid in &self.uuids {
-            let shown = async || cluster::show(api_client.roster(), uuid).await.map(Option::unwrap_or_default);
+            let shown =
+                async || cluster::show(api_client.roster(), uuid).await.map(Option::unwrap_or_default);
             let waits = async || Ok(text(&shown().await?, "status_reason").contains("nodes to boot"));
             Wait::every_ms(200, LIMIT).until("a cluster's new servers", waits).await?;
         }
@@ -64,13 +73,22 @@ impl Clusters {
                 self.cloud.boot(&member).await?;
                 Ok(cluster::show(harness.api_client.roster(), uuid).await?.unwrap_or_default())
             };
-            let shown = Wait::every_ms(200, LIMIT).last(boot, |shown| !text(shown, "status").ends_with("_IN_PROGRESS")).await?;
+            let shown = Wait::every_ms(200, LIMIT)
+                .last(boot, |shown| !text(shown, "status").ends_with("_IN_PROGRESS"))
+                .await?;
             if !text(&shown, "status").ends_with("_COMPLETE") {
-                summary.finding(format!("cluster {uuid} is {} under the other program: {}", shown["status"], shown["status_reason"]));
+                summary.finding(format!(
+                    "cluster {uuid} is {} under the other program: {}",
+                    shown["status"], shown["status_reason"]
+                ));
             }
         }
         if self.cloud.servers() != self.servers {
-            summary.finding(format!("the other program has changed the servers from {:?} to {:?}", self.servers, self.cloud.servers()));
+            summary.finding(format!(
+                "the other program has changed the servers from {:?} to {:?}",
+                self.servers,
+                self.cloud.servers()
+            ));
         }
         Ok(())
     }

@@ -48,14 +48,16 @@ impl Axes {
 
     /// The times of the vertical grid lines, in seconds.
     fn ticks(&self) -> impl Iterator<Item = u32> {
-        let step = [1, 2, 5, 10, 30].into_iter().find(|step| self.span / f64::from(*step) <= 15.0).unwrap_or(60);
+        let step =
+            [1, 2, 5, 10, 30].into_iter().find(|step| self.span / f64::from(*step) <= 15.0).unwrap_or(60);
         (0..).map(move |count| count * step).take_while(|second| f64::from(*second) <= self.span)
     }
 }
 
 pub(super) fn render(timeline: &Timeline) -> Markup {
     let fault_times = timeline.faults.iter().map(|fault| fault.ended.unwrap_or(fault.began));
-    let other_times = timeline.operations.iter().map(|one| one.began).chain(timeline.exits.iter().map(|exit| exit.noticed));
+    let other_times =
+        timeline.operations.iter().map(|one| one.began).chain(timeline.exits.iter().map(|exit| exit.noticed));
     let span = millis(fault_times.chain(other_times).max().unwrap_or(0)) / 1e3 + 0.5;
     let rows = timeline.faults.len() + timeline.exits.len();
     let axes = Axes { span, top: row_top(rows + 1) };
@@ -119,7 +121,11 @@ fn label(y: f64, words: &str) -> Markup {
 fn thinned(operations: &[Operation]) -> impl Iterator<Item = &Operation> {
     let stride = operations.len().div_ceil(MAX_FAST_POINTS).max(1);
     let notable = |one: &Operation| one.outcome != Outcome::Ok || latency(one) > FAST_NANOS;
-    operations.iter().enumerate().filter(move |(index, one)| index % stride == 0 || notable(one)).map(|(_, one)| one)
+    operations
+        .iter()
+        .enumerate()
+        .filter(move |(index, one)| index % stride == 0 || notable(one))
+        .map(|(_, one)| one)
 }
 
 fn latency(operation: &Operation) -> u64 {
@@ -151,7 +157,10 @@ mod tests {
     fn points_lie_on_their_grid_lines_and_inside_the_plot() {
         let axes = Axes { span: 20.0, top: 100.0 };
         assert_eq!([0, 10_000_000_000, u64::MAX].map(|time| axes.x(time)), [LEFT, 705.0, WIDTH - RIGHT]);
-        assert_eq!([0, 1_000_000, u64::MAX].map(|latency| axes.y(latency)), [axes.bottom(), axes.bottom() - DECADE, axes.top]);
+        assert_eq!(
+            [0, 1_000_000, u64::MAX].map(|latency| axes.y(latency)),
+            [axes.bottom(), axes.bottom() - DECADE, axes.top]
+        );
         assert_eq!(axes.ticks().last(), Some(20));
     }
 }

@@ -175,7 +175,8 @@ mod tests {
             after_storage_fault: true,
             after_wrong_certificate: false,
         };
-        let page = run_page(&result(), &Timeline { faults: vec![fault], exits: vec![exit], operations: Vec::new() });
+        let page =
+            run_page(&result(), &Timeline { faults: vec![fault], exits: vec![exit], operations: Vec::new() });
         assert!(page.contains("<svg") && page.contains("kill on &lt;script src=&quot;x&quot;&gt;&amp;"));
         for forbidden in ["<script", "src=\"", "<link", "url(", "http", "NaN"] {
             assert!(!page.contains(forbidden), "{forbidden}");
@@ -185,7 +186,11 @@ mod tests {
     #[test]
     fn the_index_links_each_run() {
         let page = index_page("faults", &[result()]);
-        assert!(page.contains("<a href=\"seed-7.html\">") && page.contains("0 true, 1 false, 0 unknown") && page.contains("kill×2"));
+        assert!(
+            page.contains("<a href=\"seed-7.html\">")
+                && page.contains("0 true, 1 false, 0 unknown")
+                && page.contains("kill×2")
+        );
         assert!(!page.contains("<script"));
     }
 }

@@ -1,4 +1,5 @@
-//! Inspects evidence that `tests/machines/magnum.py` has recorded from the real drivers, as it is and with every kind of damage.
+//! Inspects evidence that `tests/machines/magnum.py` has recorded from the real drivers, as it is and with
+//! every kind of damage.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::BTreeSet;
@@ -28,16 +29,27 @@ fn codes(report: &Report) -> Vec<Code> {
 /// Returns the JSON pointers of a value and of everything in it.
 fn pointers(value: &Value, own: &str) -> Vec<String> {
     let children: Vec<_> = match value {
-        Value::Object(fields) => fields.iter().map(|(name, field)| (name.replace('~', "~0").replace('/', "~1"), field)).collect(),
-        Value::Array(items) => items.iter().enumerate().map(|(index, item)| (index.to_string(), item)).collect(),
+        Value::Object(fields) => {
+            fields.iter().map(|(name, field)| (name.replace('~', "~0").replace('/', "~1"), field)).collect()
+        }
+        Value::Array(items) => {
+            items.iter().enumerate().map(|(index, item)| (index.to_string(), item)).collect()
+        }
         _ => Vec::new(),
     };
-    children.into_iter().flat_map(|(name, child)| pointers(child, &format!("{own}/{name}"))).chain([own.to_owned()]).collect()
+    children
+        .into_iter()
+        .flat_map(|(name, child)| pointers(child, &format!("{own}/{name}")))
+        .chain([own.to_owned()])
+        .collect()
 }
 
 /// Returns the pointer of the first object of a kind.
 fn first(evidence: &Value, kind: &str) -> String {
-    format!("/objects/{}", evidence["objects"].as_array().unwrap().iter().position(|object| object["kind"] == kind).unwrap())
+    format!(
+        "/objects/{}",
+        evidence["objects"].as_array().unwrap().iter().position(|object| object["kind"] == kind).unwrap()
+    )
 }
 
 fn with(evidence: &Value, pointer: &str, value: Value) -> Value {
@@ -57,7 +69,10 @@ fn the_recorded_clusters_get_their_verdicts() {
         let report = inspect(recorded(name));
         assert_eq!((report.verdict, report.driver), (Verdict::Adoptable, Some(driver)), "{report:#?}");
         let groups = Vec::from_iter(report.groups.iter().map(|group| (group.name.as_str(), group.size)));
-        assert_eq!((groups, report.version.as_deref()), (vec![("default-master", 1), ("default-worker", workers)], Some("v1.34.0")));
+        assert_eq!(
+            (groups, report.version.as_deref()),
+            (vec![("default-master", 1), ("default-worker", workers)], Some("v1.34.0"))
+        );
     }
     assert!(inspect(recorded("chart")).notes.iter().any(|note| note.contains("janitor")));
     assert_eq!(codes(&inspect(recorded("chart-resizing"))), [Code::Busy, Code::Machine]);
@@ -70,10 +85,15 @@ fn no_missing_or_mistyped_field_makes_a_broken_cluster_adoptable() {
     let mut evidence = recorded("chart-stopped");
     let objects = evidence["objects"].as_array_mut().unwrap().iter_mut();
     for object in objects.filter(|object| object["kind"].as_str().unwrap().starts_with("Kubeadm")) {
-        object["spec"].as_object_mut().unwrap().retain(|field, _| ["replicas", "version", "machineTemplate"].contains(&field.as_str()));
+        object["spec"]
+            .as_object_mut()
+            .unwrap()
+            .retain(|field, _| ["replicas", "version", "machineTemplate"].contains(&field.as_str()));
     }
     assert_eq!(inspect(evidence.clone()).obstacles.len(), 1);
-    for pointer in pointers(&evidence, "").iter().filter(|pointer| (1..=4).contains(&pointer.matches('/').count())) {
+    for pointer in
+        pointers(&evidence, "").iter().filter(|pointer| (1..=4).contains(&pointer.matches('/').count()))
+    {
         for value in [Value::Null, json!([7])] {
             let report = try_inspect(with(&evidence, pointer, value));
             assert!(report.is_none_or(|report| report.verdict == Verdict::Refused), "{pointer}");
@@ -85,13 +105,15 @@ fn no_missing_or_mistyped_field_makes_a_broken_cluster_adoptable() {
 fn the_loss_of_any_object_that_the_cluster_needs_is_an_obstacle() {
     for name in HEALTHY {
         let evidence = recorded(name);
-        let lists = evidence["resources"].as_object().unwrap().keys().map(|kind| format!("/resources/{kind}"));
+        let lists =
+            evidence["resources"].as_object().unwrap().keys().map(|kind| format!("/resources/{kind}"));
         for list in lists.chain(["/groups", "/objects", "/nodes"].map(str::to_owned)) {
             for index in 0..evidence.pointer(&list).unwrap().as_array().unwrap().len() {
                 let mut changed = evidence.clone();
                 let lost = changed.pointer_mut(&list).unwrap().as_array_mut().unwrap().remove(index);
                 // A cluster needs no particular add-on, and `keys` stands for the Secrets.
-                let is_optional = ["HelmRelease", "Manifests", "Secret"].iter().any(|kind| lost["kind"] == *kind);
+                let is_optional =
+                    ["HelmRelease", "Manifests", "Secret"].iter().any(|kind| lost["kind"] == *kind);
                 assert!(is_optional || inspect(changed).verdict == Verdict::Refused, "{name}: {lost}");
             }
         }
@@ -106,8 +128,16 @@ fn the_loss_of_any_object_that_the_cluster_needs_is_an_obstacle() {
 #[test]
 fn an_unknown_field_in_any_setting_of_a_node_is_an_obstacle_and_its_value_is_not_shown() {
     // Below these, the drivers pass on a user's choices.
-    let open =
-        ["Ref", "/diskSetup", "/extraVolumes/", "/contentFrom/secret", "/bootstrapToken", "/networking", "/rootVolume", "/schedulerHint"];
+    let open = [
+        "Ref",
+        "/diskSetup",
+        "/extraVolumes/",
+        "/contentFrom/secret",
+        "/bootstrapToken",
+        "/networking",
+        "/rootVolume",
+        "/schedulerHint",
+    ];
     for name in HEALTHY {
         let evidence = recorded(name);
         let specs = [
@@ -120,11 +150,17 @@ fn an_unknown_field_in_any_setting_of_a_node_is_an_obstacle_and_its_value_is_not
         ];
         for spec in specs.map(|(kind, spec)| first(&evidence, kind) + spec) {
             let mut all = pointers(evidence.pointer(&spec).unwrap(), &spec);
-            all.retain(|pointer| evidence.pointer(pointer).unwrap().is_object() && !open.iter().any(|part| pointer.contains(part)));
+            all.retain(|pointer| {
+                evidence.pointer(pointer).unwrap().is_object()
+                    && !open.iter().any(|part| pointer.contains(part))
+            });
             for pointer in all {
                 let report = inspect(with(&evidence, &format!("{pointer}/novelty"), json!("hunter2")));
                 let [obstacle] = &report.obstacles[..] else { panic!("{name}: {pointer}: {report:#?}") };
-                assert!(obstacle.reason.contains("novelty") && !obstacle.reason.contains("hunter2"), "{obstacle:?}");
+                assert!(
+                    obstacle.reason.contains("novelty") && !obstacle.reason.contains("hunter2"),
+                    "{obstacle:?}"
+                );
             }
         }
     }
@@ -135,7 +171,9 @@ fn each_obstacle_is_named() {
     let port = |evidence: &Value| evidence["resources"]["port"][0].clone();
     for name in HEALTHY {
         let evidence = recorded(name);
-        let kubeadm = |pointer: &str| format!("{}/spec/kubeadmConfigSpec{pointer}", first(&evidence, "KubeadmControlPlane"));
+        let kubeadm = |pointer: &str| {
+            format!("{}/spec/kubeadmConfigSpec{pointer}", first(&evidence, "KubeadmControlPlane"))
+        };
         let of = |kind: &str, pointer: &str| first(&evidence, kind) + pointer;
         let own = |pointer: &str| pointer.to_owned();
         for (pointer, value, code, text) in [
@@ -150,22 +188,65 @@ fn each_obstacle_is_named() {
             (own("/resources/server/0/tenant_id"), json!("other"), Code::Mismatch, "in the project other"),
             (own("/resources/server/0/OS-EXT-STS:task_state"), json!("deleting"), Code::Resource, "deleting"),
             (own("/resources/balancer/0/provisioning_status"), json!("ERROR"), Code::Resource, "ERROR"),
-            (own("/resources/floating_ip/0/port_id"), json!("other"), Code::Resource, "no floating IP that leads"),
+            (
+                own("/resources/floating_ip/0/port_id"),
+                json!("other"),
+                Code::Resource,
+                "no floating IP that leads",
+            ),
             (of("Cluster", "/spec/paused"), json!(true), Code::Busy, "paused"),
-            (of("Cluster", "/spec/clusterNetwork/pods/cidrBlocks/-"), json!("fd00::/56"), Code::Setting, "2 address ranges"),
-            (of("Machine", "/metadata/deletionTimestamp"), json!("2027-01-01T00:00:00Z"), Code::Busy, "being deleted"),
+            (
+                of("Cluster", "/spec/clusterNetwork/pods/cidrBlocks/-"),
+                json!("fd00::/56"),
+                Code::Setting,
+                "2 address ranges",
+            ),
+            (
+                of("Machine", "/metadata/deletionTimestamp"),
+                json!("2027-01-01T00:00:00Z"),
+                Code::Busy,
+                "being deleted",
+            ),
             (of("MachineDeployment", "/metadata/generation"), json!(99), Code::Busy, "not yet acted"),
             (of("MachineDeployment", "/status/updatedReplicas"), json!(0), Code::Busy, "0 are up to date"),
-            (of("OpenStackCluster", "/metadata/finalizers/-"), json!("example.org/cleanup"), Code::Controller, "example.org/cleanup"),
-            (of("OpenStackCluster", "/spec/bastion"), json!({"enabled": true}), Code::Setting, "bastion host"),
+            (
+                of("OpenStackCluster", "/metadata/finalizers/-"),
+                json!("example.org/cleanup"),
+                Code::Controller,
+                "example.org/cleanup",
+            ),
+            (
+                of("OpenStackCluster", "/spec/bastion"),
+                json!({"enabled": true}),
+                Code::Setting,
+                "bastion host",
+            ),
             (of("KubeadmControlPlane", "/spec/version"), json!("v1.30.9"), Code::Version, "1.31 or later"),
             (kubeadm("/format"), json!("ignition"), Code::Setting, "Flatcar"),
-            (kubeadm("/clusterConfiguration/apiServer/extraArgs/encryption-provider-config"), json!("f"), Code::Setting, "encrypted"),
-            (kubeadm("/preKubeadmCommands/-"), json!("sha256:0123456789abcdef"), Code::Setting, "0123456789abcdef"),
-            (kubeadm("/files/0/path"), json!("/etc/containerd/certs.d/../../cron.d/hosts.toml"), Code::Setting, "cron.d"),
+            (
+                kubeadm("/clusterConfiguration/apiServer/extraArgs/encryption-provider-config"),
+                json!("f"),
+                Code::Setting,
+                "encrypted",
+            ),
+            (
+                kubeadm("/preKubeadmCommands/-"),
+                json!("sha256:0123456789abcdef"),
+                Code::Setting,
+                "0123456789abcdef",
+            ),
+            (
+                kubeadm("/files/0/path"),
+                json!("/etc/containerd/certs.d/../../cron.d/hosts.toml"),
+                Code::Setting,
+                "cron.d",
+            ),
         ] {
             let report = inspect(with(&evidence, &pointer, value));
-            assert!(codes(&report) == [code] && report.obstacles[0].reason.contains(text), "{name}: {pointer}: {report:#?}");
+            assert!(
+                codes(&report) == [code] && report.obstacles[0].reason.contains(text),
+                "{name}: {pointer}: {report:#?}"
+            );
         }
     }
 }
@@ -174,5 +255,8 @@ fn each_obstacle_is_named() {
 fn the_machines_decide_the_size_of_a_group_that_the_autoscaler_has_changed() {
     let report = inspect(with(&recorded("chart"), "/groups/1/node_count", json!(1)));
     assert_eq!((report.verdict, report.groups[1].size), (Verdict::Adoptable, 2));
-    assert!(report.notes.contains(&"the size of default-worker is 2, although Magnum shows 1".to_owned()), "{report:#?}");
+    assert!(
+        report.notes.contains(&"the size of default-worker is 2, although Magnum shows 1".to_owned()),
+        "{report:#?}"
+    );
 }

@@ -1,11 +1,13 @@
 //! Issues certificates together with new private keys.
 //!
-//! A member is both TLS server and client, so its certificate has both extended key usages. Peers verify the subject alternative names; the
-//! common name is only for display.
+//! A member is both TLS server and client, so its certificate has both extended key usages. Peers verify the
+//! subject alternative names; the common name is only for display.
 
 use std::{net::IpAddr, str::FromStr, time::Duration};
 
-use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, SanType};
+use rcgen::{
+    CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, SanType,
+};
 
 use crate::{CertificateAuthority, Error, PrivateKey, key::Signer, validity_period::ValidityPeriod};
 
@@ -55,8 +57,8 @@ impl CertificateAuthority {
         self.issue_for(request, self.period_for(request.now_ms, request.valid)?, false)
     }
 
-    /// Like [`Self::issue`], but valid from 1970 on, for a certificate that is kept. A wrong clock here, on a peer or at the CA's creation
-    /// then cannot make it "not valid yet".
+    /// Like [`Self::issue`], but valid from 1970 on, for a certificate that is kept. A wrong clock here, on a
+    /// peer or at the CA's creation then cannot make it "not valid yet".
     pub fn issue_backdated(&self, request: &Request) -> Result<Issued, Error> {
         let now_ms = request.now_ms.max(self.period.from_s.saturating_mul(1000));
         self.issue_for(request, ValidityPeriod { from_s: 0, ..self.period_for(now_ms, request.valid)? }, true)
@@ -82,7 +84,11 @@ impl CertificateAuthority {
         self.issue_with_new_key(params, self.period_for(client.now_ms, client.valid)?)
     }
 
-    fn issue_with_new_key(&self, mut params: CertificateParams, period: ValidityPeriod) -> Result<Issued, Error> {
+    fn issue_with_new_key(
+        &self,
+        mut params: CertificateParams,
+        period: ValidityPeriod,
+    ) -> Result<Issued, Error> {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
@@ -120,11 +126,13 @@ fn alt_name(name: &str) -> Result<SanType, Error> {
     name.try_into().map(SanType::DnsName).map_err(|_| refused())
 }
 
-/// Accepts labels of up to 63 letters, digits and inner hyphens, and 253 bytes in total. Wildcards are not needed.
+/// Accepts labels of up to 63 letters, digits and inner hyphens, and 253 bytes in total. Wildcards are not
+/// needed.
 fn is_dns_name(name: &str) -> bool {
     let label = |label: &str| {
         let ends = !label.starts_with('-') && !label.ends_with('-');
-        ends && (1..=63).contains(&label.len()) && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+        ends && (1..=63).contains(&label.len())
+            && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
     };
     name.len() <= 253 && name.split('.').all(label)
 }

@@ -38,7 +38,12 @@ fn at(days: u64) -> UnixTime {
     UnixTime::since_unix_epoch(Duration::from_millis(NOW_MS) + DAY * u32::try_from(days).unwrap())
 }
 
-fn as_server(authority: &CertificateAuthority, issued: &Issued, name: &str, now: UnixTime) -> Result<(), rustls::Error> {
+fn as_server(
+    authority: &CertificateAuthority,
+    issued: &Issued,
+    name: &str,
+    now: UnixTime,
+) -> Result<(), rustls::Error> {
     let verifier = WebPkiServerVerifier::builder_with_provider(roots(authority), provider()).build().unwrap();
     let name = ServerName::try_from(name.to_owned()).unwrap();
     verifier.verify_server_cert(&der(&issued.certificate_pem), &[], &name, &[], now).map(|_| ())
@@ -96,7 +101,9 @@ fn ca_must_be_a_ca_and_match_its_key() {
 #[test]
 fn a_backdated_certificate_is_valid_whatever_the_issuers_clock_showed() {
     let day_ms = 24 * 3600 * 1000;
-    for (ca_ms, now_ms) in [(NOW_MS, NOW_MS + day_ms), (NOW_MS, NOW_MS - day_ms), (NOW_MS, 0), (NOW_MS + day_ms, NOW_MS)] {
+    for (ca_ms, now_ms) in
+        [(NOW_MS, NOW_MS + day_ms), (NOW_MS, NOW_MS - day_ms), (NOW_MS, 0), (NOW_MS + day_ms, NOW_MS)]
+    {
         let authority = CertificateAuthority::new("circle", ca_ms).unwrap();
         let issued = authority.issue_backdated(&Request { now_ms, ..request(&["a"]) }).unwrap();
         as_server(&authority, &issued, "a", at(0)).unwrap();
@@ -136,13 +143,18 @@ fn debug_shows_no_key() {
 }
 
 /// Runs a mutual handshake in memory; each end must accept the other.
-fn handshake(server: &(CertificateAuthority, Issued), client: &(CertificateAuthority, Issued)) -> Result<(), rustls::Error> {
+fn handshake(
+    server: &(CertificateAuthority, Issued),
+    client: &(CertificateAuthority, Issued),
+) -> Result<(), rustls::Error> {
     let key = |issued: &Issued| PrivateKeyDer::from_pem_slice(issued.key.pem().as_bytes()).unwrap();
     let verifier = WebPkiClientVerifier::builder_with_provider(roots(&server.0), provider()).build().unwrap();
-    let serving = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions().unwrap();
+    let serving =
+        ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions().unwrap();
     let serving = serving.with_client_cert_verifier(verifier);
     let serving = serving.with_single_cert(vec![der(&server.1.certificate_pem)], key(&server.1))?;
-    let asking = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions().unwrap();
+    let asking =
+        ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions().unwrap();
     let asking = asking.with_root_certificates(roots(&client.0));
     let asking = asking.with_client_auth_cert(vec![der(&client.1.certificate_pem)], key(&client.1))?;
     let mut server = ServerConnection::new(Arc::new(serving))?;

@@ -19,7 +19,10 @@ const NAMES_MAX: usize = 128;
 const CHARACTERS_MAX: usize = 253;
 
 /// Copies the allowed extensions to `params`.
-pub(super) fn read(info: &X509CertificationRequestInfo<'_>, params: &mut CertificateParams) -> Result<(), Error> {
+pub(super) fn read(
+    info: &X509CertificationRequestInfo<'_>,
+    params: &mut CertificateParams,
+) -> Result<(), Error> {
     let mut seen = Vec::new();
     for attribute in info.iter_attributes() {
         let ParsedCriAttribute::ExtensionRequest(requested) = attribute.parsed_attribute() else { continue };
@@ -45,7 +48,9 @@ fn copy_extension(extension: &X509Extension<'_>, params: &mut CertificateParams)
             reject_if_critical(extension, "an extended key usage", has_other_purposes(usage))
         }
         // The certificate always gets CA:FALSE.
-        ParsedExtension::BasicConstraints(constraints) => reject_if_critical(extension, "CA:TRUE", constraints.ca),
+        ParsedExtension::BasicConstraints(constraints) => {
+            reject_if_critical(extension, "CA:TRUE", constraints.ca)
+        }
         ParsedExtension::SubjectAlternativeName(names) => {
             if names.general_names.len() > NAMES_MAX {
                 return refused(format!("it has more than {NAMES_MAX} subject alternative names"));
@@ -55,7 +60,9 @@ fn copy_extension(extension: &X509Extension<'_>, params: &mut CertificateParams)
         }
         // Derived from the key instead.
         ParsedExtension::SubjectKeyIdentifier(_) => Ok(()),
-        ParsedExtension::ParseError { .. } => refused(format!("its extension {} cannot be read", extension.oid)),
+        ParsedExtension::ParseError { .. } => {
+            refused(format!("its extension {} cannot be read", extension.oid))
+        }
         _ => reject_if_critical(extension, &format!("extension {}", extension.oid), true),
     }
 }
@@ -84,21 +91,29 @@ fn has_other_usages(usage: KeyUsage) -> bool {
 }
 
 fn purposes(usage: &ExtendedKeyUsage<'_>) -> Vec<ExtendedKeyUsagePurpose> {
-    let granted = [(usage.server_auth, ExtendedKeyUsagePurpose::ServerAuth), (usage.client_auth, ExtendedKeyUsagePurpose::ClientAuth)];
+    let granted = [
+        (usage.server_auth, ExtendedKeyUsagePurpose::ServerAuth),
+        (usage.client_auth, ExtendedKeyUsagePurpose::ClientAuth),
+    ];
     granted.into_iter().filter_map(|(asked, purpose)| asked.then_some(purpose)).collect()
 }
 
 /// Whether purposes beyond serverAuth and clientAuth are requested.
 fn has_other_purposes(usage: &ExtendedKeyUsage<'_>) -> bool {
-    let others = [usage.any, usage.code_signing, usage.email_protection, usage.time_stamping, usage.ocsp_signing];
+    let others =
+        [usage.any, usage.code_signing, usage.email_protection, usage.time_stamping, usage.ocsp_signing];
     others.contains(&true) || !usage.other.is_empty()
 }
 
 fn name(name: &GeneralName<'_>) -> Result<SanType, Error> {
     let not_ascii = |_: rcgen::Error| Error::Request("a subject alternative name is not ASCII".to_owned());
     match name {
-        GeneralName::DNSName(text) => Ok(SanType::DnsName(validate_name(text)?.try_into().map_err(not_ascii)?)),
-        GeneralName::RFC822Name(text) => Ok(SanType::Rfc822Name(validate_name(text)?.try_into().map_err(not_ascii)?)),
+        GeneralName::DNSName(text) => {
+            Ok(SanType::DnsName(validate_name(text)?.try_into().map_err(not_ascii)?))
+        }
+        GeneralName::RFC822Name(text) => {
+            Ok(SanType::Rfc822Name(validate_name(text)?.try_into().map_err(not_ascii)?))
+        }
         GeneralName::URI(text) => Ok(SanType::URI(validate_name(text)?.try_into().map_err(not_ascii)?)),
         GeneralName::IPAddress(bytes) => match (<[u8; 4]>::try_from(*bytes), <[u8; 16]>::try_from(*bytes)) {
             (Ok(four), _) => Ok(SanType::IpAddress(Ipv4Addr::from(four).into())),
@@ -111,7 +126,9 @@ fn name(name: &GeneralName<'_>) -> Result<SanType, Error> {
 
 fn validate_name<'n>(text: &&'n str) -> Result<&'n str, Error> {
     if text.is_empty() || text.len() > CHARACTERS_MAX || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return refused(format!("its subject alternative names must have 1 to {CHARACTERS_MAX} ASCII characters without spaces"));
+        return refused(format!(
+            "its subject alternative names must have 1 to {CHARACTERS_MAX} ASCII characters without spaces"
+        ));
     }
     Ok(*text)
 }

@@ -1,11 +1,12 @@
 //! Validates and signs certificate signing requests (CSRs, PKCS #10).
 //!
-//! The subject is copied as it is, so the caller must decide whether the requester may have it. The rest is validated:
+//! The subject is copied as it is, so the caller must decide whether the requester may have it. The rest is
+//! validated:
 //!
 //! * The subject has few, short, textual attributes, each at most once.
 //! * The key is strong enough, and the request is signed with it.
-//! * Only alternative names and key usages are copied, and no usage that allows signing certificates. Other extensions are dropped if
-//!   optional and rejected if critical, since the requester would rely on them.
+//! * Only alternative names and key usages are copied, and no usage that allows signing certificates. Other
+//!   extensions are dropped if optional and rejected if critical, since the requester would rely on them.
 
 mod extensions;
 mod subject;

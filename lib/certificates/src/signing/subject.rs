@@ -42,7 +42,9 @@ pub(super) fn read(name: &X509Name<'_>) -> Result<DistinguishedName, Error> {
 fn kind(attribute: &AttributeTypeAndValue<'_>) -> Result<DnType, Error> {
     let parts: Vec<u64> = attribute.attr_type().iter().into_iter().flatten().collect();
     match parts.as_slice() {
-        [2, 5, 4, _] | [1, 2, 840, 113_549, 1, 9, 1] | [0, 9, 2342, 19_200_300, 100, 1, 1 | 25] => Ok(DnType::from_oid(&parts)),
+        [2, 5, 4, _] | [1, 2, 840, 113_549, 1, 9, 1] | [0, 9, 2342, 19_200_300, 100, 1, 1 | 25] => {
+            Ok(DnType::from_oid(&parts))
+        }
         _ => refused("its subject has an attribute of an unsupported type"),
     }
 }
@@ -54,10 +56,16 @@ fn value(attribute: &AttributeTypeAndValue<'_>) -> Result<DnValue, Error> {
     };
     let length = text.chars().count();
     if length == 0 || length > CHARACTERS_MAX || text.chars().any(char::is_control) {
-        return refused(format!("the values of its subject must have 1 to {CHARACTERS_MAX} characters, none of them a control character"));
+        return refused(format!(
+            "the values of its subject must have 1 to {CHARACTERS_MAX} characters, none of them a control \
+             character"
+        ));
     }
-    let invalid =
-        |_: rcgen::Error| Error::Request("its subject has a value with characters that its ASN.1 string type does not allow".to_owned());
+    let invalid = |_: rcgen::Error| {
+        Error::Request(
+            "its subject has a value with characters that its ASN.1 string type does not allow".to_owned(),
+        )
+    };
     Ok(match attribute.attr_value().tag() {
         Tag::PrintableString => DnValue::PrintableString(text.try_into().map_err(invalid)?),
         Tag::Ia5String => DnValue::Ia5String(text.try_into().map_err(invalid)?),

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use rcgen::{
-    BasicConstraints, CustomExtension, DistinguishedName, DnType, ExtendedKeyUsagePurpose, KeyPair, KeyUsagePurpose,
-    PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ED25519, PKCS_RSA_SHA256, SanType, SignatureAlgorithm,
+    BasicConstraints, CustomExtension, DistinguishedName, DnType, ExtendedKeyUsagePurpose, KeyPair,
+    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ED25519, PKCS_RSA_SHA256, SanType,
+    SignatureAlgorithm,
 };
 use rustls::{RootCertStore, crypto::aws_lc_rs, server::WebPkiClientVerifier};
 use rustls_pki_types::{CertificateDer, UnixTime, pem::PemObject as _};
@@ -89,7 +90,10 @@ fn keys_of_all_common_kinds_are_signed() {
             assert_eq!(parsed.subject().to_string(), "CN=admin, O=system:masters");
             assert!(!parsed.is_ca() && parsed.basic_constraints().unwrap().is_some());
             assert_eq!(parsed.raw_serial(), [&[0x41], [0x81; 15].as_slice()].concat());
-            assert_eq!(parsed.validity().not_after.timestamp(), i64::try_from(NOW_MS / 1000 + YEAR.as_secs()).unwrap());
+            assert_eq!(
+                parsed.validity().not_after.timestamp(),
+                i64::try_from(NOW_MS / 1000 + YEAR.as_secs()).unwrap()
+            );
         });
     }
 }
@@ -97,7 +101,8 @@ fn keys_of_all_common_kinds_are_signed() {
 #[test]
 fn names_and_usages_are_copied() {
     let mut params = admin();
-    params.subject_alt_names = vec![SanType::DnsName("*.example".try_into().unwrap()), SanType::IpAddress([192, 0, 2, 1].into())];
+    params.subject_alt_names =
+        vec![SanType::DnsName("*.example".try_into().unwrap()), SanType::IpAddress([192, 0, 2, 1].into())];
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     let authority = authority();
@@ -120,16 +125,25 @@ fn ca_rights_are_never_granted() {
     let plain = sign(&authority(), &with_extension(&[2, 5, 29, 19], false, &[0x30, 0x03, 0x01, 0x01, 0xff]));
     assert!(!look(&plain, |parsed| parsed.is_ca()));
     let usage = sign(&authority(), &with_extension(&[2, 5, 29, 15], false, &[0x03, 0x02, 0x01, 0x86]));
-    assert_eq!(look(&usage, |parsed| parsed.key_usage().unwrap().unwrap().value.flags), 1, "digitalSignature alone is left");
+    assert_eq!(
+        look(&usage, |parsed| parsed.key_usage().unwrap().unwrap().value.flags),
+        1,
+        "digitalSignature alone is left"
+    );
 }
 
 #[test]
 fn unknown_extensions_are_left_out_or_refused() {
     const POLICIES: [u64; 4] = [2, 5, 29, 54];
     let certificate = sign(&authority(), &with_extension(&POLICIES, false, &[0x02, 0x01, 0x00]));
-    let of_authority = |parsed: &X509Certificate<'_>| parsed.extensions().iter().any(|found| found.oid.to_id_string() == "2.5.29.54");
+    let of_authority = |parsed: &X509Certificate<'_>| {
+        parsed.extensions().iter().any(|found| found.oid.to_id_string() == "2.5.29.54")
+    };
     assert!(!look(&certificate, of_authority));
-    assert!(why(&with_extension(&POLICIES, true, &[0x02, 0x01, 0x00])).contains("marks extension 2.5.29.54 as critical"));
+    assert!(
+        why(&with_extension(&POLICIES, true, &[0x02, 0x01, 0x00]))
+            .contains("marks extension 2.5.29.54 as critical")
+    );
     assert!(why(&with_extension(&[2, 5, 29, 15], false, &[0x02, 0x01, 0x00])).contains("cannot be read"));
     let ocsp = changed(|params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::OcspSigning]);
     assert!(look(&sign(&authority(), &pem(&ocsp)), |parsed| parsed.extended_key_usage().unwrap().is_none()));
@@ -144,9 +158,16 @@ fn subjects_must_be_plain_and_not_empty() {
     // The same attribute under two names of the library is one attribute.
     let twice = subject(&[(DnType::OrganizationName, "a"), (DnType::CustomDnType(vec![2, 5, 4, 10]), "b")]);
     assert!(why(&pem(&twice)).contains("same attribute twice"));
-    assert!(why(&pem(&subject(&[(DnType::CustomDnType(vec![1, 3, 6, 1]), "b")]))).contains("attribute of an unsupported type"));
-    let kubelet = subject(&[(DnType::OrganizationName, "system:nodes"), (DnType::CommonName, "system:node:ä")]);
-    assert_eq!(look(&sign(&authority(), &pem(&kubelet)), |parsed| parsed.subject().to_string()), "O=system:nodes, CN=system:node:ä");
+    assert!(
+        why(&pem(&subject(&[(DnType::CustomDnType(vec![1, 3, 6, 1]), "b")])))
+            .contains("attribute of an unsupported type")
+    );
+    let kubelet =
+        subject(&[(DnType::OrganizationName, "system:nodes"), (DnType::CommonName, "system:node:ä")]);
+    assert_eq!(
+        look(&sign(&authority(), &pem(&kubelet)), |parsed| parsed.subject().to_string()),
+        "O=system:nodes, CN=system:node:ä"
+    );
 }
 
 #[test]
@@ -161,7 +182,12 @@ fn malformed_csr_is_refused() {
     ] {
         assert!(why(text).contains(word), "{text}: {}", why(text));
     }
-    for saved in [format!("\u{feff}{good}"), good.replace('\n', "\r"), good.replace('\n', "\r\n  "), good.replace('\n', " ")] {
+    for saved in [
+        format!("\u{feff}{good}"),
+        good.replace('\n', "\r"),
+        good.replace('\n', "\r\n  "),
+        good.replace('\n', " "),
+    ] {
         SigningRequest::from_pem(&saved).unwrap();
     }
     // The legacy label is accepted too.
@@ -175,13 +201,19 @@ fn a_request_must_be_signed_with_its_own_key() {
     let mut forged = der(&pem(&admin()));
     let last = forged.len() - 1;
     forged[last] ^= 1;
-    let text = format!("-----BEGIN CERTIFICATE REQUEST-----\n{}\n-----END CERTIFICATE REQUEST-----\n", base64(&forged));
+    let text = format!(
+        "-----BEGIN CERTIFICATE REQUEST-----\n{}\n-----END CERTIFICATE REQUEST-----\n",
+        base64(&forged)
+    );
     assert!(why(&text).contains("not signed with its own key"), "{}", why(&text));
     // In the middle it is the subject that was changed after the signature.
     let mut forged = der(&pem(&admin()));
     let place = forged.windows(5).position(|window| window == b"admin").unwrap();
     forged[place] = b'A';
-    let text = format!("-----BEGIN CERTIFICATE REQUEST-----\n{}\n-----END CERTIFICATE REQUEST-----\n", base64(&forged));
+    let text = format!(
+        "-----BEGIN CERTIFICATE REQUEST-----\n{}\n-----END CERTIFICATE REQUEST-----\n",
+        base64(&forged)
+    );
     assert!(why(&text).contains("not signed with its own key"), "{}", why(&text));
 }
 
@@ -189,7 +221,8 @@ fn base64(bytes: &[u8]) -> String {
     const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let mut text = String::new();
     for chunk in bytes.chunks(3) {
-        let number = chunk.iter().fold(0_usize, |number, byte| number << 8 | usize::from(*byte)) << (8 * (3 - chunk.len()));
+        let number = chunk.iter().fold(0_usize, |number, byte| number << 8 | usize::from(*byte))
+            << (8 * (3 - chunk.len()));
         for place in 0..4 {
             let letter = LETTERS[number >> (18 - 6 * place) & 63];
             text.push(if place > chunk.len() { '=' } else { char::from(letter) });
@@ -210,7 +243,12 @@ fn weak_keys_and_past_expiry_are_refused() {
 #[test]
 fn a_client_is_admitted_with_a_key_of_its_own() {
     let authority = authority();
-    let client = crate::Client { name: "admin".to_owned(), organization: "system:masters".to_owned(), now_ms: NOW_MS, valid: 10 * YEAR };
+    let client = crate::Client {
+        name: "admin".to_owned(),
+        organization: "system:masters".to_owned(),
+        now_ms: NOW_MS,
+        valid: 10 * YEAR,
+    };
     let issued = authority.issue_client(&client).unwrap();
     assert!(accepted_as_client(&authority, &issued.certificate_pem));
     look(&issued.certificate_pem, |parsed| {

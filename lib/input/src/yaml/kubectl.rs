@@ -1,4 +1,5 @@
-//! YAML to JSON by kubectl's rules, which are those of sigs.k8s.io/yaml: YAML 1.1 without base-60 numbers and timestamps.
+//! YAML to JSON by kubectl's rules, which are those of sigs.k8s.io/yaml: YAML 1.1 without base-60 numbers and
+//! timestamps.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Map, Value as Json};
@@ -23,9 +24,15 @@ impl Node {
             Value::Scalar(scalar) => match resolve(scalar).map_err(|cause| error(self.line, cause))? {
                 Typed::Null => Json::Null,
                 Typed::Bool(flag) => flag.into(),
-                Typed::Integer(number) => serde_json::Number::from_i128(number).map_or(Json::Null, Json::Number),
-                Typed::Float(number) if number.is_finite() => whole_number(number).map_or_else(|| number.into(), Json::from),
-                Typed::Float(_) => return Err(error(self.line, "JSON has no infinity and no NaN; put the value in quotes")),
+                Typed::Integer(number) => {
+                    serde_json::Number::from_i128(number).map_or(Json::Null, Json::Number)
+                }
+                Typed::Float(number) if number.is_finite() => {
+                    whole_number(number).map_or_else(|| number.into(), Json::from)
+                }
+                Typed::Float(_) => {
+                    return Err(error(self.line, "JSON has no infinity and no NaN; put the value in quotes"));
+                }
                 Typed::String(text) => text.into(),
             },
             Value::Sequence(items) => Json::Array(items.iter().map(Self::to_json).collect::<Result<_, _>>()?),
@@ -50,7 +57,12 @@ impl Node {
     }
 
     fn to_key(&self) -> Result<String, Error> {
-        let template = || error(self.line, "a key is a list or a mapping; if this is a template with {{ }}, render it first");
+        let template = || {
+            error(
+                self.line,
+                "a key is a list or a mapping; if this is a template with {{ }}, render it first",
+            )
+        };
         Ok(match resolve(self.scalar().ok_or_else(template)?).map_err(|cause| error(self.line, cause))? {
             Typed::Null => return Err(error(self.line, "a key is empty or null; put it in quotes")),
             Typed::Bool(flag) => flag.to_string(),
@@ -71,7 +83,9 @@ fn resolve(scalar: &Scalar) -> Result<Typed, &'static str> {
     match scalar.tag.as_deref() {
         None if scalar.plain => Ok(infer(text)),
         Some("!!binary") => {
-            let bytes = STANDARD.decode(text.replace('\n', "")).map_err(|_| "a !!binary value is not valid base64")?;
+            let bytes = STANDARD
+                .decode(text.replace('\n', ""))
+                .map_err(|_| "a !!binary value is not valid base64")?;
             Ok(Typed::String(String::from_utf8_lossy(&bytes).into_owned()))
         }
         Some(tag @ ("!!null" | "!!bool" | "!!int" | "!!float")) => match (tag, infer(text)) {
@@ -88,8 +102,12 @@ fn resolve(scalar: &Scalar) -> Result<Typed, &'static str> {
 fn infer(text: &str) -> Typed {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => Typed::Null,
-        "y" | "Y" | "yes" | "Yes" | "YES" | "true" | "True" | "TRUE" | "on" | "On" | "ON" => Typed::Bool(true),
-        "n" | "N" | "no" | "No" | "NO" | "false" | "False" | "FALSE" | "off" | "Off" | "OFF" => Typed::Bool(false),
+        "y" | "Y" | "yes" | "Yes" | "YES" | "true" | "True" | "TRUE" | "on" | "On" | "ON" => {
+            Typed::Bool(true)
+        }
+        "n" | "N" | "no" | "No" | "NO" | "false" | "False" | "FALSE" | "off" | "Off" | "OFF" => {
+            Typed::Bool(false)
+        }
         ".nan" | ".NaN" | ".NAN" => Typed::Float(f64::NAN),
         ".inf" | ".Inf" | ".INF" | "+.inf" | "+.Inf" | "+.INF" => Typed::Float(f64::INFINITY),
         "-.inf" | "-.Inf" | "-.INF" => Typed::Float(f64::NEG_INFINITY),
@@ -117,7 +135,11 @@ fn integer(text: &str) -> Option<i128> {
         _ => (10, unsigned),
     };
     let magnitude = i128::from(u64::from_str_radix(digits, radix).ok().filter(|_| !digits.starts_with('+'))?);
-    if text.starts_with('-') { Some(-magnitude).filter(|number| i64::try_from(*number).is_ok()) } else { Some(magnitude) }
+    if text.starts_with('-') {
+        Some(-magnitude).filter(|number| i64::try_from(*number).is_ok())
+    } else {
+        Some(magnitude)
+    }
 }
 
 /// Go's shortest `%g` form of a 32-bit float.
@@ -125,7 +147,10 @@ fn float_key(number: f64) -> String {
     #[expect(clippy::cast_possible_truncation, reason = "kubectl rounds keys to 32 bits")]
     let number = number as f32;
     let scientific = format!("{number:e}");
-    match scientific.split_once('e').and_then(|(digits, exponent)| Some((digits, exponent.parse::<i32>().ok()?))) {
+    match scientific
+        .split_once('e')
+        .and_then(|(digits, exponent)| Some((digits, exponent.parse::<i32>().ok()?)))
+    {
         Some((_, -4..6)) => number.to_string(),
         Some((digits, exponent)) => format!("{digits}e{exponent:+03}"),
         None => scientific.to_lowercase().replace("inf", ".inf").replace("nan", ".nan"),
@@ -151,9 +176,15 @@ mod tests {
                 json!([256, 15, 31, 31, -16, 3, -3, 1000, 1, 7, 1, 8]),
             ),
             ("[09.5, 1e3, 1.0, 1., .5, +.5, .5_0]", json!([9.5, 1000, 1, 1, 0.5, 0.5, 0.5])),
-            ("[1:30, 2001-01-01, 1e400, _1, 0x, inf, =]", json!(["1:30", "2001-01-01", "1e400", "_1", "0x", "inf", "="])),
+            (
+                "[1:30, 2001-01-01, 1e400, _1, 0x, inf, =]",
+                json!(["1:30", "2001-01-01", "1e400", "_1", "0x", "inf", "="]),
+            ),
             ("[y, No, oFF, tRUE, nULL, ~]", json!([true, false, "oFF", "tRUE", "nULL", null])),
-            ("[!!str 1, !!int '3', !foo 3, ! 3, !!binary aGk=, !!float 3]", json!(["1", 3, "3", "3", "hi", 3])),
+            (
+                "[!!str 1, !!int '3', !foo 3, ! 3, !!binary aGk=, !!float 3]",
+                json!(["1", 3, "3", "3", "hi", 3]),
+            ),
             ("{0x10: b, yes: c, 1.50: d, 'on': e}", json!({"16": "b", "true": "c", "1.5": "d", "on": "e"})),
             ("{1e7: f, 0.00001: g, 1000000.0: i}", json!({"1e+07": "f", "1e-05": "g", "1e+06": "i"})),
             ("[&b {a: 1, c: 1}, {a: 2, <<: *b, c: 3}]", json!([{"a": 1, "c": 1}, {"a": 1, "c": 3}])),
@@ -166,7 +197,9 @@ mod tests {
 
     #[test]
     fn yaml_without_a_json_form_is_named() {
-        for (text, cause) in [("a: .inf", "infinity"), ("~: a", "null"), ("a: {{ name }}", "template"), ("a: !!int x", "tag")] {
+        for (text, cause) in
+            [("a: .inf", "infinity"), ("~: a", "null"), ("a: {{ name }}", "template"), ("a: !!int x", "tag")]
+        {
             assert!(convert(text).unwrap_err().cause.contains(cause), "{text}");
         }
     }

@@ -1,9 +1,11 @@
 //! YAML, and JSON with it, as a tree that keeps the text and the line of every scalar.
 //!
-//! The tools whose files are read here type scalars differently, and a password such as `0070` must not be typed at all. So the caller
-//! chooses: [`Node::text`] for the text as written, [`Node::to_json`] for what kubectl makes of it.
+//! The tools whose files are read here type scalars differently, and a password such as `0070` must not be
+//! typed at all. So the caller chooses: [`Node::text`] for the text as written, [`Node::to_json`] for what
+//! kubectl makes of it.
 //!
-//! Aliases share their node. Depth and size are limited as if they were expanded, so any walk over a tree is bounded.
+//! Aliases share their node. Depth and size are limited as if they were expanded, so any walk over a tree is
+//! bounded.
 
 mod kubectl;
 
@@ -81,26 +83,42 @@ pub fn documents(text: &str) -> Result<Vec<Node>, Error> {
 pub fn document(text: &str) -> Result<Option<Node>, Error> {
     let mut documents = documents(text)?.into_iter();
     match (documents.next(), documents.next()) {
-        (_, Some(second)) => Err(error(second.line, "a second YAML document starts here; remove the --- before it, or split the file")),
+        (_, Some(second)) => Err(error(
+            second.line,
+            "a second YAML document starts here; remove the --- before it, or split the file",
+        )),
         (first, None) => Ok(first),
     }
 }
 
-/// The parser often stops a few lines away from the mistake, so the lines around its position are searched for a known cause.
+/// The parser often stops a few lines away from the mistake, so the lines around its position are searched
+/// for a known cause.
 fn syntax_error(text: &str, failure: &ScanError) -> Error {
     let line = failure.marker().line();
     let message = failure.info();
-    let nearby = || (1..).zip(text.lines()).skip(line.saturating_sub(NEARBY_LINES + 1)).take(2 * NEARBY_LINES + 1);
-    let tab = nearby().find(|(number, source)| *number >= line && source.trim_start_matches(' ').starts_with('\t'));
+    let nearby =
+        || (1..).zip(text.lines()).skip(line.saturating_sub(NEARBY_LINES + 1)).take(2 * NEARBY_LINES + 1);
+    let tab =
+        nearby().find(|(number, source)| *number >= line && source.trim_start_matches(' ').starts_with('\t'));
     if let Some((number, _)) = tab.filter(|_| message.contains("tab")) {
         return error(number, "the indentation has a tab; indent with spaces");
     }
-    let mut hints = nearby().filter(|(number, _)| *number <= line).map(|(number, source)| (number, line_hint(source)));
+    let mut hints =
+        nearby().filter(|(number, _)| *number <= line).map(|(number, source)| (number, line_hint(source)));
     if let Some((number, hint)) = hints.find(|(_, hint)| !hint.is_empty()) {
         return error(number, &format!("{message}{hint}"));
     }
-    let structural = ["not allowed in this context", "expected key", "<document start>"].iter().any(|words| message.contains(words));
-    error(line, &if structural { format!("{message}; check the indentation, and quote values that contain \": \"") } else { message })
+    let structural = ["not allowed in this context", "expected key", "<document start>"]
+        .iter()
+        .any(|words| message.contains(words));
+    error(
+        line,
+        &if structural {
+            format!("{message}; check the indentation, and quote values that contain \": \"")
+        } else {
+            message
+        },
+    )
 }
 
 fn line_hint(source: &str) -> &'static str {
@@ -141,8 +159,8 @@ impl Node {
         if let Value::Mapping(pairs) = &self.value { Some(pairs) } else { None }
     }
 
-    /// The values of a mapping by key, as Python reads them: the last duplicate wins, and merged keys (`<<`) only fill gaps.
-    /// Empty for anything but a mapping.
+    /// The values of a mapping by key, as Python reads them: the last duplicate wins, and merged keys (`<<`)
+    /// only fill gaps. Empty for anything but a mapping.
     pub fn entries(&self) -> BTreeMap<&str, &Self> {
         let mut entries = BTreeMap::new();
         let pairs = self.pairs().unwrap_or_default();
@@ -160,7 +178,9 @@ impl Node {
     }
 
     fn is_merge_key(&self) -> bool {
-        self.scalar().is_some_and(|scalar| scalar.text == "<<" && (scalar.plain || scalar.tag.as_deref() == Some("!!merge")))
+        self.scalar().is_some_and(|scalar| {
+            scalar.text == "<<" && (scalar.plain || scalar.tag.as_deref() == Some("!!merge"))
+        })
     }
 
     /// Returns the mappings that a merge key refers to, lowest precedence first.
@@ -200,8 +220,10 @@ impl Builder {
         let mapping = matches!(event, Event::MappingStart(..));
         match event {
             Event::Scalar(text, style, anchor, tag) => {
-                let tag =
-                    tag.map(|tag| tag.suffix_in_namespace("tag:yaml.org,2002:").map_or_else(|| tag.original(), |name| format!("!!{name}")));
+                let tag = tag.map(|tag| {
+                    tag.suffix_in_namespace("tag:yaml.org,2002:")
+                        .map_or_else(|| tag.original(), |name| format!("!!{name}"))
+                });
                 let plain = style == ScalarStyle::Plain;
                 // The parser writes ~ for a value that is left out.
                 let text = if plain && span.is_empty() { String::new() } else { text.into_owned() };
@@ -210,10 +232,18 @@ impl Builder {
                 }
                 let size = Size { nodes: 1, bytes: text.len(), depth: 0 };
                 self.count(size, line)?;
-                self.add(Node { line, value: Value::Scalar(Rc::new(Scalar { text, plain, tag })) }, size, anchor);
+                self.add(
+                    Node { line, value: Value::Scalar(Rc::new(Scalar { text, plain, tag })) },
+                    size,
+                    anchor,
+                );
             }
             Event::Alias(anchor) => {
-                let (node, size) = self.anchors.get(&anchor).cloned().ok_or_else(|| error(line, "an alias is inside its own anchor"))?;
+                let (node, size) = self
+                    .anchors
+                    .get(&anchor)
+                    .cloned()
+                    .ok_or_else(|| error(line, "an alias is inside its own anchor"))?;
                 self.count(size, line)?;
                 self.add(Node { line, ..node }, size, 0);
             }
@@ -224,7 +254,11 @@ impl Builder {
             }
             Event::SequenceEnd | Event::MappingEnd => {
                 if let Some(Collection { line, anchor, mapping, children, size }) = self.open.pop() {
-                    let value = if mapping { Value::Mapping(pair_up(children)?.into()) } else { Value::Sequence(children.into()) };
+                    let value = if mapping {
+                        Value::Mapping(pair_up(children)?.into())
+                    } else {
+                        Value::Sequence(children.into())
+                    };
                     self.add(Node { line, value }, size, anchor);
                 }
             }
@@ -244,7 +278,12 @@ impl Builder {
             return Err(error(line, &format!("values are nested more than {DEPTH_MAX} levels deep")));
         }
         if self.total.nodes > NODES_MAX || self.total.bytes > EXPANDED_MAX {
-            return Err(error(line, &format!("with aliases expanded, there are more than {NODES_MAX} values or {EXPANDED_MAX} bytes")));
+            return Err(error(
+                line,
+                &format!(
+                    "with aliases expanded, there are more than {NODES_MAX} values or {EXPANDED_MAX} bytes"
+                ),
+            ));
         }
         Ok(())
     }
@@ -262,7 +301,8 @@ impl Builder {
     }
 }
 
-/// YAML takes typographic quotes, odd spaces and JavaScript comments as part of an unquoted key, so the entry would silently be lost.
+/// YAML takes typographic quotes, odd spaces and JavaScript comments as part of an unquoted key, so the entry
+/// would silently be lost.
 fn check_key(key: &str, line: usize) -> Result<(), Error> {
     match syntax_hint(key) {
         "" => Ok(()),
@@ -288,9 +328,14 @@ mod tests {
 
     #[test]
     fn scalars_keep_their_text_and_own_keys_win_over_merged_ones() {
-        let root = document("\u{feff}---\r---\rb: &b {x: 1, y: 0070}\rm: {x: 2, <<: *b, z: ~}\r---\r").unwrap().unwrap();
+        let root = document("\u{feff}---\r---\rb: &b {x: 1, y: 0070}\rm: {x: 2, <<: *b, z: ~}\r---\r")
+            .unwrap()
+            .unwrap();
         let merged = root.get("m").unwrap();
-        assert_eq!(["x", "y", "z"].map(|key| merged.get(key).and_then(Node::text)), [Some("2"), Some("0070"), None]);
+        assert_eq!(
+            ["x", "y", "z"].map(|key| merged.get(key).and_then(Node::text)),
+            [Some("2"), Some("0070"), None]
+        );
         assert_eq!(merged.line, 4);
     }
 
@@ -317,7 +362,8 @@ mod tests {
 
     #[test]
     fn aliases_cannot_exceed_the_depth_limit() {
-        let chain: String = (1..=DEPTH_MAX).map(|level| format!("a{level}: &a{level} [*a{}]\n", level - 1)).collect();
+        let chain: String =
+            (1..=DEPTH_MAX).map(|level| format!("a{level}: &a{level} [*a{}]\n", level - 1)).collect();
         assert!(document(&format!("a0: &a0 x\n{chain}")).unwrap_err().cause.contains("levels deep"));
     }
 }

@@ -14,14 +14,20 @@ use model::{
 #[test]
 fn each_label_is_declared_once() {
     let mut names = BTreeSet::new();
-    for name in ALL.iter().map(|label| label.name).chain(IGNORED.iter().flat_map(|(_, names)| names.split_whitespace())) {
+    for name in ALL
+        .iter()
+        .map(|label| label.name)
+        .chain(IGNORED.iter().flat_map(|(_, names)| names.split_whitespace()))
+    {
         assert!(names.insert(name), "{name} is declared twice, or also in IGNORED");
     }
 }
 
 #[test]
 fn a_misspelt_label_is_recognized_and_a_users_own_is_not() {
-    for name in ["auto_healing_enabeld", "autohealing_enable", "AUTO-HEALING-ENABLED", " auto_healing_enabled"] {
+    for name in
+        ["auto_healing_enabeld", "autohealing_enable", "AUTO-HEALING-ENABLED", " auto_healing_enabled"]
+    {
         assert_eq!(labels::near_miss(name), Some("auto_healing_enabled"), "{name}");
     }
     for name in ["", "team", "cost_center", "my_tag", "gpu_enabled", "extra_network_name", "etcd_tag"] {
@@ -39,18 +45,26 @@ fn each_declaration_is_consistent() {
             label.name
         );
         let follows_the_cluster = matches!(label.change, Change::Masters | Change::AllNodes);
-        assert!(!(label.is_per_group && follows_the_cluster), "a group's change of {} would replace no node", label.name);
+        assert!(
+            !(label.is_per_group && follows_the_cluster),
+            "a group's change of {} would replace no node",
+            label.name
+        );
     }
 }
 
 #[test]
 fn apply_has_the_same_names_and_defaults() {
-    for name in [brake::MAX_UNHEALTHY, skew::KUBE_TAG, window::LABEL, snapshot::INTERVAL, snapshot::RETENTION] {
+    for name in [brake::MAX_UNHEALTHY, skew::KUBE_TAG, window::LABEL, snapshot::INTERVAL, snapshot::RETENTION]
+    {
         assert!(labels::find(name).is_some(), "{name}");
     }
     assert_eq!(u64::from(labels::AUTO_HEALING_AFTER.number(&Labels::new()).unwrap()), heal::DEFAULT_DELAY_S);
     assert_eq!(labels::ETCD_SNAPSHOT_RETENTION.number(&Labels::new()).unwrap(), snapshot::DEFAULT_RETENTION);
-    assert_eq!(labels::AUTO_HEALING_MAX_UNHEALTHY.default.and_then(MaxUnhealthy::parse), Some(MaxUnhealthy::DEFAULT));
+    assert_eq!(
+        labels::AUTO_HEALING_MAX_UNHEALTHY.default.and_then(MaxUnhealthy::parse),
+        Some(MaxUnhealthy::DEFAULT)
+    );
 }
 
 #[test]
@@ -63,13 +77,28 @@ fn an_address_that_others_would_read_as_octal_is_refused() {
 
 #[test]
 fn lists_are_read_with_commas_or_spaces_and_refused_if_unclear() {
-    let read =
-        |text: &str| labels::AVAILABILITY_ZONES.list(&[("availability_zones".into(), text.into())].into()).ok().map(|all| all.join("|"));
+    let read = |text: &str| {
+        labels::AVAILABILITY_ZONES
+            .list(&[("availability_zones".into(), text.into())].into())
+            .ok()
+            .map(|all| all.join("|"))
+    };
     assert_eq!(["a b", " a , b,", "zone a, b"].map(|text| read(text).unwrap()), ["a|b", "a|b", "zone a|b"]);
     assert_eq!([",", "a a", "a\nb"].map(read), [None, None, None]);
-    assert!(Kind::Hosts.accepts("*.example.org, api, 2001:db8::1") && Kind::Resources.accepts("a.io/gpu:1 b.io/x=2"));
-    assert!(["API.example.org", "a..b", "-a", "a_b", "a.", "https://a", "a:6443"].iter().all(|text| !Kind::Hosts.accepts(text)));
-    assert!(["cpu:1", "a.io/gpu", "a.io/gpu:-1", "a.io/gpu:1 a.io/gpu:2"].iter().all(|text| !Kind::Resources.accepts(text)));
+    assert!(
+        Kind::Hosts.accepts("*.example.org, api, 2001:db8::1")
+            && Kind::Resources.accepts("a.io/gpu:1 b.io/x=2")
+    );
+    assert!(
+        ["API.example.org", "a..b", "-a", "a_b", "a.", "https://a", "a:6443"]
+            .iter()
+            .all(|text| !Kind::Hosts.accepts(text))
+    );
+    assert!(
+        ["cpu:1", "a.io/gpu", "a.io/gpu:-1", "a.io/gpu:1 a.io/gpu:2"]
+            .iter()
+            .all(|text| !Kind::Resources.accepts(text))
+    );
 }
 
 fn row(label: &Label) -> String {
@@ -77,23 +106,34 @@ fn row(label: &Label) -> String {
     let default = label.default.map(|default| format!("; default `{default}`")).unwrap_or_default();
     let condition = label.condition.map(|(text, _)| format!("; {text}")).unwrap_or_default();
     let group = if label.is_per_group { " A node group can have its own." } else { "" };
-    let since = if label.since > 0 { format!("; [from version {}](#newer-labels)", label.since) } else { String::new() };
+    let since = if label.since > 0 {
+        format!("; [from version {}](#newer-labels)", label.since)
+    } else {
+        String::new()
+    };
     let otherwise = match (drivers, label.if_ignored) {
         (Drivers::All, _) | (_, IfIgnored::Warn) => "",
         (_, IfIgnored::Refuse) => "; otherwise refused",
         (_, IfIgnored::Accept) => "; otherwise no warning",
     };
-    format!("| `{name}` | {summary}{group} | {kind}{default} | {drivers}{condition}{since}{otherwise} | {change} |\n").replace('$', "`$`")
+    format!(
+        "| `{name}` | {summary}{group} | {kind}{default} | {drivers}{condition}{since}{otherwise} | \
+         {change} |\n"
+    )
+    .replace('$', "`$`")
 }
 
 #[test]
 fn the_manual_has_the_declared_labels() {
     const PAGE: &str = "../../docs/reference/labels.md";
     const START: &str = "## Labels with an effect";
-    let area = |(area, names): &(&str, &str)| format!("| {area} | `{}` |\n", Vec::from_iter(names.split_whitespace()).join("`, `"));
+    let area = |(area, names): &(&str, &str)| {
+        format!("| {area} | `{}` |\n", Vec::from_iter(names.split_whitespace()).join("`, `"))
+    };
     let page = format!(
-        "{}{START}\n\n| Label | Effect | Value | Honoured by | A change |\n|---|---|---|---|---|\n{}\n\
-         ## Labels without an effect\n\nThese labels of Magnum cause a warning with every driver.\n\n| Area | Labels |\n|---|---|\n{}",
+        "{}{START}\n\n| Label | Effect | Value | Honoured by | A change |\n|---|---|---|---|---|\n{}\n## \
+         Labels without an effect\n\nThese labels of Magnum cause a warning with every driver.\n\n| Area | \
+         Labels |\n|---|---|\n{}",
         fs::read_to_string(PAGE).unwrap().split(START).next().unwrap(),
         String::from_iter(ALL.iter().map(row)),
         String::from_iter(IGNORED.iter().map(area))
@@ -101,5 +141,8 @@ fn the_manual_has_the_declared_labels() {
     if std::env::var("JEROBOAM_PAGES").is_ok_and(|mode| mode == "write") {
         fs::write(PAGE, &page).unwrap();
     }
-    assert!(fs::read_to_string(PAGE).unwrap() == page, "the page is outdated; run: JEROBOAM_PAGES=write cargo xtask cargo test -p labels");
+    assert!(
+        fs::read_to_string(PAGE).unwrap() == page,
+        "the page is outdated; run: JEROBOAM_PAGES=write cargo xtask cargo test -p labels"
+    );
 }

@@ -19,14 +19,25 @@ const MESSAGE_MAX: usize = 1000;
 
 /// Tokens are separated by spaces, so that each can be replaced.
 const SEEDS: &[(WorkloadKind, &str)] = &[
-    (WorkloadKind::Pod, "kind: Pod \nmetadata: { name: web , namespace: ns , labels: { a : b } } \nspec: \n containers: \n - image: i \n"),
-    (WorkloadKind::Service, "apiVersion: v1 \nmetadata: \n name: web \nspec: { selector: { a : b } , ports: [ { port: 80 } ] } \n"),
+    (
+        WorkloadKind::Pod,
+        "kind: Pod \nmetadata: { name: web , namespace: ns , labels: { a : b } } \nspec: \n containers: \n \
+         - image: i \n",
+    ),
+    (
+        WorkloadKind::Service,
+        "apiVersion: v1 \nmetadata: \n name: web \nspec: { selector: { a : b } , ports: [ { port: 80 } ] } \
+         \n",
+    ),
     (
         WorkloadKind::ReplicationController,
-        "metadata: { name: web } \nspec: \n replicas: 2 \n selector: &a { a : b } \n template: { metadata: { labels: *a } , \
-         spec: { containers: [ { image: i } ] } } \n",
+        "metadata: { name: web } \nspec: \n replicas: 2 \n selector: &a { a : b } \n template: { metadata: \
+         { labels: *a } , spec: { containers: [ { image: i } ] } } \n",
     ),
-    (WorkloadKind::Pod, r#"{ "kind" : "Pod" , "metadata" : { "name" : "web" } , "spec" : { "containers" : [ { "image" : "i" } ] } }"#),
+    (
+        WorkloadKind::Pod,
+        r#"{ "kind" : "Pod" , "metadata" : { "name" : "web" } , "spec" : { "containers" : [ { "image" : "i" } ] } }"#,
+    ),
 ];
 
 const FRAGMENTS: &[&str] = &[

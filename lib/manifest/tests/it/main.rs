@@ -32,7 +32,8 @@ async fn server(answers: Vec<Vec<u8>>) -> String {
 }
 
 fn answer(status: &str, more: &str, body: &str) -> Vec<u8> {
-    format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {}\r\n{more}\r\n{body}", body.len()).into_bytes()
+    format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {}\r\n{more}\r\n{body}", body.len())
+        .into_bytes()
 }
 
 async fn refused(url: &str, reach: &AddressPolicy) -> String {
@@ -50,7 +51,8 @@ async fn manifest_is_fetched_through_a_redirect() {
 async fn a_fetched_manifest_is_decoded_or_the_cause_is_named() {
     let head = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n".as_slice();
     let utf16: Vec<u8> = "\u{feff}kind: Pod".encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let url = server([&utf16[..], b"caf\xe9", b"<!DOCTYPE html>"].map(|body| [head, body].concat()).into()).await;
+    let url =
+        server([&utf16[..], b"caf\xe9", b"<!DOCTYPE html>"].map(|body| [head, body].concat()).into()).await;
     assert_eq!(fetch(&url, &here()).await.unwrap(), "kind: Pod");
     assert!(refused(&url, &here()).await.contains("not valid UTF-8"));
     assert!(refused(&url, &here()).await.contains("HTML page"));
@@ -60,11 +62,25 @@ async fn a_fetched_manifest_is_decoded_or_the_cause_is_named() {
 async fn loopback_is_refused_in_any_spelling_or_by_redirect() {
     let url = server(vec![answer("200 OK", "", "secret")]).await;
     let port = url.rsplit(':').next().unwrap().to_owned();
-    for host in ["127.0.0.1", "localhost", "[::1]", "2130706433", "0x7f.1", "[::ffff:127.0.0.1]", "0", "169.254.169.254"] {
+    for host in [
+        "127.0.0.1",
+        "localhost",
+        "[::1]",
+        "2130706433",
+        "0x7f.1",
+        "[::ffff:127.0.0.1]",
+        "0",
+        "169.254.169.254",
+    ] {
         let words = refused(&format!("http://{host}:{port}/"), &AddressPolicy::default()).await;
-        assert!(words.contains("address that is not allowed") || words.contains("failed to resolve the host"), "{host}: {words}");
+        assert!(
+            words.contains("address that is not allowed") || words.contains("failed to resolve the host"),
+            "{host}: {words}"
+        );
     }
-    let outward = server(vec![answer("307 Temporary Redirect", "Location: http://169.254.169.254/latest\r\n", "")]).await;
+    let outward =
+        server(vec![answer("307 Temporary Redirect", "Location: http://169.254.169.254/latest\r\n", "")])
+            .await;
     assert!(refused(&outward, &here()).await.contains("address that is not allowed"));
     for scheme in ["file:///etc/passwd", "ftp://127.0.0.1/", "gopher://127.0.0.1/", "nonsense", ""] {
         assert!(refused(scheme, &here()).await.contains("manifest_url"), "{scheme}");
@@ -94,8 +110,17 @@ async fn server_responses_are_bounded() {
     let large = server(vec![answer("200 OK", "", &"x".repeat(600_000))]).await;
     assert!(refused(&large, &here()).await.contains("longer than 524288 bytes"));
     let endless = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n".iter().copied();
-    let endless =
-        endless.chain(b"10000\r\n".iter().copied().chain([b'x'; 0x10000]).chain(*b"\r\n").collect::<Vec<_>>().repeat(20)).collect();
+    let endless = endless
+        .chain(
+            b"10000\r\n"
+                .iter()
+                .copied()
+                .chain([b'x'; 0x10000])
+                .chain(*b"\r\n")
+                .collect::<Vec<_>>()
+                .repeat(20),
+        )
+        .collect();
     assert!(refused(&server(vec![endless]).await, &here()).await.contains("longer than"));
     let circle = |url: &str| answer("301 Moved Permanently", &format!("Location: {url}\r\n"), "");
     let listener = server((0..9).map(|_| circle("/again")).collect()).await;

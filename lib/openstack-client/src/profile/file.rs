@@ -1,6 +1,7 @@
 //! Finds and merges `clouds-public.yaml`, `clouds.yaml` and `secure.yaml`, in increasing precedence.
 //!
-//! Only the requested cloud is interpreted, and its values are read as text, so that a password of digits stays as it was written.
+//! Only the requested cloud is interpreted, and its values are read as text, so that a password of digits
+//! stays as it was written.
 
 use std::{
     collections::BTreeMap,
@@ -60,7 +61,9 @@ pub(super) fn cloud(name: &str, environment: &Environment) -> Result<Options, Er
     }
     entry.overlay(own);
     let mut regions = std::mem::take(&mut entry.regions);
-    if let Some(region) = variable("OS_REGION_NAME", environment).or(regions.first().map(|(name, _)| name)).cloned() {
+    if let Some(region) =
+        variable("OS_REGION_NAME", environment).or(regions.first().map(|(name, _)| name)).cloned()
+    {
         regions.retain(|(name, _)| *name == region);
         entry.overlay(regions.pop().map(|(_, values)| values).unwrap_or_default());
         entry.outer.insert("region_name".to_owned(), Secret::new(region));
@@ -70,11 +73,16 @@ pub(super) fn cloud(name: &str, environment: &Environment) -> Result<Options, Er
 }
 
 fn not_found(name: &str, clouds: Option<&File>, environment: &Environment) -> Error {
-    let named = variable("OS_CLIENT_CONFIG_FILE", environment).filter(|named| clouds.is_none_or(|file| file.path != Path::new(named)));
-    let skipped = named.map(|path| format!("OS_CLIENT_CONFIG_FILE names {path}, which is missing or unreadable, and ")).unwrap_or_default();
+    let named = variable("OS_CLIENT_CONFIG_FILE", environment)
+        .filter(|named| clouds.is_none_or(|file| file.path != Path::new(named)));
+    let skipped = named
+        .map(|path| format!("OS_CLIENT_CONFIG_FILE names {path}, which is missing or unreadable, and "))
+        .unwrap_or_default();
     let Some(file) = clouds else {
         let places = "in the working directory, ~/.config/openstack or /etc/openstack";
-        return Error::Settings(format!("{skipped}there is no readable clouds.yaml {places}; set OS_CLIENT_CONFIG_FILE to its path"));
+        return Error::Settings(format!(
+            "{skipped}there is no readable clouds.yaml {places}; set OS_CLIENT_CONFIG_FILE to its path"
+        ));
     };
     let names: Vec<&str> = file.section("clouds").into_keys().collect();
     let found = if names.is_empty() {
@@ -93,23 +101,41 @@ fn variable<'e>(name: &str, environment: &'e Environment) -> Option<&'e String> 
 fn directories(environment: &Environment) -> Vec<PathBuf> {
     let below = |name, rest| variable(name, environment).map(|directory| Path::new(directory).join(rest));
     let home = |name| below(name, ".config/openstack");
-    let user = [below("XDG_CONFIG_HOME", "openstack").or_else(|| home("HOME")), home("SNAP_REAL_HOME").or_else(|| home("HOME"))];
-    let site = variable("XDG_CONFIG_DIRS", environment).map_or("/etc/xdg", String::as_str).split(':').chain(["/etc"]);
-    [".".into()].into_iter().chain(user.into_iter().flatten()).chain(site.map(|directory| Path::new(directory).join("openstack"))).collect()
+    let user = [
+        below("XDG_CONFIG_HOME", "openstack").or_else(|| home("HOME")),
+        home("SNAP_REAL_HOME").or_else(|| home("HOME")),
+    ];
+    let site = variable("XDG_CONFIG_DIRS", environment)
+        .map_or("/etc/xdg", String::as_str)
+        .split(':')
+        .chain(["/etc"]);
+    [".".into()]
+        .into_iter()
+        .chain(user.into_iter().flatten())
+        .chain(site.map(|directory| Path::new(directory).join("openstack")))
+        .collect()
 }
 
 impl File {
-    /// The first file that exists and that this user may read: a `secure.yaml` for root only must not stop other users.
+    /// The first file that exists and that this user may read: a `secure.yaml` for root only must not stop
+    /// other users.
     fn find(stem: &str, named: Option<&String>, environment: &Environment) -> Result<Option<Self>, Error> {
-        let usual =
-            directories(environment).into_iter().flat_map(|path| ["yaml", "yml", "json"].map(|end| path.join(format!("{stem}.{end}"))));
-        let denied =
-            |path: &Path| path.is_file() && std::fs::File::open(path).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied);
-        let Some(path) = named.map(PathBuf::from).into_iter().chain(usual).find(|path| path.exists() && !denied(path)) else {
+        let usual = directories(environment)
+            .into_iter()
+            .flat_map(|path| ["yaml", "yml", "json"].map(|end| path.join(format!("{stem}.{end}"))));
+        let denied = |path: &Path| {
+            path.is_file()
+                && std::fs::File::open(path).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+        };
+        let Some(path) =
+            named.map(PathBuf::from).into_iter().chain(usual).find(|path| path.exists() && !denied(path))
+        else {
             return Ok(None);
         };
         let text = input::read(&path).map_err(|error| Error::Settings(error.to_string()))?;
-        let root = yaml::document(&text).map_err(|error| Error::Settings(format!("{}:{}: {}", path.display(), error.line, error.cause)))?;
+        let root = yaml::document(&text).map_err(|error| {
+            Error::Settings(format!("{}:{}: {}", path.display(), error.line, error.cause))
+        })?;
         Ok(Some(Self { path, root }))
     }
 
@@ -122,8 +148,15 @@ impl File {
         let auth = node.get("auth").map(|auth| self.options(auth, "auth")).transpose()?.unwrap_or_default();
         let mut regions = Vec::new();
         for region in node.get("regions").and_then(Node::items).unwrap_or_default() {
-            let name = region.get("name").unwrap_or(region).text().ok_or_else(|| self.error(region, "a region must have a name"))?;
-            regions.push((name.to_owned(), region.get("values").map(|values| self.entry(values)).transpose()?.unwrap_or_default()));
+            let name = region
+                .get("name")
+                .unwrap_or(region)
+                .text()
+                .ok_or_else(|| self.error(region, "a region must have a name"))?;
+            regions.push((
+                name.to_owned(),
+                region.get("values").map(|values| self.entry(values)).transpose()?.unwrap_or_default(),
+            ));
         }
         if let Some(names) = outer.get("region_name").filter(|_| regions.is_empty()) {
             regions.extend(names.expose().split(',').map(|name| (name.to_owned(), Entry::default())));
@@ -140,11 +173,19 @@ impl File {
         for (name, value) in node.entries().into_iter().filter(|(_, value)| !value.is_null()) {
             let name = name.replace('-', "_");
             // These two may be lists, in order of preference.
-            let first = value.items().and_then(<[Node]>::first).filter(|_| name == "region_name" || name.ends_with("interface"));
+            let first = value
+                .items()
+                .and_then(<[Node]>::first)
+                .filter(|_| name == "region_name" || name.ends_with("interface"));
             match first.unwrap_or(value).text().filter(|_| value.custom_tag().is_none()) {
                 Some(text) => found.push((name, Secret::new(text))),
                 None if OVERRIDABLE.contains(&name.as_str()) => {
-                    return Err(self.error(value, &format!("{name} must be a string; put a value that starts with [, {{ or ! in quotes")));
+                    return Err(self.error(
+                        value,
+                        &format!(
+                            "{name} must be a string; put a value that starts with [, {{ or ! in quotes"
+                        ),
+                    ));
                 }
                 None => {}
             }

@@ -9,7 +9,13 @@ async fn balancers_are_found_by_kubernetes_description() {
     let session = cloud.session();
     cloud.with(|world| {
         let balancer = |id: &str, description: &str| {
-            json!({ "id": id, "name": id, "provisioning_status": "ACTIVE", "vip_port_id": "p", "description": description })
+            json!({
+                "id": id,
+                "name": id,
+                "provisioning_status": "ACTIVE",
+                "vip_port_id": "p",
+                "description": description,
+            })
         };
         world.all("loadbalancers").extend([
             balancer("api", ""),
@@ -20,7 +26,8 @@ async fn balancers_are_found_by_kubernetes_description() {
         ]);
         world.page_size = Some(1);
     });
-    let ids = |found: Vec<octavia::Balancer>| found.into_iter().map(|balancer| balancer.id).collect::<Vec<_>>();
+    let ids =
+        |found: Vec<octavia::Balancer>| found.into_iter().map(|balancer| balancer.id).collect::<Vec<_>>();
     assert_eq!(ids(octavia::of_cluster(&session, "c1").await.unwrap()), ["web", "ingress"]);
 }
 
@@ -28,7 +35,9 @@ async fn balancers_are_found_by_kubernetes_description() {
 async fn busy_balancer_is_deleted_later() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
-    cloud.with(|world| world.all("loadbalancers").push(json!({ "id": "api", "provisioning_status": "PENDING_UPDATE" })));
+    cloud.with(|world| {
+        world.all("loadbalancers").push(json!({ "id": "api", "provisioning_status": "PENDING_UPDATE" }))
+    });
     assert_eq!(
         octavia::remove(&session, "api").await.unwrap(),
         Removal::Held("Load Balancer api is immutable and cannot be updated.".to_owned())
@@ -47,16 +56,32 @@ async fn balancer_deletion_removes_its_kubernetes_floating_ips() {
     let session = cloud.session();
     cloud.with(|world| {
         let service = "external service web from cluster c1";
-        let balancer =
-            json!({ "id": "web", "provisioning_status": "ACTIVE", "vip_port_id": "p", "description": format!("Kubernetes {service}") });
+        let balancer = json!({
+            "id": "web",
+            "provisioning_status": "ACTIVE",
+            "vip_port_id": "p",
+            "description": format!("Kubernetes {service}"),
+        });
         world.all("loadbalancers").push(balancer);
-        let address = |id: &str, port: &str, description: &str| json!({ "id": id, "port_id": port, "description": description });
+        let address = |id: &str, port: &str, description: &str| {
+            json!({
+                "id": id,
+                "port_id": port,
+                "description": description,
+            })
+        };
         let made = format!("Floating IP for Kubernetes {service}");
-        world.all("floatingips").extend([address("made", "p", &made), address("brought", "p", ""), address("else", "q", &made)]);
+        world.all("floatingips").extend([
+            address("made", "p", &made),
+            address("brought", "p", ""),
+            address("else", "q", &made),
+        ]);
     });
     let found = octavia::of_cluster(&session, "c1").await.unwrap();
     assert_eq!(octavia::remove_of_cluster(&session, "c1", &found[0]).await.unwrap(), Removal::Going);
-    let left = cloud.with(|world| world.all("floatingips").iter().map(|address| address["id"].clone()).collect::<Vec<_>>());
+    let left = cloud.with(|world| {
+        world.all("floatingips").iter().map(|address| address["id"].clone()).collect::<Vec<_>>()
+    });
     assert_eq!(left, ["brought", "else"]);
     assert_eq!(octavia::show(&session, "web").await.unwrap(), None);
 }

@@ -28,7 +28,8 @@ impl Cloud {
 
     pub(crate) fn session(&self) -> Session {
         let scope = Scope::Project(DEMO.to_owned());
-        let credentials = Credentials::Password { user: User::Id(DEMO.to_owned()), password: Secret::new(PASSWORD), scope };
+        let credentials =
+            Credentials::Password { user: User::Id(DEMO.to_owned()), password: Secret::new(PASSWORD), scope };
         Session::new(&self.url, credentials, Self::wire())
     }
 

@@ -1,10 +1,12 @@
-//! The same tests on the fake cloud and on a real one (`cargo xtask openstack up`), so that the fake cannot drift from the services.
+//! The same tests on the fake cloud and on a real one (`cargo xtask openstack up`), so that the fake cannot
+//! drift from the services.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use http::Method;
 use openstack_client::{
-    Credentials, DomainRef, Error, HttpTransport, Limits, Removal, Scope, Secret, Session, Target, User, barbican,
+    Credentials, DomainRef, Error, HttpTransport, Limits, Removal, Scope, Secret, Session, Target, User,
+    barbican,
     cinder::{self, Spec},
     glance, keystone, neutron, nova, octavia, trust,
 };
@@ -66,7 +68,11 @@ impl Cloud {
 
     fn of(&self, user: &str, domain: &str, scope: Scope) -> Session {
         let user = User::Name { name: user.to_owned(), domain: DomainRef::Name(domain.to_owned()) };
-        Session::new(&self.url, Credentials::Password { user, password: Secret::new(&self.password), scope }, self.wire.clone())
+        Session::new(
+            &self.url,
+            Credentials::Password { user, password: Secret::new(&self.password), scope },
+            self.wire.clone(),
+        )
     }
 
     fn user(&self, name: &str) -> Session {
@@ -105,7 +111,9 @@ async fn cinder_volume_is_created_found_and_deleted(cloud: Cloud) {
     let Some(before) = there(cinder::marked(&session, "jeroboam-cluster", &word).await) else { return };
     assert_eq!(before, []);
     let limits: Value = session.get(Target::CINDER, "/limits").await.unwrap();
-    for (limit, used) in [("maxTotalVolumes", "totalVolumesUsed"), ("maxTotalVolumeGigabytes", "totalGigabytesUsed")] {
+    for (limit, used) in
+        [("maxTotalVolumes", "totalVolumesUsed"), ("maxTotalVolumeGigabytes", "totalGigabytesUsed")]
+    {
         let [limit, used] = [limit, used].map(|name| limits["limits"]["absolute"][name].as_i64().unwrap());
         assert!(limit == -1 || used < limit, "{limits}");
     }
@@ -114,8 +122,12 @@ async fn cinder_volume_is_created_found_and_deleted(cloud: Cloud) {
     let made = cinder::create(&session, spec).await.unwrap();
     assert_eq!(cinder::marked(&session, "jeroboam-cluster", &word).await.unwrap()[0].id, made.id);
     assert!(cinder::marked(&session, "jeroboam-cluster", "somebody else").await.unwrap().is_empty());
-    until(async || cinder::show(&session, &made.id).await.unwrap().is_some_and(|volume| volume.status == "available")).await;
-    let refused = cinder::create(&session, Spec { name: "too large", size: 1_000_000, ..spec }).await.unwrap_err();
+    until(async || {
+        cinder::show(&session, &made.id).await.unwrap().is_some_and(|volume| volume.status == "available")
+    })
+    .await;
+    let refused =
+        cinder::create(&session, Spec { name: "too large", size: 1_000_000, ..spec }).await.unwrap_err();
     assert_eq!(refused.status(), Some(413), "{refused}");
     until(async || cinder::remove(&session, &made.id).await.unwrap() == Removal::Gone).await;
     assert_eq!(cinder::show(&session, &made.id).await.unwrap(), None);
@@ -151,19 +163,30 @@ async fn trust_is_created_once_and_revoked(cloud: Cloud) {
     assert_eq!(trust::delegate(&session, spec).await.unwrap(), delegated);
     let trusted = |password: &str| {
         let scope = Scope::Trust(delegated.clone());
-        let credentials = Credentials::Password { user: User::Id(trustee.clone()), password: Secret::new(password), scope };
+        let credentials =
+            Credentials::Password { user: User::Id(trustee.clone()), password: Secret::new(password), scope };
         Session::new(&cloud.url, credentials, cloud.wire.clone())
     };
-    assert!(matches!(trusted("one").granted().await, Err(Error::Credentials(_))), "the adopted trustee has the new password");
+    assert!(
+        matches!(trusted("one").granted().await, Err(Error::Credentials(_))),
+        "the adopted trustee has the new password"
+    );
     let granted = trusted("two").granted().await.unwrap();
     assert_eq!(granted.token.user.name, "demo");
     let guest = |token: &Secret| Session::guest(&cloud.url, token.clone(), None, cloud.wire.clone());
-    assert_eq!(guest(&session.granted().await.unwrap().secret).granted().await.unwrap().token.user.name, "demo");
-    // The token is valid (a revoked one would get 401), but by Keystone's policy an impersonating trustee is not its subject.
+    assert_eq!(
+        guest(&session.granted().await.unwrap().secret).granted().await.unwrap().token.user.name,
+        "demo"
+    );
+    // The token is valid (a revoked one would get 401), but by Keystone's policy an impersonating trustee is
+    // not its subject.
     let refusal = guest(&granted.secret).granted().await.unwrap_err().to_string();
     assert!(refusal.contains("identity:validate_token"), "{refusal}");
     let described = keystone::describe(&cloud.user("admin"), granted.secret.expose()).await.unwrap().unwrap();
-    assert!(described.trust.is_some() && !described.catalog.is_empty(), "a service is told, with the catalog");
+    assert!(
+        described.trust.is_some() && !described.catalog.is_empty(),
+        "a service is told, with the catalog"
+    );
     assert_eq!(trust::revoke(&session, &delegated).await.unwrap(), Removal::Gone);
     assert_eq!(trust::revoke(&session, &delegated).await.unwrap(), Removal::Gone);
     assert_eq!(trust::delete_trustee(&keyring, &trustee).await.unwrap(), Removal::Gone);
@@ -174,8 +197,11 @@ async fn secret_and_balancer_requests_work(cloud: Cloud) {
     let session = cloud.user("demo");
     let word = word();
     if there(barbican::named(&session, &word).await).is_some() {
-        let id = barbican::store(&session, &word, barbican::Kind::Certificate, &Secret::new("-----BEGIN")).await.unwrap();
-        let newer = barbican::store(&session, &word, barbican::Kind::Opaque, &Secret::new("newer")).await.unwrap();
+        let id = barbican::store(&session, &word, barbican::Kind::Certificate, &Secret::new("-----BEGIN"))
+            .await
+            .unwrap();
+        let newer =
+            barbican::store(&session, &word, barbican::Kind::Opaque, &Secret::new("newer")).await.unwrap();
         assert_eq!(barbican::named(&session, &word).await.unwrap(), [newer.as_str(), &id]);
         assert_eq!(barbican::remove(&session, &newer).await.unwrap(), Removal::Gone);
         assert_eq!(barbican::payload(&session, &id).await.unwrap().unwrap().expose(), "-----BEGIN");
@@ -190,22 +216,36 @@ async fn secret_and_balancer_requests_work(cloud: Cloud) {
 async fn logins_and_tokens_are_checked(cloud: Cloud) {
     let admin = cloud.user("admin");
     let demo = cloud.user("demo");
-    let foreign = Scope::ProjectNamed { name: "other".to_owned(), domain: DomainRef::Id("default".to_owned()) };
+    let foreign =
+        Scope::ProjectNamed { name: "other".to_owned(), domain: DomainRef::Id("default".to_owned()) };
     let guesser = Cloud::at(cloud.url.clone(), "guessed".to_owned());
     for refused in [guesser.user("demo"), cloud.user("nobody"), cloud.of("demo", "Default", foreign)] {
         assert!(matches!(refused.granted().await, Err(Error::Credentials(_))));
     }
     let unscoped = cloud.of("demo", "Default", Scope::None).granted().await.unwrap();
-    assert!(unscoped.token.project.is_none() && unscoped.token.roles.is_empty() && unscoped.token.catalog.is_empty());
+    assert!(
+        unscoped.token.project.is_none()
+            && unscoped.token.roles.is_empty()
+            && unscoped.token.catalog.is_empty()
+    );
 
     let granted = demo.granted().await.unwrap();
     let validated = keystone::validate(&admin, granted.secret.expose()).await.unwrap().unwrap();
-    assert_eq!((&validated.user, &validated.project, validated.catalog.is_empty()), (&granted.token.user, &granted.token.project, true));
+    assert_eq!(
+        (&validated.user, &validated.project, validated.catalog.is_empty()),
+        (&granted.token.user, &granted.token.project, true)
+    );
     assert_eq!(keystone::validate(&admin, "made-up").await, Ok(None));
-    assert!(matches!(keystone::validate(&cloud.user("other"), granted.secret.expose()).await, Err(Error::Credentials(_))));
+    assert!(matches!(
+        keystone::validate(&cloud.user("other"), granted.secret.expose()).await,
+        Err(Error::Credentials(_))
+    ));
     let project = validated.project.unwrap().id;
     assert_eq!(keystone::own_projects(&demo).await.unwrap(), [project.as_str()]);
-    assert_eq!((keystone::has_project(&admin, &project).await, keystone::has_project(&admin, "nowhere").await), (Ok(true), Ok(false)));
+    assert_eq!(
+        (keystone::has_project(&admin, &project).await, keystone::has_project(&admin, "nowhere").await),
+        (Ok(true), Ok(false))
+    );
 }
 
 async fn stack_is_unique_and_outlives_its_deletion(cloud: Cloud) {
@@ -224,11 +264,17 @@ parameters:
         return;
     }
     let send = async |method: Method, path: &str, body: Option<Value>| {
-        let response = session.ask(Target::HEAT, method, &format!("/stacks{path}"), body.as_ref(), &[]).await.unwrap();
+        let response =
+            session.ask(Target::HEAT, method, &format!("/stacks{path}"), body.as_ref(), &[]).await.unwrap();
         (response.status.as_u16(), serde_json::from_slice::<Value>(&response.body).unwrap_or_default())
     };
     let create = async |parameters: Value| {
-        send(Method::POST, "", Some(json!({"stack_name": name, "template": TEMPLATE, "tags": name, "parameters": parameters}))).await
+        send(
+            Method::POST,
+            "",
+            Some(json!({"stack_name": name, "template": TEMPLATE, "tags": name, "parameters": parameters})),
+        )
+        .await
     };
     assert_eq!(send(Method::POST, "", Some(json!({}))).await.0, 400);
     assert_eq!((create(json!({})).await.0, create(json!({"size": 1, "unknown": 1})).await.0), (400, 400));
@@ -238,19 +284,26 @@ parameters:
 
     let path = format!("/{name}/{}", created["stack"]["id"].as_str().unwrap());
     let show = async || send(Method::GET, &path, None).await.1["stack"].clone();
-    let listed = async || send(Method::GET, &format!("?tags={name}&with_count=true"), None).await.1["count"].clone();
+    let listed =
+        async || send(Method::GET, &format!("?tags={name}&with_count=true"), None).await.1["count"].clone();
     until(async || show().await["stack_status"] == "CREATE_COMPLETE").await;
     assert_eq!((send(Method::GET, &format!("/{name}"), None).await.0, listed().await), (302, json!(1)));
     assert_eq!(send(Method::PATCH, &path, Some(json!({"parameters": {"size": 2}}))).await.0, 202);
     until(async || show().await["stack_status"] == "UPDATE_COMPLETE").await;
     let stack = show().await;
-    assert_eq!([&stack["parameters"]["size"], &stack["parameters"]["key"], &stack["tags"][0]], ["2", "******", &name]);
+    assert_eq!(
+        [&stack["parameters"]["size"], &stack["parameters"]["key"], &stack["tags"][0]],
+        ["2", "******", &name]
+    );
 
     assert_eq!(send(Method::DELETE, &path, None).await.0, 204);
     until(async || show().await["stack_status"] == "DELETE_COMPLETE").await;
     // Heat hides the stack a moment after it has set that status.
     until(async || listed().await == 0).await;
-    assert_eq!((send(Method::GET, &format!("/{name}"), None).await.0, &show().await["stack_status"]), (404, &json!("DELETE_COMPLETE")));
+    assert_eq!(
+        (send(Method::GET, &format!("/{name}"), None).await.0, &show().await["stack_status"]),
+        (404, &json!("DELETE_COMPLETE"))
+    );
     assert_eq!(send(Method::DELETE, &path, None).await.0, 404);
 }
 

@@ -8,7 +8,9 @@ use crate::cloud::{Cloud, DEMO};
 
 async fn cloud_with_bob() -> Cloud {
     let cloud = Cloud::start().await;
-    cloud.state(|cloud| cloud.identity.add_token("token-bob", describe_token("bob", Scope::Project(DEMO), &["member"])));
+    cloud.state(|cloud| {
+        cloud.identity.add_token("token-bob", describe_token("bob", Scope::Project(DEMO), &["member"]))
+    });
     cloud
 }
 
@@ -42,7 +44,10 @@ async fn expired_guest_token_is_not_replaced() {
     cloud.state(|cloud| cloud.identity.revoke_token("token-bob"));
     for session in [session, guest(&cloud, None)] {
         let error = nova::has_keypair(&session, "bobs").await.unwrap_err();
-        assert_eq!(error, Error::Credentials("The request you have made requires authentication.".to_owned()));
+        assert_eq!(
+            error,
+            Error::Credentials("The request you have made requires authentication.".to_owned())
+        );
     }
     assert!(!cloud.requests().iter().any(|line| line.starts_with("POST")), "a guest cannot log in");
 }

@@ -11,11 +11,14 @@ async fn flavor_is_found_by_id_and_name_on_any_page() {
     let session = cloud.session();
     cloud.with(|world| {
         world.page_size = Some(2);
-        let flavors = (1..=7).map(|number| json!({ "id": number.to_string(), "name": format!("m{number}"), "disk": number }));
+        let flavors = (1..=7)
+            .map(|number| json!({ "id": number.to_string(), "name": format!("m{number}"), "disk": number }));
         world.all("flavors").extend(flavors);
         world.all("flavors").push(json!({ "id": "8", "name": "1", "disk": 0 }));
     });
-    let name = async |ident: &str| nova::flavor(&session, ident).await.unwrap().map(|flavor| (flavor.name, flavor.disk));
+    let name = async |ident: &str| {
+        nova::flavor(&session, ident).await.unwrap().map(|flavor| (flavor.name, flavor.disk))
+    };
     assert_eq!(name("m7").await, Some(("m7".to_owned(), 7)));
     assert_eq!(cloud.asked().len(), 4, "pages of two");
     assert_eq!(name("1").await, Some(("m1".to_owned(), 1)), "an id comes before a name");
@@ -42,7 +45,14 @@ async fn images_are_found_by_id_and_by_name_with_their_distribution() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     cloud.with(|world| {
-        let image = |id: &str, name: &str| json!({ "id": id, "name": name, "status": "active", "os_distro": "fedora-coreos" });
+        let image = |id: &str, name: &str| {
+            json!({
+                "id": id,
+                "name": name,
+                "status": "active",
+                "os_distro": "fedora-coreos",
+            })
+        };
         world.all("images").extend([image(ID, "fcos"), image("i2", "twice"), image("i3", "twice")]);
         world.all("images").push(json!({ "id": "i4", "name": "plain", "status": "active" }));
     });
@@ -52,7 +62,11 @@ async fn images_are_found_by_id_and_by_name_with_their_distribution() {
     assert_eq!(glance::images(&session, "twice").await.unwrap().len(), 2);
     assert_eq!(glance::images(&session, "plain").await.unwrap()[0].os_distro, None);
     assert!(glance::images(&session, "a&b").await.unwrap().is_empty());
-    assert_eq!(cloud.asked().last().map(String::as_str), Some("GET /image/v2/images?name=a%26b"), "the version stands there once");
+    assert_eq!(
+        cloud.asked().last().map(String::as_str),
+        Some("GET /image/v2/images?name=a%26b"),
+        "the version stands there once"
+    );
 }
 
 #[tokio::test]
@@ -72,5 +86,9 @@ async fn networks_are_found_by_id_and_by_name() {
     assert_eq!(count(neutron::external_networks(&session, "private").await), Ok(0));
     assert_eq!(count(neutron::networks(&session, "private").await), Ok(1));
     assert_eq!(count(neutron::subnets(&session, "private").await), Ok(1));
-    assert_eq!(cloud.asked()[0], format!("GET /network/v2.0/networks?id={ID}&router:external=True"), "the catalog names no version");
+    assert_eq!(
+        cloud.asked()[0],
+        format!("GET /network/v2.0/networks?id={ID}&router:external=True"),
+        "the catalog names no version"
+    );
 }

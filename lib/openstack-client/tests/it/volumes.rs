@@ -18,7 +18,13 @@ async fn volume_is_found_by_its_mark() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     let marks = marks();
-    let foreign = json!({ "id": "v0", "name": "data", "size": 1, "status": "available", "metadata": { "cluster": "c2" } });
+    let foreign = json!({
+        "id": "v0",
+        "name": "data",
+        "size": 1,
+        "status": "available",
+        "metadata": { "cluster": "c2" },
+    });
     cloud.with(|world| world.all("volumes").push(foreign));
     let spec = Spec { name: "data", size: 2, volume_type: Some("fast"), zone: None, marks: &marks };
     let made = cinder::create(&session, spec).await.unwrap();
@@ -37,7 +43,8 @@ async fn exhausted_quota_gives_cinders_message() {
     let error = cinder::create(&cloud.session(), spec).await.unwrap_err();
     assert_eq!(
         error.to_string(),
-        "Cinder answered 413: VolumeSizeExceedsAvailableQuota: Requested volume or snapshot exceeds allowed gigabytes quota."
+        "Cinder answered 413: VolumeSizeExceedsAvailableQuota: Requested volume or snapshot exceeds allowed \
+         gigabytes quota."
     );
     assert!(!error.is_transient());
 }
@@ -47,9 +54,18 @@ async fn volumes_are_deleted_once_detached() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     let marks = marks();
-    let id = cinder::create(&session, Spec { name: "data", size: 1, volume_type: None, zone: None, marks: &marks }).await.unwrap().id;
-    let held = Removal::Held("Invalid volume: Volume status must be available or error, but is in-use".to_owned());
-    for (status, removal, left) in [("in-use", held, 1), ("deleting", Removal::Going, 1), ("available", Removal::Going, 0)] {
+    let id = cinder::create(
+        &session,
+        Spec { name: "data", size: 1, volume_type: None, zone: None, marks: &marks },
+    )
+    .await
+    .unwrap()
+    .id;
+    let held =
+        Removal::Held("Invalid volume: Volume status must be available or error, but is in-use".to_owned());
+    for (status, removal, left) in
+        [("in-use", held, 1), ("deleting", Removal::Going, 1), ("available", Removal::Going, 0)]
+    {
         cloud.with(|world| world.all("volumes")[0]["status"] = json!(status));
         assert_eq!(cinder::remove(&session, &id).await.unwrap(), removal, "{status}");
         assert_eq!(cloud.with(|world| world.all("volumes").len()), left, "{status}");
@@ -63,7 +79,12 @@ async fn volume_stays_attached_until_detached() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     let marks = marks();
-    let made = cinder::create(&session, Spec { name: "data", size: 1, volume_type: None, zone: None, marks: &marks }).await.unwrap();
+    let made = cinder::create(
+        &session,
+        Spec { name: "data", size: 1, volume_type: None, zone: None, marks: &marks },
+    )
+    .await
+    .unwrap();
     cloud.with(|world| world.all("servers").push(json!({"id": "s1"})));
     nova::attach(&session, "s1", &made.id).await.unwrap();
     let shown = cinder::show(&session, &made.id).await.unwrap().unwrap();

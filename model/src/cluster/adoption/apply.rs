@@ -24,13 +24,17 @@ use crate::{
     template,
 };
 
-/// Creates the records of a held cluster, or replaces them with newer ones. The cluster runs already, so no quota refuses it.
+/// Creates the records of a held cluster, or replaces them with newer ones. The cluster runs already, so no
+/// quota refuses it.
 pub(crate) fn adopt(context: &mut Context<'_>, command: ClusterAdopt) -> CommandResult {
     let previous = validate(context, &command)?;
     let ClusterAdopt { cluster: given, groups, secrets, provisioner, rows } = command;
-    let adoption = given.adoption.clone().map(|adoption| Box::new(Adoption { stage: Stage::Held.into(), ..*adoption }));
+    let adoption =
+        given.adoption.clone().map(|adoption| Box::new(Adoption { stage: Stage::Held.into(), ..*adoption }));
     let cluster = Cluster {
-        serial: previous.as_ref().map_or_else(|| context.serial(|meta| &mut meta.clusters), |previous| previous.serial),
+        serial: previous
+            .as_ref()
+            .map_or_else(|| context.serial(|meta| &mut meta.clusters), |previous| previous.serial),
         revision: context.index,
         operation: None,
         queued_operation: None,
@@ -50,10 +54,18 @@ pub(crate) fn adopt(context: &mut Context<'_>, command: ClusterAdopt) -> Command
         }
         let serial = context.serial(|meta| &mut meta.node_groups);
         let revision = context.index;
-        record::replace(context.tables, None, &NodeGroup { serial, revision, cluster: cluster.id, status: cluster.status, ..group });
+        record::replace(
+            context.tables,
+            None,
+            &NodeGroup { serial, revision, cluster: cluster.id, status: cluster.status, ..group },
+        );
     }
     for row in rows {
-        record::replace(context.tables, None, &LedgerRow { cluster: cluster.id, revision: context.index, ..row });
+        record::replace(
+            context.tables,
+            None,
+            &LedgerRow { cluster: cluster.id, revision: context.index, ..row },
+        );
     }
     cluster_secrets::apply::begin(context, cluster.id, &secrets)?;
     let secret = ProvisionerSecret { data_key: secrets.data_key, encrypted: provisioner };
@@ -64,17 +76,41 @@ pub(crate) fn adopt(context: &mut Context<'_>, command: ClusterAdopt) -> Command
 }
 
 /// Returns the records that the command replaces.
-fn validate(context: &Context<'_>, ClusterAdopt { cluster, groups, secrets, .. }: &ClusterAdopt) -> Result<Option<Cluster>, Abort> {
+fn validate(
+    context: &Context<'_>,
+    ClusterAdopt { cluster, groups, secrets, .. }: &ClusterAdopt,
+) -> Result<Option<Cluster>, Abort> {
     let previous = query::by_id(context.tables, cluster.id)?;
-    let is_held = |previous: &Cluster| previous.adoption.as_ref().is_some_and(|adoption| adoption.stage() == Stage::Held);
-    if previous.as_ref().is_some_and(|previous| !is_held(previous) || previous.project_id != cluster.project_id) {
-        return refuse(Class::Conflict, "cluster-exists", format!("cluster {} exists, and is not held for this project", cluster.id));
+    let is_held = |previous: &Cluster| {
+        previous.adoption.as_ref().is_some_and(|adoption| adoption.stage() == Stage::Held)
+    };
+    if previous
+        .as_ref()
+        .is_some_and(|previous| !is_held(previous) || previous.project_id != cluster.project_id)
+    {
+        return refuse(
+            Class::Conflict,
+            "cluster-exists",
+            format!("cluster {} exists, and is not held for this project", cluster.id),
+        );
     }
-    if cluster.adoption.is_none() || !matches!(cluster.status(), Status::CreateComplete | Status::UpdateComplete) {
-        return refuse(Class::Invalid, "adoption-invalid", "an adopted cluster needs its source and a complete status");
+    if cluster.adoption.is_none()
+        || !matches!(cluster.status(), Status::CreateComplete | Status::UpdateComplete)
+    {
+        return refuse(
+            Class::Invalid,
+            "adoption-invalid",
+            "an adopted cluster needs its source and a complete status",
+        );
     }
-    if template::query::by_id(context.tables, cluster.template_id)?.is_none_or(|template| template.spec.coe != cluster.coe) {
-        return refuse(Class::Missing, "template-missing", format!("template {} could not be found", cluster.template_id));
+    if template::query::by_id(context.tables, cluster.template_id)?
+        .is_none_or(|template| template.spec.coe != cluster.coe)
+    {
+        return refuse(
+            Class::Missing,
+            "template-missing",
+            format!("template {} could not be found", cluster.template_id),
+        );
     }
     validate_groups(context, cluster, groups)?;
     validate_secrets(context, cluster.id, secrets, ExpectedCas::Purposes(Purpose::of(&cluster.coe)))?;
@@ -82,20 +118,27 @@ fn validate(context: &Context<'_>, ClusterAdopt { cluster, groups, secrets, .. }
 }
 
 fn validate_groups(context: &Context<'_>, cluster: &Cluster, groups: &[NodeGroup]) -> Result<(), Abort> {
-    let (names, ids): (BTreeSet<_>, BTreeSet<_>) = groups.iter().map(|group| (group.name.as_str(), group.id)).unzip();
+    let (names, ids): (BTreeSet<_>, BTreeSet<_>) =
+        groups.iter().map(|group| (group.name.as_str(), group.id)).unzip();
     let is_consistent = |group: &NodeGroup| {
         group.is_default == [DEFAULT_MASTER, DEFAULT_WORKER].contains(&group.name.as_str())
             && (group.role == ROLE_MASTER) == (group.name == DEFAULT_MASTER)
     };
-    let is_complete = names.contains(DEFAULT_MASTER) && names.contains(DEFAULT_WORKER) && groups.len() <= nodegroup::apply::GROUPS;
+    let is_complete = names.contains(DEFAULT_MASTER)
+        && names.contains(DEFAULT_WORKER)
+        && groups.len() <= nodegroup::apply::GROUPS;
     if !is_complete || names.len().min(ids.len()) < groups.len() || !groups.iter().all(is_consistent) {
-        let message =
-            "the node groups must be distinct and not too many, and include default-worker and, as the only masters, default-master";
+        let message = "the node groups must be distinct and not too many, and include default-worker and, \
+                       as the only masters, default-master";
         return refuse(Class::Invalid, "nodegroup-invalid", message);
     }
     for id in ids {
         if nodegroup::query::by_id(context.tables, id)?.is_some_and(|other| other.cluster != cluster.id) {
-            return refuse(Class::Conflict, "nodegroup-exists", format!("node group {id} belongs to another cluster"));
+            return refuse(
+                Class::Conflict,
+                "nodegroup-exists",
+                format!("node group {id} belongs to another cluster"),
+            );
         }
     }
     Ok(())
@@ -104,7 +147,12 @@ fn validate_groups(context: &Context<'_>, cluster: &Cluster, groups: &[NodeGroup
 fn enter(context: &mut Context<'_>, cluster: &Cluster) -> Result<(), Fault> {
     history::forget(context, cluster.id)?;
     quota::Usage::increment(context.tables, &cluster.project_id)?;
-    let ownership = Ownership { cluster: cluster.id, since_ms: context.at_ms, since_wall_ms: context.shown_ms(), ..Ownership::default() };
+    let ownership = Ownership {
+        cluster: cluster.id,
+        since_ms: context.at_ms,
+        since_wall_ms: context.shown_ms(),
+        ..Ownership::default()
+    };
     record::replace(context.tables, None, &ownership);
     Ok(())
 }
@@ -122,7 +170,11 @@ pub(crate) fn advance(context: &mut Context<'_>, command: &AdoptionMove) -> Comm
     let previous = visible(context, command.id)?;
     let to = command.stage();
     let Some(adoption) = previous.adoption.as_deref() else {
-        return refuse(Class::Conflict, "cluster-not-adopted", format!("cluster {} was not adopted from Magnum", previous.id));
+        return refuse(
+            Class::Conflict,
+            "cluster-not-adopted",
+            format!("cluster {} was not adopted from Magnum", previous.id),
+        );
     };
     let from = adoption.stage();
     if from == to && (to != Stage::Returned || previous.operation.is_some()) {
@@ -132,23 +184,37 @@ pub(crate) fn advance(context: &mut Context<'_>, command: &AdoptionMove) -> Comm
         (Stage::Held, Stage::Managed) => !adoption.is_stack(),
         (Stage::Held, Stage::Deletable) => adoption.is_stack(),
         // A stack whose deletion has begun cannot be handed back.
-        (Stage::Held | Stage::Managed | Stage::Deletable, Stage::Returning) => previous.status() != Status::DeleteFailed,
+        (Stage::Held | Stage::Managed | Stage::Deletable, Stage::Returning) => {
+            previous.status() != Status::DeleteFailed
+        }
         (Stage::Managed, Stage::Committing)
         | (Stage::Committing, Stage::Committed)
         | (Stage::Returning | Stage::Returned, Stage::Returned) => true,
         _ => false,
     };
     if !is_next {
-        let message = format!("cluster {} of {} is {}, and cannot become {}", previous.id, adoption.source, from.word(), to.word());
+        let message = format!(
+            "cluster {} of {} is {}, and cannot become {}",
+            previous.id,
+            adoption.source,
+            from.word(),
+            to.word()
+        );
         return refuse(Class::Conflict, "adoption-stage", message);
     }
     if previous.operation.is_some() && !matches!(to, Stage::Committing | Stage::Committed) {
-        let message = format!("cluster {} has an operation in progress; wait for it, or cancel it", previous.id);
+        let message =
+            format!("cluster {} has an operation in progress; wait for it, or cancel it", previous.id);
         return refuse(Class::Conflict, "cluster-not-idle", message);
     }
     // This can still refuse, so it comes before any write.
-    let deletion = ClusterDelete { id: previous.id, operation: command.operation, ..ClusterDelete::default() };
-    let done = if to == Stage::Returned { delete::delete(context, &deletion)? } else { done_to(previous.id.bytes(), context.index)? };
+    let deletion =
+        ClusterDelete { id: previous.id, operation: command.operation, ..ClusterDelete::default() };
+    let done = if to == Stage::Returned {
+        delete::delete(context, &deletion)?
+    } else {
+        done_to(previous.id.bytes(), context.index)?
+    };
     let adoption = Some(Box::new(Adoption { stage: to.into(), ..adoption.clone() }));
     let previous = visible(context, command.id)?;
     let cluster = Cluster { revision: context.index, adoption, ..previous.clone() };

@@ -12,10 +12,13 @@ use crate::{
     tables::Fault,
 };
 
-/// Checks a command before it runs. Healing, bulk deletions and fleet upgrades select their clusters themselves.
+/// Checks a command before it runs. Healing, bulk deletions and fleet upgrades select their clusters
+/// themselves.
 pub(crate) fn admit(context: &Context<'_>, command: &Command) -> Result<(), Abort> {
     let (id, need) = match command {
-        Command::ClusterUpdate(command) if command.node_count.is_some() || command.health.is_none() => (command.id, Need::Workers),
+        Command::ClusterUpdate(command) if command.node_count.is_some() || command.health.is_none() => {
+            (command.id, Need::Workers)
+        }
         Command::ClusterResize(command) => match group(context, command.group)? {
             Some(group) if group.role == ROLE_MASTER => (command.id, Need::Whole),
             _ => (command.id, Need::Workers),
@@ -29,18 +32,28 @@ pub(crate) fn admit(context: &Context<'_>, command: &Command) -> Result<(), Abor
         Command::ClusterChange(command) => (command.id, Need::Whole),
         Command::ClusterRestore(command) => (command.id, Need::Whole),
         Command::ClusterDelete(command) => (command.id, Need::Deletion),
-        Command::OperationRetry(command) => match operation::query::by_id(context.tables, command.operation)? {
+        Command::OperationRetry(command) => match operation::query::by_id(context.tables, command.operation)?
+        {
             Some(old) if old.kind() == Kind::ClusterDelete => (old.cluster, Need::Deletion),
             // An operation that needs more cannot have begun before the commit.
             Some(old) if matches!(old.subject(), Subject::Cluster) => (old.cluster, Need::Workers),
             _ => return Ok(()),
         },
         Command::ClusterCredentials(command) if adopted(context, command.id)?.is_some() => {
-            return unsupported("an adopted cluster has no trust; replace the application credential in its Secret cloud-config");
+            return unsupported(
+                "an adopted cluster has no trust; replace the application credential in its Secret \
+                 cloud-config",
+            );
         }
         Command::SnapshotCreate(command) => {
-            let is_stack = adopted(context, command.cluster)?.and_then(|cluster| cluster.adoption).is_some_and(|found| found.is_stack());
-            return if is_stack { unsupported("the etcd of a Heat stack of Magnum is out of reach") } else { Ok(()) };
+            let is_stack = adopted(context, command.cluster)?
+                .and_then(|cluster| cluster.adoption)
+                .is_some_and(|found| found.is_stack());
+            return if is_stack {
+                unsupported("the etcd of a Heat stack of Magnum is out of reach")
+            } else {
+                Ok(())
+            };
         }
         _ => return Ok(()),
     };
@@ -59,7 +72,8 @@ fn unsupported(message: &'static str) -> Result<(), Abort> {
 
 /// The command itself refuses a cluster that the actor must not see.
 fn adopted(context: &Context<'_>, id: ClusterId) -> Result<Option<Cluster>, Fault> {
-    Ok(cluster::query::by_id(context.tables, id)?.filter(|cluster| cluster.adoption.is_some() && context.scope().sees(&cluster.project_id)))
+    Ok(cluster::query::by_id(context.tables, id)?
+        .filter(|cluster| cluster.adoption.is_some() && context.scope().sees(&cluster.project_id)))
 }
 
 fn group(context: &Context<'_>, id: Option<NodeGroupId>) -> Result<Option<NodeGroup>, Fault> {

@@ -7,8 +7,9 @@
 //!  └──► Deletable ────┘
 //! ```
 //!
-//! The operator's command stops and starts the old controllers. Apply guarantees its side: a cluster accepts only the operations that its
-//! stage [permits](Stage::permits), and has none when it enters a stage that permits fewer.
+//! The operator's command stops and starts the old controllers. Apply guarantees its side: a cluster accepts
+//! only the operations that its stage [permits](Stage::permits), and has none when it enters a stage that
+//! permits fewer.
 
 pub(crate) mod apply;
 pub(crate) mod guard;
@@ -37,7 +38,8 @@ pub struct Adoption {
     /// Magnum's `stack_id`.
     #[prost(string, tag = "3")]
     pub backend_name: String,
-    /// The old driver's defaults. They are not added to the labels that users see, because Terraform would replace the cluster for that.
+    /// The old driver's defaults. They are not added to the labels that users see, because Terraform would
+    /// replace the cluster for that.
     #[prost(btree_map = "string, string", tag = "4")]
     pub implied_labels: BTreeMap<String, String>,
     /// Whether its API has a load balancer, whatever its spec says.
@@ -81,8 +83,15 @@ pub enum Need {
 
 impl Stage {
     /// All stages.
-    pub const ALL: [Self; 7] =
-        [Self::Held, Self::Managed, Self::Committing, Self::Committed, Self::Deletable, Self::Returning, Self::Returned];
+    pub const ALL: [Self; 7] = [
+        Self::Held,
+        Self::Managed,
+        Self::Committing,
+        Self::Committed,
+        Self::Deletable,
+        Self::Returning,
+        Self::Returned,
+    ];
 
     /// Returns the name used in the API.
     pub fn word(self) -> &'static str {
@@ -99,18 +108,30 @@ impl Stage {
 
     /// Whether a cluster in this stage accepts such a request.
     pub fn permits(self, need: Need) -> bool {
-        matches!((self, need), (Self::Committed, _) | (Self::Managed | Self::Committing, Need::Workers) | (Self::Deletable, Need::Deletion))
+        matches!(
+            (self, need),
+            (Self::Committed, _)
+                | (Self::Managed | Self::Committing, Need::Workers)
+                | (Self::Deletable, Need::Deletion)
+        )
     }
 
     /// Tells a tenant which requests the cluster accepts.
     pub fn limits(self) -> &'static str {
         match self {
-            Self::Held => "it is being adopted from Magnum, and cannot be changed until the cloud's operator has taken the next step",
+            Self::Held => {
+                "it is being adopted from Magnum, and cannot be changed until the cloud's operator has taken \
+                 the next step"
+            }
             Self::Managed | Self::Committing => {
-                "it is being adopted from Magnum; only its workers can be resized until the cloud's operator has committed that"
+                "it is being adopted from Magnum; only its workers can be resized until the cloud's operator \
+                 has committed that"
             }
             Self::Committed => "it has been adopted from Magnum",
-            Self::Deletable => "it is a Heat stack of Magnum, which can only be used and deleted; create a new cluster instead",
+            Self::Deletable => {
+                "it is a Heat stack of Magnum, which can only be used and deleted; create a new cluster \
+                 instead"
+            }
             Self::Returning | Self::Returned => "it is being handed back to Magnum",
         }
     }
@@ -122,7 +143,8 @@ impl Adoption {
         self.source == HEAT
     }
 
-    /// Gives a spec and its groups the meaning that they had for the old driver. Neither driver gave nodes floating IPs.
+    /// Gives a spec and its groups the meaning that they had for the old driver. Neither driver gave nodes
+    /// floating IPs.
     pub fn substitute(&self, spec: &mut ClusterSpec, groups: &mut [NodeGroup]) {
         spec.floating_ip_enabled = false;
         spec.master_lb_enabled = self.has_balancer;
@@ -142,7 +164,8 @@ impl Cluster {
 
     /// Returns the message with which an adoption refuses such a request.
     pub fn refusal(&self, need: Need) -> Option<String> {
-        let stage = self.adoption.as_ref().map(|adoption| adoption.stage()).filter(|stage| !stage.permits(need))?;
+        let stage =
+            self.adoption.as_ref().map(|adoption| adoption.stage()).filter(|stage| !stage.permits(need))?;
         Some(format!("cluster {} is {}: {}", self.id, stage.word(), stage.limits()))
     }
 }

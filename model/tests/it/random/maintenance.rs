@@ -21,8 +21,11 @@ fn cluster() -> impl Strategy<Value = ClusterId> {
 }
 
 pub(super) fn commands() -> impl Strategy<Value = Command> {
-    let limits =
-        (0_u32..3, 1_u32..3, 0_u32..2).prop_map(|(first_wave, max_wave, max_failures)| Limits { first_wave, max_wave, max_failures });
+    let limits = (0_u32..3, 1_u32..3, 0_u32..2).prop_map(|(first_wave, max_wave, max_failures)| Limits {
+        first_wave,
+        max_wave,
+        max_failures,
+    });
     prop_oneof![
         4 => (cluster(), present(), operation(), prop_oneof![4 => Just(1), 4 => Just(3), 1 => 0_u32..3], any::<bool>(), 0_u32..3).prop_map(
             |(cluster, expected_revision, operation, master_count, names_group, max_batch_size)| {
@@ -57,7 +60,9 @@ pub(super) fn commands() -> impl Strategy<Value = Command> {
 /// Selects one of the cluster's snapshots, and returns its attempts.
 fn aim(tables: &MemoryTables, cluster: ClusterId, snapshot: &mut SnapshotId) -> u32 {
     let all = snapshot::of_cluster(tables, cluster).unwrap();
-    let Some(found) = all.get(usize::try_from(snapshot.uuid().as_u128()).unwrap() % all.len().max(1)) else { return 0 };
+    let Some(found) = all.get(usize::try_from(snapshot.uuid().as_u128()).unwrap() % all.len().max(1)) else {
+        return 0;
+    };
     *snapshot = found.id;
     found.attempts
 }
@@ -68,7 +73,9 @@ pub(super) fn late_bind(tables: &MemoryTables, command: &mut Command) {
         Command::SnapshotReport(report) => {
             report.attempts = aim(tables, report.cluster, &mut report.snapshot);
             if report.epoch == 0 {
-                report.epoch = model::ownership::query::of(tables, report.cluster).unwrap().map_or(0, |ownership| ownership.epoch);
+                report.epoch = model::ownership::query::of(tables, report.cluster)
+                    .unwrap()
+                    .map_or(0, |ownership| ownership.epoch);
             }
         }
         Command::ClusterRestore(restore) => _ = aim(tables, restore.id, &mut restore.snapshot),
@@ -78,11 +85,22 @@ pub(super) fn late_bind(tables: &MemoryTables, command: &mut Command) {
             let Target { master_count, group, .. } = *change.target.clone();
             *change.target = Target { master_count, ..Target::of(&cluster, &groups) };
             change.target.spec.flavor_id = Some(format!("f{master_count}"));
-            change.target.group = group.and(groups.pop()).map(|group| NodeGroup { flavor_id: Some("g".to_owned()), ..group });
+            change.target.group =
+                group.and(groups.pop()).map(|group| NodeGroup { flavor_id: Some("g".to_owned()), ..group });
             let machine = |node: model::node::Node| {
-                Some(Machine { external_id: node.external_id?, name: node.name?, group: node.group?, master: node.master, pinned: false })
+                Some(Machine {
+                    external_id: node.external_id?,
+                    name: node.name?,
+                    group: node.group?,
+                    master: node.master,
+                    pinned: false,
+                })
             };
-            change.nodes = model::node::query::of_cluster(tables, cluster.id).unwrap().into_iter().filter_map(machine).collect();
+            change.nodes = model::node::query::of_cluster(tables, cluster.id)
+                .unwrap()
+                .into_iter()
+                .filter_map(machine)
+                .collect();
             if change.expected_revision == 0 {
                 change.expected_revision = cluster.revision;
             }

@@ -1,4 +1,5 @@
-//! Property tests on random histories: replicas stay identical, invariants hold, and neither a refusal nor a retry changes anything.
+//! Property tests on random histories: replicas stay identical, invariants hold, and neither a refusal nor a
+//! retry changes anything.
 
 use model::{
     Actor, Command, Entry, IdempotencyKey, MemberId, MemoryTables, Origin, Proposal, apply,
@@ -43,21 +44,26 @@ fn present() -> impl Strategy<Value = u64> {
 }
 
 fn template_spec() -> impl Strategy<Value = TemplateSpec> {
-    ("[ab]", prop_oneof![4 => Just("swarm"), 1 => Just("mesos"), 2 => Just("kubernetes")], any::<bool>(), any::<bool>()).prop_map(
-        |(name, coe, public, hidden)| TemplateSpec {
+    (
+        "[ab]",
+        prop_oneof![4 => Just("swarm"), 1 => Just("mesos"), 2 => Just("kubernetes")],
+        any::<bool>(),
+        any::<bool>(),
+    )
+        .prop_map(|(name, coe, public, hidden)| TemplateSpec {
             name,
             coe: coe.to_owned(),
             image_id: "i".to_owned(),
             public,
             hidden: hidden && public,
             ..TemplateSpec::default()
-        },
-    )
+        })
 }
 
 fn member() -> impl Strategy<Value = Member> {
-    (1_u64..4, 1_u64..4, prop_oneof![9 => Just(model::VERSION), 1 => 0..model::VERSION])
-        .prop_map(|(number, incarnation, version_max)| Member { number, incarnation, version_max, ..Member::default() })
+    (1_u64..4, 1_u64..4, prop_oneof![9 => Just(model::VERSION), 1 => 0..model::VERSION]).prop_map(
+        |(number, incarnation, version_max)| Member { number, incarnation, version_max, ..Member::default() },
+    )
 }
 
 /// A node of a default group or of none, possibly unready.
@@ -75,32 +81,48 @@ fn machine() -> impl Strategy<Value = Node> {
 }
 
 fn observation() -> impl Strategy<Value = Observation> {
-    let observed = proptest::option::of(("[xy]", proptest::option::of(0_i32..3)).prop_map(|(address, health)| Observed {
-        api_address: Some(address.clone()),
-        node_addresses: vec![address],
-        health,
-        ..Observed::default()
-    }));
+    let observed =
+        proptest::option::of(("[xy]", proptest::option::of(0_i32..3)).prop_map(|(address, health)| {
+            Observed {
+                api_address: Some(address.clone()),
+                node_addresses: vec![address],
+                health,
+                ..Observed::default()
+            }
+        }));
     let containers = proptest::collection::vec(
-        (some(), 0_i32..6, proptest::option::of("[xy]")).prop_map(|(id, status, engine_id)| ContainerObservation {
-            id,
-            status,
-            reason: None,
-            engine_id,
-            ..Default::default()
+        (some(), 0_i32..6, proptest::option::of("[xy]")).prop_map(|(id, status, engine_id)| {
+            ContainerObservation { id, status, reason: None, engine_id, ..Default::default() }
         }),
         0..3,
     );
     let nodes = proptest::collection::vec(machine(), 0..4);
-    (some(), present(), observed, containers, nodes, any::<bool>()).prop_map(|(cluster, epoch, observed, containers, nodes, nodes_seen)| {
-        let workloads = containers.iter().map(|seen| {
-            let engine_id = seen.engine_id.clone();
-            WorkloadObservation { id: id(seen.id.uuid().as_u128()), status: seen.status, engine_id, ..WorkloadObservation::default() }
-        });
-        let workloads = workloads.collect();
-        let group_backend_ids = nodes.iter().filter_map(|node| Some((node.group.clone()?, "stack".to_owned()))).collect();
-        Observation { cluster, epoch, observed, containers, nodes, nodes_seen, workloads, group_backend_ids }
-    })
+    (some(), present(), observed, containers, nodes, any::<bool>()).prop_map(
+        |(cluster, epoch, observed, containers, nodes, nodes_seen)| {
+            let workloads = containers.iter().map(|seen| {
+                let engine_id = seen.engine_id.clone();
+                WorkloadObservation {
+                    id: id(seen.id.uuid().as_u128()),
+                    status: seen.status,
+                    engine_id,
+                    ..WorkloadObservation::default()
+                }
+            });
+            let workloads = workloads.collect();
+            let group_backend_ids =
+                nodes.iter().filter_map(|node| Some((node.group.clone()?, "stack".to_owned()))).collect();
+            Observation {
+                cluster,
+                epoch,
+                observed,
+                containers,
+                nodes,
+                nodes_seen,
+                workloads,
+                group_backend_ids,
+            }
+        },
+    )
 }
 
 fn members() -> impl Strategy<Value = Command> {
@@ -145,8 +167,9 @@ fn templates() -> impl Strategy<Value = Command> {
 fn healing(number: u128, template: TemplateId, secrets: Option<Secrets>) -> Command {
     let mut create = cluster_spec(number, template);
     create.secrets = secrets;
-    create.spec.labels =
-        [("auto_healing_enabled", "true"), ("auto_healing_after", "0")].map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    create.spec.labels = [("auto_healing_enabled", "true"), ("auto_healing_after", "0")]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .into();
     Command::ClusterCreate(create)
 }
 
@@ -223,16 +246,17 @@ fn key_pairs() -> impl Strategy<Value = Command> {
 
 /// Additional node groups, with few IDs and names so that they collide.
 fn groups() -> impl Strategy<Value = Command> {
-    let spec = |(id, cluster, name, min_node_count, max_node_count): (_, _, String, u32, Option<u32>)| NodeGroup {
-        id,
-        cluster,
-        name,
-        role: "worker".to_owned(),
-        node_count: 1,
-        min_node_count,
-        max_node_count,
-        ..NodeGroup::default()
-    };
+    let spec =
+        |(id, cluster, name, min_node_count, max_node_count): (_, _, String, u32, Option<u32>)| NodeGroup {
+            id,
+            cluster,
+            name,
+            role: "worker".to_owned(),
+            node_count: 1,
+            min_node_count,
+            max_node_count,
+            ..NodeGroup::default()
+        };
     let wished = move || (some(), some(), "[ab]", 0_u32..3, proptest::option::of(0_u32..3)).prop_map(spec);
     prop_oneof![
         4 => (wished(), operation()).prop_map(|(group, operation)| {
@@ -338,7 +362,10 @@ fn rollouts() -> impl Strategy<Value = Command> {
 /// Usually no leftovers.
 fn left() -> impl Strategy<Value = (Vec<Leftover>, bool)> {
     let thing = Leftover { what: "network".to_owned(), name: "n".to_owned(), id: "1".to_owned() };
-    (prop_oneof![4 => Just(Vec::new()), 1 => Just(vec![thing])], prop_oneof![6 => Just(false), 1 => Just(true)])
+    (
+        prop_oneof![4 => Just(Vec::new()), 1 => Just(vec![thing])],
+        prop_oneof![6 => Just(false), 1 => Just(true)],
+    )
 }
 
 fn reports() -> impl Strategy<Value = Command> {
@@ -363,7 +390,8 @@ fn reports() -> impl Strategy<Value = Command> {
 }
 
 fn sinks() -> impl Strategy<Value = Command> {
-    let name = || prop_oneof![4 => Just("file"), 2 => Just("web"), 1 => Just("no name")].prop_map(str::to_owned);
+    let name =
+        || prop_oneof![4 => Just("file"), 2 => Just("web"), 1 => Just("no name")].prop_map(str::to_owned);
     prop_oneof![
         3 => name().prop_map(|name| Command::SinkOpen(SinkOpen { name })),
         5 => (name(), present(), 0_u64..60, 0_u64..2).prop_map(|(name, from, to, term)| {
@@ -398,20 +426,28 @@ fn asked() -> impl Strategy<Value = Submitted> {
         4 => maintenance::commands().boxed(),
     ];
     let limit = proptest::option::weighted(0.2, 0_u32..3);
-    let actor =
-        (prop_oneof![8 => Just("p1"), 1 => Just("p2")], any::<bool>(), limit).prop_map(|(project, all_projects, default_quota)| Actor {
+    let actor = (prop_oneof![8 => Just("p1"), 1 => Just("p2")], any::<bool>(), limit).prop_map(
+        |(project, all_projects, default_quota)| Actor {
             default_quota,
             project_id: project.to_owned(),
             user_id: "u".to_owned(),
             request_id: "r".to_owned(),
             all_projects,
             ..Actor::default()
-        });
+        },
+    );
     let origin = proptest::option::weighted(
         0.5,
-        (1_u64..4, 1_u64..3, 1_u64..9).prop_map(|(member, incarnation, sequence)| Origin { member, incarnation, sequence }),
+        (1_u64..4, 1_u64..3, 1_u64..9).prop_map(|(member, incarnation, sequence)| Origin {
+            member,
+            incarnation,
+            sequence,
+        }),
     );
-    let key = proptest::option::weighted(0.2, ("[ab]", 0_u8..2).prop_map(|(key, digest)| IdempotencyKey { key, digest: vec![digest] }));
+    let key = proptest::option::weighted(
+        0.2,
+        ("[ab]", 0_u8..2).prop_map(|(key, digest)| IdempotencyKey { key, digest: vec![digest] }),
+    );
     let pause = prop_oneof![8 => 0_u64..5, 1 => 40_u64..80, 1 => Just(24 * 60 * 60 * 1000)];
     (command, actor, origin, key, pause).prop_map(|(command, actor, origin, key, pause_ms)| Submitted {
         command,
@@ -424,7 +460,8 @@ fn asked() -> impl Strategy<Value = Submitted> {
 
 /// Small numbers select an open operation, so most reports target one.
 fn aim(tables: &MemoryTables, operation: &mut OperationId) {
-    let open: Vec<Operation> = model::record::all(tables).unwrap().into_iter().filter(Operation::open).collect();
+    let open: Vec<Operation> =
+        model::record::all(tables).unwrap().into_iter().filter(Operation::open).collect();
     let number = usize::try_from(operation.uuid().as_u128()).unwrap();
     if number < 30
         && let Some(one) = open.get(number % open.len().max(1))
@@ -435,7 +472,9 @@ fn aim(tables: &MemoryTables, operation: &mut OperationId) {
 
 /// Small numbers select a failed operation, so most retries target one.
 fn aim_failed(tables: &MemoryTables, operation: &mut OperationId) {
-    let again = |operation: &Operation| matches!(operation.state(), State::Failed | State::Cancelled | State::Unknown);
+    let again = |operation: &Operation| {
+        matches!(operation.state(), State::Failed | State::Cancelled | State::Unknown)
+    };
     let mut failed: Vec<Operation> = model::record::all(tables).unwrap().into_iter().filter(again).collect();
     failed.sort_by_key(|operation| std::cmp::Reverse(operation.accepted));
     let number = usize::try_from(operation.uuid().as_u128()).unwrap();
@@ -448,7 +487,8 @@ fn aim_failed(tables: &MemoryTables, operation: &mut OperationId) {
 
 /// Usually selects an unready node for healing.
 fn aim_failing(tables: &MemoryTables, heal: &mut ClusterHeal) {
-    let failing = model::node::query::of_cluster(tables, heal.id).unwrap().into_iter().find(|node| node.not_ready);
+    let failing =
+        model::node::query::of_cluster(tables, heal.id).unwrap().into_iter().find(|node| node.not_ready);
     if let Some(node) = failing {
         heal.node = node.id;
     }
@@ -465,9 +505,17 @@ fn late_bind(tables: &MemoryTables, command: &mut Command) {
         Command::OperationRetry(retry) => aim_failed(tables, &mut retry.operation),
         _ => maintenance::late_bind(tables, command),
     }
-    let incarnation = |number| model::member::query::by_number(tables, MemberId(number)).unwrap().map_or(1, |member| member.incarnation);
-    let epoch = |cluster| model::ownership::query::of(tables, cluster).unwrap().map_or(0, |ownership| ownership.epoch);
-    let of_operation = |operation| model::operation::query::by_id(tables, operation).unwrap().map(|operation| operation.cluster);
+    let incarnation = |number| {
+        model::member::query::by_number(tables, MemberId(number))
+            .unwrap()
+            .map_or(1, |member| member.incarnation)
+    };
+    let epoch = |cluster| {
+        model::ownership::query::of(tables, cluster).unwrap().map_or(0, |ownership| ownership.epoch)
+    };
+    let of_operation = |operation| {
+        model::operation::query::by_id(tables, operation).unwrap().map(|operation| operation.cluster)
+    };
     let bind = |place: &mut u64, cluster: Option<_>| {
         if *place == 0 {
             *place = cluster.map_or(0, epoch);
@@ -500,8 +548,12 @@ fn late_bind(tables: &MemoryTables, command: &mut Command) {
             bind(&mut end.epoch, of_operation(end.operation));
             bind_seen(&mut end.seen, of_operation(end.operation));
         }
-        Command::Observe(observe) => observe.observations.iter_mut().for_each(|seen| bind(&mut seen.epoch, Some(seen.cluster))),
-        Command::HealthLapse(lapse) => lapse.clusters.iter_mut().for_each(|lapsed| bind(&mut lapsed.epoch, Some(lapsed.cluster))),
+        Command::Observe(observe) => {
+            observe.observations.iter_mut().for_each(|seen| bind(&mut seen.epoch, Some(seen.cluster)))
+        }
+        Command::HealthLapse(lapse) => {
+            lapse.clusters.iter_mut().for_each(|lapsed| bind(&mut lapsed.epoch, Some(lapsed.cluster)))
+        }
         Command::SinkAdvance(advance) if advance.from == 0 => {
             let present = model::sink::query::by_name(tables, &advance.name).unwrap();
             advance.from = present.map_or(0, |sink| sink.cursor);
@@ -539,8 +591,10 @@ fn late_bind_workloads(tables: &MemoryTables, command: &mut Command) {
             *expected_revision = *expected_revision + present.revision;
         }
         Command::ContainerHeal(heal) if heal.epoch == 0 => {
-            let cluster = model::container::query::by_id(tables, heal.id).unwrap().unwrap_or_default().cluster;
-            heal.epoch = model::ownership::query::of(tables, cluster).unwrap().map_or(0, |ownership| ownership.epoch);
+            let cluster =
+                model::container::query::by_id(tables, heal.id).unwrap().unwrap_or_default().cluster;
+            heal.epoch =
+                model::ownership::query::of(tables, cluster).unwrap().map_or(0, |ownership| ownership.epoch);
         }
         Command::WorkloadUpdate(update) if update.expected_revision == 0 => {
             let present = model::workload::query::by_id(tables, update.id).unwrap();
@@ -551,13 +605,22 @@ fn late_bind_workloads(tables: &MemoryTables, command: &mut Command) {
 }
 
 fn start() -> Vec<Command> {
-    let member =
-        |incarnation| Command::MemberJoin(MemberJoin { member: Member { incarnation, version_max: model::VERSION, ..Member::default() } });
+    let member = |incarnation| {
+        Command::MemberJoin(MemberJoin {
+            member: Member { incarnation, version_max: model::VERSION, ..Member::default() },
+        })
+    };
     let template = |number: u128, coe: &str| {
-        let spec = TemplateSpec { name: "a".to_owned(), coe: coe.to_owned(), public: true, ..TemplateSpec::default() };
+        let spec = TemplateSpec {
+            name: "a".to_owned(),
+            coe: coe.to_owned(),
+            public: true,
+            ..TemplateSpec::default()
+        };
         Command::TemplateCreate(TemplateCreate { id: id(number), spec })
     };
-    let assignment = |number| Assignment { cluster: id(number), member: 1, incarnation: 1, expected_epoch: 0, reason: 0 };
+    let assignment =
+        |number| Assignment { cluster: id(number), member: 1, incarnation: 1, expected_epoch: 0, reason: 0 };
     let assign = Command::Assign(Assign { assignments: vec![assignment(1), assignment(2)], term: 0 });
     vec![
         member(1),
@@ -588,7 +651,8 @@ impl Pair {
         let payload = proposal.encode_to_vec();
         let entry = Entry { index: self.index, term: 1, at_ms: self.at_ms, payload: &payload };
         crate::golden::record(&entry);
-        let applied = apply(&mut self.left, &entry).map_err(|fault| TestCaseError::fail(fault.to_string()))?;
+        let applied =
+            apply(&mut self.left, &entry).map_err(|fault| TestCaseError::fail(fault.to_string()))?;
         let other = apply(&mut self.right, &entry).map_err(|fault| TestCaseError::fail(fault.to_string()))?;
         prop_assert_eq!(&applied, &other);
         prop_assert!(self.left == self.right, "the rows differ");
@@ -601,8 +665,14 @@ impl Pair {
         let Submitted { mut command, actor, origin, key, pause_ms } = asked;
         self.at_ms += pause_ms;
         late_bind(&self.left, &mut command);
-        let proposal =
-            Proposal { origin, actor: Some(actor), key, wall_ms: 5, min_version: model::version::needed(&command), command: Some(command) };
+        let proposal = Proposal {
+            origin,
+            actor: Some(actor),
+            key,
+            wall_ms: 5,
+            min_version: model::version::needed(&command),
+            command: Some(command),
+        };
         let before = objects(&self.left);
         let applied = self.apply(&proposal)?;
         let refused = applied.outcome.clone().into_result().is_err();
@@ -616,14 +686,16 @@ impl Pair {
         self.retry(&proposal, &applied)
     }
 
-    /// Applies the commands that may share an entry as one. Their results must be those of separate entries, apart from the indexes.
+    /// Applies the commands that may share an entry as one. Their results must be those of separate entries,
+    /// apart from the indexes.
     fn bundle(&mut self, asked: Vec<Submitted>) -> Result<(), TestCaseError> {
         let mut subjects = std::collections::BTreeSet::new();
         let mut encoded = Vec::new();
         for Submitted { mut command, actor, origin, key, .. } in asked {
             late_bind(&self.left, &mut command);
             if model::bundle::subject(&command).is_some_and(|subject| subjects.insert(*subject)) {
-                encoded.push(Proposal { origin, key, ..crate::world::proposal(actor, command) }.encode_to_vec());
+                encoded
+                    .push(Proposal { origin, key, ..crate::world::proposal(actor, command) }.encode_to_vec());
             }
         }
         if encoded.is_empty() {
@@ -635,12 +707,22 @@ impl Pair {
         let entry = Entry { index: self.index, term: 1, at_ms: self.at_ms, payload: &payload };
         crate::golden::record(&entry);
         let result = |applied: model::Applied| {
-            (applied.outcome.into_result().map(|done| (done.object, done.operation)).map_err(|refusal| refusal.code), applied.changes)
+            (
+                applied
+                    .outcome
+                    .into_result()
+                    .map(|done| (done.object, done.operation))
+                    .map_err(|refusal| refusal.code),
+                applied.changes,
+            )
         };
         let mut together = Vec::new();
         let mut apart = Vec::new();
         let mut report = |payload: &[u8], applied| {
-            apart.push(result(apply(&mut self.right, &Entry { index: entry.index + apart.len() as u64, payload, ..entry }).unwrap()));
+            apart.push(result(
+                apply(&mut self.right, &Entry { index: entry.index + apart.len() as u64, payload, ..entry })
+                    .unwrap(),
+            ));
             together.push(result(applied));
         };
         model::apply_all(&mut self.left, &entry, &mut report).unwrap();
@@ -654,7 +736,10 @@ impl Pair {
     /// Repeat the proposal, if it can be deduplicated.
     fn retry(&mut self, proposal: &Proposal, applied: &model::Applied) -> Result<(), TestCaseError> {
         let forgets = matches!(proposal.command, Some(Command::MemberRemove(_)));
-        if forgets || (proposal.origin.is_none() && (proposal.key.is_none() || applied.outcome.clone().into_result().is_err())) {
+        if forgets
+            || (proposal.origin.is_none()
+                && (proposal.key.is_none() || applied.outcome.clone().into_result().is_err()))
+        {
             return Ok(());
         }
         let before = objects(&self.left);

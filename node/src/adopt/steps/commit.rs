@@ -8,7 +8,9 @@ use crate::adopt::procedure::Run;
 impl Run<'_> {
     pub(super) async fn commit(&self, position: &Position) -> Applied {
         match position.stage() {
-            Some(Stage::Managed | Stage::Committing | Stage::Committed) => self.remove_controllers(position).await?,
+            Some(Stage::Managed | Stage::Committing | Stage::Committed) => {
+                self.remove_controllers(position).await?
+            }
             Some(Stage::Deletable) => {}
             None if position.is_withdrawn() && self.is_deleted(position).await? => {}
             _ => return Ok(Some("it is not managed; run `jeroboam adopt manage` first")),
@@ -26,7 +28,11 @@ impl Run<'_> {
 
     /// Whether a cluster that the members lack has been deleted by its tenant since.
     async fn is_deleted(&self, position: &Position) -> Result<bool, String> {
-        if position.is_stack() { Ok(!self.has_stack(position).await?) } else { Ok(self.controllers(position).await?.is_none()) }
+        if position.is_stack() {
+            Ok(!self.has_stack(position).await?)
+        } else {
+            Ok(self.controllers(position).await?.is_none())
+        }
     }
 
     async fn remove_controllers(&self, position: &Position) -> Result<(), String> {
@@ -40,7 +46,9 @@ impl Run<'_> {
                     }
                 }
                 // Only members that were restored from before a commit find neither.
-                None if position.rows.is_some() => return Err(format!("the management cluster has no Cluster {}", position.backend_name)),
+                None if position.rows.is_some() => {
+                    return Err(format!("the management cluster has no Cluster {}", position.backend_name));
+                }
                 None => {}
             }
             self.advance("give up the way back", Stage::Committing).await?;
@@ -59,7 +67,9 @@ impl Run<'_> {
             self.advance("let the members manage all of it", Stage::Committed).await?;
         }
         match &controllers {
-            Some(controllers) => self.act("delete its objects in the management cluster", controllers.remove_all()).await,
+            Some(controllers) => {
+                self.act("delete its objects in the management cluster", controllers.remove_all()).await
+            }
             None => Ok(()),
         }
     }

@@ -1,10 +1,12 @@
-//! The steps of an adoption. Each reads where the cluster stands and does the rest, so a repetition resumes an interrupted one.
+//! The steps of an adoption. Each reads where the cluster stands and does the rest, so a repetition resumes
+//! an interrupted one.
 //!
 //! # Invariants
-//! * The members may write only while Magnum lacks the cluster's rows and the controllers are paused. So the stage rises after the pause,
-//!   and falls before it ends.
+//! * The members may write only while Magnum lacks the cluster's rows and the controllers are paused. So the
+//!   stage rises after the pause, and falls before it ends.
 //! * The members decide between a commit and a return, before either changes anything else.
-//! * Magnum's saved rows are the last thing to go, so a cluster is listed as long as a step has work left on it.
+//! * Magnum's saved rows are the last thing to go, so a cluster is listed as long as a step has work left on
+//!   it.
 
 mod commit;
 mod go_back;
@@ -36,7 +38,9 @@ impl Position {
     }
 
     fn is_stack(&self) -> bool {
-        self.record.as_ref().map_or_else(|| backend::is_stack(&self.backend_name), |record| record.source == HEAT)
+        self.record
+            .as_ref()
+            .map_or_else(|| backend::is_stack(&self.backend_name), |record| record.source == HEAT)
     }
 
     fn is_withdrawn(&self) -> bool {
@@ -50,7 +54,9 @@ impl Run<'_> {
         let rows = self.procedure.magnum.read(self.uuid).await?;
         let record = self.procedure.members.get(self.uuid).await?;
         let [name, backend_name] = match (&rows, &record) {
-            (Some(rows), _) => ["name", "stack_id"].map(|field| rows.cluster[field].as_str().unwrap_or_default().to_owned()),
+            (Some(rows), _) => {
+                ["name", "stack_id"].map(|field| rows.cluster[field].as_str().unwrap_or_default().to_owned())
+            }
             (None, Some(record)) => [record.name.clone(), record.stack_id.clone()],
             (None, None) => return Err("neither Magnum nor Jeroboam has this cluster".to_owned()),
         };
@@ -72,16 +78,24 @@ impl Run<'_> {
     async fn controllers<'a>(&'a self, position: &'a Position) -> Result<Option<Controllers<'a>>, String> {
         let name = &position.backend_name;
         let backend = &self.procedure.backend;
-        Controllers::read(backend.management(name)?, self.uuid, name).await.map_err(|error| format!("the management cluster: {error}"))
+        Controllers::read(backend.management(name)?, self.uuid, name)
+            .await
+            .map_err(|error| format!("the management cluster: {error}"))
     }
 
     async fn require_controllers<'a>(&'a self, position: &'a Position) -> Result<Controllers<'a>, String> {
-        self.controllers(position).await?.ok_or_else(|| format!("the management cluster has no Cluster {}", position.backend_name))
+        self.controllers(position)
+            .await?
+            .ok_or_else(|| format!("the management cluster has no Cluster {}", position.backend_name))
     }
 
-    /// Returns the Machines of the workers whose servers are gone. If the OpenStack provider has resumed since, it has created their ports
-    /// again without recording them. Those are deleted, because they would block the deletion of the network.
-    async fn clear_removed_workers<'c>(&self, controllers: &'c Controllers<'_>) -> Result<Vec<&'c Value>, String> {
+    /// Returns the Machines of the workers whose servers are gone. If the OpenStack provider has resumed
+    /// since, it has created their ports again without recording them. Those are deleted, because they would
+    /// block the deletion of the network.
+    async fn clear_removed_workers<'c>(
+        &self,
+        controllers: &'c Controllers<'_>,
+    ) -> Result<Vec<&'c Value>, String> {
         let session = &self.procedure.backend.cloud;
         let mut removed = Vec::new();
         for machine in controllers.machines().filter(|machine| !controllers::is_master(machine)) {
@@ -90,10 +104,14 @@ impl Run<'_> {
                 continue;
             }
             let name = format!("{}-0", controllers::server_name(machine));
-            let ports = Collection::PORTS.with(session, "name", &name).await.map_err(|error| error.to_string())?;
-            let is_unused = |port: &&Value| port["device_id"] == "" && controllers.network().is_some_and(|id| port["network_id"] == id);
+            let ports =
+                Collection::PORTS.with(session, "name", &name).await.map_err(|error| error.to_string())?;
+            let is_unused = |port: &&Value| {
+                port["device_id"] == "" && controllers.network().is_some_and(|id| port["network_id"] == id)
+            };
             for id in ports.iter().filter(is_unused).filter_map(|port| port["id"].as_str()) {
-                self.act(&format!("delete the unused port {name}"), Collection::PORTS.delete(session, id)).await?;
+                self.act(&format!("delete the unused port {name}"), Collection::PORTS.delete(session, id))
+                    .await?;
             }
             removed.push(machine);
         }

@@ -14,10 +14,14 @@ impl Reader<'_> {
         let allow_privileged = self.flag("drivers.attach.allow_privileged")?;
         let mut settings = attach::Settings { allow_privileged, ..attach::Settings::default() };
         for entry in self.list(key)? {
-            let Some((name, path)) = entry.split_once('=').filter(|(name, path)| !name.is_empty() && !path.is_empty()) else {
-                return Err(self.invalid(key, "must be a list of strings such as \"lab=/etc/jeroboam/lab.kubeconfig\""));
+            let Some((name, path)) =
+                entry.split_once('=').filter(|(name, path)| !name.is_empty() && !path.is_empty())
+            else {
+                return Err(self
+                    .invalid(key, "must be a list of strings such as \"lab=/etc/jeroboam/lab.kubeconfig\""));
             };
-            let server = kubeconfig::read(Path::new(path)).map_err(|error| self.invalid(key, &error.to_string()))?;
+            let server =
+                kubeconfig::read(Path::new(path)).map_err(|error| self.invalid(key, &error.to_string()))?;
             settings.servers.insert(name.to_owned(), server);
         }
         Ok((!settings.servers.is_empty()).then_some(settings))
@@ -37,14 +41,22 @@ mod tests {
     #[test]
     fn pod_security_is_on_unless_it_is_turned_off() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let kubeconfig = "current-context: c\nclusters: [{name: k, cluster: {server: 'http://127.0.0.1:1'}}]\n\
-                          contexts: [{name: c, context: {cluster: k}}]\n";
+        let kubeconfig = "current-context: c\nclusters: [{name: k, cluster: {server: 'http://127.0.0.1:1'}}]\ncontexts: \
+             [{name: c, context: {cluster: k}}]\n";
         std::fs::write(&file, kubeconfig).unwrap();
         let servers = format!("lab={}", file.path().display());
         let allowed = |more: &[(&str, &str)]| {
-            let flags = [&[("peer.insecure", "true"), ("drivers.attach.kubeconfigs", servers.as_str())], more].concat();
-            let flags = flags.into_iter().map(|(key, value)| (key.into(), value.into(), "--set".into())).collect();
-            Config::load(&Sources { flags, ..Sources::default() }).unwrap().drivers.attach.unwrap().allow_privileged
+            let flags =
+                [&[("peer.insecure", "true"), ("drivers.attach.kubeconfigs", servers.as_str())], more]
+                    .concat();
+            let flags =
+                flags.into_iter().map(|(key, value)| (key.into(), value.into(), "--set".into())).collect();
+            Config::load(&Sources { flags, ..Sources::default() })
+                .unwrap()
+                .drivers
+                .attach
+                .unwrap()
+                .allow_privileged
         };
         assert!(!allowed(&[]));
         assert!(allowed(&[("drivers.attach.allow_privileged", "true")]));

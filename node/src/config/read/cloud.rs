@@ -14,12 +14,20 @@ impl Reader<'_> {
         let key = "drivers.openstack.api_url";
         let cloud = self.cloud(section, self.cloud_user(section, "")?)?;
         let url = self.text(key)?.trim().trim_end_matches('/').trim_end_matches("/v1");
-        let is_valid =
-            |uri: http::Uri| uri.scheme_str() == Some("https") && uri.query().is_none() && uri.host().is_some_and(|host| !host.is_empty());
+        let is_valid = |uri: http::Uri| {
+            uri.scheme_str() == Some("https")
+                && uri.query().is_none()
+                && uri.host().is_some_and(|host| !host.is_empty())
+        };
         if !url.parse().is_ok_and(is_valid) || url.contains(['#', '@']) {
-            return Err(self.invalid(key, "must be the https URL at which nodes reach this API, such as https://cloud.example:9511/v1"));
+            return Err(self.invalid(
+                key,
+                "must be the https URL at which nodes reach this API, such as https://cloud.example:9511/v1",
+            ));
         }
-        let limit = |key| self.number::<u32>(key, 1, 10_000).map(|limit| NonZeroU32::new(limit).unwrap_or(NonZeroU32::MIN));
+        let limit = |key| {
+            self.number::<u32>(key, 1, 10_000).map(|limit| NonZeroU32::new(limit).unwrap_or(NonZeroU32::MIN))
+        };
         Ok(drivers_openstack::Settings {
             cloud,
             join_url: format!("{url}/v1/join"),
@@ -40,22 +48,32 @@ impl Reader<'_> {
         let secret = "drivers.openstack.s3_secret_key_file";
         if text.starts_with('/') {
             let unused = || self.invalid(access, "must be empty if snapshot_store is a directory");
-            return if access_key.is_empty() { Ok(drivers_openstack::Store::Directory(text.into())) } else { Err(unused()) };
+            return if access_key.is_empty() {
+                Ok(drivers_openstack::Store::Directory(text.into()))
+            } else {
+                Err(unused())
+            };
         }
-        let is_url = |uri: http::Uri| matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some_and(|host| !host.is_empty());
+        let is_url = |uri: http::Uri| {
+            matches!(uri.scheme_str(), Some("http" | "https"))
+                && uri.host().is_some_and(|host| !host.is_empty())
+        };
         let url = text
             .trim_end_matches('/')
             .rsplit_once('/')
             .filter(|(endpoint, _)| endpoint.parse().is_ok_and(is_url) && !text.contains(['?', '#', '@']));
-        let (endpoint, bucket) =
-            url.ok_or_else(|| self.invalid(key, "must be an absolute path, or a URL that ends with a bucket's name"))?;
+        let (endpoint, bucket) = url.ok_or_else(|| {
+            self.invalid(key, "must be an absolute path, or a URL that ends with a bucket's name")
+        })?;
         let missing = |key| self.invalid(key, "must be set if snapshot_store is a bucket");
         Ok(drivers_openstack::Store::S3 {
             endpoint: format!("{endpoint}/"),
             bucket: bucket.to_owned(),
             region: self.text("drivers.openstack.s3_region")?.trim().to_owned(),
             access_key: Some(access_key).filter(|key| !key.is_empty()).ok_or_else(|| missing(access))?,
-            secret_key: Secret::new(self.optional(secret, Self::password_file)?.ok_or_else(|| missing(secret))?),
+            secret_key: Secret::new(
+                self.optional(secret, Self::password_file)?.ok_or_else(|| missing(secret))?,
+            ),
         })
     }
 
@@ -63,7 +81,8 @@ impl Reader<'_> {
         let trust_nodes = self.text("drivers.heat.trust_nodes")?.parse();
         Ok(Settings {
             tenant_projects: self.flag("drivers.heat.tenant_projects")?,
-            trust_nodes: trust_nodes.map_err(|error: String| self.invalid("drivers.heat.trust_nodes", &error))?,
+            trust_nodes: trust_nodes
+                .map_err(|error: String| self.invalid("drivers.heat.trust_nodes", &error))?,
             ..self.cloud("drivers.heat", self.heat_credentials()?)?
         })
     }
@@ -72,13 +91,17 @@ impl Reader<'_> {
     fn cloud(&self, section: &str, credentials: Credentials) -> Result<Settings, Error> {
         let key = |name: &str| format!("{section}.{name}");
         let auth_url = self.text(&key("auth_url"))?.trim();
-        if !["http://", "https://"].iter().any(|scheme| auth_url.starts_with(scheme)) || !auth_url.trim_end_matches('/').ends_with("/v3") {
-            return Err(
-                self.invalid(&key("auth_url"), "must be a Keystone URL including the version, such as https://cloud.example:5000/v3")
-            );
+        if !["http://", "https://"].iter().any(|scheme| auth_url.starts_with(scheme))
+            || !auth_url.trim_end_matches('/').ends_with("/v3")
+        {
+            return Err(self.invalid(
+                &key("auth_url"),
+                "must be a Keystone URL including the version, such as https://cloud.example:5000/v3",
+            ));
         }
         let api_cidr = self.optional(&key("api_cidr"), |read, key| Ok(read.text(key)?.trim().to_owned()))?;
-        let missing = "must name the members' network, such as 10.1.0.0/24; a restricted API of a cluster stays reachable from there";
+        let missing = "must name the members' network, such as 10.1.0.0/24; a restricted API of a cluster \
+                       stays reachable from there";
         let certificates = |name| self.optional(&key(name), |read, key| Ok(read.ca_file(key)?.into_bytes()));
         let authorities = certificates("ca_file")?;
         let interface = self.text(&key("interface"))?.parse();
@@ -105,7 +128,9 @@ impl Reader<'_> {
 
     /// Reads an application credential, or else a user with a project.
     fn heat_credentials(&self) -> Result<Credentials, Error> {
-        let Some(id) = self.optional("drivers.heat.application_credential", |read, key| Ok(read.text(key)?.to_owned()))? else {
+        let Some(id) =
+            self.optional("drivers.heat.application_credential", |read, key| Ok(read.text(key)?.to_owned()))?
+        else {
             return self.cloud_user("drivers.heat", ", unless an application credential is used");
         };
         let key = "drivers.heat.application_credential_secret_file";
@@ -120,13 +145,18 @@ impl Reader<'_> {
         let text = |name: &str| {
             let key = format!("{section}.{name}");
             let given = self.optional(&key, |read, key| Ok(read.text(key)?.to_owned()))?;
-            given.ok_or_else(|| self.invalid(&key, &format!("must be set when {section}.auth_url is{exception}")))
+            given.ok_or_else(|| {
+                self.invalid(&key, &format!("must be set when {section}.auth_url is{exception}"))
+            })
         };
         text("password_file")?;
         Ok(Credentials::Password {
             user: User::Name { name: text("user")?, domain: DomainRef::Name(text("user_domain")?) },
             password: Secret::new(self.password_file(&format!("{section}.password_file"))?),
-            scope: Scope::ProjectNamed { name: text("project")?, domain: DomainRef::Name(text("project_domain")?) },
+            scope: Scope::ProjectNamed {
+                name: text("project")?,
+                domain: DomainRef::Name(text("project_domain")?),
+            },
         })
     }
 }
@@ -145,7 +175,8 @@ mod tests {
             ("drivers.heat.project", "service"),
             ("drivers.heat.api_cidr", "10.1.0.0/24"),
         ];
-        let flags = common.iter().chain(flags).map(|(key, value)| ((*key).into(), (*value).into(), "--set".into()));
+        let flags =
+            common.iter().chain(flags).map(|(key, value)| ((*key).into(), (*value).into(), "--set".into()));
         let config = Config::load(&Sources { flags: flags.collect(), ..Sources::default() });
         config.map(|config| config.drivers.heat.unwrap()).map_err(|error| error.0)
     }
@@ -171,12 +202,20 @@ mod tests {
             });
             config.map(|config| config.drivers.openstack.unwrap().join_url).map_err(|error| error.0)
         };
-        for url in ["https://api.example/magnum", "https://api.example/magnum/v1", " https://api.example/magnum/v1/"] {
+        for url in
+            ["https://api.example/magnum", "https://api.example/magnum/v1", " https://api.example/magnum/v1/"]
+        {
             assert_eq!(join_url(url).unwrap(), "https://api.example/magnum/v1/join");
         }
-        for url in
-            ["", "http://api.example/v1", "api.example", "https://", "https://api.example/?a", "https://u:p@api.example", "https://a b"]
-        {
+        for url in [
+            "",
+            "http://api.example/v1",
+            "api.example",
+            "https://",
+            "https://api.example/?a",
+            "https://u:p@api.example",
+            "https://a b",
+        ] {
             assert!(join_url(url).unwrap_err().contains("drivers.openstack.api_url"), "{url}");
         }
     }
@@ -184,8 +223,15 @@ mod tests {
     #[test]
     fn the_interface_is_public_unless_another_is_named() {
         assert_eq!(load(&[]).unwrap().interface, openstack_client::Interface::Public);
-        assert_eq!(load(&[("drivers.heat.interface", "internal")]).unwrap().interface, openstack_client::Interface::Internal);
-        assert!(load(&[("drivers.heat.interface", "private")]).unwrap_err().contains("drivers.heat.interface private is not a valid"));
+        assert_eq!(
+            load(&[("drivers.heat.interface", "internal")]).unwrap().interface,
+            openstack_client::Interface::Internal
+        );
+        assert!(
+            load(&[("drivers.heat.interface", "private")])
+                .unwrap_err()
+                .contains("drivers.heat.interface private is not a valid")
+        );
     }
 
     #[test]
@@ -193,10 +239,16 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let flags = [("drivers.heat.addon_catalog", file.path().to_str().unwrap())];
         std::fs::write(&file, "\u{feff}mirror: http://mirror.example\r\n").unwrap();
-        assert_eq!(Ok(load(&flags).unwrap().addons), Catalog::with_overrides("mirror: http://mirror.example"));
+        assert_eq!(
+            Ok(load(&flags).unwrap().addons),
+            Catalog::with_overrides("mirror: http://mirror.example")
+        );
         assert_ne!(load(&flags).unwrap().addons, load(&[]).unwrap().addons);
         std::fs::write(&file, "mirrors: []").unwrap();
         let error = load(&flags).unwrap_err();
-        assert!(error.contains(&format!("drivers.heat.addon_catalog {}: unknown field `mirrors`", flags[0].1)), "{error}");
+        assert!(
+            error.contains(&format!("drivers.heat.addon_catalog {}: unknown field `mirrors`", flags[0].1)),
+            "{error}"
+        );
     }
 }

@@ -36,8 +36,12 @@ impl Reader<'_> {
         if let Some((_, other)) = conflicts.iter().find(|(set, _)| *set) {
             return Err(self.invalid(key, &format!("and {other} exclude each other")));
         }
-        let unauthenticated =
-            || self.invalid(key, "needs peer.tls_dir with the CA from `jeroboam pki init`, which authenticates the peers");
+        let unauthenticated = || {
+            self.invalid(
+                key,
+                "needs peer.tls_dir with the CA from `jeroboam pki init`, which authenticates the peers",
+            )
+        };
         Ok(Some(Discovery { peers, listen, ca_dir: self.path("peer.tls_dir")?.ok_or_else(unauthenticated)? }))
     }
 }
@@ -48,7 +52,11 @@ mod tests {
 
     fn load(flags: &[(&str, &str)]) -> Result<Config, String> {
         let base = [("peer.tls_dir", "pki"), ("discovery.peers", "a:1,b:1")];
-        let flags = base.iter().chain(flags).map(|(key, value)| ((*key).into(), (*value).into(), "--set".into())).collect();
+        let flags = base
+            .iter()
+            .chain(flags)
+            .map(|(key, value)| ((*key).into(), (*value).into(), "--set".into()))
+            .collect();
         Config::load(&Sources { flags, ..Sources::default() }).map_err(|error| error.0)
     }
 

@@ -22,7 +22,11 @@ const ADVICE: &[(&str, &str, &str)] = &[
     ("cache", "*", CACHE),
     ("keystone_authtoken", "memcache*", CACHE),
     ("keystone_authtoken", "cache*", CACHE),
-    ("keystone_authtoken", "token_cache_time", "the token cache cannot be turned off; see keystone.token_cache_ttl"),
+    (
+        "keystone_authtoken",
+        "token_cache_time",
+        "the token cache cannot be turned off; see keystone.token_cache_ttl",
+    ),
     ("keystone_authtoken", "auth_version", "not needed: Identity v3 is always used"),
     ("keystone_authtoken", "interface", "not needed: Keystone is called at keystone.auth_url"),
     ("keystone_authtoken", "service_token_*", "service tokens are not used"),
@@ -31,23 +35,36 @@ const ADVICE: &[(&str, &str, &str)] = &[
     ("keystone_auth*", "auth_plugin", AUTH_TYPE),
     ("keystone_auth*", "user_id", "set keystone.username instead"),
     ("keystone_auth*", "project_id", "set keystone.project_name instead"),
-    ("keystone_auth", "*", "there is one service user, in [keystone]; the driver has its own, in [drivers.openstack]"),
+    (
+        "keystone_auth",
+        "*",
+        "there is one service user, in [keystone]; the driver has its own, in [drivers.openstack]",
+    ),
     ("trust", "trustee_domain_*", NO_TRUST),
     ("trust", "roles", NO_TRUST),
     ("oslo_policy", "policy_dirs", "the directory policy.d beside api.policy is read"),
     ("oslo_policy", "enforce_*", "compare the default rules with `jeroboam policy list`"),
     ("drivers", "default_driver", "it names a driver of Magnum; see api.default_driver"),
     ("certificates", "storage_path", "not needed: see secrets.certificate_store"),
-    ("kubernetes", "health_polling_interval", "polling cannot be turned off or be this frequent; see conductor.poll_min"),
+    (
+        "kubernetes",
+        "health_polling_interval",
+        "polling cannot be turned off or be this frequent; see conductor.poll_min",
+    ),
     ("cluster", "etcd_discovery_*", "not needed: masters find each other without a discovery service"),
     ("cluster_heat", "create_timeout", "set create_timeout on each cluster"),
     ("cinder", "default_boot_volume_size", "set the label boot_volume_size in the templates"),
-    ("x509", "allowed_*", "WARNING: Jeroboam cannot enforce this restriction; its own list of extensions applies"),
+    (
+        "x509",
+        "allowed_*",
+        "WARNING: Jeroboam cannot enforce this restriction; its own list of extensions applies",
+    ),
     ("capi*", "*", "not needed: the driver openstack uses no management cluster"),
 ];
 
 const NO_QUEUE: &str = "not needed: there is no message queue";
-const NO_TRUST: &str = "left out, because cluster_user_trust is off and every cluster would get a trust; see keystone.trustee_domain_name";
+const NO_TRUST: &str = "left out, because cluster_user_trust is off and every cluster would get a trust; \
+                        see keystone.trustee_domain_name";
 const WORKERS: &str = "not needed: a member is one process; see runtime.workers";
 const LOG: &str = "the log goes to standard error; see log.format and log.filter";
 const CACHE: &str = "not needed: each member caches in memory";
@@ -55,6 +72,11 @@ const AUTH_TYPE: &str = "not needed: a password or an application credential is 
 
 /// Returns why an option has no equivalent, or what replaces it.
 pub(super) fn advice(section: &str, key: &str) -> &'static str {
-    let matches = |pattern: &str, name: &str| pattern.strip_suffix('*').map_or(pattern == name, |prefix| name.starts_with(prefix));
-    ADVICE.iter().find(|row| matches(row.0, section) && matches(row.1, key)).map_or("no equivalent", |row| row.2)
+    let matches = |pattern: &str, name: &str| {
+        pattern.strip_suffix('*').map_or(pattern == name, |prefix| name.starts_with(prefix))
+    };
+    ADVICE
+        .iter()
+        .find(|row| matches(row.0, section) && matches(row.1, key))
+        .map_or("no equivalent", |row| row.2)
 }

@@ -1,8 +1,9 @@
 //! Reads oslo.config's INI dialect, which general INI libraries get wrong.
 //!
-//! A key ends at the first `=` or `:`. One pair of quotes around a value is removed. Comments take a whole line and start in its first
-//! column, because any indented line continues the value before it. Section names other than `DEFAULT` ignore case. The last value of a
-//! key wins. `$name`, `${name}` and `${section.name}` insert another option, and `$$` or `\$` is a dollar sign.
+//! A key ends at the first `=` or `:`. One pair of quotes around a value is removed. Comments take a whole
+//! line and start in its first column, because any indented line continues the value before it. Section names
+//! other than `DEFAULT` ignore case. The last value of a key wins. `$name`, `${name}` and `${section.name}`
+//! insert another option, and `$$` or `\$` is a dollar sign.
 //!
 //! Errors never quote the file, because it holds passwords.
 
@@ -39,7 +40,9 @@ impl Ini {
             let invalid = |reason: &str| Error(format!("{}: {reason}{}", place(), input::syntax_hint(line)));
             if line.starts_with([' ', '\t']) {
                 let entry = open.as_ref().and_then(|name| self.entries.get_mut(name));
-                let entry = entry.ok_or_else(|| invalid("an indented line must continue a value; remove the indentation"))?;
+                let entry = entry.ok_or_else(|| {
+                    invalid("an indented line must continue a value; remove the indentation")
+                })?;
                 entry.raw.extend(["\n", line.trim_start()]);
                 continue;
             }
@@ -49,13 +52,19 @@ impl Ini {
             }
             if let Some(rest) = line.strip_prefix('[') {
                 let name = rest.strip_suffix(']').filter(|name| !name.is_empty());
-                section = Some(section_name(name.ok_or_else(|| invalid("a section line must be [name] and nothing else"))?));
+                section = Some(section_name(
+                    name.ok_or_else(|| invalid("a section line must be [name] and nothing else"))?,
+                ));
                 continue;
             }
             let pair = line.split_once(['=', ':']).filter(|(key, _)| !key.trim().is_empty());
             let (key, value) = pair.ok_or_else(|| invalid("expected key = value, [section] or a comment"))?;
-            let name = (section.clone().ok_or_else(|| invalid("a key needs a [section] before it"))?, key.trim().to_owned());
-            self.entries.insert(name.clone(), Entry { place: place(), raw: unquoted(value.trim()).to_owned() });
+            let name = (
+                section.clone().ok_or_else(|| invalid("a key needs a [section] before it"))?,
+                key.trim().to_owned(),
+            );
+            self.entries
+                .insert(name.clone(), Entry { place: place(), raw: unquoted(value.trim()).to_owned() });
             open = Some(name);
         }
         Ok(())
@@ -70,7 +79,10 @@ impl Ini {
     }
 
     fn expand(&self, name: &Name, budget: &mut usize) -> Result<String, &'static str> {
-        let entry = self.entries.get(name).ok_or("refers with $ to an option that is not set; write its value, or $$ for a dollar sign")?;
+        let entry = self
+            .entries
+            .get(name)
+            .ok_or("refers with $ to an option that is not set; write its value, or $$ for a dollar sign")?;
         let escaped = entry.raw.replace("\\$", "$$");
         let mut value = String::new();
         let mut rest = escaped.as_str();
@@ -84,7 +96,11 @@ impl Ini {
             *budget = budget.checked_sub(1).ok_or("has too many or circular $ references")?;
             let (section, key) = target.split_once('.').unwrap_or((&name.0, target));
             let near = (section_name(section), key.to_owned());
-            let found = if self.entries.contains_key(&near) { near } else { ("DEFAULT".to_owned(), target.to_owned()) };
+            let found = if self.entries.contains_key(&near) {
+                near
+            } else {
+                ("DEFAULT".to_owned(), target.to_owned())
+            };
             value.push_str(&self.expand(&found, budget)?);
             rest = after;
         }
@@ -104,7 +120,9 @@ fn unquoted(value: &str) -> &str {
 fn reference(text: &str) -> Option<(&str, &str)> {
     let braced = text.strip_prefix('{');
     let text = braced.unwrap_or(text);
-    let end = text.find(|char: char| !char.is_ascii_alphanumeric() && char != '_' && char != '.').unwrap_or(text.len());
+    let end = text
+        .find(|char: char| !char.is_ascii_alphanumeric() && char != '_' && char != '.')
+        .unwrap_or(text.len());
     let (name, rest) = text.split_at_checked(end)?;
     let rest = if braced.is_some() { rest.strip_prefix('}')? } else { rest };
     name.starts_with(|char: char| char.is_ascii_alphabetic() || char == '_').then_some((name, rest))

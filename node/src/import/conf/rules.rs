@@ -18,11 +18,15 @@ const AUTHTOKEN: &str = "keystone_authtoken";
 const RULES: &[Rule] = &[
     ("DEFAULT", "host", "member.name", text),
     ("DEFAULT", "debug", "log.filter", log_filter),
-    ("DEFAULT", "use_json", "log.format", |found| Ok(Some(if found.boolean()? { "json" } else { "human" }.to_owned()))),
+    ("DEFAULT", "use_json", "log.format", |found| {
+        Ok(Some(if found.boolean()? { "json" } else { "human" }.to_owned()))
+    }),
     ("oslo_reports", "log_dir", "log.report_dir", text),
     ("api", "max_limit", "api.max_page_size", integer),
     ("cors", "allowed_origin", "api.cors_origins", list),
-    ("oslo_middleware", "enable_proxy_headers_parsing", "api.trust_forwarded", |found| Ok(Some(found.boolean()?.to_string()))),
+    ("oslo_middleware", "enable_proxy_headers_parsing", "api.trust_forwarded", |found| {
+        Ok(Some(found.boolean()?.to_string()))
+    }),
     ("oslo_middleware", "max_request_body_size", "api.body_bytes", integer),
     ("quotas", "max_clusters_per_project", "api.default_quota", integer),
     ("drivers", "disabled_drivers", "api.disabled_drivers", list),
@@ -30,7 +34,9 @@ const RULES: &[Rule] = &[
     ("drivers", "openstack_ca_file", "drivers.openstack.node_ca_file", text),
     ("certificates", "cert_manager_type", "secrets.certificate_store", certificate_store),
     // No certificate outlasts its CA, which is valid for five years.
-    ("x509", "term_of_validity", "api.certificate_days", |found| Ok(Some(found.integer()?.min(1825).to_string()))),
+    ("x509", "term_of_validity", "api.certificate_days", |found| {
+        Ok(Some(found.integer()?.min(1825).to_string()))
+    }),
     // The default of conductor.poll_min is the lower bound.
     ("kubernetes", "health_polling_interval", "conductor.poll_max", |found| seconds(found, 10)),
     (AUTHTOKEN, "www_authenticate_uri", "keystone.www_authenticate_uri", keystone_url),
@@ -96,7 +102,11 @@ fn listener(translator: &mut Translator<'_>) -> Result<(), Error> {
     let port = translator.find("api", "port")?;
     let name = host.as_ref().map_or_else(|| Ok("127.0.0.1".to_owned()), Found::line)?;
     let number = port.as_ref().map_or(Ok(9511), Found::integer)?;
-    let address = if name.contains(':') && !name.starts_with('[') { format!("[{name}]:{number}") } else { format!("{name}:{number}") };
+    let address = if name.contains(':') && !name.starts_with('[') {
+        format!("[{name}]:{number}")
+    } else {
+        format!("{name}:{number}")
+    };
     for found in [host, port].iter().flatten() {
         translator.set("api.listen", address.clone(), found);
     }
@@ -112,18 +122,27 @@ fn listener(translator: &mut Translator<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Magnum has one list for each COE, in which `all` lifts the restriction. Its list for Swarm also covers Swarm mode.
+/// Magnum has one list for each COE, in which `all` lifts the restriction. Its list for Swarm also covers
+/// Swarm mode.
 fn network_drivers(translator: &mut Translator<'_>) -> Result<(), Error> {
     let mut options = Vec::new();
     let mut allowed = Vec::new();
-    for (prefix, coes) in [("kubernetes", &["kubernetes"][..]), ("swarm", &["swarm", "swarm-mode"]), ("mesos", &["mesos"])] {
-        let Some(found) = translator.find("cluster_template", &format!("{prefix}_allowed_network_drivers"))? else { continue };
+    for (prefix, coes) in
+        [("kubernetes", &["kubernetes"][..]), ("swarm", &["swarm", "swarm-mode"]), ("mesos", &["mesos"])]
+    {
+        let Some(found) =
+            translator.find("cluster_template", &format!("{prefix}_allowed_network_drivers"))?
+        else {
+            continue;
+        };
         let drivers = found.items()?;
         if drivers.is_empty() {
             return Err(found.invalid("must name a driver, or all"));
         }
         if !drivers.contains(&"all") {
-            allowed.extend(coes.iter().flat_map(|coe| drivers.iter().map(move |driver| format!("{coe}:{driver}"))));
+            allowed.extend(
+                coes.iter().flat_map(|coe| drivers.iter().map(move |driver| format!("{coe}:{driver}"))),
+            );
         }
         options.push(found);
     }
@@ -143,7 +162,8 @@ fn credentials(translator: &mut Translator<'_>) -> Result<(), Error> {
         moved.inspect(|found| translator.consume(found));
     }
     for section in &sections {
-        let users = ["username", "user_name", "admin_user", "application_credential_id"].map(|option| translator.find(section, option));
+        let users = ["username", "user_name", "admin_user", "application_credential_id"]
+            .map(|option| translator.find(section, option));
         if users.iter().all(|user| matches!(user, Ok(None))) {
             continue;
         }
@@ -159,11 +179,15 @@ fn credentials(translator: &mut Translator<'_>) -> Result<(), Error> {
     translator.convert((AUTHTOKEN, "identity_uri"), "keystone.auth_url", keystone_url)
 }
 
-/// oslo.policy looks for a relative name beside `magnum.conf`, and reads `policy.yaml` or `policy.d` there even if no option names it.
+/// oslo.policy looks for a relative name beside `magnum.conf`, and reads `policy.yaml` or `policy.d` there
+/// even if no option names it.
 fn policy(translator: &mut Translator<'_>, directory: &Path) -> Result<(), Error> {
     let beside = |name: &str| directory.join(name).display().to_string();
-    translator.convert(("oslo_policy", "policy_file"), "api.policy", |found| Ok(Some(beside(&found.line()?))))?;
-    if let Some(name) = ["policy.yaml", "policy.json", "policy.d"].into_iter().find(|name| directory.join(name).exists()) {
+    translator
+        .convert(("oslo_policy", "policy_file"), "api.policy", |found| Ok(Some(beside(&found.line()?))))?;
+    if let Some(name) =
+        ["policy.yaml", "policy.json", "policy.d"].into_iter().find(|name| directory.join(name).exists())
+    {
         translator.set_default("api.policy", beside(name), "found beside magnum.conf");
     }
     Ok(())
@@ -190,7 +214,8 @@ fn log_filter(found: &Found) -> Converted {
 }
 
 fn interface(found: &Found) -> Converted {
-    let interface: openstack_client::Interface = found.text.parse().map_err(|_| found.invalid("must be public, internal or admin"))?;
+    let interface: openstack_client::Interface =
+        found.text.parse().map_err(|_| found.invalid("must be public, internal or admin"))?;
     Ok(Some(interface.as_str().to_owned()))
 }
 
@@ -206,5 +231,8 @@ fn certificate_store(found: &Found) -> Converted {
 fn keystone_url(found: &Found) -> Converted {
     let url = found.line()?;
     let url = url.trim_end_matches('/');
-    Ok(Some(format!("{}/v3", ["/v3", "/v2.0"].into_iter().find_map(|version| url.strip_suffix(version)).unwrap_or(url))))
+    Ok(Some(format!(
+        "{}/v3",
+        ["/v3", "/v2.0"].into_iter().find_map(|version| url.strip_suffix(version)).unwrap_or(url)
+    )))
 }

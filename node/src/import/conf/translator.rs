@@ -35,10 +35,13 @@ impl Found {
         self.text.trim().parse().map_err(|_| self.invalid("must be an integer"))
     }
 
-    /// Returns a value that is not a list. oslo.config would keep an indented comment or key as a part of it, which nobody intends.
+    /// Returns a value that is not a list. oslo.config would keep an indented comment or key as a part of it,
+    /// which nobody intends.
     pub(super) fn line(&self) -> Result<String, Error> {
         if self.text.contains('\n') {
-            return Err(self.invalid("continues on the next line, because that line is indented; remove the indentation"));
+            return Err(self.invalid(
+                "continues on the next line, because that line is indented; remove the indentation",
+            ));
         }
         Ok(self.text.clone())
     }
@@ -52,7 +55,9 @@ impl Found {
     pub(super) fn items(&self) -> Result<Vec<&str>, Error> {
         let items: Vec<&str> = self.text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect();
         if items.iter().any(|item| item.contains('\n')) {
-            return Err(self.invalid("continues on an indented line without a comma; add the comma, or remove the indentation"));
+            return Err(self.invalid(
+                "continues on an indented line without a comma; add the comma, or remove the indentation",
+            ));
         }
         Ok(items)
     }
@@ -101,7 +106,8 @@ impl<'a> Translator<'a> {
         self.keys.entry(key).or_insert_with(|| (value, origin.to_owned()));
     }
 
-    /// Sets a key to the converted value of an option, if that is set. A conversion to `None` leaves the option untranslated.
+    /// Sets a key to the converted value of an option, if that is set. A conversion to `None` leaves the
+    /// option untranslated.
     pub(super) fn convert(
         &mut self,
         (section, option): (&str, &str),
@@ -129,6 +135,9 @@ impl<'a> Translator<'a> {
             Untranslated { section: section.clone(), key: key.clone(), place: entry.place.clone(), reason }
         });
         let untranslated = untranslated.collect();
-        (self.keys.into_iter().map(|(key, (value, origin))| (key.to_owned(), value, origin)).collect(), untranslated)
+        (
+            self.keys.into_iter().map(|(key, (value, origin))| (key.to_owned(), value, origin)).collect(),
+            untranslated,
+        )
     }
 }

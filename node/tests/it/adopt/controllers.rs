@@ -1,4 +1,5 @@
-//! The old side of an adoption: Magnum's rows, the recorded objects of a management cluster, and a model of Cluster API's controllers.
+//! The old side of an adoption: Magnum's rows, the recorded objects of a management cluster, and a model of
+//! Cluster API's controllers.
 
 use std::{net::Ipv4Addr, time::Duration};
 
@@ -49,7 +50,8 @@ fn text(value: &Value) -> &str {
 
 fn object(kind: &str, name: &str, mut fields: Value) -> Value {
     let cluster = name.get(..NAME.len()).unwrap();
-    fields["metadata"] = json!({"name": name, "namespace": NAMESPACE, "labels": {"capi.stackhpc.com/cluster": cluster}});
+    fields["metadata"] =
+        json!({"name": name, "namespace": NAMESPACE, "labels": {"capi.stackhpc.com/cluster": cluster}});
     fields["kind"] = kind.into();
     fields
 }
@@ -68,18 +70,26 @@ fn recording(cluster: &MagnumCluster, image: &Value, port: u16) -> Value {
         replace(&server["id"], &machine.server);
         replace(&server["name"], &machine.name);
     }
-    ["network", "subnet", "router", "balancer"].into_iter().for_each(|kind| replace(&resources[kind][0]["id"], cluster.id(kind)));
+    ["network", "subnet", "router", "balancer"]
+        .into_iter()
+        .for_each(|kind| replace(&resources[kind][0]["id"], cluster.id(kind)));
     for (group, tier) in list(&resources["security_group"]).iter().zip(["controlplane", "worker"]) {
         replace(&group["id"], cluster.id(tier));
     }
-    let template = list(&old["objects"]).into_iter().find(|object| object["kind"] == "OpenStackMachineTemplate").unwrap();
+    let template = list(&old["objects"])
+        .into_iter()
+        .find(|object| object["kind"] == "OpenStackMachineTemplate")
+        .unwrap();
     replace(&template["spec"]["template"]["spec"]["image"]["id"], text(image));
     replace(&resources["floating_ip"][0]["floating_ip_address"], &cluster.host);
     for (field, new) in [("uuid", MagnumCluster::UUID), ("cluster_id", NAME), ("project_id", "demo")] {
         replace(&old["cluster"][field], new);
     }
     let recorded = recorded.replace(r#""flavor": "node""#, r#""flavor": "m1.small""#);
-    serde_json::from_str(&recorded.replace(":6443", &format!(":{port}")).replace(": 6443", &format!(": {port}"))).unwrap()
+    serde_json::from_str(
+        &recorded.replace(":6443", &format!(":{port}")).replace(": 6443", &format!(": {port}")),
+    )
+    .unwrap()
 }
 
 impl Controllers {
@@ -88,7 +98,12 @@ impl Controllers {
         let (cluster, image) = backend.cloud(|cloud| {
             cloud.add_test_resources();
             cloud.next_floating_ip = Ipv4Addr::LOCALHOST;
-            let mut cluster = MagnumCluster::create(cloud, ["atomic", "m1.small"], Duration::from_millis(OsWallClock.now_ms())).unwrap();
+            let mut cluster = MagnumCluster::create(
+                cloud,
+                ["atomic", "m1.small"],
+                Duration::from_millis(OsWallClock.now_ms()),
+            )
+            .unwrap();
             for is_master in [true, false, false] {
                 cluster.add_machine(cloud, is_master);
             }
@@ -105,7 +120,16 @@ impl Controllers {
         let management = Kubernetes::default();
         let workload = Kubernetes::default();
         let rows = Rows::Live;
-        let mut new = Self { backend, cluster, management, workload, rows, saved, own: Vec::new(), foreign: Vec::new() };
+        let mut new = Self {
+            backend,
+            cluster,
+            management,
+            workload,
+            rows,
+            saved,
+            own: Vec::new(),
+            foreign: Vec::new(),
+        };
         new.fill_management(list(&recorded["objects"]));
         new.fill_workload();
         new.reconcile();
@@ -123,23 +147,33 @@ impl Controllers {
     fn fill_management(&mut self, recorded: Vec<Value>) {
         self.management.set(&format!("/api/v1/namespaces/{NAMESPACE}"), json!({}));
         let clouds = "clouds: {openstack: {auth: {application_credential_id: credential}}}";
-        let secret = |name: &str, key: &str, content: &str| object("Secret", name, json!({"data": {key: STANDARD.encode(content)}}));
+        let secret = |name: &str, key: &str, content: &str| {
+            object("Secret", name, json!({"data": {key: STANDARD.encode(content)}}))
+        };
         for name in [NAME, "mall-bacxp6tp5vhu"] {
             self.add(secret(&format!("{name}-cloud-credentials"), "clouds.yaml", clouds));
             self.add(object("Deployment", &format!("{name}-autoscaler"), json!({"spec": {"replicas": 1}})));
         }
-        self.add(secret(&format!("{NAME}-admission-configuration"), "admission-configuration.yaml", "plugins: []"));
+        self.add(secret(
+            &format!("{NAME}-admission-configuration"),
+            "admission-configuration.yaml",
+            "plugins: []",
+        ));
         recorded.into_iter().for_each(|mut object| {
             revive_spec(&mut object);
             self.add(object);
         });
         let MagnumCluster { ca, etcd, front_proxy, accounts, .. } = &self.cluster;
         for (suffix, pair) in [("-ca", ca), ("-etcd", etcd), ("-proxy", front_proxy), ("-sa", accounts)] {
-            let data = json!({"tls.crt": STANDARD.encode(&pair.certificate), "tls.key": STANDARD.encode(&pair.key)});
+            let data =
+                json!({"tls.crt": STANDARD.encode(&pair.certificate), "tls.key": STANDARD.encode(&pair.key)});
             self.management.patch(&path("Secret", suffix), &json!({"data": data}));
         }
         // The janitor adds it.
-        self.management.patch(&path("Secret", "-cloud-credentials"), &json!({"metadata": {"finalizers": ["janitor.capi.stackhpc.com"]}}));
+        self.management.patch(
+            &path("Secret", "-cloud-credentials"),
+            &json!({"metadata": {"finalizers": ["janitor.capi.stackhpc.com"]}}),
+        );
     }
 
     fn fill_workload(&mut self) {
@@ -155,13 +189,18 @@ impl Controllers {
     /// Adds a ready Node with a pod of the tenant.
     pub(super) fn register(&mut self, Machine { name, server, address, is_master, .. }: &Machine) {
         let status = json!({
-            "addresses": [{"type": "InternalIP", "address": address}], "conditions": [{"type": "Ready", "status": "True"}],
+            "addresses": [{"type": "InternalIP", "address": address}],
+            "conditions": [{"type": "Ready", "status": "True"}],
             "nodeInfo": {"kubeletVersion": "v1.34.0", "bootID": server},
         });
         let labels = if *is_master { json!({MASTER: ""}) } else { json!({}) };
         let spec = json!({"providerID": format!("openstack:///{server}")});
-        self.workload.set(&format!("/api/v1/nodes/{name}"), json!({"metadata": {"labels": labels}, "spec": spec, "status": status}));
-        self.workload.set(&format!("/api/v1/namespaces/default/pods/{name}"), json!({"spec": {"nodeName": name}}));
+        self.workload.set(
+            &format!("/api/v1/nodes/{name}"),
+            json!({"metadata": {"labels": labels}, "spec": spec, "status": status}),
+        );
+        self.workload
+            .set(&format!("/api/v1/namespaces/default/pods/{name}"), json!({"spec": {"nodeName": name}}));
     }
 
     /// Does what the kubelets and, unless it is paused, Cluster API would do after a change.
@@ -174,9 +213,11 @@ impl Controllers {
             return;
         }
         let master = format!("/api/v1/nodes/{}", self.cluster.machines[0].name);
-        self.workload.patch(&master, &json!({"metadata": {"annotations": {OWNER_ANNOTATION: "KubeadmControlPlane"}}}));
+        self.workload
+            .patch(&master, &json!({"metadata": {"annotations": {OWNER_ANNOTATION: "KubeadmControlPlane"}}}));
         while Some(self.cluster.machines.len() as u64) <= self.replicas() {
-            let mut object = self.management.get(&path("Machine", &self.cluster.machines[1].name[NAME.len()..]));
+            let mut object =
+                self.management.get(&path("Machine", &self.cluster.machines[1].name[NAME.len()..]));
             let machine = self.backend.cloud(|cloud| self.cluster.add_machine(cloud, false));
             object["metadata"]["name"] = json!(machine.name);
             object["status"]["nodeRef"]["name"] = json!(machine.name);
@@ -186,7 +227,8 @@ impl Controllers {
         }
     }
 
-    /// Adds a Machine as the OpenStack provider leaves it after Nova has refused its server. Returns its path.
+    /// Adds a Machine as the OpenStack provider leaves it after Nova has refused its server. Returns its
+    /// path.
     pub(super) fn add_failed_machine(&mut self) -> String {
         let mut machine = self.management.get(&path("Machine", &self.cluster.machines[1].name[NAME.len()..]));
         let name = format!("{NAME}{FAILED_MACHINE}");
@@ -222,8 +264,13 @@ impl Controllers {
 
     /// Returns the names of the objects whose controllers are paused, or else run.
     pub(super) fn with_pause(&self, is_paused: bool) -> Vec<String> {
-        let fits = |object: &Value| is_paused == (object["spec"]["paused"] == true || object["spec"]["replicas"] == 0);
-        let objects = self.objects().into_iter().filter(|object| PAUSABLE.contains(&text(&object["kind"])) && fits(object));
+        let fits = |object: &Value| {
+            is_paused == (object["spec"]["paused"] == true || object["spec"]["replicas"] == 0)
+        };
+        let objects = self
+            .objects()
+            .into_iter()
+            .filter(|object| PAUSABLE.contains(&text(&object["kind"])) && fits(object));
         objects.map(|object| text(&object["metadata"]["name"]).to_owned()).collect()
     }
 
@@ -236,17 +283,28 @@ impl Controllers {
     pub(super) fn call_magnum(&mut self, request: &Value) -> Value {
         let exists = self.rows != Rows::Discarded;
         match (text(&request["action"]), self.rows) {
-            ("list_clusters", _) => return json!({"Ok": Vec::from_iter(exists.then_some(&self.saved["cluster"]))}),
+            ("list_clusters", _) => {
+                return json!({"Ok": Vec::from_iter(exists.then_some(&self.saved["cluster"]))});
+            }
             ("read", Rows::Live | Rows::Withdrawn) => {
                 let cluster = &self.saved["cluster"];
                 let groups = &self.saved["groups"];
-                return json!({"Ok": {"cluster": cluster, "groups": groups, "is_withdrawn": self.rows == Rows::Withdrawn}});
+                return json!({
+                    "Ok": {
+                        "cluster": cluster,
+                        "groups": groups,
+                        "is_withdrawn": self.rows == Rows::Withdrawn,
+                    },
+                });
             }
             ("withdraw", Rows::Discarded) => return json!({"Err": "Magnum no longer has the cluster"}),
             ("withdraw", _) => self.rows = Rows::Withdrawn,
             ("restore", Rows::Withdrawn) => {
                 for group in self.saved["groups"].as_array_mut().unwrap() {
-                    group["node_count"] = request["node_counts"].get(text(&group["name"])).unwrap_or(&group["node_count"]).clone();
+                    group["node_count"] = request["node_counts"]
+                        .get(text(&group["name"]))
+                        .unwrap_or(&group["node_count"])
+                        .clone();
                 }
                 self.rows = Rows::Live;
             }

@@ -1,5 +1,5 @@
-//! Runs the real command between a real member and the old controllers. Each of its changes passes through [`State::change`], which checks
-//! the rules of the handover and can interrupt the command.
+//! Runs the real command between a real member and the old controllers. Each of its changes passes through
+//! [`State::change`], which checks the rules of the handover and can interrupt the command.
 
 use std::{
     collections::BTreeSet,
@@ -45,9 +45,10 @@ link.connect(("127.0.0.1", int(sys.argv[1])))
 link.sendall(f"POST /magnum HTTP/1.1\r\nhost: test\r\nconnection: close\r\ncontent-length: {len(call)}\r\n\r\n{call}".encode())
 print("jeroboam-response", b"".join(iter(lambda: link.recv(65536), b"")).decode().partition("\r\n\r\n")[2])
 "#;
-const TOKENS: &str = "[[token]]\ntoken = 'secret'\nproject_id = 'demo'\nuser_id = 'demo'\nroles = ['admin', 'member', 'reader']\n";
-/// One loop removes all objects after the commit, and each repetition costs a hundred lists. So only the one that the janitor watches and
-/// the last one are interrupted.
+const TOKENS: &str = "[[token]]\ntoken = 'secret'\nproject_id = 'demo'\nuser_id = 'demo'\nroles = ['admin', \
+                      'member', 'reader']\n";
+/// One loop removes all objects after the commit, and each repetition costs a hundred lists. So only the one
+/// that the janitor watches and the last one are interrupted.
 const SAMPLED_REMOVALS: [&str; 2] = ["/openstackclusters/", "/clusters/"];
 const WAIT: Duration = Duration::from_secs(60);
 
@@ -82,10 +83,16 @@ impl State {
         }
         let earlier = self.changes.iter().filter(|other| **other == line).count();
         self.changes.push(line.clone());
-        if self.stage == "committed" && line.starts_with("management") && SAMPLED_REMOVALS.iter().all(|part| !line.contains(part)) {
+        if self.stage == "committed"
+            && line.starts_with("management")
+            && SAMPLED_REMOVALS.iter().all(|part| !line.contains(part))
+        {
             return None;
         }
-        self.interruptions.iter().copied().find(|kind| self.interrupted.insert((line.clone(), earlier, *kind)))
+        self.interruptions
+            .iter()
+            .copied()
+            .find(|kind| self.interrupted.insert((line.clone(), earlier, *kind)))
     }
 
     /// Follows a change's effect.
@@ -93,8 +100,14 @@ impl State {
         self.old.reconcile();
         let running = self.old.with_pause(false);
         let rows = self.old.rows;
-        if ["managed", "committing", "committed"].contains(&self.stage.as_str()) && (rows == Rows::Live || !running.is_empty()) {
-            self.violations.push(format!("{} after {:?}, but the rows are {rows:?} and {running:?} run", self.stage, self.changes.last()));
+        if ["managed", "committing", "committed"].contains(&self.stage.as_str())
+            && (rows == Rows::Live || !running.is_empty())
+        {
+            self.violations.push(format!(
+                "{} after {:?}, but the rows are {rows:?} and {running:?} run",
+                self.stage,
+                self.changes.last()
+            ));
         }
         if interruption == Some(Interruption::Kill) {
             kill(self.command.unwrap(), Signal::SIGKILL).unwrap();
@@ -108,8 +121,11 @@ impl State {
             return Answer::plain(200, self.old.call_magnum(&request));
         }
         let interruption = self.change(format!("Magnum {action}"));
-        let response =
-            if interruption == Some(Interruption::Refuse) { json!({"Err": "interrupted"}) } else { self.old.call_magnum(&request) };
+        let response = if interruption == Some(Interruption::Refuse) {
+            json!({"Err": "interrupted"})
+        } else {
+            self.old.call_magnum(&request)
+        };
         self.changed(interruption);
         Answer::plain(200, response)
     }
@@ -118,7 +134,8 @@ impl State {
         let request = KubernetesRequest::read("", head, body).unwrap();
         let path = head.uri.path();
         // The member labels its Nodes, and creates roles and a ConfigMap.
-        let is_of_command = path.ends_with("/eviction") || (path.contains("/nodes/") && !String::from_utf8_lossy(body).contains("labels"));
+        let is_of_command = path.ends_with("/eviction")
+            || (path.contains("/nodes/") && !String::from_utf8_lossy(body).contains("labels"));
         let counts = request.changes() && (is_management || is_of_command);
         let line = format!("{} {} {path}", if is_management { "management" } else { "cluster" }, head.method);
         let interruption = counts.then(|| self.change(line)).flatten();
@@ -152,9 +169,18 @@ impl Front {
     }
 
     async fn call_member(&self, method: Method, path: &str, body: Bytes, is_dry_run: bool) -> Answer {
-        let request = self.http.request(method, format!("http://{}{path}", self.member)).header("x-auth-token", "secret");
-        let request = request.header("openstack-api-version", "container-infra latest").header("content-type", "application/json");
-        let response = if is_dry_run { request.header("jeroboam-dry-run", "true") } else { request }.body(body).send().await.unwrap();
+        let request = self
+            .http
+            .request(method, format!("http://{}{path}", self.member))
+            .header("x-auth-token", "secret");
+        let request = request
+            .header("openstack-api-version", "container-infra latest")
+            .header("content-type", "application/json");
+        let response = if is_dry_run { request.header("jeroboam-dry-run", "true") } else { request }
+            .body(body)
+            .send()
+            .await
+            .unwrap();
         let status = response.status().as_u16();
         let text = response.text().await.unwrap();
         Answer::plain(status, serde_json::from_str(&text).unwrap_or(text.into()))
@@ -162,7 +188,13 @@ impl Front {
 
     async fn send(&self, line: &str, body: &Value) -> Answer {
         let (method, path) = line.split_once(' ').unwrap();
-        self.call_member(method.parse().unwrap(), path, if body.is_null() { Bytes::new() } else { body.to_string().into() }, false).await
+        self.call_member(
+            method.parse().unwrap(),
+            path,
+            if body.is_null() { Bytes::new() } else { body.to_string().into() },
+            false,
+        )
+        .await
     }
 
     /// Serves Magnum's host, the management cluster and the members.
@@ -174,9 +206,12 @@ impl Front {
         } else if !path.starts_with("/v1/") {
             return Ok(self.lock().call_kubernetes(true, &head, &body));
         } else if head.method == Method::GET || is_dry_run {
-            return Ok(listener::response(self.call_member(head.method.clone(), path, body, is_dry_run).await));
+            return Ok(listener::response(
+                self.call_member(head.method.clone(), path, body, is_dry_run).await,
+            ));
         }
-        let stage = serde_json::from_slice::<Value>(&body).unwrap()["stage"].as_str().unwrap_or("held").to_owned();
+        let stage =
+            serde_json::from_slice::<Value>(&body).unwrap()["stage"].as_str().unwrap_or("held").to_owned();
         let interruption = self.lock().change(format!("members {stage}"));
         if interruption == Some(Interruption::Refuse) {
             return Ok(refusal());
@@ -201,12 +236,22 @@ pub(super) struct Handover {
 fn start_member(directory: &TempDir, identity: &str) -> Member {
     let mut member = Member::new(directory.path());
     let keyring = secrets::Keyring::generate().unwrap();
-    let files = [("api.tokens", TOKENS), ("drivers.openstack.password_file", PASSWORD), ("secrets.key_file", keyring.text().unwrap())];
+    let files = [
+        ("api.tokens", TOKENS),
+        ("drivers.openstack.password_file", PASSWORD),
+        ("secrets.key_file", keyring.text().unwrap()),
+    ];
     for (key, text) in files {
         fs::write(directory.path().join(key), text).unwrap();
         member.set(key, directory.path().join(key).to_str().unwrap());
     }
-    let cloud = [("auth_url", identity), ("user", "demo"), ("project", "demo"), ("api_cidr", "127.0.0.0/8"), ("poll", "200ms")];
+    let cloud = [
+        ("auth_url", identity),
+        ("user", "demo"),
+        ("project", "demo"),
+        ("api_cidr", "127.0.0.0/8"),
+        ("poll", "200ms"),
+    ];
     // The test boots the servers, so none uses this URL.
     for (key, value) in cloud.into_iter().chain([("api_url", "https://127.0.0.1:1")]) {
         member.set(&format!("drivers.openstack.{key}"), value);
@@ -223,15 +268,32 @@ impl Handover {
         let member = start_member(&directory, &backend.identity());
         let port = crate::free_port();
         let old = Controllers::new(backend, port);
-        let tls = Tls::issue(&old.cluster.ca.certificate, &old.cluster.ca.key, Ipv4Addr::LOCALHOST.into()).unwrap();
+        let tls =
+            Tls::issue(&old.cluster.ca.certificate, &old.cluster.ca.key, Ipv4Addr::LOCALHOST.into()).unwrap();
         let (stage, changes, violations, interrupted) = Default::default();
-        let state = Arc::new(Mutex::new(State { old, stage, changes, violations, interruptions: &[], interrupted, command: None }));
-        let front = Front { state, member: member.address.clone(), http: reqwest::Client::builder().no_proxy().build().unwrap() };
+        let state = Arc::new(Mutex::new(State {
+            old,
+            stage,
+            changes,
+            violations,
+            interruptions: &[],
+            interrupted,
+            command: None,
+        }));
+        let front = Front {
+            state,
+            member: member.address.clone(),
+            http: reqwest::Client::builder().no_proxy().build().unwrap(),
+        };
         let first = front.clone();
         let second = front.clone();
-        let of_cluster = move |head, body: Bytes| std::future::ready(Ok(second.lock().call_kubernetes(false, &head, &body)));
+        let of_cluster = move |head, body: Bytes| {
+            std::future::ready(Ok(second.lock().call_kubernetes(false, &head, &body)))
+        };
         let listeners = block_on(async {
-            let others = Listener::start((Ipv4Addr::LOCALHOST, 0).into(), move |head, body| first.clone().serve(head, body));
+            let others = Listener::start((Ipv4Addr::LOCALHOST, 0).into(), move |head, body| {
+                first.clone().serve(head, body)
+            });
             [others, Listener::start((Ipv4Addr::LOCALHOST, port).into(), of_cluster)].map(Result::unwrap)
         });
         listeners[1].set_tls(&tls).unwrap();
@@ -244,8 +306,16 @@ impl Handover {
 
     /// The member refuses it until it has raised the cluster version.
     fn add_template(&mut self) {
-        self.until("GET /v1/jeroboam/status", &Value::Null, |answer| answer.body["cluster_version"] == model::VERSION);
-        let template = json!({"name": "t", "coe": "kubernetes", "image_id": "atomic", "driver": "openstack", "flavor_id": "m1.small"});
+        self.until("GET /v1/jeroboam/status", &Value::Null, |answer| {
+            answer.body["cluster_version"] == model::VERSION
+        });
+        let template = json!({
+            "name": "t",
+            "coe": "kubernetes",
+            "image_id": "atomic",
+            "driver": "openstack",
+            "flavor_id": "m1.small",
+        });
         let created = self.send("POST /v1/clustertemplates", &template);
         assert_eq!(created.status, 201, "{}", created.body);
         self.state().old.saved["cluster"]["cluster_template_id"] = created.body["uuid"].clone();
@@ -275,7 +345,10 @@ impl Handover {
 
     pub(super) fn plan_deletion(&self, cluster: &str) -> Output {
         let url = format!("http://{}", self.front.member);
-        jeroboam(&["cluster", "delete", cluster, "--plan"]).envs([("JEROBOAM_URL", url.as_str()), ("OS_TOKEN", "secret")]).output().unwrap()
+        jeroboam(&["cluster", "delete", cluster, "--plan"])
+            .envs([("JEROBOAM_URL", url.as_str()), ("OS_TOKEN", "secret")])
+            .output()
+            .unwrap()
     }
 
     /// Runs `jeroboam adopt` once, and checks that it has broken no rule.
@@ -288,10 +361,18 @@ impl Handover {
             .args(arguments.split(' '))
             .args("--kubeconfig kubeconfig --settle 0s --timeout 60s --to".split(' '))
             .arg(format!("{url}/v1"));
-        command.arg("--magnum-python").arg(format!("python3 -I -S python {port}")).current_dir(self.directory.path());
+        command
+            .arg("--magnum-python")
+            .arg(format!("python3 -I -S python {port}"))
+            .current_dir(self.directory.path());
         command.envs([("OS_USER_ID", "admin"), ("OS_PROJECT_ID", "admin"), ("OS_PASSWORD", PASSWORD)]);
         let mut state = self.state();
-        let child = command.env("OS_AUTH_URL", state.old.backend.identity()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let child = command
+            .env("OS_AUTH_URL", state.old.backend.identity())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
         state.command = Some(Pid::from_raw(child.id().try_into().unwrap()));
         state.changes = Vec::new();
         drop(state);

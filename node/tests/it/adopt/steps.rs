@@ -26,7 +26,8 @@ fn said(output: &Output) -> String {
 }
 
 impl Handover {
-    /// Repeats a step until it has met no interruption, and must then have succeeded. Returns the changes at which it was interrupted.
+    /// Repeats a step until it has met no interruption, and must then have succeeded. Returns the changes at
+    /// which it was interrupted.
     fn complete(&self, step: &str, interruptions: &'static [Interruption]) -> Vec<String> {
         let plan = said(&self.run(&format!("{step} --plan {UUID}")));
         assert!(plan.contains("Clusters: 1 planned") && self.state().changes.is_empty(), "{plan}");
@@ -42,7 +43,8 @@ impl Handover {
         self.state().interruptions = &[];
         let again = said(&self.run(&format!("{step} --all")));
         assert!(again.contains("Clusters: 0 done") && self.state().changes.is_empty(), "{again}");
-        let mut lines = Vec::from_iter(std::mem::take(&mut self.state().interrupted).into_iter().map(|(line, ..)| line));
+        let mut lines =
+            Vec::from_iter(std::mem::take(&mut self.state().interrupted).into_iter().map(|(line, ..)| line));
         lines.dedup();
         lines
     }
@@ -63,21 +65,37 @@ impl Handover {
 
     /// Resizes the cluster through the member, and boots the new server.
     fn add_worker(&mut self) {
-        let resized = self.send(&format!("POST /v1/clusters/{UUID}/actions/resize"), &json!({"node_count": 3}));
+        let resized =
+            self.send(&format!("POST /v1/clusters/{UUID}/actions/resize"), &json!({"node_count": 3}));
         assert_eq!(resized.status, 202, "{}", resized.body);
-        self.until(&format!("GET /v1/jeroboam/adoptions/{UUID}"), &Value::Null, |answer| answer.body["servers"][3].is_string());
+        self.until(&format!("GET /v1/jeroboam/adoptions/{UUID}"), &Value::Null, |answer| {
+            answer.body["servers"][3].is_string()
+        });
         let plan = self.run(&format!("go-back --plan {UUID}"));
-        assert!(plan.status.code() == Some(6) && String::from_utf8_lossy(&plan.stdout).contains("operation in progress"), "{plan:?}");
+        assert!(
+            plan.status.code() == Some(6)
+                && String::from_utf8_lossy(&plan.stdout).contains("operation in progress"),
+            "{plan:?}"
+        );
         let server = self.resources("servers").pop().unwrap();
-        let port = self.resources("ports").into_iter().find(|port| port["device_id"] == server["id"]).unwrap();
+        let port =
+            self.resources("ports").into_iter().find(|port| port["device_id"] == server["id"]).unwrap();
         let join = json!({"token": join_token(&server), "claim": server["id"], "kubeadm_version": "v1.34.0"});
         self.until("POST /v1/join", &join, |answer| answer.status == 200);
-        let [server, port, address] =
-            [&server["id"], &port["id"], &port["fixed_ips"][0]["ip_address"]].map(|id| id.as_str().unwrap().to_owned());
-        self.state().old.register(&Machine { name: "minion-000002".to_owned(), server, port, address, is_master: false });
+        let [server, port, address] = [&server["id"], &port["id"], &port["fixed_ips"][0]["ip_address"]]
+            .map(|id| id.as_str().unwrap().to_owned());
+        self.state().old.register(&Machine {
+            name: "minion-000002".to_owned(),
+            server,
+            port,
+            address,
+            is_master: false,
+        });
         let report = json!({"token": join["token"], "claim": join["claim"], "succeeded": true});
         self.until("POST /v1/join", &report, |answer| answer.status == 204);
-        self.until(&format!("GET /v1/clusters/{UUID}"), &Value::Null, |answer| answer.body["status"] == "UPDATE_COMPLETE");
+        self.until(&format!("GET /v1/clusters/{UUID}"), &Value::Null, |answer| {
+            answer.body["status"] == "UPDATE_COMPLETE"
+        });
     }
 }
 
@@ -93,23 +111,47 @@ fn manage_and_go_back_resume_after_each_change() {
     let changes = site.complete("manage", &[Refuse, Kill]);
     assert_includes(
         &changes,
-        &["members held", "Magnum withdraw", "/clusters/", "-autoscaler", "/manifests/", "/nodes/", "members managed"],
+        &[
+            "members held",
+            "Magnum withdraw",
+            "/clusters/",
+            "-autoscaler",
+            "/manifests/",
+            "/nodes/",
+            "members managed",
+        ],
     );
     assert_eq!((site.stage(), site.cloud_changes()), (json!("managed"), Vec::new()));
 
     site.add_worker();
     site.state().old.backend.cloud(|cloud| cloud.quotas.insert("servers", 4));
     let refused = site.run(&format!("go-back {UUID}"));
-    assert!(String::from_utf8_lossy(&refused.stdout).contains("Cluster API needs 1 instances (0 available)"), "{refused:?}");
+    assert!(
+        String::from_utf8_lossy(&refused.stdout).contains("Cluster API needs 1 instances (0 available)"),
+        "{refused:?}"
+    );
     assert_eq!(site.stage(), "managed");
     site.state().old.backend.cloud(|cloud| cloud.quotas.clear());
     let changes = site.complete("go-back", &[Kill]);
-    assert_includes(&changes, &["members returning", "/machinedeployments/", "/eviction", "cluster DELETE", "restore", "members returned"]);
+    assert_includes(
+        &changes,
+        &[
+            "members returning",
+            "/machinedeployments/",
+            "/eviction",
+            "cluster DELETE",
+            "restore",
+            "members returned",
+        ],
+    );
     site.until(&format!("GET /v1/clusters/{UUID}"), &Value::Null, |answer| answer.status == 404);
     let servers = Vec::from_iter(site.resources("servers").iter().map(|server| server["id"].clone()));
     let old = &site.state().old;
     assert_eq!(servers, Vec::from_iter(old.cluster.machines.iter().map(|machine| json!(machine.server))));
-    assert_eq!((old.rows, old.replicas(), &old.saved["groups"][1]["node_count"]), (Rows::Live, Some(3), &json!(3)));
+    assert_eq!(
+        (old.rows, old.replicas(), &old.saved["groups"][1]["node_count"]),
+        (Rows::Live, Some(3), &json!(3))
+    );
     assert_eq!((old.with_pause(true), old.workload.list("/api/v1/nodes").len()), (Vec::new(), 4));
     for object in old.objects() {
         assert!(!object["metadata"]["annotations"].to_string().contains("jeroboam"), "{object}");
@@ -122,20 +164,36 @@ fn commit_needs_paused_controllers_and_resumes_after_each_change() {
     let site = Handover::new();
     let refuses = |step: &str, reason: &str| {
         let output = site.run(&format!("{step} {UUID}"));
-        assert!(output.status.code() == Some(6) && String::from_utf8_lossy(&output.stdout).contains(reason), "{output:?}");
+        assert!(
+            output.status.code() == Some(6) && String::from_utf8_lossy(&output.stdout).contains(reason),
+            "{output:?}"
+        );
         assert!(site.state().changes.is_empty());
     };
     let foreign = site.state().old.foreign_objects();
     refuses("commit --yes", "it is not managed");
     said(&site.run("manage chart"));
     let plan = site.plan_deletion(UUID);
-    assert!(!plan.status.success() && String::from_utf8_lossy(&plan.stderr).contains("is managed: it is being adopted"), "{plan:?}");
+    assert!(
+        !plan.status.success()
+            && String::from_utf8_lossy(&plan.stderr).contains("is managed: it is being adopted"),
+        "{plan:?}"
+    );
     site.state().old.resume();
     refuses("commit --yes", &format!("the Cluster {NAME} is not paused"));
     said(&site.run("manage chart"));
 
     let changes = site.complete("commit --yes", &[Kill]);
-    assert_includes(&changes, &["members committing", "-cloud-credentials", "members committed", "/openstackclusters/", "Magnum discard"]);
+    assert_includes(
+        &changes,
+        &[
+            "members committing",
+            "-cloud-credentials",
+            "members committed",
+            "/openstackclusters/",
+            "Magnum discard",
+        ],
+    );
     assert_eq!((site.stage(), site.cloud_changes()), (json!("committed"), Vec::new()));
     refuses("go-back", "which is final");
     assert!(said(&site.plan_deletion(UUID)).contains("would be deleted"));

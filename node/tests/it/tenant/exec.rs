@@ -25,15 +25,25 @@ const MAX_GROWTH: u64 = 32 << 20;
 fn check_round_trip(tenant: &Tenant, exec: &str, member: usize) {
     let megabytes: u64 = std::env::var("JEROBOAM_TEST_EXEC_MB").map_or(1, |size| size.parse().unwrap());
     let [sent, received] = ["sent", "received"].map(|name| tenant.directory.path().join(name));
-    std::io::copy(&mut File::open("/dev/urandom").unwrap().take(megabytes * 1_000_000), &mut File::create(&sent).unwrap()).unwrap();
-    let peaks = || Vec::from_iter(tenant.members.iter().map(|member| member.program.peak_resident_bytes().unwrap()));
+    std::io::copy(
+        &mut File::open("/dev/urandom").unwrap().take(megabytes * 1_000_000),
+        &mut File::create(&sent).unwrap(),
+    )
+    .unwrap();
+    let peaks =
+        || Vec::from_iter(tenant.members.iter().map(|member| member.program.peak_resident_bytes().unwrap()));
     let before = peaks();
     let began = Instant::now();
     let mut client = tenant.command(&format!("{exec} sh -c 'cat; echo note >&2; exit 3'"));
     client.env("JEROBOAM_URL", format!("http://{}", tenant.members[member].address));
-    let output = client.stdin(File::open(&sent).unwrap()).stdout(File::create(&received).unwrap()).output().unwrap();
+    let output =
+        client.stdin(File::open(&sent).unwrap()).stdout(File::create(&received).unwrap()).output().unwrap();
     let after = peaks();
-    println!("{megabytes} MB through the member at index {member} in {:?}; peak bytes before {before:?}, after {after:?}", began.elapsed());
+    println!(
+        "{megabytes} MB through the member at index {member} in {:?}; peak bytes before {before:?}, after \
+         {after:?}",
+        began.elapsed()
+    );
     assert!(output.status.code() == Some(3) && output.stderr.ends_with(b"note\n"), "{output:?}");
     said(&Command::new("cmp").args([sent, received]).output().unwrap());
     assert!(before.iter().zip(after).all(|(before, after)| after < before + MAX_GROWTH));
@@ -41,7 +51,11 @@ fn check_round_trip(tenant: &Tenant, exec: &str, member: usize) {
 
 /// Starts a session that lasts as long as its container.
 fn endless(tenant: &Tenant, exec: &str) -> Child {
-    let mut client = tenant.command(&format!("{exec} sh -c 'echo up; exec sleep 600'")).stdout(Stdio::piped()).spawn().unwrap();
+    let mut client = tenant
+        .command(&format!("{exec} sh -c 'echo up; exec sleep 600'"))
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     assert_eq!(BufReader::new(client.stdout.take().unwrap()).lines().next().unwrap().unwrap(), "up");
     client
 }
@@ -63,15 +77,22 @@ fn the_action_serves_a_full_member_reports_damage_and_blocks_nothing() {
         return;
     }
     let settings = [("drivers.docker.endpoint", "unix:///var/run/docker.sock"), ("api.watches", "1")];
-    let tenant = Tenant::new(1, |_, _| settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into());
+    let tenant =
+        Tenant::new(1, |_, _| settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into());
     let cluster = Cluster::create(&tenant, DOCKER, "");
     tenant.text(&format!("container run --cluster web --name box {BUSYBOX} {SERVER}"));
     let mut session = endless(&tenant, "container exec --replica 1 box");
-    let action = tenant.command("container exec --json box sleep 777").stdout(Stdio::piped()).spawn().unwrap();
-    wait_until("the command runs", || docker(&["exec", &cluster.containers()[0], "ps"]).contains("sleep 777"));
+    let action =
+        tenant.command("container exec --json box sleep 777").stdout(Stdio::piped()).spawn().unwrap();
+    wait_until("the command runs", || {
+        docker(&["exec", &cluster.containers()[0], "ps"]).contains("sleep 777")
+    });
 
     let (status, output, errors) = tenant.piped("container exec box sh -c 'echo a; exit 3'", Vec::new());
-    assert!(status == Some(3) && output == b"a\n" && errors.contains("too many open streams"), "{status:?} {errors}");
+    assert!(
+        status == Some(3) && output == b"a\n" && errors.contains("too many open streams"),
+        "{status:?} {errors}"
+    );
     let (status, _, errors) = tenant.piped("container exec box head -c 1 /dev/zero", Vec::new());
     assert!(status == Some(1) && errors.contains("were replaced"), "{status:?} {errors}");
     let (status, output, errors) = tenant.piped("container exec --json box seq 170000", Vec::new());
@@ -102,28 +123,51 @@ mod kubernetes {
 
     #[test]
     fn a_pod_streams_exact_bytes_and_is_not_blocked() {
-        let (Ok(kubeconfig), Ok(_)) = (std::env::var("JEROBOAM_TEST_KUBERNETES"), std::env::var("JEROBOAM_TEST_KUBELET")) else {
+        let (Ok(kubeconfig), Ok(_)) =
+            (std::env::var("JEROBOAM_TEST_KUBERNETES"), std::env::var("JEROBOAM_TEST_KUBELET"))
+        else {
             return println!("SKIPPED: no real kubelet; `make kubelet` runs it");
         };
-        let tenant =
-            Tenant::new(2, |_, _| vec![("drivers.attach.kubeconfigs".to_owned(), json!([format!("lab={kubeconfig}")]).to_string())]);
+        let tenant = Tenant::new(2, |_, _| {
+            vec![("drivers.attach.kubeconfigs".to_owned(), json!([format!("lab={kubeconfig}")]).to_string())]
+        });
         tenant.text("template create k8s --coe kubernetes --driver attach --image none");
         tenant.text("cluster create web -t k8s --wait");
-        let container =
-            |name| json!({"name": name, "image": "jeroboam-test:1", "command": ["sleep", "900"], "env": [{"name": "N", "value": name}]});
-        let spec = json!({"terminationGracePeriodSeconds": 1, "containers": [container("a"), container("b")]});
+        let container = |name| {
+            json!({
+                "name": name,
+                "image": "jeroboam-test:1",
+                "command": ["sleep", "900"],
+                "env": [{"name": "N", "value": name}],
+            })
+        };
+        let spec =
+            json!({"terminationGracePeriodSeconds": 1, "containers": [container("a"), container("b")]});
         let manifest = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "box"}, "spec": spec});
         fs::write(tenant.directory.path().join("pod.json"), manifest.to_string()).unwrap();
         tenant.text("pod create --cluster web -f pod.json");
-        wait_until("the pod runs", || tenant.piped("pod exec --container b box sh -c 'echo $N'", Vec::new()).1 == b"b\n");
-        let action = tenant.command("pod exec --json box sh -c 'touch /dev/shm/up; sleep 600'").spawn().unwrap();
+        wait_until("the pod runs", || {
+            tenant.piped("pod exec --container b box sh -c 'echo $N'", Vec::new()).1 == b"b\n"
+        });
+        let action =
+            tenant.command("pod exec --json box sh -c 'touch /dev/shm/up; sleep 600'").spawn().unwrap();
         let session = endless(&tenant, "pod exec box");
-        wait_until("the action runs", || tenant.piped("pod exec --json box test -e /dev/shm/up", Vec::new()).0 == Some(0));
+        wait_until("the action runs", || {
+            tenant.piped("pod exec --json box test -e /dev/shm/up", Vec::new()).0 == Some(0)
+        });
 
-        let (status, output, errors) =
-            tenant.piped("pod exec box sh -c 'cat; head -c 3000000 /dev/zero; echo note >&2; exit 3'", Vec::new());
-        assert!((status, errors.as_str()) == (Some(3), "note\n") && output == vec![0; 3_000_000], "{status:?} {errors} {}", output.len());
-        assert!(tenant.text("pod exec -t box sh -c 'until stty size | grep 24; do sleep 1; done'").ends_with("24 80\r\n"));
+        let (status, output, errors) = tenant
+            .piped("pod exec box sh -c 'cat; head -c 3000000 /dev/zero; echo note >&2; exit 3'", Vec::new());
+        assert!(
+            (status, errors.as_str()) == (Some(3), "note\n") && output == vec![0; 3_000_000],
+            "{status:?} {errors} {}",
+            output.len()
+        );
+        assert!(
+            tenant
+                .text("pod exec -t box sh -c 'until stty size | grep 24; do sleep 1; done'")
+                .ends_with("24 80\r\n")
+        );
         tenant.fails("pod exec --container c box true", 1, "has no such container");
         assert_ne!(tenant.piped("pod exec box /no/such/program", Vec::new()).0, Some(0));
         if tenant.json("cluster show web")["coe_version"].as_str().unwrap().trim_start_matches('v') < "1.30" {

@@ -25,14 +25,23 @@ fn a_wait_outlasts_the_leader_that_it_uses() {
     tenant.backend.listener().set_open(true);
 
     let rest = Vec::from_iter(progress).join("\n");
-    assert!(rest.contains("retrying") && rest.matches("CREATE_COMPLETE").count() == 1 && !rest.contains("operation.accepted"), "{rest}");
+    assert!(
+        rest.contains("retrying")
+            && rest.matches("CREATE_COMPLETE").count() == 1
+            && !rest.contains("operation.accepted"),
+        "{rest}"
+    );
     assert_eq!(said(&child.wait_with_output().unwrap()), "cluster web: cluster.create succeeded\n");
     assert_eq!(tenant.json("cluster list").as_array().unwrap().len(), 1);
 
     tenant.members[1].kill();
     tenant.fails("cluster create other -t docker --retry-for 2s", 1, "; the request may have taken effect");
     tenant.members[2].kill();
-    assert!(!tenant.fails("cluster create other -t docker --retry-for 0s", 1, "cannot be reached").contains("may have"));
+    assert!(
+        !tenant
+            .fails("cluster create other -t docker --retry-for 0s", 1, "cannot be reached")
+            .contains("may have")
+    );
 }
 
 /// Relays one request to `address`, and closes the connection when the response begins. Returns its URL.
@@ -57,7 +66,10 @@ fn a_write_whose_response_is_lost_takes_effect_once() {
     for (line, list) in [(DOCKER, "template list"), ("cluster create web -t docker --wait", "cluster list")] {
         let urls = format!("{},{}", lose_one_response(&tenant.members[0].address), tenant.urls());
         let output = tenant.command(line).args(["--url", &urls]).output().unwrap();
-        assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains("was lost"), "{output:?}");
+        assert!(
+            output.status.success() && String::from_utf8_lossy(&output.stderr).contains("was lost"),
+            "{output:?}"
+        );
         assert_eq!(tenant.json(list).as_array().unwrap().len(), 1);
     }
 }

@@ -27,14 +27,30 @@ pub(super) fn with_cluster(test: impl FnOnce(&Tenant)) {
 fn exec_streams_exact_bytes_and_blocks_nothing() {
     with_cluster(|tenant| {
         tenant.text(&format!("container run --cluster web --name box {BUSYBOX} {SERVER}"));
-        let mut endless = tenant.command("container exec box tail -f /etc/passwd").stdout(Stdio::piped()).spawn().unwrap();
-        assert!(BufReader::new(endless.stdout.take().unwrap()).lines().next().unwrap().unwrap().starts_with("root"));
+        let mut endless =
+            tenant.command("container exec box tail -f /etc/passwd").stdout(Stdio::piped()).spawn().unwrap();
+        assert!(
+            BufReader::new(endless.stdout.take().unwrap())
+                .lines()
+                .next()
+                .unwrap()
+                .unwrap()
+                .starts_with("root")
+        );
         let mut bytes = vec![0; 3 << 20];
         fs::File::open("/dev/urandom").unwrap().read_exact(&mut bytes).unwrap();
         assert_eq!(tenant.piped("container exec -i box sh -c 'cat >/tmp/data'", bytes.clone()).0, Some(0));
-        let (status, output, errors) = tenant.piped("container exec box sh -c 'echo note >&2; cat - /tmp/data; exit 3'", Vec::new());
-        assert!((status, errors.as_str()) == (Some(3), "note\n") && output == bytes, "{status:?} {errors} {}", output.len());
-        assert_eq!(tenant.text("container exec --json box echo a"), "{\"output\":\"a\\n\",\"exit_code\":0}\n");
+        let (status, output, errors) =
+            tenant.piped("container exec box sh -c 'echo note >&2; cat - /tmp/data; exit 3'", Vec::new());
+        assert!(
+            (status, errors.as_str()) == (Some(3), "note\n") && output == bytes,
+            "{status:?} {errors} {}",
+            output.len()
+        );
+        assert_eq!(
+            tenant.text("container exec --json box echo a"),
+            "{\"output\":\"a\\n\",\"exit_code\":0}\n"
+        );
         tenant.text("container stop box");
         assert!(!endless.wait().unwrap().success());
     });
@@ -45,15 +61,34 @@ fn a_job_finds_its_server_and_returns_its_exit_status() {
     with_cluster(|tenant| {
         tenant.text(&format!("container run --cluster web --name site {BUSYBOX} {SERVER}"));
         let job = "sh -c 'for try in 1 2 3 4 5; do wget -qO- http://site/$FILE && exit 7; sleep 1; done'";
-        let (status, output, errors) =
-            tenant.piped(&format!("container run --cluster web --rm --env-file - {BUSYBOX} {job}"), b"FILE=passwd\r\n".to_vec());
-        assert!(status == Some(7) && String::from_utf8_lossy(&output).contains("root:x:0"), "{status:?} {errors}");
-        let (status, _, errors) = tenant.piped(&format!("container run --cluster web --name site {BUSYBOX} no-such-program"), Vec::new());
-        assert!(status == Some(1) && errors.contains("already exists") && errors.contains("no-such-program"), "{errors}");
-        assert_eq!(Vec::from_iter(tenant.json("container ps").as_array().unwrap().iter().map(|row| &row["state"])), ["running"]);
+        let (status, output, errors) = tenant.piped(
+            &format!("container run --cluster web --rm --env-file - {BUSYBOX} {job}"),
+            b"FILE=passwd\r\n".to_vec(),
+        );
+        assert!(
+            status == Some(7) && String::from_utf8_lossy(&output).contains("root:x:0"),
+            "{status:?} {errors}"
+        );
+        let (status, _, errors) = tenant
+            .piped(&format!("container run --cluster web --name site {BUSYBOX} no-such-program"), Vec::new());
+        assert!(
+            status == Some(1) && errors.contains("already exists") && errors.contains("no-such-program"),
+            "{errors}"
+        );
+        assert_eq!(
+            Vec::from_iter(tenant.json("container ps").as_array().unwrap().iter().map(|row| &row["state"])),
+            ["running"]
+        );
 
-        assert_eq!(tenant.text(&format!("container run --cluster web --name kept --wait {BUSYBOX} echo hello")), "hello\n");
-        let logged = docker(&["logs", "-t", &format!("jeroboam-{}", tenant.json("container show kept")["uuid"].as_str().unwrap())]);
+        assert_eq!(
+            tenant.text(&format!("container run --cluster web --name kept --wait {BUSYBOX} echo hello")),
+            "hello\n"
+        );
+        let logged = docker(&[
+            "logs",
+            "-t",
+            &format!("jeroboam-{}", tenant.json("container show kept")["uuid"].as_str().unwrap()),
+        ]);
         for flag in ["", "--follow"] {
             assert_eq!(tenant.text(&format!("container logs kept -t --since 1h {flag}")), logged);
             assert_eq!(tenant.text(&format!("container logs kept --since 2038-01-01 {flag}")), "");
@@ -66,16 +101,31 @@ fn a_job_finds_its_server_and_returns_its_exit_status() {
 fn a_job_is_removed_after_an_unknown_user_or_with_closed_outputs() {
     with_cluster(|tenant| {
         for (user, cause) in [("nosuch", "unable to find user"), ("0:nosuch", "unable to find group")] {
-            let (status, _, errors) = tenant.piped(&format!("container run --cluster web --user {user} {BUSYBOX} true"), Vec::new());
+            let (status, _, errors) = tenant
+                .piped(&format!("container run --cluster web --user {user} {BUSYBOX} true"), Vec::new());
             assert!(status == Some(1) && errors.contains(cause) && errors.contains("400"), "{errors}");
         }
-        tenant.fails(&format!("container run --cluster web --health-retries 2 {BUSYBOX} true"), 2, "--health-cmd");
+        tenant.fails(
+            &format!("container run --cluster web --health-retries 2 {BUSYBOX} true"),
+            2,
+            "--health-cmd",
+        );
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
         // The warning of a repeated variable comes before the creation.
-        let mut job = tenant.command(&format!("container run --cluster web --rm --env-file f {BUSYBOX} sh -c 'echo a; exit 3'"));
+        let mut job = tenant.command(&format!(
+            "container run --cluster web --rm --env-file f {BUSYBOX} sh -c 'echo a; exit 3'"
+        ));
         fs::write(tenant.directory.path().join("f"), "A=1\nA=2\n").unwrap();
-        assert_eq!(job.current_dir(tenant.directory.path()).stderr(writer).stdout(Stdio::null()).status().unwrap().code(), Some(3));
+        assert_eq!(
+            job.current_dir(tenant.directory.path())
+                .stderr(writer)
+                .stdout(Stdio::null())
+                .status()
+                .unwrap()
+                .code(),
+            Some(3)
+        );
         assert_eq!(tenant.json("container ps"), serde_json::json!([]));
     });
 }
@@ -84,19 +134,29 @@ fn a_job_is_removed_after_an_unknown_user_or_with_closed_outputs() {
 fn check_problems(tenant: &Tenant) {
     let run = "container run --cluster web --name";
     for (name, file) in [("well", "passwd"), ("sick", "missing")] {
-        let check = format!("--health-cmd 'wget -q -O /dev/null http://127.0.0.1/{file} || exit 1' --health-interval 1s");
+        let check = format!(
+            "--health-cmd 'wget -q -O /dev/null http://127.0.0.1/{file} || exit 1' --health-interval 1s"
+        );
         tenant.text(&format!("{run} {name} --restart always {check} {BUSYBOX} {SERVER}"));
     }
     tenant.text(&format!("{run} loop --restart always {BUSYBOX} sh -c 'sleep 0.5; exit 1'"));
     // The kernel's notice of a kill can reach Docker after the exit, so the shell outlives its child.
-    tenant.text(&format!("{run} greedy -m 16m {BUSYBOX} sh -c 'dd if=/dev/zero of=/dev/null bs=200M count=1; sleep 2; exit 137'"));
-    for (name, part, state) in
-        [("sick", "404 Not Found", None), ("loop", " restarts", Some("restarting")), ("greedy", "memory", Some("failed"))]
-    {
-        tenant
-            .until(name, |shown| shown["problem"]["cause"].to_string().contains(part) && state.is_none_or(|state| shown["state"] == state));
+    tenant.text(&format!(
+        "{run} greedy -m 16m {BUSYBOX} sh -c 'dd if=/dev/zero of=/dev/null bs=200M count=1; sleep 2; exit \
+         137'"
+    ));
+    for (name, part, state) in [
+        ("sick", "404 Not Found", None),
+        ("loop", " restarts", Some("restarting")),
+        ("greedy", "memory", Some("failed")),
+    ] {
+        tenant.until(name, |shown| {
+            shown["problem"]["cause"].to_string().contains(part)
+                && state.is_none_or(|state| shown["state"] == state)
+        });
     }
-    // The filter reads the records. A list shows them too if the engine is slow, and they follow `show` by up to a poll.
+    // The filter reads the records. A list shows them too if the engine is slow, and they follow `show` by up
+    // to a poll.
     wait_until("the problems are recorded", || {
         let listed = tenant.json("api get containers?problem=true");
         listed["containers"].as_array().unwrap().iter().map(|row| &row["name"]).eq(["sick", "loop", "greedy"])
@@ -127,7 +187,10 @@ fn names_and_problems_on_real_nodes_of_a_swarm() {
         tenant.text(&format!("container {change}"));
         tenant.text("container exec db cp /data/kept /bin/busybox /etc");
         for replica in [1, 2] {
-            let fetch = format!("container exec --replica {replica} site sh -c 'wget -qO- http://db/busybox | cmp - /bin/busybox'");
+            let fetch = format!(
+                "container exec --replica {replica} site sh -c 'wget -qO- http://db/busybox | cmp - \
+                 /bin/busybox'"
+            );
             wait_until("the name leads to the server", || tenant.piped(&fetch, Vec::new()).0 == Some(0));
         }
     }

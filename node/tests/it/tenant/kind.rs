@@ -7,12 +7,17 @@ use crate::said;
 
 #[test]
 fn kubectl_and_dns_work_on_real_nodes_of_kinds_layout() {
-    let image = std::env::var("JEROBOAM_TEST_KIND_IMAGE").unwrap_or_else(|_| "jeroboam/kind-node:1".to_owned());
+    let image =
+        std::env::var("JEROBOAM_TEST_KIND_IMAGE").unwrap_or_else(|_| "jeroboam/kind-node:1".to_owned());
     if !super::has_nodes(&image) {
         return;
     }
     let tenant = Tenant::with_docker(1);
-    let cluster = Cluster::create(&tenant, &format!("template create docker --coe kubernetes --driver local --image {image}"), "");
+    let cluster = Cluster::create(
+        &tenant,
+        &format!("template create docker --coe kubernetes --driver local --image {image}"),
+        "",
+    );
     let nodes = cluster.containers();
     let kubectl = tenant.directory.path().join("kubectl");
     docker(&["cp", &format!("{}:/usr/bin/kubectl", nodes[0]), kubectl.to_str().unwrap()]);
@@ -28,7 +33,14 @@ fn kubectl_and_dns_work_on_real_nodes_of_kinds_layout() {
     };
     let kubectl = |line: &str| {
         let mut command = Command::new(&kubectl);
-        said(&command.args(shlex::split(line).unwrap()).env_clear().env("HOME", tenant.directory.path()).output().unwrap())
+        said(
+            &command
+                .args(shlex::split(line).unwrap())
+                .env_clear()
+                .env("HOME", tenant.directory.path())
+                .output()
+                .unwrap(),
+        )
     };
     assert!(log_in().ends_with("is now jeroboam-web\n"));
     assert_eq!(kubectl("get nodes --no-headers").matches(" Ready ").count(), 2);
@@ -36,10 +48,18 @@ fn kubectl_and_dns_work_on_real_nodes_of_kinds_layout() {
     // The pod on the master reaches the one on the worker by the name of its Service.
     let run = |name: &str, node: &str, command: &str| {
         let place = format!(r#"--overrides '{{"spec": {{"nodeName": "{node}"}}}}'"#);
-        kubectl(&format!("run {name} --image registry.k8s.io/busybox:1 --restart Never {place} --port 80 -- sh -c '{command}'"));
+        kubectl(&format!(
+            "run {name} --image registry.k8s.io/busybox:1 --restart Never {place} --port 80 -- sh -c \
+             '{command}'"
+        ));
     };
     let check = |name: &str| {
-        run(name, &nodes[0], "until timeout 5 wget -qO- http://web.default.svc.cluster.local/hostname 2>/dev/null; do sleep 1; done");
+        run(
+            name,
+            &nodes[0],
+            "until timeout 5 wget -qO- http://web.default.svc.cluster.local/hostname 2>/dev/null; do sleep \
+             1; done",
+        );
         kubectl(&format!("wait pod/{name} --for jsonpath={{.status.phase}}=Succeeded --timeout 5m"));
         assert_eq!(kubectl(&format!("logs {name}")), "web\n");
     };
@@ -50,7 +70,10 @@ fn kubectl_and_dns_work_on_real_nodes_of_kinds_layout() {
 
     // A manifest that the API server refuses is named by its field, and leaves nothing behind.
     let create = |container: &str| {
-        let manifest = format!("metadata: {{name: p}}\nspec: {{containers: [{{name: c, image: registry.k8s.io/busybox:1, {container}}}]}}");
+        let manifest = format!(
+            "metadata: {{name: p}}\nspec: {{containers: [{{name: c, image: registry.k8s.io/busybox:1, \
+             {container}}}]}}"
+        );
         std::fs::write(tenant.directory.path().join("pod.yaml"), manifest).unwrap();
         "pod create --cluster web -f pod.yaml"
     };

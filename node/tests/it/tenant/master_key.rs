@@ -19,11 +19,16 @@ struct Rotation {
 impl Rotation {
     fn new() -> Self {
         let tenant = Tenant::with_mocks(1);
-        tenant.text("template create k8s --coe kubernetes --driver attach --image none --field tls_disabled=true");
+        tenant.text(
+            "template create k8s --coe kubernetes --driver attach --image none --field tls_disabled=true",
+        );
         (0..6).for_each(|number| drop(tenant.text(&format!("cluster create c{number} -t k8s"))));
         let old = fs::read_to_string(&tenant.members[0].settings["secrets.key_file"]).unwrap();
-        let rotation = Self { tenant, old, new: ::secrets::Keyring::generate().unwrap().text().unwrap().to_string() };
-        wait_until("all are complete", || rotation.tenant.text("cluster list").matches("CREATE_COMPLETE").count() == 6);
+        let rotation =
+            Self { tenant, old, new: ::secrets::Keyring::generate().unwrap().text().unwrap().to_string() };
+        wait_until("all are complete", || {
+            rotation.tenant.text("cluster list").matches("CREATE_COMPLETE").count() == 6
+        });
         rotation.create_pods("before");
         rotation
     }
@@ -34,7 +39,8 @@ impl Rotation {
 
     fn create_pods(&self, name: &str) {
         for number in 0..6 {
-            let manifest = format!("metadata: {{name: {name}{number}}}\nspec: {{containers: [{{name: c, image: i}}]}}");
+            let manifest =
+                format!("metadata: {{name: {name}{number}}}\nspec: {{containers: [{{name: c, image: i}}]}}");
             fs::write(self.tenant.directory.path().join("pod.yaml"), manifest).unwrap();
             self.tenant.text(&format!("pod create --cluster c{number} -f pod.yaml"));
         }
@@ -44,7 +50,10 @@ impl Rotation {
     fn join(&self, number: usize) -> Member {
         let mut member = Member::new(&self.tenant.directory.path().join(number.to_string()));
         member.settings = self.voter().settings.clone();
-        member.set("secrets.key_file", self.tenant.directory.path().join(format!("{number}.key")).to_str().unwrap());
+        member.set(
+            "secrets.key_file",
+            self.tenant.directory.path().join(format!("{number}.key")).to_str().unwrap(),
+        );
         give(&member, &self.old);
         member.start(&["--token", &token(self.voter()), "--set=cluster.promote=false"]);
         member.status();
@@ -60,7 +69,8 @@ impl Rotation {
     /// Asks for an even spread, and returns the number of a member's clusters.
     fn owned_by(&self, number: usize) -> u64 {
         said(&self.voter().ask(&["ownership", "rebalance"]));
-        let status: serde_json::Value = serde_json::from_str(&said(&self.voter().ask(&["status", "--json"]))).unwrap();
+        let status: serde_json::Value =
+            serde_json::from_str(&said(&self.voter().ask(&["status", "--json"]))).unwrap();
         status["members"][number - 1]["bays"].as_u64().unwrap()
     }
 }
@@ -117,7 +127,10 @@ fn a_member_that_cannot_decrypt_owns_nothing_until_it_has_the_key() {
         "--set=drivers.docker.endpoint=",
         &format!("--set=secrets.key_file={key_file}"),
     ]);
-    assert!(String::from_utf8_lossy(&doctor.stdout).contains("not compared with the active key"), "{doctor:?}");
+    assert!(
+        String::from_utf8_lossy(&doctor.stdout).contains("not compared with the active key"),
+        "{doctor:?}"
+    );
 }
 
 #[test]

@@ -11,7 +11,10 @@ use crate::{group::wait_until, member::block_on, said};
 #[track_caller]
 fn assert_warns(tenant: &Tenant, line: &str, warning: &str) {
     let output = tenant.command(line).output().unwrap();
-    assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).matches(warning).count() == 1, "{line}: {output:?}");
+    assert!(
+        output.status.success() && String::from_utf8_lossy(&output.stderr).matches(warning).count() == 1,
+        "{line}: {output:?}"
+    );
 }
 
 #[test]
@@ -27,7 +30,8 @@ fn likely_mistakes_are_named_and_stop_no_script() {
     assert!(tenant.text("cluster rm web --plan").ends_with("Nothing was changed.\n"));
     let list = tenant.text("cluster ls --wide");
     assert!(list.contains("CREATE_COMPLETE") && list.contains("demo"), "{list}");
-    let headings = |line| Vec::from_iter(tenant.text(line).lines().next().unwrap().split_whitespace()).join(" ");
+    let headings =
+        |line| Vec::from_iter(tenant.text(line).lines().next().unwrap().split_whitespace()).join(" ");
     assert_eq!(headings("cluster ls"), "NAME STATUS HEALTH_STATUS MASTER_COUNT NODE_COUNT UUID");
     assert_eq!(headings("container ls"), "NAME STATUS IMAGE COMMAND PORTS UUID");
     assert_eq!(headings("container ls --wide"), "NAME STATUS IMAGE COMMAND PORTS PROBLEM UUID");
@@ -53,7 +57,10 @@ fn likely_mistakes_are_named_and_stop_no_script() {
     ] {
         warns(&format!("{start}auto_healing_enabeld=true"), "did you mean auto_healing_enabled?");
     }
-    warns("template update typo name=é 'labels/maintenance_window=Sat 22:00-04:00 UTC'", "must be without a time zone");
+    warns(
+        "template update typo name=é 'labels/maintenance_window=Sat 22:00-04:00 UTC'",
+        "must be without a time zone",
+    );
     let unrelated = tenant.command("template update é labels/team=a").output().unwrap();
     assert!(unrelated.status.success() && unrelated.stderr.is_empty(), "{unrelated:?}");
     // The second lookup finds two.
@@ -62,7 +69,11 @@ fn likely_mistakes_are_named_and_stop_no_script() {
     warns("cluster ls --config cluster.yaml", "have no effect on this request");
     for rest in ["-d busybox sleep 1", "-d busybox", "-d --name a busybox"] {
         let output = tenant.command(&format!("container run --cluster web {rest}")).output().unwrap();
-        assert!(output.status.code() == Some(2) && String::from_utf8_lossy(&output.stderr).contains("detached by default"), "{output:?}");
+        assert!(
+            output.status.code() == Some(2)
+                && String::from_utf8_lossy(&output.stderr).contains("detached by default"),
+            "{output:?}"
+        );
     }
 
     let body = json!({"name": "file", "coe": "swarm", "driver": "local", "image_id": "none"});
@@ -76,14 +87,23 @@ fn a_container_runs_without_the_right_to_show_its_cluster() {
     let tenant = Tenant::new(1, |backend, directory| {
         let policy = directory.join("policy.yaml");
         fs::write(&policy, r#""cluster:get": "!""#).unwrap();
-        backend.member_settings(directory).unwrap().into_iter().chain([("api.policy".to_owned(), policy.display().to_string())]).collect()
+        backend
+            .member_settings(directory)
+            .unwrap()
+            .into_iter()
+            .chain([("api.policy".to_owned(), policy.display().to_string())])
+            .collect()
     });
     tenant.text(DOCKER);
     tenant.text("cluster create web -t docker");
     wait_until("the cluster is complete", || tenant.text("cluster ls").contains("CREATE_COMPLETE"));
     tenant.fails("cluster show web", 1, "(HTTP 403)");
     tenant.text("container run --cluster web --name a busybox");
-    assert_warns(&tenant, "container run --cluster web --name a --yes busybox", "a container named a already exists");
+    assert_warns(
+        &tenant,
+        "container run --cluster web --name a --yes busybox",
+        "a container named a already exists",
+    );
     let refusal = tenant.fails("container show a", 1, "(HTTP 409)");
     let all = tenant.json("container ls");
     assert!([0, 1].iter().all(|index| refusal.contains(all[index]["uuid"].as_str().unwrap())), "{refusal}");
@@ -92,17 +112,29 @@ fn a_container_runs_without_the_right_to_show_its_cluster() {
 #[test]
 fn two_projects_clusters_of_one_name_stay_apart() {
     let tenant = Tenant::new(1, |backend, directory| {
-        fs::write(directory.join("api.tokens"), TOKENS.replace("secret", "other").replace("demo", "ops") + TOKENS).unwrap();
+        fs::write(
+            directory.join("api.tokens"),
+            TOKENS.replace("secret", "other").replace("demo", "ops") + TOKENS,
+        )
+        .unwrap();
         backend.member_settings(directory).unwrap().into_iter().collect()
     });
     let file = tenant.directory.path().join("config");
-    let run = |token, line: &str| said(&tenant.command(line).env("OS_TOKEN", token).env("KUBECONFIG", &file).output().unwrap());
+    let run = |token, line: &str| {
+        said(&tenant.command(line).env("OS_TOKEN", token).env("KUBECONFIG", &file).output().unwrap())
+    };
     let parse = |text: String| serde_json::from_str::<Value>(&text).unwrap();
-    let image = tenant.backend.cloud(|cloud| cloud.resources.add("images", json!({"name": "node"})))["id"].take();
+    let image =
+        tenant.backend.cloud(|cloud| cloud.resources.add("images", json!({"name": "node"})))["id"].take();
     let api = block_on(async { FakeKubernetes::start() }).unwrap();
     tenant.backend.meddle(|world| world.api_address = api.listener.url());
     let [own, other] = ["secret", "other"].map(|token| {
-        run(token, &format!("template create k8s --coe kubernetes --driver heat --image {image} --external-network public"));
+        run(
+            token,
+            &format!(
+                "template create k8s --coe kubernetes --driver heat --image {image} --external-network public"
+            ),
+        );
         let created = parse(run(token, "cluster create web -t k8s --wait --timeout 1m --json"));
         run(token, "cluster kubeconfig web --merge");
         created["cluster"].as_str().unwrap().to_owned()
@@ -110,8 +142,13 @@ fn two_projects_clusters_of_one_name_stay_apart() {
     let merged = parse(fs::read_to_string(&file).unwrap());
     let printed = parse(run("secret", "cluster kubeconfig web --file -"));
     assert!(!tenant.directory.path().join("-").exists());
-    assert_eq!([0, 1].map(|index| merged["contexts"][index]["name"].clone()), ["jeroboam-web".to_owned(), format!("jeroboam-web-{other}")]);
-    let authority = |config: &Value, index: usize| config["clusters"][index]["cluster"]["certificate-authority-data"].clone();
+    assert_eq!(
+        [0, 1].map(|index| merged["contexts"][index]["name"].clone()),
+        ["jeroboam-web".to_owned(), format!("jeroboam-web-{other}")]
+    );
+    let authority = |config: &Value, index: usize| {
+        config["clusters"][index]["cluster"]["certificate-authority-data"].clone()
+    };
     assert_eq!([0, 1].map(|index| authority(&merged, index) == authority(&printed, 0)), [true, false]);
 
     tenant.text("cluster create web -t k8s");

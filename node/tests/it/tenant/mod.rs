@@ -20,7 +20,8 @@ use testkit::backend::{Backend, Script, cloud};
 
 use crate::{Member, complaint, group::BOOTSTRAP, jeroboam, member::block_on, said};
 
-const TOKENS: &str = "[[token]]\ntoken = \"secret\"\nproject_id = \"demo\"\nuser_id = \"alice\"\nroles = [\"member\"]\n";
+const TOKENS: &str =
+    "[[token]]\ntoken = \"secret\"\nproject_id = \"demo\"\nuser_id = \"alice\"\nroles = [\"member\"]\n";
 const DOCKER: &str = "template create docker --coe swarm --driver local --image none";
 
 /// Whether the tests that boot containers of this node image are to run. If not, it reports the skip.
@@ -43,8 +44,10 @@ impl Tenant {
     fn new(count: usize, settings: impl Fn(&Backend, &Path) -> Vec<(String, String)>) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let backend = block_on(Backend::start_cloud()).unwrap();
-        let files =
-            [("api.tokens", TOKENS.to_owned()), ("secrets.key_file", ::secrets::Keyring::generate().unwrap().text().unwrap().to_string())];
+        let files = [
+            ("api.tokens", TOKENS.to_owned()),
+            ("secrets.key_file", ::secrets::Keyring::generate().unwrap().text().unwrap().to_string()),
+        ];
         let mut members: Vec<Member> = Vec::new();
         for number in 1..=count {
             let mut member = Member::new(&directory.path().join(number.to_string()));
@@ -66,7 +69,9 @@ impl Tenant {
     /// With pages of two objects.
     fn with_mocks(count: usize) -> Self {
         let pages = || ("api.max_page_size".to_owned(), "2".to_owned());
-        Self::new(count, |backend, directory| backend.member_settings(directory).unwrap().into_iter().chain([pages()]).collect())
+        Self::new(count, |backend, directory| {
+            backend.member_settings(directory).unwrap().into_iter().chain([pages()]).collect()
+        })
     }
 
     fn urls(&self) -> String {
@@ -94,7 +99,10 @@ impl Tenant {
     #[track_caller]
     fn fails(&self, line: &str, status: i32, message: &str) -> String {
         let output = self.command(line).output().unwrap();
-        assert!(output.status.code() == Some(status) && complaint(&output).contains(message), "{line}: {output:?}");
+        assert!(
+            output.status.code() == Some(status) && complaint(&output).contains(message),
+            "{line}: {output:?}"
+        );
         String::from_utf8(output.stderr).unwrap()
     }
 }
@@ -104,11 +112,19 @@ fn templates_keep_odd_names_and_all_pages_are_listed() {
     let tenant = Tenant::with_mocks(1);
     let names = ["a/b?c#d", "$(touch hacked) x", "50% é", "e\u{1b}[2J", "plain"];
     for name in names.map(|name| shlex::try_quote(name).unwrap()) {
-        tenant.text(&format!("template create {name} --coe swarm --driver local --image none --label a=b=c --field tls_disabled=true"));
+        tenant.text(&format!(
+            "template create {name} --coe swarm --driver local --image none --label a=b=c --field \
+             tls_disabled=true"
+        ));
         let shown = tenant.json(&format!("template show {name}"));
         assert_eq!([&shown["labels"], &shown["tls_disabled"]], [&json!({"a": "b=c"}), &json!(true)]);
     }
-    assert_eq!(Vec::from_iter(tenant.json("template list").as_array().unwrap().iter().map(|row| row["name"].clone())), names);
+    assert_eq!(
+        Vec::from_iter(
+            tenant.json("template list").as_array().unwrap().iter().map(|row| row["name"].clone())
+        ),
+        names
+    );
     assert!(tenant.text("template list").contains("e\\u{1b}[2J"));
     let updated = tenant.json("template update plain labels/d=e image_id=next --remove labels/a");
     assert_eq!([&updated["labels"], &updated["image_id"]], [&json!({"d": "e"}), &json!("next")]);
@@ -121,9 +137,10 @@ fn templates_keep_odd_names_and_all_pages_are_listed() {
 
     let complete = |line: &str| {
         let program = env!("CARGO_BIN_EXE_jeroboam");
-        let script =
-            "source <($0 completion bash); COMP_LINE=$1 COMP_POINT=${#1}; read -ra COMP_WORDS <<<$1; COMP_CWORD=$((${#COMP_WORDS[@]} - 1))
-            _jeroboam_with_names $0 \"${COMP_WORDS[-1]}\" \"${COMP_WORDS[-2]}\"; eval \"printf '%s\\n' ${COMPREPLY[*]}\"";
+        let script = "source <($0 completion bash); COMP_LINE=$1 COMP_POINT=${#1}; read -ra COMP_WORDS \
+                      <<<$1; COMP_CWORD=$((${#COMP_WORDS[@]} - 1))
+            _jeroboam_with_names $0 \"${COMP_WORDS[-1]}\" \"${COMP_WORDS[-2]}\"; eval \"printf '%s\\n' \
+                      ${COMPREPLY[*]}\"";
         let mut bash = crate::member::isolated(Command::new("bash"));
         said(
             &bash
@@ -135,7 +152,10 @@ fn templates_keep_odd_names_and_all_pages_are_listed() {
                 .unwrap(),
         )
     };
-    assert_eq!(complete(&format!("jeroboam cluster create web --url {} -t ", tenant.urls())), "$(touch hacked) x\n50% é\nplain\n");
+    assert_eq!(
+        complete(&format!("jeroboam cluster create web --url {} -t ", tenant.urls())),
+        "$(touch hacked) x\n50% é\nplain\n"
+    );
     assert_eq!(complete(&format!("jeroboam template --url={} show pl", tenant.urls())), "plain\n");
     assert!(!tenant.directory.path().join("hacked").exists());
 }
@@ -144,9 +164,12 @@ fn templates_keep_odd_names_and_all_pages_are_listed() {
 fn a_cluster_and_its_node_groups_change_and_a_failure_ends_the_wait() {
     let tenant = Tenant::with_mocks(1);
     for name in ["old", "new"] {
-        let image = tenant.backend.cloud(|cloud| cloud.resources.add("images", json!({"name": name})))["id"].take();
-        tenant
-            .text(&format!("template create {name} --coe swarm-mode --driver heat --image {image} --field docker_volume_size=1 --external-network public --label a=1"));
+        let image =
+            tenant.backend.cloud(|cloud| cloud.resources.add("images", json!({"name": name})))["id"].take();
+        tenant.text(&format!(
+            "template create {name} --coe swarm-mode --driver heat --image {image} --field \
+             docker_volume_size=1 --external-network public --label a=1"
+        ));
     }
     assert!(tenant.text("cluster create web -t old --plan").ends_with("Nothing was changed.\n"));
     assert_eq!(tenant.json("cluster list"), json!([]));
@@ -169,14 +192,22 @@ fn a_cluster_and_its_node_groups_change_and_a_failure_ends_the_wait() {
     tenant.fails("cluster resize web 3 --wait", 1, "ended as FAILED: ");
     tenant.fails("cluster wait web", 1, "its status is UPDATE_FAILED: ");
     tenant.backend.play(healthy);
-    let failed = tenant.json("cluster operation list web --state failed")[0]["operation"].as_str().unwrap().to_owned();
+    let failed =
+        tenant.json("cluster operation list web --state failed")[0]["operation"].as_str().unwrap().to_owned();
     assert!(tenant.text(&format!("cluster operation show {failed}")).contains("provision.update"));
     assert_eq!(tenant.json(&format!("cluster operation retry {failed} --wait"))["state"], "SUCCEEDED");
     assert_eq!(tenant.json("cluster list --status '*_COMPLETE'")[0]["node_count"], 3);
     assert_eq!(tenant.json("cluster upgrade web new --plan")["operation"]["kind"], "cluster.upgrade");
 
     let uuid = tenant.json("cluster delete web")["cluster"].as_str().unwrap().to_owned();
-    assert!(tenant.text(&format!("cluster events {uuid} --follow")).lines().last().unwrap().contains("cluster.deleted"));
+    assert!(
+        tenant
+            .text(&format!("cluster events {uuid} --follow"))
+            .lines()
+            .last()
+            .unwrap()
+            .contains("cluster.deleted")
+    );
     tenant.text(&format!("cluster wait {uuid}"));
     tenant.fails(&format!("cluster wait {failed}"), 1, "could not be found");
     tenant.fails("cluster list --data-dir .", 2, "cannot be combined");
@@ -187,11 +218,19 @@ fn containers_and_pods_get_their_arguments_unchanged() {
     let tenant = Tenant::with_mocks(1);
     tenant.text(DOCKER);
     tenant.text("cluster create docker -t docker --wait");
-    tenant.text("container run --cluster docker --name web -e A=b=c --memory 64m busybox sh -c 'echo \"$A\"' --json -d");
+    tenant.text(
+        "container run --cluster docker --name web -e A=b=c --memory 64m busybox sh -c 'echo \"$A\"' --json \
+         -d",
+    );
     let shown = tenant.json("container show web");
-    assert_eq!(shlex::split(shown["command"].as_str().unwrap()).unwrap(), ["sh", "-c", "echo \"$A\"", "--json", "-d"]);
+    assert_eq!(
+        shlex::split(shown["command"].as_str().unwrap()).unwrap(),
+        ["sh", "-c", "echo \"$A\"", "--json", "-d"]
+    );
     assert_eq!([&shown["environment"]["A"], &shown["memory"], &shown["status"]], ["b=c", "64m", "Running"]);
-    for (action, status) in [("pause", "Paused"), ("unpause", "Running"), ("stop", "Stopped"), ("restart", "Running")] {
+    for (action, status) in
+        [("pause", "Paused"), ("unpause", "Running"), ("stop", "Stopped"), ("restart", "Running")]
+    {
         tenant.text(&format!("container {action} web --cluster docker"));
         assert_eq!(tenant.json("container list")[0]["status"], status);
     }
@@ -200,10 +239,17 @@ fn containers_and_pods_get_their_arguments_unchanged() {
     tenant.text("template create k8s --coe kubernetes --driver attach --image none");
     tenant.text("cluster create k8s -t k8s --wait");
     let manifest = |image: &str| {
-        format!("apiVersion: v1\nkind: Pod\nmetadata:\n  name: web\nspec:\n  containers:\n  - name: web\n    image: {image}\n")
+        format!(
+            "apiVersion: v1\nkind: Pod\nmetadata:\n  name: web\nspec:\n  containers:\n  - name: web\n    \
+             image: {image}\n"
+        )
     };
     // As Windows saves it.
-    let saved = Vec::from_iter(format!("\u{feff}{}", manifest("one").replace('\n', "\r\n")).encode_utf16().flat_map(u16::to_le_bytes));
+    let saved = Vec::from_iter(
+        format!("\u{feff}{}", manifest("one").replace('\n', "\r\n"))
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes),
+    );
     let file = tenant.directory.path().join("pod.yaml");
     fs::write(&file, saved).unwrap();
     assert_eq!(tenant.text("pod create --cluster k8s -f pod.yaml"), "pod web is created\n");
@@ -223,17 +269,30 @@ fn the_driver_openstack_shows_its_plan_and_the_stage_of_each_node() {
         fs::write(directory.join("password"), cloud::PASSWORD).unwrap();
         let identity = backend.identity();
         let password = directory.join("password").display().to_string();
-        let login = [("auth_url", identity.as_str()), ("user", "demo"), ("project", "demo"), ("password_file", &password)];
-        let settings = login.into_iter().chain([("api_url", "https://127.0.0.1:1"), ("api_cidr", "127.0.0.0/8")]);
+        let login = [
+            ("auth_url", identity.as_str()),
+            ("user", "demo"),
+            ("project", "demo"),
+            ("password_file", &password),
+        ];
+        let settings =
+            login.into_iter().chain([("api_url", "https://127.0.0.1:1"), ("api_cidr", "127.0.0.0/8")]);
         settings.map(|(key, value)| (format!("drivers.openstack.{key}"), value.to_owned())).collect()
     });
-    tenant.text("template create k8s --coe kubernetes --image atomic --flavor m1.small --master-flavor m1.small --external-network public");
+    tenant.text(
+        "template create k8s --coe kubernetes --image atomic --flavor m1.small --master-flavor m1.small \
+         --external-network public",
+    );
     let plan = tenant.text("cluster create web -t k8s --nodes 2 --plan");
     assert!(plan.matches("\ncreate ").count() == 3 && plan.contains("3 instances"), "{plan}");
     tenant.text("cluster create web -t k8s");
     // No server of the fake cloud joins.
-    crate::group::wait_until("the master boots", || tenant.text("cluster resources web").contains(" booting"));
-    assert!(tenant.fails("cluster wait web --timeout 1s", 1, "timed out").contains("node master-000000: booting"));
+    crate::group::wait_until("the master boots", || {
+        tenant.text("cluster resources web").contains(" booting")
+    });
+    assert!(
+        tenant.fails("cluster wait web --timeout 1s", 1, "timed out").contains("node master-000000: booting")
+    );
 
     tenant.fails("cluster kubeconfig web --role viewer --file config", 1, "no api_address yet");
     assert!(!tenant.directory.path().join("config").exists());

@@ -23,7 +23,8 @@ use crate::{
 
 const SECRET: &str = "environment-value-91c2";
 /// Serves `/etc`, and exits with 3 once `/tmp/crash` exists.
-const SERVER: &str = "sh -c 'trap exit TERM; httpd -h /etc; until rm /tmp/crash 2>/dev/null; do sleep 0.1; done; exit 3'";
+const SERVER: &str =
+    "sh -c 'trap exit TERM; httpd -h /etc; until rm /tmp/crash 2>/dev/null; do sleep 0.1; done; exit 3'";
 
 /// A cluster named `web` on the real engine. Whatever is left of it is removed at the end.
 pub(super) struct Cluster {
@@ -36,22 +37,37 @@ impl Cluster {
         tenant.text(template);
         tenant.text(&format!("cluster create web -t docker {flags}"));
         let uuid = tenant.json("cluster show web")["uuid"].as_str().unwrap().to_owned();
-        let cluster = Self { deletion: tenant.command(&format!("cluster delete {uuid} --retry-for 3s")), uuid };
+        let cluster =
+            Self { deletion: tenant.command(&format!("cluster delete {uuid} --retry-for 3s")), uuid };
         tenant.text("cluster wait web --timeout 10m");
         cluster
     }
 
     pub(super) fn swarm(tenant: &Tenant) -> Self {
-        let cluster = Self::create(tenant, "template create docker --coe swarm-mode --driver local --image jeroboam/swarm-node:1", "");
+        let cluster = Self::create(
+            tenant,
+            "template create docker --coe swarm-mode --driver local --image jeroboam/swarm-node:1",
+            "",
+        );
         wait_until("the nodes have their image", || {
-            cluster.containers().iter().all(|node| docker(&["exec", node, "docker", "images"]).contains("jeroboam/busybox"))
+            cluster
+                .containers()
+                .iter()
+                .all(|node| docker(&["exec", node, "docker", "images"]).contains("jeroboam/busybox"))
         });
         cluster
     }
 
     /// Returns the names of its Docker containers, in order.
     pub(super) fn containers(&self) -> Vec<String> {
-        let listed = docker(&["ps", "--all", "--format", "{{.Names}}", "--filter", &format!("label=jeroboam.cluster={}", self.uuid)]);
+        let listed = docker(&[
+            "ps",
+            "--all",
+            "--format",
+            "{{.Names}}",
+            "--filter",
+            &format!("label=jeroboam.cluster={}", self.uuid),
+        ]);
         Vec::from_iter(std::collections::BTreeSet::from_iter(listed.lines().map(str::to_owned)))
     }
 }
@@ -61,9 +77,14 @@ impl Drop for Cluster {
         // Otherwise its owner would create the removed containers again.
         let _accepted = self.deletion.output();
         let filter = format!("label=jeroboam.cluster={}", self.uuid);
-        let output = |arguments: Vec<&str>| Command::new("docker").args(arguments).output().map(|output| output.stdout).unwrap_or_default();
-        for (list, remove) in [("ps -aq", "rm -fv"), ("network ls -q", "network rm"), ("volume ls -q", "volume rm")] {
-            // A removal fails while the owner is at the same container, and the chaos campaigns refuse an engine with leftovers.
+        let output = |arguments: Vec<&str>| {
+            Command::new("docker").args(arguments).output().map(|output| output.stdout).unwrap_or_default()
+        };
+        for (list, remove) in
+            [("ps -aq", "rm -fv"), ("network ls -q", "network rm"), ("volume ls -q", "volume rm")]
+        {
+            // A removal fails while the owner is at the same container, and the chaos campaigns refuse an
+            // engine with leftovers.
             for _ in 0..100 {
                 let ids = output(list.split(' ').chain(["--filter", &filter]).collect());
                 if ids.is_empty() {
@@ -78,14 +99,22 @@ impl Drop for Cluster {
 
 impl Tenant {
     pub(super) fn with_docker(count: usize) -> Self {
-        let settings =
-            [("drivers.docker.endpoint", "unix:///var/run/docker.sock"), ("conductor.poll_min", "1s"), ("conductor.poll_max", "2s")];
+        let settings = [
+            ("drivers.docker.endpoint", "unix:///var/run/docker.sock"),
+            ("conductor.poll_min", "1s"),
+            ("conductor.poll_max", "2s"),
+        ];
         Self::new(count, |_, _| settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into())
     }
 
     /// Returns the index of the member that owns the only cluster.
     pub(super) fn owner(&self) -> usize {
-        let status = self.members.iter().map(|member| member.ask(&["status", "--json"])).find(|output| output.status.success()).unwrap();
+        let status = self
+            .members
+            .iter()
+            .map(|member| member.ask(&["status", "--json"]))
+            .find(|output| output.status.success())
+            .unwrap();
         let status: Value = serde_json::from_slice(&status.stdout).unwrap();
         usize::try_from(status["bays"][0]["owner"].as_u64().unwrap()).unwrap() - 1
     }
@@ -105,7 +134,13 @@ impl Tenant {
 
     /// Runs a command with this input, and returns its exit status, standard output and standard error.
     pub(super) fn piped(&self, line: &str, input: Vec<u8>) -> (Option<i32>, Vec<u8>, String) {
-        let mut child = self.command(line).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child = self
+            .command(line)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
         let mut stdin = child.stdin.take().unwrap();
         std::thread::spawn(move || stdin.write_all(&input));
         let output = child.wait_with_output().unwrap();
@@ -124,7 +159,12 @@ pub(super) fn answers(address: &str) -> bool {
 }
 
 pub(super) fn addresses(container: &Value) -> Vec<String> {
-    container["ports"][0]["addresses"].as_array().unwrap().iter().map(|address| address.as_str().unwrap().to_owned()).collect()
+    container["ports"][0]["addresses"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|address| address.as_str().unwrap().to_owned())
+        .collect()
 }
 
 #[test]
@@ -137,35 +177,56 @@ fn a_web_server_from_a_private_registry_outlasts_its_crash_and_its_owner() {
     let _cluster = Cluster::create(&tenant, DOCKER, "");
     let run = |name: &str, password: &str| {
         fs::write(tenant.directory.path().join("password"), format!("{password}\r\n")).unwrap();
-        let flags = "-p 80 --restart on-failure --health-cmd 'wget -q -O /dev/null http://127.0.0.1/passwd' --health-interval 1s";
+        let flags = "-p 80 --restart on-failure --health-cmd 'wget -q -O /dev/null http://127.0.0.1/passwd' \
+                     --health-interval 1s";
         let login = format!("--registry-user {USER} --registry-password-file password");
-        format!("container run --cluster web --name {name} -e KEY={SECRET} {flags} {login} {} {SERVER}", registry.image())
+        format!(
+            "container run --cluster web --name {name} -e KEY={SECRET} {flags} {login} {} {SERVER}",
+            registry.image()
+        )
     };
-    // A refusal is the result of one attempt. A failure that is retried would end as 503, or not within the request.
-    tenant.fails(&format!("container run --cluster web {}", registry.image()), 1, "no basic auth credentials (HTTP 400)");
+    // A refusal is the result of one attempt. A failure that is retried would end as 503, or not within the
+    // request.
+    tenant.fails(
+        &format!("container run --cluster web {}", registry.image()),
+        1,
+        "no basic auth credentials (HTTP 400)",
+    );
     tenant.fails(&run("wrong", "wrong"), 1, "authentication required (HTTP 400)");
     assert_eq!(tenant.text("container ls --json"), "[]\n", "a failed run leaves nothing");
     let started = tenant.text(&run("server", PASSWORD));
     let shown = tenant.until("server", |shown| shown["health"] == "healthy");
     let address = addresses(&shown).remove(0);
     assert!(started.contains(&format!("{address}->80/tcp")) && answers(&address), "{started}");
-    assert!(shown["environment"]["KEY"] == SECRET && shown["registry_username"] == USER && !shown.to_string().contains(PASSWORD));
+    assert!(
+        shown["environment"]["KEY"] == SECRET
+            && shown["registry_username"] == USER
+            && !shown.to_string().contains(PASSWORD)
+    );
     // The engine has the image now, which must not make the login optional.
     tenant.fails(&run("cached", "wrong"), 1, "authentication required (HTTP 400)");
 
-    tenant.fails(&format!("container update server --force --registry-user {USER} --registry-password-file password"), 1, "authentication");
+    tenant.fails(
+        &format!("container update server --force --registry-user {USER} --registry-password-file password"),
+        1,
+        "authentication",
+    );
     fs::write(tenant.directory.path().join("password"), PASSWORD).unwrap();
     tenant.text(&format!("container update server --registry-user {USER} --registry-password-file password"));
 
     let name = format!("jeroboam-{}", shown["uuid"].as_str().unwrap());
     docker(&["exec", "-d", &name, "touch", "/tmp/crash"]);
-    wait_until("the container is restarted", || docker(&["inspect", "-f", "{{.RestartCount}}", &name]) == "1\n" && answers(&address));
+    wait_until("the container is restarted", || {
+        docker(&["inspect", "-f", "{{.RestartCount}}", &name]) == "1\n" && answers(&address)
+    });
 
     let owner = tenant.owner();
     let is_over = AtomicBool::new(false);
     let probes = std::thread::scope(|scope| {
-        let probe =
-            || (!is_over.load(Ordering::Relaxed)).then(|| (answers(&address), std::thread::park_timeout(Duration::from_millis(50))).0);
+        let probe = || {
+            (!is_over.load(Ordering::Relaxed))
+                .then(|| (answers(&address), std::thread::park_timeout(Duration::from_millis(50))).0)
+        };
         let probes = scope.spawn(move || Vec::from_iter(std::iter::from_fn(probe)));
         tenant.members[owner].kill();
         // Only an owner runs a command.
@@ -199,7 +260,11 @@ fn followed_logs_continue_through_the_death_of_the_relay_and_of_the_owner() {
     let owner = tenant.owner();
     let [relay, other] = [1, 2].map(|step| (owner + step) % 3);
     let urls = [relay, other].map(|index| format!("http://{}", tenant.members[index].address)).join(",");
-    let mut child = tenant.command(&format!("container logs --follow counter --url {urls}")).stdout(Stdio::piped()).spawn().unwrap();
+    let mut child = tenant
+        .command(&format!("container logs --follow counter --url {urls}"))
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
     let mut followed = Vec::new();
     // Reads up to a line that was written after this call.
@@ -221,7 +286,9 @@ fn followed_logs_continue_through_the_death_of_the_relay_and_of_the_owner() {
     assert_eq!(tenant.text("container logs counter --tail 1"), "last\n");
     assert_eq!(tenant.text("container logs counter --tail 1 --follow --json"), "{\"output\":\"last\\n\"}\n");
     tenant.until("counter", |shown| shown["exit_code"] == 4);
-    wait_until("the list shows the exit", || tenant.text("container list").contains("Stopped (exit status 4)"));
+    wait_until("the list shows the exit", || {
+        tenant.text("container list").contains("Stopped (exit status 4)")
+    });
 }
 
 /// The behaviour that a single engine and a swarm share.
@@ -233,18 +300,29 @@ fn check_replicas_and_sessions(tenant: &Tenant) {
     let all = addresses(&shown);
     assert!(all.len() == 2 && all[0] != all[1], "{shown}");
     wait_until("both replicas answer", || all.iter().all(|address| answers(address)));
-    tenant.fails(&format!("container run --cluster web -p {}:81 {BUSYBOX}", shown["ports"][0]["host_port"]), 1, "is in use");
+    tenant.fails(
+        &format!("container run --cluster web -p {}:81 {BUSYBOX}", shown["ports"][0]["host_port"]),
+        1,
+        "is in use",
+    );
 
     let bytes = Vec::from_iter((0..300_000_u32).map(|number| number.to_le_bytes()[0]));
-    let (status, output, errors) =
-        tenant.piped("container exec -i --replica 2 pair sh -c 'tee /tmp/copy; echo done >&2; exit 7'", bytes.clone());
-    assert!((status, errors.as_str()) == (Some(7), "done\n") && output == bytes, "{status:?} {errors} {}", output.len());
+    let (status, output, errors) = tenant.piped(
+        "container exec -i --replica 2 pair sh -c 'tee /tmp/copy; echo done >&2; exit 7'",
+        bytes.clone(),
+    );
+    assert!(
+        (status, errors.as_str()) == (Some(7), "done\n") && output == bytes,
+        "{status:?} {errors} {}",
+        output.len()
+    );
     assert_eq!(tenant.piped("container exec --replica 1 pair test -e /tmp/copy", Vec::new()).0, Some(1));
     tenant.fails("container exec --replica 3 pair true", 1, "has no replica 3");
     tenant.fails("container logs --replica 3 --follow pair", 1, "has no replica 3");
     tenant.fails("container exec -it pair sh", 2, "not a terminal");
     // `script` gives the client a terminal.
-    let client = format!("stty rows 31 cols 97; {} container exec -it pair sh", env!("CARGO_BIN_EXE_jeroboam"));
+    let client =
+        format!("stty rows 31 cols 97; {} container exec -it pair sh", env!("CARGO_BIN_EXE_jeroboam"));
     let mut script = crate::member::isolated(Command::new("script"));
     script.args(["-qec", &client, "/dev/null"]).env("JEROBOAM_URL", tenant.urls()).env("OS_TOKEN", "secret");
     let mut child = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
@@ -285,9 +363,17 @@ fn replicas_and_sessions_on_docker() {
 
     let other_program = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = other_program.local_addr().unwrap().port();
-    tenant.fails(&format!("container run --cluster web -p {port}:80 {BUSYBOX}"), 1, "address already in use (HTTP 409)");
+    tenant.fails(
+        &format!("container run --cluster web -p {port}:80 {BUSYBOX}"),
+        1,
+        "address already in use (HTTP 409)",
+    );
     let own = tenant.members[1].peer.rsplit(':').next().unwrap();
-    tenant.fails(&format!("container run --cluster web -p {own}:80 {BUSYBOX}"), 1, "a member uses the host port");
+    tenant.fails(
+        &format!("container run --cluster web -p {own}:80 {BUSYBOX}"),
+        1,
+        "a member uses the host port",
+    );
 }
 
 #[test]
@@ -298,7 +384,11 @@ fn replicas_and_sessions_on_real_nodes_of_a_swarm() {
     let tenant = Tenant::with_docker(2);
     let cluster = Cluster::swarm(&tenant);
     check_replicas_and_sessions(&tenant);
-    tenant.fails(&format!("container run --cluster web --replicas 3 -p 80 {BUSYBOX}"), 1, "but the swarm has 2");
+    tenant.fails(
+        &format!("container run --cluster web --replicas 3 -p 80 {BUSYBOX}"),
+        1,
+        "but the swarm has 2",
+    );
 
     // Docker uses a registry without TLS only on loopback, so each node gets one there, with the same images.
     let registry = Registry::start(tenant.directory.path());
@@ -306,7 +396,10 @@ fn replicas_and_sessions_on_real_nodes_of_a_swarm() {
     let run = |password: &str| {
         fs::write(tenant.directory.path().join("password"), password).unwrap();
         let login = format!("--registry-user {USER} --registry-password-file password");
-        format!("container run --cluster web --name {password} --replicas 2 -p 80 {login} {} {SERVER}", registry.image())
+        format!(
+            "container run --cluster web --name {password} --replicas 2 -p 80 {login} {} {SERVER}",
+            registry.image()
+        )
     };
     tenant.fails(&run("wrong"), 1, "authentication required (HTTP 400)");
     tenant.text(&run(PASSWORD));

@@ -19,22 +19,38 @@ const BAY: Duration = Duration::from_secs(60);
 const OTHERS: usize = 5;
 
 /// The container's command, which prints a line every second.
-const COMMAND: &str = "sh -c 'n=0; while true; do n=$((n+1)); echo \"line $n from $(hostname)\"; sleep 1; done'";
+const COMMAND: &str =
+    "sh -c 'n=0; while true; do n=$((n+1)); echo \"line $n from $(hostname)\"; sleep 1; done'";
 
 /// Sends a POST request.
 async fn post(demo: &mut Demo, path: &str, body: Value) -> Result<Value> {
     let address = demo.any()?;
     line(&format!("POST {path} {body}"));
-    demo.rest.expect(&address, &RestRequest { method: "POST", path, body: Some(&body), ..RestRequest::default() }, ACT).await
+    demo.rest
+        .expect(
+            &address,
+            &RestRequest { method: "POST", path, body: Some(&body), ..RestRequest::default() },
+            ACT,
+        )
+        .await
 }
 
 pub(super) async fn make(demo: &mut Demo) -> Result<()> {
     chapter("2. A bay on the local Docker Engine");
     let started = Instant::now();
-    let model =
-        post(demo, "/v1/baymodels", json!({"name": "swarm-model", "coe": "swarm", "image_id": "jeroboam/busybox:1", "keypair_id": "demo"}));
+    let model = post(
+        demo,
+        "/v1/baymodels",
+        json!({
+            "name": "swarm-model",
+            "coe": "swarm",
+            "image_id": "jeroboam/busybox:1",
+            "keypair_id": "demo",
+        }),
+    );
     let model = text(&model.await?, "uuid")?.to_owned();
-    let bay = post(demo, "/v1/bays", json!({"name": "demo-bay", "baymodel_id": model, "node_count": 1})).await?;
+    let bay =
+        post(demo, "/v1/bays", json!({"name": "demo-bay", "baymodel_id": model, "node_count": 1})).await?;
     let bay = text(&bay, "uuid")?.to_owned();
     demo.bay = Some(bay.clone());
     let rest = demo.rest.clone();
@@ -51,9 +67,16 @@ pub(super) async fn make(demo: &mut Demo) -> Result<()> {
         (!seen.ends_with("IN_PROGRESS")).then_some(answer)
     })
     .await?;
-    ensure!(seen == "CREATE_COMPLETE", "the bay is {seen}: {}", done.get("status_reason").unwrap_or(&Value::Null));
+    ensure!(
+        seen == "CREATE_COMPLETE",
+        "the bay is {seen}: {}",
+        done.get("status_reason").unwrap_or(&Value::Null)
+    );
     let (member, epoch) = owner(&rest, &address, &bay).await.context("the bay has no owner")?;
-    line(&format!("member {member} owns it in epoch {epoch}; its engine listens at {}", done.get("api_address").unwrap_or(&Value::Null)));
+    line(&format!(
+        "member {member} owns it in epoch {epoch}; its engine listens at {}",
+        done.get("api_address").unwrap_or(&Value::Null)
+    ));
     for network in docker::networks(&bay).await? {
         line(&format!("docker network ls: {network}"));
     }
@@ -86,7 +109,13 @@ pub(super) async fn run_container(demo: &mut Demo) -> Result<()> {
     chapter("3. A container in the bay");
     let started = Instant::now();
     let bay = demo.bay()?;
-    let spec = json!({"name": "hello", "image": "jeroboam/busybox:1", "bay_uuid": bay, "command": COMMAND, "memory": "64m"});
+    let spec = json!({
+        "name": "hello",
+        "image": "jeroboam/busybox:1",
+        "bay_uuid": bay,
+        "command": COMMAND,
+        "memory": "64m",
+    });
     let container = post(demo, "/v1/containers", spec).await?;
     demo.container = text(&container, "uuid")?.to_owned();
     took("created, not started", started.elapsed());
@@ -107,11 +136,21 @@ pub(super) async fn run_container(demo: &mut Demo) -> Result<()> {
     quote(&execute(&rest, &address, &path, "uname+-a").await?);
     let all = docker::containers(&bay).await?;
     let [one] = all.as_slice() else { bail!("Docker lists {} containers of the bay, expected 1", all.len()) };
-    line(&format!("docker ps -a: {} ({})", one.chars().take(12).collect::<String>(), docker::process_info(one).await?));
+    line(&format!(
+        "docker ps -a: {} ({})",
+        one.chars().take(12).collect::<String>(),
+        docker::process_info(one).await?
+    ));
     Ok(())
 }
 
 /// Runs a command in the container through a member.
-pub(super) async fn execute(rest: &crate::rest::Rest, address: &str, path: &str, command: &str) -> Result<String> {
-    Ok(text(&rest.call(address, "PUT", &format!("{path}/execute?command={command}")).await?, "output")?.to_owned())
+pub(super) async fn execute(
+    rest: &crate::rest::Rest,
+    address: &str,
+    path: &str,
+    command: &str,
+) -> Result<String> {
+    Ok(text(&rest.call(address, "PUT", &format!("{path}/execute?command={command}")).await?, "output")?
+        .to_owned())
 }

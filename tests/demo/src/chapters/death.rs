@@ -27,7 +27,8 @@ pub(super) async fn kill_the_leader(demo: &mut Demo) -> Result<Duration> {
     let victim = line_up(demo).await?;
     let rest = demo.rest.clone();
     let bay = demo.bay()?;
-    let container = docker::containers(&bay).await?.first().cloned().context("Docker lists no container of the bay")?;
+    let container =
+        docker::containers(&bay).await?.first().cloned().context("Docker lists no container of the bay")?;
     let before = docker::process_info(&container).await?;
     let mut survivors = demo.addresses();
     survivors.remove(victim - 1);
@@ -44,7 +45,8 @@ pub(super) async fn kill_the_leader(demo: &mut Demo) -> Result<Duration> {
     moment(Duration::ZERO, &format!("member {victim} is dead"));
     let after = Failover { rest: &rest, survivors: &survivors, victim, killed };
     let path = format!("/v1/containers/{}", demo.container);
-    let (leads, first, owned, answers) = tokio::join!(after.leader(), after.write(&stream), after.owner(&bay), after.execute(&path));
+    let (leads, first, owned, answers) =
+        tokio::join!(after.leader(), after.write(&stream), after.owner(&bay), after.execute(&path));
     leads?;
     owned?;
     answers?;
@@ -53,11 +55,15 @@ pub(super) async fn kill_the_leader(demo: &mut Demo) -> Result<Duration> {
     let made = stream.stop().await?;
     let repeated = made.iter().filter(|one| one.attempts > 1).count();
     line(&format!(
-        "{} creates acknowledged in total, 0 failed; {repeated} were retried, because a third of the requests go to the dead member first",
+        "{} creates acknowledged in total, 0 failed; {repeated} were retried, because a third of the \
+         requests go to the dead member first",
         made.len()
     ));
     let process_info = docker::process_info(&container).await?;
-    ensure!(before == process_info, "the container was disturbed: before the kill {before}, now {process_info}");
+    ensure!(
+        before == process_info,
+        "the container was disturbed: before the kill {before}, now {process_info}"
+    );
     line(&format!("the container kept running: {process_info}"));
     demo.made = made;
     line(&format!("ownership now, according to member {survivor}:"));
@@ -71,7 +77,10 @@ async fn bring_back(demo: &mut Demo, victim: usize) -> Result<()> {
     let started = Instant::now();
     demo.members.spawn(victim, &Settings::new())?;
     demo.members.ready(victim).await?;
-    line(&format!("member {victim} restarted on its data directory and was ready after {}", span(started.elapsed())));
+    line(&format!(
+        "member {victim} restarted on its data directory and was ready after {}",
+        span(started.elapsed())
+    ));
     let back = Instant::now();
     let addresses = demo.addresses();
     let own = demo.members.member(victim)?.address.clone();
@@ -89,12 +98,18 @@ async fn line_up(demo: &mut Demo) -> Result<usize> {
     let any = demo.any()?;
     let (victim, _) = owner(&rest, &any, &bay).await.context("the bay has no owner")?;
     let addresses = demo.addresses();
-    let leading = until(Duration::from_secs(10), "a leader", async || leader(&rest, &addresses).await).await?;
+    let leading =
+        until(Duration::from_secs(10), "a leader", async || leader(&rest, &addresses).await).await?;
     if leading != victim {
         demo.members.command(leading, &["member", "transfer-leader", &victim.to_string()]).await?;
-        until(Duration::from_secs(10), "the leadership transfer", async || (leader(&rest, &addresses).await == Some(victim)).then_some(()))
-            .await?;
-        line(&format!("member {leading} transfers leadership to member {victim}, the bay's owner, so that one kill hits both roles"));
+        until(Duration::from_secs(10), "the leadership transfer", async || {
+            (leader(&rest, &addresses).await == Some(victim)).then_some(())
+        })
+        .await?;
+        line(&format!(
+            "member {leading} transfers leadership to member {victim}, the bay's owner, so that one kill \
+             hits both roles"
+        ));
     } else {
         line(&format!("member {victim} is the leader and the bay's owner, so one kill hits both roles"));
     }
@@ -122,7 +137,8 @@ impl Failover<'_> {
             let made = stream.made();
             made.iter().filter(|one| one.asked >= self.killed).map(|one| one.acknowledged).min()
         };
-        let first = until(MOVE, "a create after the kill", look).await?.saturating_duration_since(self.killed);
+        let first =
+            until(MOVE, "a create after the kill", look).await?.saturating_duration_since(self.killed);
         moment(first, "the first create sent after the kill is acknowledged");
         Ok(first)
     }
@@ -130,14 +146,18 @@ impl Failover<'_> {
     async fn owner(&self, bay: &str) -> Result<()> {
         let look = async || {
             for address in self.survivors {
-                if let Some(found) = owner(self.rest, address, bay).await.filter(|(member, _)| *member != self.victim) {
+                if let Some(found) =
+                    owner(self.rest, address, bay).await.filter(|(member, _)| *member != self.victim)
+                {
                     return Some(found);
                 }
             }
             None
         };
         let (member, epoch) = until(MOVE, "a new owner of the bay", look).await?;
-        let text = format!("member {member} now owns the bay in epoch {epoch} (after the 5 s lease and a 1 s margin)");
+        let text = format!(
+            "member {member} now owns the bay in epoch {epoch} (after the 5 s lease and a 1 s margin)"
+        );
         moment(self.killed.elapsed(), &text);
         Ok(())
     }
@@ -146,14 +166,19 @@ impl Failover<'_> {
         let answered = async {
             loop {
                 for address in self.survivors {
-                    if bay::execute(self.rest, address, path, "echo+alive").await.is_ok_and(|output| output.contains("alive")) {
+                    if bay::execute(self.rest, address, path, "echo+alive")
+                        .await
+                        .is_ok_and(|output| output.contains("alive"))
+                    {
                         return;
                     }
                 }
                 sleep(Duration::from_millis(20)).await;
             }
         };
-        timeout(MOVE, answered).await.context("execute in the container failed through all surviving members")?;
+        timeout(MOVE, answered)
+            .await
+            .context("execute in the container failed through all surviving members")?;
         moment(self.killed.elapsed(), "execute in the container succeeds through its new owner");
         Ok(())
     }

@@ -33,7 +33,10 @@ pub(super) async fn clean_up(demo: &mut Demo) -> Result<()> {
         .await?;
         let containers = docker::containers(bay).await?.len();
         let networks = docker::networks(bay).await?.len();
-        ensure!(containers + networks == 0, "Docker still lists {containers} containers and {networks} networks of bay {bay}");
+        ensure!(
+            containers + networks == 0,
+            "Docker still lists {containers} containers and {networks} networks of bay {bay}"
+        );
     }
     took("all bays deleted", started.elapsed());
     demo.bay = None;

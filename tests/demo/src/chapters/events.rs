@@ -15,7 +15,12 @@ pub(super) async fn tell(demo: &mut Demo) -> Result<()> {
     let told = demo.members.command(3, &["events", &bay]).await?;
     line(&format!("$ jeroboam events {bay} --data-dir {}", demo.members.member(3)?.data.display()));
     quote(&told);
-    for expected in ["requests the cluster", "provision.create: success", "the cluster is CREATE_COMPLETE", &format!("epoch {epoch}")] {
+    for expected in [
+        "requests the cluster",
+        "provision.create: success",
+        "the cluster is CREATE_COMPLETE",
+        &format!("epoch {epoch}"),
+    ] {
         ensure!(told.contains(expected), "the bay's event log does not contain: {expected}");
     }
     line("each event is written by the log entry that caused it, so all members show the same events");

@@ -42,10 +42,22 @@ impl Demo {
     pub(crate) async fn new(directory: &Path) -> Result<Self> {
         let binary = std::env::current_exe()?.with_file_name("jeroboam");
         let builder = Group::builder(&binary, directory).token(Token::new(TOKEN, "demo", "alice", "admin"));
-        let members = PORTS.into_iter().fold(builder, |builder, port| builder.member_at("127.0.0.1", port)).build().await?;
+        let members = PORTS
+            .into_iter()
+            .fold(builder, |builder, port| builder.member_at("127.0.0.1", port))
+            .build()
+            .await?;
         let rest = Rest::new()?;
         let directory = directory.to_owned();
-        Ok(Self { rest, members, directory, bay: None, others: Vec::new(), container: String::new(), made: Vec::new() })
+        Ok(Self {
+            rest,
+            members,
+            directory,
+            bay: None,
+            others: Vec::new(),
+            container: String::new(),
+            made: Vec::new(),
+        })
     }
 
     fn bay(&self) -> Result<String> {
@@ -72,7 +84,8 @@ pub(crate) async fn tell(demo: &mut Demo) -> Result<String> {
     proof::prove(demo).await?;
     end::clean_up(demo).await?;
     Ok(format!(
-        "the leader was killed in the middle of {} creates; the first write after it took {} ms; nothing was lost or duplicated",
+        "the leader was killed in the middle of {} creates; the first write after it took {} ms; nothing \
+         was lost or duplicated",
         demo.made.len(),
         gap.as_millis()
     ))
@@ -85,7 +98,11 @@ async fn members(demo: &mut Demo) -> Result<()> {
     for number in 1..=3 {
         let started = Instant::now();
         demo.members.add(number).await?;
-        let how = if number == 1 { "bootstraps the Raft group" } else { "joins with a token, copies the state and becomes a voter" };
+        let how = if number == 1 {
+            "bootstraps the Raft group"
+        } else {
+            "joins with a token, copies the state and becomes a voter"
+        };
         took(&format!("member {number} {how}"), started.elapsed());
     }
 
@@ -148,7 +165,10 @@ async fn leader(rest: &Rest, addresses: &[String]) -> Option<usize> {
 async fn owner(rest: &Rest, address: &str, bay: &str) -> Option<(usize, u64)> {
     let answer = rest.get(address, "/v1/jeroboam/ownership").await.ok()?;
     let row = answer["ownership"].as_array()?.iter().find(|row| row["cluster"] == bay)?;
-    Some((row.get("member")?.as_u64().filter(|member| *member != 0)?.try_into().ok()?, row.get("epoch")?.as_u64()?))
+    Some((
+        row.get("member")?.as_u64().filter(|member| *member != 0)?.try_into().ok()?,
+        row.get("epoch")?.as_u64()?,
+    ))
 }
 
 /// Polls until `look` returns a value.

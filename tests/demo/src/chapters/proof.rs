@@ -26,12 +26,16 @@ pub(super) async fn prove(demo: &mut Demo) -> Result<()> {
         let listed = list(&rest, address).await?;
         check(demo, &listed).map_err(|why| anyhow!("according to member {}: {why}", position + 1))?;
         line(&format!(
-            "member {} lists each of the {} acknowledged creates once, under the acknowledged id, and nothing else",
+            "member {} lists each of the {} acknowledged creates once, under the acknowledged id, and \
+             nothing else",
             position + 1,
             demo.made.len()
         ));
     }
-    let digest = until(Duration::from_secs(20), "equal digests on all members", async || digests(&rest, &addresses).await).await?;
+    let digest = until(Duration::from_secs(20), "equal digests on all members", async || {
+        digests(&rest, &addresses).await
+    })
+    .await?;
     line(&format!("the state has the same digest on all three members: {digest}"));
     let bay = demo.bay()?;
     let containers = docker::containers(&bay).await?;
@@ -46,7 +50,8 @@ async fn list(rest: &Rest, address: &str) -> Result<BTreeMap<String, Vec<String>
     let mut marker = String::new();
     loop {
         let page = rest.get(address, &format!("/v1/baymodels?limit={PAGE}{marker}")).await?;
-        let rows = page.get("baymodels").and_then(Value::as_array).context("the list response has no baymodels")?;
+        let rows =
+            page.get("baymodels").and_then(Value::as_array).context("the list response has no baymodels")?;
         for row in rows {
             let name = text(row, "name")?;
             if name.starts_with("stream-") {
@@ -83,5 +88,7 @@ async fn digests(rest: &Rest, addresses: &[String]) -> Option<String> {
     }
     let mut all = all.into_iter();
     let (index, digest) = all.next().filter(|(_, digest)| !digest.is_empty())?;
-    all.next().is_none().then(|| format!("{} at log index {index}", digest.chars().take(16).collect::<String>()))
+    all.next()
+        .is_none()
+        .then(|| format!("{} at log index {index}", digest.chars().take(16).collect::<String>()))
 }

@@ -1,6 +1,7 @@
 //! Docker's `GET /events`: streams container events, one JSON object per line, to the current subscribers.
 //!
-//! A subscription belongs to no cluster and changes nothing, so it is neither journaled nor affected by the script.
+//! A subscription belongs to no cluster and changes nothing, so it is neither journaled nor affected by the
+//! script.
 
 use futures::{Stream, stream};
 use hyper::body::Bytes;
@@ -22,8 +23,8 @@ pub struct Event {
 }
 
 impl Event {
-    /// Returns whether the event passes filters such as `{"type":["container"],"label":["key"],"event":["start"]}`. Other filters are
-    /// ignored.
+    /// Returns whether the event passes filters such as
+    /// `{"type":["container"],"label":["key"],"event":["start"]}`. Other filters are ignored.
     fn passes(&self, filters: &Value) -> bool {
         let any = |name: &str, fits: &dyn Fn(&str) -> bool| {
             let list = filters.get(name).and_then(Value::as_array);
@@ -33,12 +34,18 @@ impl Event {
             Some((key, value)) => self.labels.get(key).and_then(Value::as_str) == Some(value),
             None => self.labels.contains_key(label),
         };
-        any("type", &|word| word == "container") && any("label", &labelled) && any("event", &|word| word == self.action)
+        any("type", &|word| word == "container")
+            && any("label", &labelled)
+            && any("event", &|word| word == self.action)
     }
 
     fn line(&self) -> Bytes {
         let told = json!({
-            "Type": "container", "Action": self.action, "Actor": {"ID": self.id, "Attributes": self.labels}, "scope": "local", "time": 0,
+            "Type": "container",
+            "Action": self.action,
+            "Actor": {"ID": self.id, "Attributes": self.labels},
+            "scope": "local",
+            "time": 0,
         });
         format!("{told}\n").into()
     }

@@ -1,7 +1,8 @@
 //! The ordered record of all backend calls.
 //!
-//! One counter numbers every arrival, effect and response, which orders them totally. A call without an effect gets the sequence number at
-//! which it was evaluated. Polls are frequent, so a long run can choose to only count them.
+//! One counter numbers every arrival, effect and response, which orders them totally. A call without an
+//! effect gets the sequence number at which it was evaluated. Polls are frequent, so a long run can choose to
+//! only count them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -123,7 +124,14 @@ impl Journal {
     }
 
     /// Records the arrival of a call.
-    pub fn arrive(&mut self, at: u64, caller: Option<&Caller>, verb: &'static str, changes: bool, key: &str) -> Line {
+    pub fn arrive(
+        &mut self,
+        at: u64,
+        caller: Option<&Caller>,
+        verb: &'static str,
+        changes: bool,
+        key: &str,
+    ) -> Line {
         self.of_operations += u64::from(caller.is_some_and(|caller| caller.operation.is_some()));
         if let Some(caller) = caller {
             self.epochs.entry(Arc::clone(&caller.cluster)).or_default().insert(caller.epoch);
@@ -146,7 +154,18 @@ impl Journal {
         let caller = caller.cloned();
         let key = key.into();
         let outcome = Outcome::Pending;
-        self.calls.push(Call { arrival, at, judged: None, answered: None, caller, verb, changes, key, fence, outcome });
+        self.calls.push(Call {
+            arrival,
+            at,
+            judged: None,
+            answered: None,
+            caller,
+            verb,
+            changes,
+            key,
+            fence,
+            outcome,
+        });
         Some(self.calls.len() - 1)
     }
 
@@ -174,7 +193,11 @@ impl Journal {
     pub fn judge(&mut self, line: Line, outcome: Outcome, key: Option<&str>) {
         let place = self.place();
         let Some(index) = line else { return };
-        let fence = self.calls.get(index).and_then(|call| call.caller.as_ref()).map_or(0, |caller| self.fence(&caller.cluster));
+        let fence = self
+            .calls
+            .get(index)
+            .and_then(|call| call.caller.as_ref())
+            .map_or(0, |caller| self.fence(&caller.cluster));
         if let Some(call) = self.calls.get_mut(index) {
             call.judged = Some(place);
             call.outcome = outcome;
@@ -213,7 +236,8 @@ impl Journal {
         self.of_operations
     }
 
-    /// Returns the number of requests without a cluster, by verb: opened streams and [`Self::nameless`] calls.
+    /// Returns the number of requests without a cluster, by verb: opened streams and [`Self::nameless`]
+    /// calls.
     pub fn without_cluster(&self) -> &BTreeMap<&'static str, u64> {
         &self.without_cluster
     }
@@ -228,7 +252,8 @@ impl Journal {
         let file = File::create(path).map_err(Error::file("write", path))?;
         let mut out = BufWriter::new(file);
         for call in &self.calls {
-            serde_json::to_writer(&mut out, call).map_err(|error| Error::file("write", path)(error.into()))?;
+            serde_json::to_writer(&mut out, call)
+                .map_err(|error| Error::file("write", path)(error.into()))?;
             out.write_all(b"\n").map_err(Error::file("write", path))?;
         }
         out.flush().map_err(Error::file("write", path))

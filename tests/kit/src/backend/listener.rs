@@ -110,7 +110,8 @@ impl Listener {
         Self { offers_http2: true, ..self }
     }
 
-    /// Leaves the present connections open and silent, as a firewall that has forgotten them does. New ones work.
+    /// Leaves the present connections open and silent, as a firewall that has forgotten them does. New ones
+    /// work.
     pub fn freeze_connections(&self) {
         self.frozen.send_replace(());
     }
@@ -132,7 +133,8 @@ impl Listener {
 
     /// Returns `http://host:port`, or `https://host:port` once TLS is on.
     pub fn url(&self) -> String {
-        let scheme = if self.tls.read().unwrap_or_else(PoisonError::into_inner).is_some() { "https" } else { "http" };
+        let scheme =
+            if self.tls.read().unwrap_or_else(PoisonError::into_inner).is_some() { "https" } else { "http" };
         format!("{scheme}://{}", self.address)
     }
 
@@ -144,17 +146,23 @@ impl Listener {
 }
 
 pub(super) fn tls_config(tls: &Tls, offers_http2: bool) -> Result<Arc<ServerConfig>, Error> {
-    let mut config = tls.server_config().map_err(|error| Error::Setup(format!("invalid TLS settings for a mock: {error}")))?;
+    let mut config = tls
+        .server_config()
+        .map_err(|error| Error::Setup(format!("invalid TLS settings for a mock: {error}")))?;
     if offers_http2 {
         config.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
     }
     Ok(Arc::new(config))
 }
 
-/// A child that another thread has just forked keeps the closed socket listening until it executes its program.
+/// A child that another thread has just forked keeps the closed socket listening until it executes its
+/// program.
 async fn rebind(address: SocketAddr) -> io::Result<TcpSocket> {
     let is_free = |bound: &io::Result<TcpSocket>| !matches!(bound, Err(error) if error.kind() == io::ErrorKind::AddrInUse);
-    Wait::every_ms(10, Duration::from_secs(10)).last(async move || Ok(bind(address)), is_free).await.map_err(io::Error::other)?
+    Wait::every_ms(10, Duration::from_secs(10))
+        .last(async move || Ok(bind(address)), is_free)
+        .await
+        .map_err(io::Error::other)?
 }
 
 fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
@@ -194,8 +202,11 @@ where
     Ok(near)
 }
 
-async fn serve<H, F>(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, tls: Option<Arc<ServerConfig>>, handler: H)
-where
+async fn serve<H, F>(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    tls: Option<Arc<ServerConfig>>,
+    handler: H,
+) where
     H: Fn(Parts, Bytes) -> F + Clone + Send + 'static,
     F: Future<Output = Result<Response<Body>, Lost>> + Send + 'static,
 {

@@ -1,4 +1,5 @@
-//! Gives each Kubernetes stack of the fake cloud an API, as its masters would: with the cluster's CA, and all its servers as ready nodes.
+//! Gives each Kubernetes stack of the fake cloud an API, as its masters would: with the cluster's CA, and all
+//! its servers as ready nodes.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -23,7 +24,9 @@ impl Masters {
     pub fn reconcile(&mut self, cloud: &mut Cloud) -> Result<(), Error> {
         self.apis.retain(|id, _| cloud.stacks_mut().any(|stack| stack.id == *id));
         for stack in cloud.stacks_mut() {
-            let [Some(certificate), Some(key)] = ["ca_certificate", "ca_key"].map(|name| stack.parameters.get(name)?.as_str()) else {
+            let [Some(certificate), Some(key)] =
+                ["ca_certificate", "ca_key"].map(|name| stack.parameters.get(name)?.as_str())
+            else {
                 continue;
             };
             let (api, registered, authority) = match self.apis.entry(stack.id.clone()) {

@@ -1,24 +1,27 @@
 //! A scripted Docker endpoint: real HTTP, no containers.
 //!
-//! Members reach it through their ordinary driver, given only its address. It models networks, containers and volumes with Docker's rules:
-//! container names and bridge interfaces are unique, ids are never reused, and lists filter by label. It sees every call and none of the
-//! members' own claims, so the invariants about effects are checked against it.
+//! Members reach it through their ordinary driver, given only its address. It models networks, containers and
+//! volumes with Docker's rules: container names and bridge interfaces are unique, ids are never reused, and
+//! lists filter by label. It sees every call and none of the members' own claims, so the invariants about
+//! effects are checked against it.
 //!
-//! * The **journal** records each call with the sequence numbers of its arrival, effect and response, and with its caller: member,
-//!   incarnation, cluster, epoch, operation and step.
-//! * The **script** makes calls slow, late, failing or hanging, drops the response after the effect, or makes cluster health flap. A call
-//!   that has arrived takes effect even if its caller is gone, so a dead owner's call can act after its successor has taken over.
-//! * The **fence** is the highest epoch that any call has carried for a cluster. When it is on, changes from a lower epoch are rejected.
-//!   When it is off, as with real Docker, they take effect and are counted.
+//! * The **journal** records each call with the sequence numbers of its arrival, effect and response, and
+//!   with its caller: member, incarnation, cluster, epoch, operation and step.
+//! * The **script** makes calls slow, late, failing or hanging, drops the response after the effect, or makes
+//!   cluster health flap. A call that has arrived takes effect even if its caller is gone, so a dead owner's
+//!   call can act after its successor has taken over.
+//! * The **fence** is the highest epoch that any call has carried for a cluster. When it is on, changes from
+//!   a lower epoch are rejected. When it is off, as with real Docker, they take effect and are counted.
 //!
-//! The same server, journal and script also provide OpenStack ([`cloud`]), Marathon ([`marathon`]), a Swarm manager ([`swarm`]) and a
-//! Kubernetes API ([`kubernetes`]).
+//! The same server, journal and script also provide OpenStack ([`cloud`]), Marathon ([`marathon`]), a Swarm
+//! manager ([`swarm`]) and a Kubernetes API ([`kubernetes`]).
 //!
-//! In reading order: [`caller`], [`journal`], `request`, [`events`], [`world`], [`cloud`], [`marathon`], [`swarm`], [`kubernetes`],
-//! [`script`], [`listener`], [`server`].
+//! In reading order: [`caller`], [`journal`], `request`, [`events`], [`world`], [`cloud`], [`marathon`],
+//! [`swarm`], [`kubernetes`], [`script`], [`listener`], [`server`].
 //!
-//! Not implemented: images (every image exists), events other than those of containers, and exec. No type is shared with the product or its
-//! client library: paths and payloads are written from Docker's API description.
+//! Not implemented: images (every image exists), events other than those of containers, and exec. No type is
+//! shared with the product or its client library: paths and payloads are written from Docker's API
+//! description.
 
 mod booting;
 pub mod caller;

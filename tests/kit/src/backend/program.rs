@@ -1,4 +1,5 @@
-//! Derives a fake program's behaviour from its image (`invalid`), path (`/no/such`) and command line (`exit 3`).
+//! Derives a fake program's behaviour from its image (`invalid`), path (`/no/such`) and command line
+//! (`exit 3`).
 
 use serde_json::Value;
 
@@ -21,11 +22,14 @@ pub(super) enum Program {
 impl Program {
     /// Derives the behaviour from an image and the list of its arguments.
     pub(super) fn of(image: &str, args: Option<&Value>) -> Self {
-        let args: Vec<&str> = args.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str).collect();
+        let args: Vec<&str> =
+            args.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str).collect();
         match args.as_slice() {
             _ if image.contains("invalid") => Self::NotPulled,
             [program, ..] if program.starts_with("/no/such") => Self::NotFound,
-            [.., script] => script.strip_prefix("exit ").and_then(|code| code.parse().ok()).map_or(Self::Runs, Self::Ends),
+            [.., script] => {
+                script.strip_prefix("exit ").and_then(|code| code.parse().ok()).map_or(Self::Runs, Self::Ends)
+            }
             [] => Self::Runs,
         }
     }

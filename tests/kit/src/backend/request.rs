@@ -8,7 +8,8 @@ use super::{
     kubernetes::{self, KubernetesRequest},
 };
 
-/// The routes of the Docker Engine: the verb in the journal, the method and the path. `*` is one segment, and `**` several.
+/// The routes of the Docker Engine: the verb in the journal, the method and the path. `*` is one segment, and
+/// `**` several.
 const DOCKER: &[(&str, &str, &str)] = &[
     ("ping", "GET", "/_ping"),
     ("ping", "HEAD", "/_ping"),
@@ -86,12 +87,16 @@ impl BackendRequest {
     /// Parses a request. Docker's `/v1.…` is ignored, because all versions behave alike.
     pub(super) fn read(head: &Parts, body: &[u8]) -> Self {
         let own = CloudRequest::read(head, body).map(Self::Cloud);
-        if let Some(request) = own.or_else(|| KubernetesRequest::read(kubernetes::PATH, head, body).map(Self::Kubernetes)) {
+        if let Some(request) =
+            own.or_else(|| KubernetesRequest::read(kubernetes::PATH, head, body).map(Self::Kubernetes))
+        {
             return request;
         }
         let path = head.uri.path();
         let query = head.uri.query().unwrap_or_default();
-        let path = path.strip_prefix("/v1.").map_or(path, |rest| rest.trim_start_matches(|char: char| char.is_ascii_digit()));
+        let path = path
+            .strip_prefix("/v1.")
+            .map_or(path, |rest| rest.trim_start_matches(|char: char| char.is_ascii_digit()));
         let find = |routes: &[(&'static str, &str, &str)]| {
             routes
                 .iter()
@@ -101,25 +106,48 @@ impl BackendRequest {
         let routed = |(verb, key): (&'static str, &str)| {
             let body: Value = serde_json::from_slice(body).unwrap_or_default();
             let in_body = || body["Name"].as_str().or(body["id"].as_str()).map(str::to_owned);
-            let key = if key.is_empty() { parameter(query, "name").or_else(in_body).unwrap_or_default() } else { decoded(key) };
-            let authorization = head.headers.get("authorization").and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
-            Routed { verb, key, changes: !head.method.is_safe() && verb != "unknown", query: query.to_owned(), authorization, body }
+            let key = if key.is_empty() {
+                parameter(query, "name").or_else(in_body).unwrap_or_default()
+            } else {
+                decoded(key)
+            };
+            let authorization = head
+                .headers
+                .get("authorization")
+                .and_then(|value| value.to_str().ok())
+                .unwrap_or_default()
+                .to_owned();
+            Routed {
+                verb,
+                key,
+                changes: !head.method.is_safe() && verb != "unknown",
+                query: query.to_owned(),
+                authorization,
+                body,
+            }
         };
-        let other = find(MARATHON).map(routed).map(Self::Marathon).or_else(|| find(SWARM).map(routed).map(Self::Swarm));
+        let other = find(MARATHON)
+            .map(routed)
+            .map(Self::Marathon)
+            .or_else(|| find(SWARM).map(routed).map(Self::Swarm));
         other.unwrap_or_else(|| Self::Docker(routed(find(DOCKER).unwrap_or(("unknown", "")))))
     }
 
-    /// Builds a request from a line such as `POST /containers/web/stop`. An invalid line gives the verb `unknown`.
+    /// Builds a request from a line such as `POST /containers/web/stop`. An invalid line gives the verb
+    /// `unknown`.
     pub fn new(line: &str, body: &Value) -> Self {
         let (method, target) = line.split_once(' ').unwrap_or_default();
         let request = hyper::Request::builder().method(method).uri(target).body(()).unwrap_or_default();
         Self::read(&request.into_parts().0, body.to_string().as_bytes())
     }
 
-    /// Returns the verb that the journal records, whether the request is mutating, and the object that it refers to.
+    /// Returns the verb that the journal records, whether the request is mutating, and the object that it
+    /// refers to.
     pub(super) fn summary(&self) -> (&'static str, bool, &str) {
         match self {
-            Self::Docker(request) | Self::Swarm(request) | Self::Marathon(request) => (request.verb, request.changes, &request.key),
+            Self::Docker(request) | Self::Swarm(request) | Self::Marathon(request) => {
+                (request.verb, request.changes, &request.key)
+            }
             Self::Cloud(request) => (request.service.kind(), request.changes(), request.key()),
             Self::Kubernetes(request) => (request.verb(), request.changes(), request.key()),
         }
@@ -143,7 +171,8 @@ impl Routed {
         self.parameter("filters").and_then(|filters| serde_json::from_str(&filters).ok()).unwrap_or_default()
     }
 
-    /// Returns the values of one of Docker's filters. They are a list or, in the older form, the keys of an object.
+    /// Returns the values of one of Docker's filters. They are a list or, in the older form, the keys of an
+    /// object.
     pub(super) fn filter(&self, name: &str) -> Vec<String> {
         match self.filters()[name].take() {
             Value::Object(values) => values.into_iter().map(|(value, _)| value).collect(),
@@ -164,7 +193,10 @@ pub(super) fn parameter(query: &str, name: &str) -> Option<String> {
 }
 
 pub(super) fn parameters(query: &str) -> impl Iterator<Item = (String, String)> {
-    let pairs = query.split('&').filter(|pair| !pair.is_empty()).map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+    let pairs = query
+        .split('&')
+        .filter(|pair| !pair.is_empty())
+        .map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     pairs.map(|(key, value)| (decoded(key), decoded(value)))
 }
 
@@ -173,7 +205,9 @@ pub(super) fn decoded(text: &str) -> String {
     let mut out = Vec::with_capacity(text.len());
     let mut rest = text.bytes();
     while let Some(byte) = rest.next() {
-        let hex = |byte: Option<u8>| byte.and_then(|byte| char::from(byte).to_digit(16)).and_then(|digit| u8::try_from(digit).ok());
+        let hex = |byte: Option<u8>| {
+            byte.and_then(|byte| char::from(byte).to_digit(16)).and_then(|digit| u8::try_from(digit).ok())
+        };
         match byte {
             b'%' => {
                 let high = hex(rest.next()).unwrap_or(0);
@@ -204,7 +238,8 @@ mod tests {
         ] {
             assert_eq!(BackendRequest::new(line, &Value::Null).summary(), summary);
         }
-        let list = "GET /containers/json?all=true&filters=%7B%22label%22%3A%5B%22jeroboam.cluster%3D7%22%5D%7D";
+        let list =
+            "GET /containers/json?all=true&filters=%7B%22label%22%3A%5B%22jeroboam.cluster%3D7%22%5D%7D";
         assert!(
             matches!(BackendRequest::new(list, &Value::Null), BackendRequest::Docker(list) if list.filter("label") == ["jeroboam.cluster=7"])
         );

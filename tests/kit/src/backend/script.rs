@@ -14,14 +14,15 @@ pub struct Script {
     pub look: Duration,
     /// The range of the delay before a change takes effect.
     pub change: (Duration, Duration),
-    /// The percentage of late changes, and the range of their delay: longer than a lease, but shorter than the time that the product allows
-    /// a backend to finish a call.
+    /// The percentage of late changes, and the range of their delay: longer than a lease, but shorter than
+    /// the time that the product allows a backend to finish a call.
     pub late: (u64, Duration, Duration),
     /// The percentage of changes whose response is lost after the effect.
     pub lost: u64,
     /// The percentage of changes that fail without an effect.
     pub failed: u64,
-    /// The percentage of clusters whose calls all hang, and the time from a call's arrival until its connection breaks.
+    /// The percentage of clusters whose calls all hang, and the time from a call's arrival until its
+    /// connection breaks.
     pub hang: (u64, Duration),
     /// One poll in this many flips its cluster's health; 0 disables flapping.
     pub flap: u64,
@@ -84,10 +85,24 @@ impl Script {
     pub fn fate(&self, ask: &BackendRequest, caller: Option<&Caller>, rng: &mut RandomSource) -> CallOutcome {
         let hangs = caller.is_some_and(|caller| self.hangs(&caller.cluster));
         if hangs {
-            return CallOutcome { before: self.hang.1, fails: false, loses: true, hangs, takes: Duration::ZERO, breaks: false };
+            return CallOutcome {
+                before: self.hang.1,
+                fails: false,
+                loses: true,
+                hangs,
+                takes: Duration::ZERO,
+                breaks: false,
+            };
         }
         if !ask.changes() {
-            return CallOutcome { before: self.look, fails: false, loses: false, hangs, takes: Duration::ZERO, breaks: false };
+            return CallOutcome {
+                before: self.look,
+                fails: false,
+                loses: false,
+                hangs,
+                takes: Duration::ZERO,
+                breaks: false,
+            };
         }
         let late = rng.percent(self.late.0);
         let (from, to) = if late { (self.late.1, self.late.2) } else { self.change };

@@ -1,7 +1,7 @@
 //! The backend's server: call handling and shutdown.
 //!
-//! Each call takes effect in its own task, so a caller that disconnects or dies does not cancel it. The backend owns all tasks and ends
-//! them on shutdown.
+//! Each call takes effect in its own task, so a caller that disconnects or dies does not cancel it. The
+//! backend owns all tasks and ends them on shutdown.
 
 use std::{
     collections::BTreeSet,
@@ -65,7 +65,8 @@ struct State {
     blinked: Option<BTreeSet<String>>,
     /// Unhealthy clusters, whose polls fail.
     ill: BTreeSet<String>,
-    /// The call that would complete each cluster's last poll: the list after a status, or the status after a failed list.
+    /// The call that would complete each cluster's last poll: the list after a status, or the status after a
+    /// failed list.
     second_calls: BTreeSet<(String, &'static str)>,
     /// The number of health polls, and how many of them found a change.
     polls: (u64, u64),
@@ -74,7 +75,8 @@ struct State {
 impl State {
     /// Returns whether this is a first poll that must fail.
     fn blinks(&mut self, caller: &Caller) -> bool {
-        &*caller.step == "finish" && self.blinked.as_mut().is_some_and(|done| done.insert(caller.cluster.to_string()))
+        &*caller.step == "finish"
+            && self.blinked.as_mut().is_some_and(|done| done.insert(caller.cluster.to_string()))
     }
 
     /// Returns whether this polls an unhealthy cluster. One poll in `flap` flips the health.
@@ -104,12 +106,23 @@ impl State {
 
 impl Backend {
     /// Listens on a free port of 127.0.0.1.
-    pub async fn start(clock: Clock, rng: RandomSource, script: Script, journal: Journal) -> Result<Self, Error> {
+    pub async fn start(
+        clock: Clock,
+        rng: RandomSource,
+        script: Script,
+        journal: Journal,
+    ) -> Result<Self, Error> {
         Self::start_on(Ipv4Addr::LOCALHOST, clock, rng, script, journal).await
     }
 
     /// Listens on a free port of `host`.
-    pub async fn start_on(host: Ipv4Addr, clock: Clock, rng: RandomSource, script: Script, journal: Journal) -> Result<Self, Error> {
+    pub async fn start_on(
+        host: Ipv4Addr,
+        clock: Clock,
+        rng: RandomSource,
+        script: Script,
+        journal: Journal,
+    ) -> Result<Self, Error> {
         let inner = Inner {
             clock,
             script: RwLock::new(script),
@@ -120,7 +133,8 @@ impl Backend {
         };
         let inner = Arc::new(inner);
         let served = Arc::clone(&inner);
-        let listener = Listener::start((host, 0).into(), move |head, body| Arc::clone(&served).serve(head, body))?;
+        let listener =
+            Listener::start((host, 0).into(), move |head, body| Arc::clone(&served).serve(head, body))?;
         let backend = Self { listener, inner };
         backend.inner.state().world.api_address = backend.endpoint();
         Ok(backend)
@@ -129,7 +143,8 @@ impl Backend {
     /// Starts a backend without scripted faults, whose cloud has [all services](Cloud::with_all_services).
     pub async fn start_cloud() -> Result<Self, Error> {
         let script = Script { change: Default::default(), stack: Default::default(), ..Script::default() };
-        let backend = Self::start(Clock::start(), RandomSource::seeded(1), script, Journal::of_changes()).await?;
+        let backend =
+            Self::start(Clock::start(), RandomSource::seeded(1), script, Journal::of_changes()).await?;
         backend.cloud(|cloud| *cloud = Cloud::with_all_services());
         Ok(backend)
     }
@@ -221,7 +236,8 @@ impl Backend {
         self.inner.events.receiver_count()
     }
 
-    /// Applies a request that no member sent, such as `POST /containers/web/stop`, and returns its HTTP status.
+    /// Applies a request that no member sent, such as `POST /containers/web/stop`, and returns its HTTP
+    /// status.
     pub fn happen(&self, line: &str, body: &Value) -> u16 {
         self.meddle(|world| world.execute(&BackendRequest::new(line, body)).0.status)
     }
@@ -261,7 +277,13 @@ impl Inner {
                 (None, None)
             }
             caller => {
-                let line = self.state().journal.arrive(self.clock.now(), caller.as_ref(), ask.verb(), ask.changes(), ask.summary().2);
+                let line = self.state().journal.arrive(
+                    self.clock.now(),
+                    caller.as_ref(),
+                    ask.verb(),
+                    ask.changes(),
+                    ask.summary().2,
+                );
                 (caller, line)
             }
         };
@@ -270,7 +292,8 @@ impl Inner {
         let own = Arc::clone(&self);
         self.own(async move {
             sleep(fate.before).await;
-            // A test learns a cluster's id only when its first calls are in flight, so the hold may have been set meanwhile.
+            // A test learns a cluster's id only when its first calls are in flight, so the hold may have been
+            // set meanwhile.
             let fate = if own.is_held(caller.as_ref()) && !fate.hangs {
                 sleep(HELD).await;
                 CallOutcome { hangs: true, ..fate }
@@ -313,12 +336,28 @@ impl Inner {
 
     fn fate(&self, ask: &BackendRequest, caller: Option<&Caller>) -> CallOutcome {
         if self.is_held(caller) {
-            return CallOutcome { before: HELD, loses: true, hangs: true, takes: Duration::ZERO, breaks: false, fails: false };
+            return CallOutcome {
+                before: HELD,
+                loses: true,
+                hangs: true,
+                takes: Duration::ZERO,
+                breaks: false,
+                fails: false,
+            };
         }
         let script = self.script();
-        let fails = |state: &mut State, caller| state.blinks(caller) || state.reports_unhealthy(ask, caller, script.flap);
+        let fails = |state: &mut State, caller| {
+            state.blinks(caller) || state.reports_unhealthy(ask, caller, script.flap)
+        };
         if caller.is_some_and(|caller| fails(&mut self.state(), caller)) {
-            return CallOutcome { before: Duration::ZERO, loses: false, hangs: false, takes: Duration::ZERO, breaks: false, fails: true };
+            return CallOutcome {
+                before: Duration::ZERO,
+                loses: false,
+                hangs: false,
+                takes: Duration::ZERO,
+                breaks: false,
+                fails: true,
+            };
         }
         let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
         script.fate(ask, caller, &mut rng)
@@ -332,7 +371,13 @@ impl Inner {
     }
 
     /// Evaluates the call and applies its effect. Returns `None` if the call hangs.
-    fn judge(&self, line: Line, ask: &BackendRequest, caller: Option<&Caller>, fate: CallOutcome) -> Option<Answer> {
+    fn judge(
+        &self,
+        line: Line,
+        ask: &BackendRequest,
+        caller: Option<&Caller>,
+        fate: CallOutcome,
+    ) -> Option<Answer> {
         let fence = self.script.read().unwrap_or_else(PoisonError::into_inner).fence;
         let state = &mut *self.state();
         if fate.hangs || fate.fails {

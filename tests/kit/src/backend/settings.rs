@@ -8,7 +8,8 @@ use super::{Backend, cloud};
 use crate::{Error, group::Settings};
 
 impl Backend {
-    /// Returns the settings that point all four drivers at this backend, and writes the files that they name into `directory`.
+    /// Returns the settings that point all four drivers at this backend, and writes the files that they name
+    /// into `directory`.
     pub fn member_settings(&self, directory: &Path) -> Result<Settings, Error> {
         fs::create_dir_all(directory).map_err(Error::file("create", directory))?;
         let write = |name: &str, text: &str| {
@@ -28,7 +29,10 @@ impl Backend {
             ("drivers.heat.application_credential_secret_file", write("credential", cloud::SECRET)?),
             ("drivers.heat.api_cidr", "127.0.0.0/8".to_owned()),
             ("drivers.heat.poll", "200ms".to_owned()),
-            ("drivers.attach.kubeconfigs", json!([format!("lab={}", write("kubeconfig", &kubeconfig.to_string())?)]).to_string()),
+            (
+                "drivers.attach.kubeconfigs",
+                json!([format!("lab={}", write("kubeconfig", &kubeconfig.to_string())?)]).to_string(),
+            ),
             ("drivers.marathon.servers", json!([format!("lab={0},{0}", self.marathon())]).to_string()),
         ];
         Ok(settings.into_iter().map(|(key, value)| (key.to_owned(), value)).collect())

@@ -31,14 +31,21 @@ impl Tls {
             let issuer = Issuer::from_ca_cert_pem(ca_certificate, KeyPair::from_pem(ca_key)?)?;
             let key = KeyPair::generate()?;
             let certificate = CertificateParams::new([address.to_string()])?.signed_by(&key, &issuer)?;
-            Ok(Self { certificate: certificate.pem(), key: key.serialize_pem(), client_cas: ca_certificate.to_owned() })
+            Ok(Self {
+                certificate: certificate.pem(),
+                key: key.serialize_pem(),
+                client_cas: ca_certificate.to_owned(),
+            })
         };
-        issue().map_err(|error: rcgen::Error| Error::Setup(format!("failed to issue a certificate for {address}: {error}")))
+        issue().map_err(|error: rcgen::Error| {
+            Error::Setup(format!("failed to issue a certificate for {address}: {error}"))
+        })
     }
 
     /// Builds the configuration for rustls.
     pub fn server_config(&self) -> Result<ServerConfig, Box<dyn std::error::Error>> {
-        let certificates = |pem: &str| CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
+        let certificates =
+            |pem: &str| CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
         let mut roots = RootCertStore::empty();
         let provider = Arc::new(aws_lc_rs::default_provider());
         certificates(&self.client_cas)?.into_iter().try_for_each(|ca| roots.add(ca))?;
@@ -47,8 +54,12 @@ impl Tls {
         } else {
             WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build()?
         };
-        let config =
-            ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?.with_client_cert_verifier(verifier);
-        Ok(config.with_single_cert(certificates(&self.certificate)?, PrivateKeyDer::from_pem_slice(self.key.as_bytes())?)?)
+        let config = ServerConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()?
+            .with_client_cert_verifier(verifier);
+        Ok(config.with_single_cert(
+            certificates(&self.certificate)?,
+            PrivateKeyDer::from_pem_slice(self.key.as_bytes())?,
+        )?)
     }
 }

@@ -1,6 +1,7 @@
 //! Many HTTPS servers on one socket, each with a loopback address and certificates of its own.
 //!
-//! A [`Listener`](super::listener::Listener) for each would take a file descriptor, and benchmarks have ten thousand.
+//! A [`Listener`](super::listener::Listener) for each would take a file descriptor, and benchmarks have ten
+//! thousand.
 
 use std::{
     collections::HashMap,
@@ -41,7 +42,9 @@ pub struct VirtualHosts {
 impl VirtualHosts {
     /// Listens on this port, or with 0 on a free one. A connection to an address without a host is closed.
     pub fn start(port: u16) -> Result<Self, Error> {
-        let failed = |error| Error::Setup(format!("a mock failed to listen on port {port} of the loopback device: {error}"));
+        let failed = |error| {
+            Error::Setup(format!("a mock failed to listen on port {port} of the loopback device: {error}"))
+        };
         let listener = listen(port).map_err(failed)?;
         let hosts = Arc::<Hosts>::default();
         let mut accepts = JoinSet::new();
@@ -57,7 +60,8 @@ impl VirtualHosts {
         F: Future<Output = Result<Response<Body>, Lost>> + Send + 'static,
     {
         let config = listener::tls_config(tls, true)?;
-        let serve = move |stream| listener::connection(stream, Some(Arc::clone(&config)), handler.clone()).boxed();
+        let serve =
+            move |stream| listener::connection(stream, Some(Arc::clone(&config)), handler.clone()).boxed();
         self.hosts.write().unwrap_or_else(PoisonError::into_inner).insert(address.into(), Box::new(serve));
         Ok(())
     }
@@ -102,7 +106,11 @@ mod tests {
         let hosts = VirtualHosts::start(0).unwrap();
         let [first, second] = ["127.1.0.1", "127.1.0.2"].map(|address| {
             let signed = rcgen::generate_simple_self_signed([address.to_owned()]).unwrap();
-            let tls = Tls { certificate: signed.cert.pem(), key: signed.signing_key.serialize_pem(), client_cas: String::new() };
+            let tls = Tls {
+                certificate: signed.cert.pem(),
+                key: signed.signing_key.serialize_pem(),
+                client_cas: String::new(),
+            };
             let respond = move |_, _| std::future::ready(Ok(listener::whole("text/plain", address.into())));
             hosts.add(address.parse().unwrap(), &tls, respond).unwrap();
             let trusted = reqwest::Certificate::from_pem(tls.certificate.as_bytes()).unwrap();

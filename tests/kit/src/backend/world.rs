@@ -137,9 +137,13 @@ impl World {
         let no_container = || nothing(404, "No such container");
         match *verb {
             "ping" => looked(json!("OK")),
-            "version" => {
-                looked(json!({"Version": "scripted", "ApiVersion": "1.44", "MinAPIVersion": "1.24", "Os": "linux", "Arch": "amd64"}))
-            }
+            "version" => looked(json!({
+                "Version": "scripted",
+                "ApiVersion": "1.44",
+                "MinAPIVersion": "1.24",
+                "Os": "linux",
+                "Arch": "amd64",
+            })),
             "info" => looked(self.info()),
             "network.list" => looked(self.list_networks(label().as_deref())),
             "network.create" if body["Driver"] == "overlay" => self.swarm.create_network(body),
@@ -151,7 +155,10 @@ impl World {
             "container.remove" => self.remove_container(key),
             "container.logs" => self.find(key).map_or_else(no_container, |_| looked(Value::Null)),
             "volume.list" => looked(self.list_volumes(label().as_deref())),
-            "volume.show" => self.volumes.get(key).map_or_else(|| nothing(404, "no such volume"), |labels| looked(volume(key, labels))),
+            "volume.show" => self
+                .volumes
+                .get(key)
+                .map_or_else(|| nothing(404, "no such volume"), |labels| looked(volume(key, labels))),
             "volume.remove" => self.remove_volume(key),
             "image.show" => looked(json!({"Id": "sha256:0", "RepoTags": [key]})),
             "image.pull" => looked(json!({"status": "Image is up to date"})),
@@ -163,10 +170,18 @@ impl World {
     }
 
     fn info(&mut self) -> Value {
-        let id = if self.engine_ids.len() > 1 { self.engine_ids.pop_front() } else { self.engine_ids.front().cloned() };
+        let id = if self.engine_ids.len() > 1 {
+            self.engine_ids.pop_front()
+        } else {
+            self.engine_ids.front().cloned()
+        };
         json!({
-            "ID": id.as_deref().unwrap_or("scripted"), "Name": "scripted", "ServerVersion": "scripted", "OperatingSystem": "scripted",
-            "NCPU": 2, "MemTotal": 1_u64 << 33,
+            "ID": id.as_deref().unwrap_or("scripted"),
+            "Name": "scripted",
+            "ServerVersion": "scripted",
+            "OperatingSystem": "scripted",
+            "NCPU": 2,
+            "MemTotal": 1_u64 << 33,
         })
     }
 
@@ -224,7 +239,9 @@ impl World {
     /// Ids that carry a label of the form `jeroboam.cluster=…`; all for any other or none.
     fn ids<'a, T>(&'a self, of: &'a BTreeMap<String, T>, label: Option<&str>) -> Vec<&'a String> {
         match label.and_then(|label| label.strip_prefix(CLUSTER)?.strip_prefix('=')) {
-            Some(cluster) => self.tagged.get(cluster).into_iter().flatten().filter(|id| of.contains_key(*id)).collect(),
+            Some(cluster) => {
+                self.tagged.get(cluster).into_iter().flatten().filter(|id| of.contains_key(*id)).collect()
+            }
             None => of.keys().collect(),
         }
     }
@@ -243,7 +260,11 @@ impl World {
 
     fn make_network(&mut self, body: &Value) -> (Answer, Effect) {
         let name = text(body, "Name");
-        let interface = body.get("Options").and_then(|options| options.get(INTERFACE)).and_then(Value::as_str).map(str::to_owned);
+        let interface = body
+            .get("Options")
+            .and_then(|options| options.get(INTERFACE))
+            .and_then(Value::as_str)
+            .map(str::to_owned);
         if interface.as_ref().is_some_and(|interface| self.interfaces.contains_key(interface)) {
             return nothing(403, "networks have same bridge name");
         }
@@ -256,7 +277,8 @@ impl World {
     }
 
     fn remove_network(&mut self, id: &str) -> (Answer, Effect) {
-        let uses = |one: &Container| one.network.as_deref() == Some(id) && matches!(one.state, "running" | "paused");
+        let uses =
+            |one: &Container| one.network.as_deref() == Some(id) && matches!(one.state, "running" | "paused");
         if self.containers.values().any(uses) {
             return nothing(403, "network has active endpoints");
         }
@@ -277,7 +299,11 @@ impl World {
         let row = |id: &String| {
             let one = self.containers.get(id)?;
             Some(json!({
-                "Id": id, "Names": [format!("/{}", one.name)], "Image": one.image, "State": one.state, "Labels": one.labels,
+                "Id": id,
+                "Names": [format!("/{}", one.name)],
+                "Image": one.image,
+                "State": one.state,
+                "Labels": one.labels,
                 "NetworkSettings": {"Networks": {}},
             }))
         };
@@ -292,9 +318,20 @@ impl World {
         let labels = object(body, "Labels");
         self.tag(&labels, &id);
         self.tell("create", &id, &labels);
-        let network = body.get("HostConfig").and_then(|host| host.get("NetworkMode")).and_then(Value::as_str).map(str::to_owned);
+        let network = body
+            .get("HostConfig")
+            .and_then(|host| host.get("NetworkMode"))
+            .and_then(Value::as_str)
+            .map(str::to_owned);
         let volumes = self.make_volumes(body);
-        let one = Container { name: name.to_owned(), image: text(body, "Image"), labels, network, volumes, state: "created" };
+        let one = Container {
+            name: name.to_owned(),
+            image: text(body, "Image"),
+            labels,
+            network,
+            volumes,
+            state: "created",
+        };
         self.containers.insert(id.clone(), one);
         self.names.insert(name.to_owned(), id.clone());
         done(201, json!({"Id": id, "Warnings": []}), Outcome::Made, name.to_owned())
@@ -306,7 +343,8 @@ impl World {
         let mut names = Vec::new();
         for mount in mounts {
             let name = text(mount, "Source");
-            let labels = mount.get("VolumeOptions").map(|options| object(options, "Labels")).unwrap_or_default();
+            let labels =
+                mount.get("VolumeOptions").map(|options| object(options, "Labels")).unwrap_or_default();
             let labels = self.volumes.entry(name.clone()).or_insert(labels).clone();
             self.tag(&labels, &name);
             names.push(name);
@@ -316,8 +354,14 @@ impl World {
 
     fn list_volumes(&self, label: Option<&str>) -> Value {
         let asked = label.and_then(|label| label.split_once('='));
-        let fits = |labels: &Map<String, Value>| asked.is_none_or(|(key, value)| label_of(labels, key) == value);
-        let rows: Vec<Value> = self.volumes.iter().filter(|(_, labels)| fits(labels)).map(|(name, labels)| volume(name, labels)).collect();
+        let fits =
+            |labels: &Map<String, Value>| asked.is_none_or(|(key, value)| label_of(labels, key) == value);
+        let rows: Vec<Value> = self
+            .volumes
+            .iter()
+            .filter(|(_, labels)| fits(labels))
+            .map(|(name, labels)| volume(name, labels))
+            .collect();
         json!({"Volumes": rows, "Warnings": null})
     }
 
@@ -333,7 +377,9 @@ impl World {
     fn act(&mut self, key: &str, action: &'static str) -> (Answer, Effect) {
         let id = self.names.get(key).map_or(key, String::as_str).to_owned();
         let Some(one) = self.containers.get_mut(&id) else { return nothing(404, "No such container") };
-        if matches!(action, "start" | "restart") && one.network.as_ref().is_some_and(|network| !self.networks.contains_key(network)) {
+        if matches!(action, "start" | "restart")
+            && one.network.as_ref().is_some_and(|network| !self.networks.contains_key(network))
+        {
             return nothing(404, "network not found");
         }
         let next = match (action, one.state) {
@@ -374,7 +420,14 @@ fn shown(id: &str, one: &Container) -> Value {
 }
 
 fn volume(name: &str, labels: &Map<String, Value>) -> Value {
-    json!({"Name": name, "Driver": "local", "Mountpoint": "/scripted", "Scope": "local", "Labels": labels, "Options": null})
+    json!({
+        "Name": name,
+        "Driver": "local",
+        "Mountpoint": "/scripted",
+        "Scope": "local",
+        "Labels": labels,
+        "Options": null,
+    })
 }
 
 /// A response to a request that has changed nothing.
@@ -412,7 +465,11 @@ mod tests {
     use super::*;
 
     fn network(cluster: &str) -> BackendRequest {
-        let body = json!({"Name": format!("jeroboam-{cluster}"), "Labels": {CLUSTER: cluster}, "Options": {INTERFACE: cluster}});
+        let body = json!({
+            "Name": format!("jeroboam-{cluster}"),
+            "Labels": {CLUSTER: cluster},
+            "Options": {INTERFACE: cluster},
+        });
         BackendRequest::new("POST /networks/create", &body)
     }
 
@@ -460,11 +517,23 @@ mod tests {
         let mount = json!({"Type": "volume", "Source": "v", "VolumeOptions": {"Labels": {CLUSTER: "a"}}});
         let body = json!({"Image": "i", "Labels": {CLUSTER: "b"}, "HostConfig": {"Mounts": [mount]}});
         for name in ["x", "y"] {
-            assert_eq!(world.execute(&BackendRequest::new(&format!("POST /containers/create?name={name}"), &body)).0.status, 201);
+            assert_eq!(
+                world
+                    .execute(&BackendRequest::new(&format!("POST /containers/create?name={name}"), &body))
+                    .0
+                    .status,
+                201
+            );
         }
         assert_eq!(list(&mut world, "/volumes", "jeroboam.cluster=a")["Volumes"][0]["Name"], "v");
         assert_eq!(list(&mut world, "/volumes", "k=v")["Volumes"], json!([]));
-        let lines = ["DELETE /containers/x", "DELETE /volumes/v", "DELETE /containers/y", "DELETE /volumes/v", "GET /volumes/v"];
+        let lines = [
+            "DELETE /containers/x",
+            "DELETE /volumes/v",
+            "DELETE /containers/y",
+            "DELETE /volumes/v",
+            "GET /volumes/v",
+        ];
         assert_eq!(lines.map(|line| send(&mut world, line).0.status), [204, 409, 204, 204, 404]);
         assert!(world.clusters().is_empty());
     }
@@ -488,8 +557,12 @@ mod tests {
         world.execute(&network("a"));
         world.execute(&container("x", "a"));
         world.execute(&container("y", "b"));
-        let lengths = ["/containers/json", "/networks"].map(|path| list(&mut world, path, "jeroboam.cluster=b").as_array().unwrap().len());
-        assert_eq!((lengths, send(&mut world, "GET /containers/json").0.body.as_array().unwrap().len()), ([1, 0], 2));
+        let lengths = ["/containers/json", "/networks"]
+            .map(|path| list(&mut world, path, "jeroboam.cluster=b").as_array().unwrap().len());
+        assert_eq!(
+            (lengths, send(&mut world, "GET /containers/json").0.body.as_array().unwrap().len()),
+            ([1, 0], 2)
+        );
         assert_eq!(world.clusters(), ["a".to_owned(), "b".to_owned()].into());
     }
 }

@@ -1,7 +1,8 @@
 //! A filesystem in an image file that can simulate a power loss.
 //!
-//! The kernel still writes back a killed process's unflushed data, so kill -9 cannot reveal a missing fsync. Ext4's shutdown ioctl stops
-//! the filesystem without writeback, so unflushed data is gone after the next mount. Needs root and loop devices.
+//! The kernel still writes back a killed process's unflushed data, so kill -9 cannot reveal a missing fsync.
+//! Ext4's shutdown ioctl stops the filesystem without writeback, so unflushed data is gone after the next
+//! mount. Needs root and loop devices.
 
 use std::{
     fs,
@@ -14,10 +15,9 @@ use crate::{Error, Wait};
 
 /// Time limit for the release of an unmounted filesystem.
 const RELEASE: Duration = Duration::from_secs(60);
-/// `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`, which writes back neither data nor journal. This crate forbids unsafe code, so
-/// Perl, which every Debian has, makes the ioctl.
-const SHUTDOWN: &str =
-    r#"open(my $f, "<", $ARGV[0]) or die "open: $!"; my $mode = pack("L", 2); ioctl($f, 0x8004587D, $mode) or die "ioctl: $!";"#;
+/// `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`, which writes back neither data nor journal. This
+/// crate forbids unsafe code, so Perl, which every Debian has, makes the ioctl.
+const SHUTDOWN: &str = r#"open(my $f, "<", $ARGV[0]) or die "open: $!"; my $mode = pack("L", 2); ioctl($f, 0x8004587D, $mode) or die "ioctl: $!";"#;
 
 /// A mounted filesystem. Unmounted when dropped.
 #[derive(Debug)]
@@ -36,8 +36,11 @@ impl Disk {
         fs::create_dir_all(&disk.mounted).map_err(Error::file("create", &disk.mounted))?;
         let file = fs::File::create(&disk.image).map_err(Error::file("create", &disk.image))?;
         file.set_len(megabytes << 20).map_err(Error::file("resize", &disk.image))?;
-        let missing = |error: Error| Error::Setup(format!("a disk image needs root, loop devices and ext4: {error}"));
-        command("mkfs.ext4", &[options, &["-q", "-F", &text(&disk.image)]].concat()).await.map_err(missing)?;
+        let missing =
+            |error: Error| Error::Setup(format!("a disk image needs root, loop devices and ext4: {error}"));
+        command("mkfs.ext4", &[options, &["-q", "-F", &text(&disk.image)]].concat())
+            .await
+            .map_err(missing)?;
         disk.mount().await.map_err(missing)?;
         Ok(disk)
     }
@@ -59,11 +62,13 @@ impl Disk {
         self.mount().await
     }
 
-    /// Waits until the filesystem is released. A container that is starting elsewhere on this machine briefly holds all mounts, and
-    /// mounting again meanwhile would return the shut-down filesystem.
+    /// Waits until the filesystem is released. A container that is starting elsewhere on this machine briefly
+    /// holds all mounts, and mounting again meanwhile would return the shut-down filesystem.
     async fn let_go(&self) -> Result<(), Error> {
         let released = async || Ok(run_tool("losetup", &["-j", &text(&self.image)]).await?.trim().is_empty());
-        Wait::every_ms(50, RELEASE).until(&format!("all processes to release {}", self.mounted.display()), released).await
+        Wait::every_ms(50, RELEASE)
+            .until(&format!("all processes to release {}", self.mounted.display()), released)
+            .await
     }
 
     async fn mount(&self) -> Result<(), Error> {

@@ -1,7 +1,7 @@
 //! Child processes of the harness.
 //!
-//! A process is signalled only while the harness holds it as an unreaped child, so a signal cannot hit a reused PID or a foreign process.
-//! Children exit with the harness, unless the harness itself gets SIGKILL.
+//! A process is signalled only while the harness holds it as an unreaped child, so a signal cannot hit a
+//! reused PID or a foreign process. Children exit with the harness, unless the harness itself gets SIGKILL.
 
 mod balancer;
 mod disk;

@@ -1,7 +1,7 @@
 //! Allocates ports for members.
 //!
-//! A member that restarts must find its port free. So ports come from below the ephemeral range, and from blocks that no other harness
-//! uses while this one runs.
+//! A member that restarts must find its port free. So ports come from below the ephemeral range, and from
+//! blocks that no other harness uses while this one runs.
 
 use std::{
     net::TcpListener,
@@ -26,7 +26,8 @@ pub fn free_port() -> Result<u16, Error> {
 }
 
 struct Allocator {
-    /// One abstract socket per block. Like a port, its name belongs to the network namespace, and is released when the process dies.
+    /// One abstract socket per block. Like a port, its name belongs to the network namespace, and is released
+    /// when the process dies.
     reservations: Vec<UnixDatagram>,
     unused: Range<u16>,
 }
@@ -41,7 +42,8 @@ impl Allocator {
             if let Some(port) = self.unused.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()) {
                 return Some(port);
             }
-            let (first, reservation) = PORTS.step_by(BLOCK.into()).find_map(|first| Some((first, reserve(first).ok()?)))?;
+            let (first, reservation) =
+                PORTS.step_by(BLOCK.into()).find_map(|first| Some((first, reserve(first).ok()?)))?;
             self.reservations.push(reservation);
             self.unused = first..first + BLOCK;
         }

@@ -45,10 +45,21 @@ impl Program {
     pub fn new(name: &str, binary: &Path, arguments: Vec<String>, log: PathBuf) -> Self {
         let launcher = Vec::new();
         let environment = BTreeMap::new();
-        Self { name: name.into(), launcher, binary: binary.to_owned(), arguments, environment, log, stdout: None, child: None, starts: 0 }
+        Self {
+            name: name.into(),
+            launcher,
+            binary: binary.to_owned(),
+            arguments,
+            environment,
+            log,
+            stdout: None,
+            child: None,
+            starts: 0,
+        }
     }
 
-    /// Starts the program through a command prefix from now on. The prefix must `exec` the program, so that signals reach it.
+    /// Starts the program through a command prefix from now on. The prefix must `exec` the program, so that
+    /// signals reach it.
     pub fn set_launcher(&mut self, launcher: Vec<String>) {
         self.launcher = launcher;
     }
@@ -114,7 +125,8 @@ impl Program {
         }
         self.starts += 1;
         let mut errors = append(&self.log)?;
-        writeln!(errors, "--- start {} of {}", self.starts, self.name).map_err(Error::file("write", &self.log))?;
+        writeln!(errors, "--- start {} of {}", self.starts, self.name)
+            .map_err(Error::file("write", &self.log))?;
         let out = append(self.stdout.as_ref().unwrap_or(&self.log))?;
         let mut command = Command::new(self.launcher.first().map_or(self.binary.as_path(), Path::new));
         if let Some((_, options)) = self.launcher.split_first() {
@@ -142,7 +154,8 @@ impl Program {
         Error::Program { program: format!("{} ({})", self.name, self.binary.display()), reason }
     }
 
-    /// Returns whether the process has started and not exited. A process stopped by SIGSTOP counts as running.
+    /// Returns whether the process has started and not exited. A process stopped by SIGSTOP counts as
+    /// running.
     pub fn is_running(&mut self) -> bool {
         self.child.as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(None)))
     }
@@ -189,7 +202,9 @@ impl Program {
     fn memory(&self, field: &str) -> Result<u64, Error> {
         let text = self.proc("status")?;
         let line = text.lines().find_map(|line| line.strip_prefix(field));
-        let kib = line.and_then(|line| line.split_whitespace().next()).and_then(|number| number.parse::<u64>().ok());
+        let kib = line
+            .and_then(|line| line.split_whitespace().next())
+            .and_then(|number| number.parse::<u64>().ok());
         kib.map(|kib| kib << 10).ok_or_else(|| self.failed("has no memory figure in /proc".to_owned()))
     }
 
@@ -222,7 +237,8 @@ impl Program {
         killed.map_err(|error| self.failed(error.to_string()))
     }
 
-    /// Sends SIGKILL without waiting, so that several processes can be killed at once. Follow with [`Program::kill`].
+    /// Sends SIGKILL without waiting, so that several processes can be killed at once. Follow with
+    /// [`Program::kill`].
     pub fn send_kill(&mut self) -> Result<(), Error> {
         self.signal(Signal::SIGKILL)
     }
@@ -304,19 +320,23 @@ pub async fn stdout(command: std::process::Command, limit: Duration) -> Result<S
 /// Runs a command, whatever its exit status. At the time limit, kills it and fails.
 pub async fn output(command: std::process::Command, limit: Duration) -> Result<Output, Error> {
     let program = describe(&command);
-    let reason = match timeout(limit, Command::from(command).stdin(Stdio::null()).kill_on_drop(true).output()).await {
-        Ok(Ok(output)) => return Ok(output),
-        Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("timed out after {} s", limit.as_secs()),
-    };
+    let reason =
+        match timeout(limit, Command::from(command).stdin(Stdio::null()).kill_on_drop(true).output()).await {
+            Ok(Ok(output)) => return Ok(output),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!("timed out after {} s", limit.as_secs()),
+        };
     Err(Error::Program { program, reason })
 }
 
 fn describe(command: &std::process::Command) -> String {
-    command.get_args().fold(command.get_program().display().to_string(), |line, word| format!("{line} {}", word.display()))
+    command
+        .get_args()
+        .fold(command.get_program().display().to_string(), |line, word| format!("{line} {}", word.display()))
 }
 
-/// Returns the fields of a `stat` file from the third on. They follow the parenthesized name, which may contain anything.
+/// Returns the fields of a `stat` file from the third on. They follow the parenthesized name, which may
+/// contain anything.
 fn fields(stat: &str) -> impl Iterator<Item = &str> {
     stat.rsplit_once(')').map(|(_, rest)| rest.split_whitespace()).into_iter().flatten()
 }
@@ -333,7 +353,10 @@ mod tests {
 
     /// A signal takes its time.
     async fn comes(program: &Program, still: bool) -> bool {
-        crate::Wait::every_ms(5, Duration::from_secs(5)).holds(async || Ok(program.is_paused() == still)).await.unwrap()
+        crate::Wait::every_ms(5, Duration::from_secs(5))
+            .holds(async || Ok(program.is_paused() == still))
+            .await
+            .unwrap()
     }
 
     #[tokio::test]

@@ -16,7 +16,11 @@ const LIMIT: Duration = Duration::from_secs(60);
 pub fn find_tool(name: &str) -> Option<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
     let system = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"].map(PathBuf::from);
-    system.into_iter().chain(env::split_paths(&path)).map(|directory| directory.join(name)).find(|path| path.is_file())
+    system
+        .into_iter()
+        .chain(env::split_paths(&path))
+        .map(|directory| directory.join(name))
+        .find(|path| path.is_file())
 }
 
 /// The path of a tool, or its bare name, so that starting a missing tool fails with that name.

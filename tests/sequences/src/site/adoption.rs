@@ -1,4 +1,5 @@
-//! A cluster of Magnum with its controllers, and invariant 6: the members write to it only as far as they have been given it.
+//! A cluster of Magnum with its controllers, and invariant 6: the members write to it only as far as they
+//! have been given it.
 
 use std::time::Duration;
 
@@ -30,7 +31,8 @@ pub(crate) struct Adoption {
     /// Whether the controllers are paused, and the masters' Nodes show it.
     pub is_paused: bool,
     pub has_credentials: bool,
-    /// Whether the pause ends when a pass next reads the ports, which is between its first check and its calls.
+    /// Whether the pause ends when a pass next reads the ports, which is between its first check and its
+    /// calls.
     pub resumes_in_pass: bool,
     /// The time at which the members have last lost the right to write.
     lost_control: Option<Duration>,
@@ -42,7 +44,9 @@ fn node_path(name: &str) -> String {
 
 /// Whether a resource is neither stopped nor on its way out.
 fn is_intact(resource: &Value) -> bool {
-    resource["OS-EXT-STS:task_state"].is_null() && resource["status"] != "SHUTOFF" && resource["provisioning_status"] != "PENDING_DELETE"
+    resource["OS-EXT-STS:task_state"].is_null()
+        && resource["status"] != "SHUTOFF"
+        && resource["provisioning_status"] != "PENDING_DELETE"
 }
 
 /// Whether the members have created a resource for their workers.
@@ -55,7 +59,11 @@ impl Site {
     pub(crate) fn run_magnum(&mut self, masters: usize) -> Result<()> {
         let cluster = MagnumCluster::create(&mut self.cloud, [IMAGES[0].0, FLAVORS[0].0], self.clock.now())?;
         self.set_endpoint(&cluster.virtual_ip);
-        let volume = json!({"status": "available", "size": 1, "metadata": {"cinder.csi.openstack.org/cluster": MagnumCluster::RELEASE}});
+        let volume = json!({
+            "status": "available",
+            "size": 1,
+            "metadata": {"cinder.csi.openstack.org/cluster": MagnumCluster::RELEASE},
+        });
         self.protected.push(("volumes", text(&self.cloud.resources.add("volumes", volume)["id"]).to_owned()));
         self.adoption = Some(Adoption {
             cluster,
@@ -77,7 +85,8 @@ impl Site {
     fn boot_machine(&mut self, is_master: bool) -> Option<()> {
         let cluster = &mut self.adoption.as_mut()?.cluster;
         let machine = cluster.add_machine(&mut self.cloud, is_master);
-        let guest = Guest::inherited(cluster, &machine, self.cloud.resources.find("servers", &machine.server)?);
+        let guest =
+            Guest::inherited(cluster, &machine, self.cloud.resources.find("servers", &machine.server)?);
         if is_master {
             self.add_inherited_member(&guest);
         }
@@ -121,25 +130,36 @@ impl Site {
         }
     }
 
-    /// The operator's command marks the masters after the pause, and Cluster API overwrites that when it resumes.
+    /// The operator's command marks the masters after the pause, and Cluster API overwrites that when it
+    /// resumes.
     pub(crate) fn set_paused(&mut self, is_paused: bool) {
         self.edit_adoption(|adoption| (adoption.is_paused, adoption.resumes_in_pass) = (is_paused, false));
-        let patch = json!({"metadata": {"annotations": {OWNER_ANNOTATION: if is_paused { "Jeroboam" } else { "KubeadmControlPlane" }}}});
-        for path in Vec::from_iter(self.machines().iter().filter(|machine| machine.is_master).map(|master| node_path(&master.name))) {
+        let patch = json!({
+            "metadata": {
+                "annotations": {OWNER_ANNOTATION: if is_paused { "Jeroboam" } else { "KubeadmControlPlane" }},
+            },
+        });
+        for path in Vec::from_iter(
+            self.machines().iter().filter(|machine| machine.is_master).map(|master| node_path(&master.name)),
+        ) {
             if self.kubernetes.get(&path).is_object() {
                 self.kubernetes.patch(&path, &patch);
             }
         }
     }
 
-    /// Cluster API replaces its lost workers and reaches this size. The operator then drains those that the members have added.
+    /// Cluster API replaces its lost workers and reaches this size. The operator then drains those that the
+    /// members have added.
     pub(crate) fn return_workers(&mut self, size: usize) {
         let is_lost = |machine: &&Machine| {
             let has_node = self.kubernetes.get(&node_path(&machine.name)).is_object();
-            let works = has_node && self.guests.get(&machine.server).is_some_and(|guest| self.runs_kubelet(guest));
+            let works =
+                has_node && self.guests.get(&machine.server).is_some_and(|guest| self.runs_kubelet(guest));
             !machine.is_master && !works
         };
-        for Machine { name, server, port, .. } in Vec::from_iter(self.machines().iter().filter(is_lost).cloned()) {
+        for Machine { name, server, port, .. } in
+            Vec::from_iter(self.machines().iter().filter(is_lost).cloned())
+        {
             self.cloud.destroy("servers", &server);
             self.cloud.resources.all("ports").retain(|other| other["id"] != port);
             self.ensure_absent(&node_path(&name));
@@ -148,7 +168,9 @@ impl Site {
         for _ in self.machines().iter().filter(|machine| !machine.is_master).count()..size {
             self.boot_machine(false);
         }
-        for name in Vec::from_iter(self.guests.values().filter(|guest| !guest.is_inherited()).map(|guest| guest.name.clone())) {
+        for name in Vec::from_iter(
+            self.guests.values().filter(|guest| !guest.is_inherited()).map(|guest| guest.name.clone()),
+        ) {
             self.ensure_absent(&node_path(&name));
         }
         self.pass();
@@ -157,23 +179,34 @@ impl Site {
     /// Whether the operator's inspection finds each Machine and each shared resource in order.
     pub(crate) fn is_adoptable(&self) -> bool {
         let mut shared = self.adoption.iter().flat_map(|adoption| &adoption.cluster.shared);
-        let has_machines = self.nodes().all(Guest::is_inherited) && self.nodes().count() == self.machines().len();
+        let has_machines =
+            self.nodes().all(Guest::is_inherited) && self.nodes().count() == self.machines().len();
         let is_active = self.balancer().is_some_and(|balancer| balancer["provisioning_status"] == "ACTIVE");
-        has_machines && is_active && self.nodes_work() && shared.all(|(_, kind, id)| self.cloud.resources.find(kind, id).is_some())
+        has_machines
+            && is_active
+            && self.nodes_work()
+            && shared.all(|(_, kind, id)| self.cloud.resources.find(kind, id).is_some())
     }
 
-    /// The members keep the rules of the old driver as they are, so the user puts back the one that opens the API.
+    /// The members keep the rules of the old driver as they are, so the user puts back the one that opens the
+    /// API.
     pub(super) fn restore_inherited_rule(&mut self) -> Option<()> {
-        let group = self.cloud.resources.find_mut("security_groups", self.adoption.as_ref()?.cluster.id("controlplane"))?;
+        let group = self
+            .cloud
+            .resources
+            .find_mut("security_groups", self.adoption.as_ref()?.cluster.id("controlplane"))?;
         let rules = &mut group["security_group_rules"];
         let port = MagnumCluster::PORT;
         if items(rules).iter().all(|rule| rule["port_range_min"] != port) {
-            rules.as_array_mut()?.push(json!({"id": "api", "direction": "ingress", "protocol": "tcp", "port_range_min": port}));
+            rules.as_array_mut()?.push(
+                json!({"id": "api", "direction": "ingress", "protocol": "tcp", "port_range_min": port}),
+            );
         }
         Some(())
     }
 
-    /// Judges a call to the cloud when it is sent. A pass may outlast its stage, but not the pause of Cluster API.
+    /// Judges a call to the cloud when it is sent. A pass may outlast its stage, but not the pause of Cluster
+    /// API.
     pub(super) fn check_sole_writer(&mut self, call: &str, changes: bool) {
         let Some(Adoption { stage, is_paused, lost_control, .. }) = self.adoption else { return };
         if !changes {
@@ -183,26 +216,39 @@ impl Site {
             return;
         }
         let pass = if self.faults.contains(&Action::SlowCreates) { TIMEOUT + TICK } else { TICK };
-        let is_ending_pass = is_paused && lost_control.is_some_and(|time| self.clock.elapsed() <= time + pass);
+        let is_ending_pass =
+            is_paused && lost_control.is_some_and(|time| self.clock.elapsed() <= time + pass);
         let deletes = call.starts_with("DELETE") || call.ends_with("/action");
         if !(self.is_controlled() || is_ending_pass || (stage == Stage::Returned && deletes)) {
             let controllers = if is_paused { "paused" } else { "running" };
-            self.violate(format!("invariant 6, the members wrote without the right: {stage:?}, with Cluster API {controllers}: {call}"));
+            self.violate(format!(
+                "invariant 6, the members wrote without the right: {stage:?}, with Cluster API \
+                 {controllers}: {call}"
+            ));
         }
     }
 
     fn resources(&self) -> impl Iterator<Item = (&'static str, &Value)> {
-        KINDS.into_iter().chain(["networks"]).flat_map(|kind| self.cloud.resources.list(kind).iter().map(move |resource| (kind, resource)))
+        KINDS
+            .into_iter()
+            .chain(["networks"])
+            .flat_map(|kind| self.cloud.resources.list(kind).iter().map(move |resource| (kind, resource)))
     }
 
-    /// Returns the collections and IDs of the resources that the members must leave intact in the present stage.
+    /// Returns the collections and IDs of the resources that the members must leave intact in the present
+    /// stage.
     pub(super) fn guarded_resources(&self) -> Vec<(&'static str, String)> {
-        let Some(Adoption { cluster, stage, .. }) = self.adoption.as_ref().filter(|found| found.stage != Stage::Committed) else {
+        let Some(Adoption { cluster, stage, .. }) =
+            self.adoption.as_ref().filter(|found| found.stage != Stage::Committed)
+        else {
             return Vec::new();
         };
         let is_guarded = |(kind, resource): &(&str, &Value)| {
             let id = text(&resource["id"]);
-            let is_of_master = cluster.machines.iter().any(|machine| machine.is_master && (machine.server == id || machine.port == id));
+            let is_of_master = cluster
+                .machines
+                .iter()
+                .any(|machine| machine.is_master && (machine.server == id || machine.port == id));
             match stage {
                 Stage::Returned => !is_of_added_worker(kind, resource),
                 _ => is_of_master || cluster.shared.iter().any(|(.., shared)| shared == id),
@@ -214,26 +260,35 @@ impl Site {
 
     pub(super) fn check_guarded(&mut self, guarded: &[(&str, String)], call: &str) {
         if guarded.iter().any(|(kind, id)| !self.cloud.resources.find(kind, id).is_some_and(is_intact)) {
-            self.violate(format!("invariant 6, a resource of Cluster API was removed before the commit: {call}"));
+            self.violate(format!(
+                "invariant 6, a resource of Cluster API was removed before the commit: {call}"
+            ));
         }
     }
 
     /// Names a resource that a return should have deleted.
     pub(crate) fn left_by_return(&self) -> Option<String> {
         let is_kept = |resource: &Value| self.protected.iter().any(|(_, id)| resource["id"] == *id);
-        let mut left = self.resources().filter(|(kind, resource)| is_of_added_worker(kind, resource) && !is_kept(resource));
+        let mut left = self
+            .resources()
+            .filter(|(kind, resource)| is_of_added_worker(kind, resource) && !is_kept(resource));
         left.next().map(|(kind, resource)| format!("{kind}: {} {}", resource["id"], resource["name"]))
     }
 
     /// Whether the pool has the address of a master of Cluster API that has been replaced.
     pub(crate) fn has_stale_member(&self) -> bool {
         let is_stale = |old: &&Machine| self.masters().all(|master| master.address != old.address);
-        self.machines().iter().filter(is_stale).any(|old| self.pool().any(|member| member["address"] == old.address))
+        self.machines()
+            .iter()
+            .filter(is_stale)
+            .any(|old| self.pool().any(|member| member["address"] == old.address))
     }
 
     /// A new master needs the old ones' keys, and must not write Secrets that they cannot read.
     pub(super) fn check_inheritance(&mut self, guest: &Guest) {
-        let Some(Adoption { cluster, .. }) = self.adoption.as_ref().filter(|_| guest.is_master) else { return };
+        let Some(Adoption { cluster, .. }) = self.adoption.as_ref().filter(|_| guest.is_master) else {
+            return;
+        };
         let has_keys = [("etcd.key", &cluster.etcd), ("accounts.key", &cluster.accounts)]
             .iter()
             .all(|(file, old)| guest.file(file).trim() == old.key.trim());
@@ -241,7 +296,10 @@ impl Site {
         if !has_keys || !guest.file("inherited").contains(&STANDARD.encode(&cluster.etcd.certificate)) {
             self.violate(format!("invariant 6, a master lacks the keys of Magnum: {}", guest.name));
         } else if encrypts && self.masters().any(|master| master.is_inherited() && master.is_running) {
-            self.violate(format!("invariant 1, a master of Cluster API cannot read the Secrets: since the boot of {}", guest.name));
+            self.violate(format!(
+                "invariant 1, a master of Cluster API cannot read the Secrets: since the boot of {}",
+                guest.name
+            ));
         }
     }
 }

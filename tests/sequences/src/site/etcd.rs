@@ -1,4 +1,5 @@
-//! etcd's members, quorum and data. The refusals are those of `mayAddMember` and `mayRemoveMember` in `server/etcdserver/server.go`.
+//! etcd's members, quorum and data. The refusals are those of `mayAddMember` and `mayRemoveMember` in
+//! `server/etcdserver/server.go`.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +29,8 @@ pub(crate) struct Etcd {
 
 impl Site {
     pub(super) fn runs_etcd(&self, guest: &Guest) -> bool {
-        let is_member = self.etcd.members.get(&guest.address).is_some_and(|(server, _)| *server == guest.server);
+        let is_member =
+            self.etcd.members.get(&guest.address).is_some_and(|(server, _)| *server == guest.server);
         is_member && guest.is_running && !guest.is_deleted && !guest.etcd_has_crashed
     }
 
@@ -48,7 +50,11 @@ impl Site {
     pub(crate) fn has_data(&self) -> bool {
         self.etcd.members.values().any(|(server, volume)| {
             self.guests.get(server).is_some_and(|guest| !guest.is_deleted)
-                || self.cloud.resources.find("volumes", volume).is_some_and(|volume| volume["status"] != "deleting")
+                || self
+                    .cloud
+                    .resources
+                    .find("volumes", volume)
+                    .is_some_and(|volume| volume["status"] != "deleting")
         })
     }
 
@@ -64,43 +70,64 @@ impl Site {
     /// Starts a master's member, as `start_control_plane` in the boot script does.
     pub(super) fn start_member(&mut self, guest: &Guest, snapshot: Option<usize>) -> Result<(), String> {
         let volume = guest.setting("VOLUME");
-        if self
-            .guests
-            .values()
-            .any(|other| other.server != guest.server && other.is_running && !volume.is_empty() && other.setting("VOLUME") == volume)
-        {
+        if self.guests.values().any(|other| {
+            other.server != guest.server
+                && other.is_running
+                && !volume.is_empty()
+                && other.setting("VOLUME") == volume
+        }) {
             self.violate(format!("invariant 1, two servers write to etcd's volume: {}", guest.name));
         }
         match guest.setting("START") {
-            "init" if !self.etcd.members.is_empty() => self.violate(format!("invariant 1, an empty etcd was started: {}", guest.name)),
+            "init" if !self.etcd.members.is_empty() => {
+                self.violate(format!("invariant 1, an empty etcd was started: {}", guest.name))
+            }
             "join" if self.active_members() < self.etcd.members.len() => return Err(UNHEALTHY.to_owned()),
-            "restore" if self.etcd.members.get(&guest.address).is_none_or(|(_, own)| own.is_empty() || own != volume) => {
+            "restore"
+                if self
+                    .etcd
+                    .members
+                    .get(&guest.address)
+                    .is_none_or(|(_, own)| own.is_empty() || own != volume) =>
+            {
                 return Err("the only master has lost its etcd data".to_owned());
             }
             "snapshot" => {
                 if !self.may_discard {
                     self.violate(format!("invariant 1, a snapshot was restored unasked: {}", guest.name));
                 }
-                (self.kubernetes, self.etcd.minor) =
-                    snapshot.and_then(|index| self.etcd.snapshots.get(index)).ok_or("the snapshot is damaged")?.clone();
+                (self.kubernetes, self.etcd.minor) = snapshot
+                    .and_then(|index| self.etcd.snapshots.get(index))
+                    .ok_or("the snapshot is damaged")?
+                    .clone();
                 self.kubernetes.compact();
                 self.etcd.members.clear();
                 self.forget_masters();
             }
             _ => {}
         }
-        let key = guest.file("encryption.yaml").split("\"secret\":\"").nth(1).and_then(|rest| rest.split('"').next()).unwrap_or_default();
+        let key = guest
+            .file("encryption.yaml")
+            .split("\"secret\":\"")
+            .nth(1)
+            .and_then(|rest| rest.split('"').next())
+            .unwrap_or_default();
         // The masters of Cluster API have no key.
-        let is_first = guest.setting("START") == "init" || (self.adoption.is_some() && self.etcd.secrets_key.is_empty());
+        let is_first =
+            guest.setting("START") == "init" || (self.adoption.is_some() && self.etcd.secrets_key.is_empty());
         if key.is_empty() || (self.etcd.secrets_key != key && !is_first) {
             self.violate(format!("invariant 1, a master cannot read the Secrets: {}", guest.name));
         }
         key.clone_into(&mut self.etcd.secrets_key);
         if guest.minor() < self.etcd.minor.as_str() {
-            self.violate(format!("invariant 5, a master was downgraded: {} has {} after {}", guest.name, guest.version, self.etcd.minor));
+            self.violate(format!(
+                "invariant 5, a master was downgraded: {} has {} after {}",
+                guest.name, guest.version, self.etcd.minor
+            ));
         }
         self.etcd.members.insert(guest.address.clone(), (guest.server.clone(), volume.to_owned()));
-        let minors = self.etcd.members.values().filter_map(|(server, _)| self.guests.get(server)).map(Guest::minor);
+        let minors =
+            self.etcd.members.values().filter_map(|(server, _)| self.guests.get(server)).map(Guest::minor);
         self.etcd.minor = minors.min().unwrap_or_default().to_owned();
         Ok(())
     }
@@ -110,7 +137,9 @@ impl Site {
         let result = match path {
             "/v3/cluster/member/list" => Ok(etcd::member_list(self.etcd.members.keys().map(String::as_str))),
             "/v3/cluster/member/remove" => self
-                .on_our_behalf(&format!("etcd removes {}", body["ID"]), |site| site.remove_member(text(&body["ID"])))
+                .on_our_behalf(&format!("etcd removes {}", body["ID"]), |site| {
+                    site.remove_member(text(&body["ID"]))
+                })
                 .map(|()| json!({})),
             "/v3/maintenance/snapshot" => {
                 let bytes = self.etcd.snapshots.len().to_string();
@@ -120,6 +149,9 @@ impl Site {
             }
             _ => Err(format!("{path} is not simulated")),
         };
-        result.map_or_else(|message| Answer::plain(503, json!({"message": message})), |body| Answer::plain(200, body))
+        result.map_or_else(
+            |message| Answer::plain(503, json!({"message": message})),
+            |body| Answer::plain(200, body),
+        )
     }
 }

@@ -12,9 +12,15 @@ impl Site {
         let outage = Fault::Error(503, "Service Unavailable");
         match action {
             // Room for nothing, for one small server, or for less than exists.
-            Action::TightQuota => drop(self.cloud.quotas.insert("cores", (self.cloud.used_cores() + [1, 3, 0][choice % 3]).max(2) - 1)),
+            Action::TightQuota => drop(
+                self.cloud
+                    .quotas
+                    .insert("cores", (self.cloud.used_cores() + [1, 3, 0][choice % 3]).max(2) - 1),
+            ),
             Action::NoHost => {
-                let used = Vec::from_iter(self.cloud.resources.list("servers").iter().map(|server| server["flavorRef"].clone()));
+                let used = Vec::from_iter(
+                    self.cloud.resources.list("servers").iter().map(|server| server["flavorRef"].clone()),
+                );
                 self.cloud
                     .resources
                     .all("flavors")
@@ -27,37 +33,58 @@ impl Site {
             Action::CinderDown => self.cloud.faults.inject(Service::Cinder, outage),
             Action::OctaviaDown => self.cloud.faults.inject(Service::Octavia, outage),
             Action::MembersFail => drop(self.cloud.quirks.insert(Quirk::MembersFail)),
-            Action::BlockTraffic if choice >= 3 => self.cloud.retain_rules(|rule| rule["direction"] != "egress"),
+            Action::BlockTraffic if choice >= 3 => {
+                self.cloud.retain_rules(|rule| rule["direction"] != "egress")
+            }
             Action::BlockTraffic => {
                 let balancer = self.cloud.resources.all("loadbalancers").first_mut()?;
                 let part = if choice == 0 { balancer } else { balancer["members"].get_mut(choice)? };
                 part["admin_state_up"] = false.into();
             }
-            Action::ComputeDown | Action::LockMaster | Action::MasterDies | Action::EtcdCrashes | Action::RenewalFails => {
-                self.harm_node(action, choice, true)?
-            }
+            Action::ComputeDown
+            | Action::LockMaster
+            | Action::MasterDies
+            | Action::EtcdCrashes
+            | Action::RenewalFails => self.harm_node(action, choice, true)?,
             Action::WorkerDies | Action::MoveFloatingIp => self.harm_node(action, choice, false)?,
             Action::SnapshotVolumes => {
-                for volume in self.cloud.resources.list("volumes").to_vec().iter().filter(|volume| volume["status"] == "in-use") {
+                for volume in self
+                    .cloud
+                    .resources
+                    .list("volumes")
+                    .to_vec()
+                    .iter()
+                    .filter(|volume| volume["status"] == "in-use")
+                {
                     self.cloud.resources.add("snapshots", json!({"volume_id": volume["id"]}));
                     self.protected.push(("volumes", text(&volume["id"]).to_owned()));
                 }
             }
             Action::DeleteBalancer => {
-                let virtual_ip = || self.port_at(&self.endpoint.0).filter(|port| text(&port["name"]).ends_with("virtual-IP"));
-                let (kind, found) = self.balancer().map(|found| ("loadbalancers", found)).or_else(|| Some(("ports", virtual_ip()?)))?;
+                let virtual_ip = || {
+                    self.port_at(&self.endpoint.0).filter(|port| text(&port["name"]).ends_with("virtual-IP"))
+                };
+                let (kind, found) = self
+                    .balancer()
+                    .map(|found| ("loadbalancers", found))
+                    .or_else(|| Some(("ports", virtual_ip()?)))?;
                 let id = text(&found["id"]).to_owned();
                 self.cloud.destroy(kind, &id);
                 let addresses = self.cloud.resources.all("floatingips").iter_mut();
-                addresses.filter(|address| address["port_id"] == id).for_each(|address| address["port_id"] = Value::Null);
+                addresses
+                    .filter(|address| address["port_id"] == id)
+                    .for_each(|address| address["port_id"] = Value::Null);
             }
-            Action::DeleteRules => self.cloud.retain_rules(|rule| rule["port_range_min"] != [6443, 22][choice % 2]),
+            Action::DeleteRules => {
+                self.cloud.retain_rules(|rule| rule["port_range_min"] != [6443, 22][choice % 2])
+            }
             Action::AddRoute => {
                 self.cloud.resources.all("routers").first_mut()?["routes"] =
                     json!([{"destination": "198.51.100.0/24", "nexthop": "10.0.0.9"}]);
             }
             Action::AddPoolMember if !self.pool_has_user_member() => {
-                let members = self.cloud.resources.all("loadbalancers").first_mut()?["members"].as_array_mut()?;
+                let members =
+                    self.cloud.resources.all("loadbalancers").first_mut()?["members"].as_array_mut()?;
                 members.push(json!({"address": USER_MEMBER, "protocol_port": 6443}));
             }
             _ => {}
@@ -81,7 +108,12 @@ impl Site {
                 let port = server["networks"][0]["port"].clone();
                 let own = self.cloud.add_port(json!({"name": "of the user"}));
                 self.protected.push(("ports", text(&own["id"]).to_owned()));
-                let address = self.cloud.resources.all("floatingips").iter_mut().find(|address| address["port_id"] == port)?;
+                let address = self
+                    .cloud
+                    .resources
+                    .all("floatingips")
+                    .iter_mut()
+                    .find(|address| address["port_id"] == port)?;
                 address["port_id"] = own["id"].clone();
                 self.protected.push(("floatingips", text(&address["id"]).to_owned()));
             }
@@ -103,12 +135,18 @@ impl Site {
     }
 
     fn set_balancer_status(&mut self, from: &[&str], to: &str) {
-        let all = self.cloud.resources.all("loadbalancers").iter_mut().map(|balancer| &mut balancer["provisioning_status"]);
+        let all = self
+            .cloud
+            .resources
+            .all("loadbalancers")
+            .iter_mut()
+            .map(|balancer| &mut balancer["provisioning_status"]);
         all.filter(|status| from.contains(&text(status))).for_each(|status| *status = to.into());
     }
 
     pub(super) fn hold_balancer_status(&mut self) {
-        for (fault, status) in [(Action::BalancerError, "ERROR"), (Action::BalancerPending, "PENDING_UPDATE")] {
+        for (fault, status) in [(Action::BalancerError, "ERROR"), (Action::BalancerPending, "PENDING_UPDATE")]
+        {
             if self.faults.contains(&fault) {
                 self.set_balancer_status(&["ACTIVE"], status);
             }
@@ -123,7 +161,11 @@ impl Site {
         self.cloud.zones.values_mut().for_each(|works| *works = true);
         self.set_balancer_status(&["ERROR", "PENDING_UPDATE"], "ACTIVE");
         for (kind, field) in [("flavors", "no_host"), ("servers", "locked")] {
-            self.cloud.resources.all(kind).iter_mut().for_each(|resource| resource[field] = Value::Bool(false));
+            self.cloud
+                .resources
+                .all(kind)
+                .iter_mut()
+                .for_each(|resource| resource[field] = Value::Bool(false));
         }
         if !self.has_egress() {
             let groups = self.cloud.resources.all("security_groups").iter_mut();
@@ -134,7 +176,11 @@ impl Site {
         self.restore_inherited_rule();
         for balancer in self.cloud.resources.all("loadbalancers") {
             balancer["admin_state_up"] = true.into();
-            balancer["members"].as_array_mut().into_iter().flatten().for_each(|member| member["admin_state_up"] = true.into());
+            balancer["members"]
+                .as_array_mut()
+                .into_iter()
+                .flatten()
+                .for_each(|member| member["admin_state_up"] = true.into());
         }
         self.guests.values_mut().for_each(|guest| guest.compute_is_down = false);
         self.cloud.start_computes();

@@ -13,18 +13,25 @@ const WEBHOOK: &str = "/apis/admissionregistration.k8s.io/v1/validatingwebhookco
 
 fn policy() -> Value {
     json!([{
-        "name": "policy.example.org", "failurePolicy": "Fail", "clientConfig": {"service": {"name": "policy"}},
-        "rules": [{"apiGroups": ["*"], "resources": ["*"]}], "matchConditions": [{"name": "own", "expression": "true"}],
+        "name": "policy.example.org",
+        "failurePolicy": "Fail",
+        "clientConfig": {"service": {"name": "policy"}},
+        "rules": [{"apiGroups": ["*"], "resources": ["*"]}],
+        "matchConditions": [{"name": "own", "expression": "true"}],
     }])
 }
 
 fn readiness(is_ready: bool) -> Value {
-    json!({"status": {"conditions": [{"type": "Ready", "status": if is_ready { "True" } else { "Unknown" }}]}})
+    json!({
+        "status": {"conditions": [{"type": "Ready", "status": if is_ready { "True" } else { "Unknown" }}]},
+    })
 }
 
 /// Whether a merge patch would change nothing.
 fn includes(object: &Value, patch: &Value) -> bool {
-    patch.as_object().map_or(object == patch, |fields| fields.iter().all(|(name, value)| includes(&object[name], value)))
+    patch
+        .as_object()
+        .map_or(object == patch, |fields| fields.iter().all(|(name, value)| includes(&object[name], value)))
 }
 
 impl Site {
@@ -32,9 +39,15 @@ impl Site {
     pub(super) fn register(&mut self, guest: &Guest) {
         let Guest { name, server, address, version, .. } = guest;
         let node = json!({
-            "metadata": {"uid": server, "labels": if guest.is_master { json!({MASTER: ""}) } else { guest.labels() }},
+            "metadata": {
+                "uid": server,
+                "labels": if guest.is_master { json!({MASTER: ""}) } else { guest.labels() },
+            },
             "spec": {"providerID": format!("openstack:///{server}")},
-            "status": {"addresses": [{"type": "InternalIP", "address": address}], "nodeInfo": {"bootID": server, "kubeletVersion": version}},
+            "status": {
+                "addresses": [{"type": "InternalIP", "address": address}],
+                "nodeInfo": {"bootID": server, "kubeletVersion": version},
+            },
         });
         self.kubernetes.set(&format!("/api/v1/nodes/{name}"), node);
         if !guest.is_master {
@@ -46,7 +59,12 @@ impl Site {
     fn report_static_pods(&mut self, node: &str, server: &str) {
         let guest = self.guests.get(server).filter(|guest| self.runs_kubelet(guest));
         let pods = [
-            ("etcd", guest.is_none_or(|guest| !guest.lacks_etcd_pod).then(|| guest.is_some_and(|guest| self.runs_etcd(guest)))),
+            (
+                "etcd",
+                guest
+                    .is_none_or(|guest| !guest.lacks_etcd_pod)
+                    .then(|| guest.is_some_and(|guest| self.runs_etcd(guest))),
+            ),
             ("kube-apiserver", Some(guest.is_some())),
             ("kube-controller-manager", Some(guest.is_some())),
             ("kube-scheduler", Some(guest.is_some_and(|guest| !guest.lacks_scheduler))),
@@ -57,14 +75,22 @@ impl Site {
                 self.ensure_absent(&path);
                 continue;
             };
-            pod["metadata"] = json!({"labels": {"tier": "control-plane"}, "annotations": {"kubernetes.io/config.mirror": server}});
+            pod["metadata"] = json!({
+                "labels": {"tier": "control-plane"},
+                "annotations": {"kubernetes.io/config.mirror": server},
+            });
             pod["spec"] = json!({"nodeName": node});
             self.ensure(&path, &pod);
         }
     }
 
     pub(super) fn forget_masters(&mut self) {
-        for node in self.kubernetes.list("/api/v1/nodes").iter().filter(|node| node["metadata"]["labels"][MASTER].is_string()) {
+        for node in self
+            .kubernetes
+            .list("/api/v1/nodes")
+            .iter()
+            .filter(|node| node["metadata"]["labels"][MASTER].is_string())
+        {
             self.kubernetes.remove(&format!("/api/v1/nodes/{}", text(&node["metadata"]["name"])));
         }
     }
@@ -116,8 +142,14 @@ impl Site {
         }
         for pod in self.kubernetes.list("/api/v1/pods") {
             let metadata = &pod["metadata"];
-            if metadata["deletionTimestamp"].is_string() || nodes.iter().all(|node| node["metadata"]["name"] != pod["spec"]["nodeName"]) {
-                self.kubernetes.remove(&format!("/api/v1/namespaces/{}/pods/{}", text(&metadata["namespace"]), text(&metadata["name"])));
+            if metadata["deletionTimestamp"].is_string()
+                || nodes.iter().all(|node| node["metadata"]["name"] != pod["spec"]["nodeName"])
+            {
+                self.kubernetes.remove(&format!(
+                    "/api/v1/namespaces/{}/pods/{}",
+                    text(&metadata["namespace"]),
+                    text(&metadata["name"])
+                ));
             }
         }
         if !self.faults.contains(&Action::Webhook) {
@@ -125,21 +157,33 @@ impl Site {
         } else if self.kubernetes.get(WEBHOOK).is_null() {
             self.kubernetes.set(WEBHOOK, json!({"webhooks": policy()}));
         }
-        let [dns, proxy, evictions] = [Action::DnsDown, Action::ProxyDown, Action::Budget].map(|fault| !self.faults.contains(&fault));
+        let [dns, proxy, evictions] =
+            [Action::DnsDown, Action::ProxyDown, Action::Budget].map(|fault| !self.faults.contains(&fault));
         self.ensure(
             DNS,
-            &json!({"metadata": {"labels": {"kubernetes.io/service-name": "kube-dns"}}, "endpoints": [{"conditions": {"ready": dns}}]}),
+            &json!({
+                "metadata": {"labels": {"kubernetes.io/service-name": "kube-dns"}},
+                "endpoints": [{"conditions": {"ready": dns}}],
+            }),
         );
         let all = nodes.len();
         let ready = if proxy { nodes.len() } else { 0 };
         let status = json!({
-            "desiredNumberScheduled": all, "updatedNumberScheduled": all, "numberReady": ready, "numberAvailable": ready,
+            "desiredNumberScheduled": all,
+            "updatedNumberScheduled": all,
+            "numberReady": ready,
+            "numberAvailable": ready,
             "observedGeneration": u32::MAX,
         });
         self.ensure(PROXY, &json!({"spec": {"minReadySeconds": 0}, "status": status}));
         self.ensure(
             BUDGET,
-            &json!({"spec": {"selector": {"matchLabels": {"app": "shop"}}, "minAvailable": if evictions { 0 } else { 1000 }}}),
+            &json!({
+                "spec": {
+                    "selector": {"matchLabels": {"app": "shop"}},
+                    "minAvailable": if evictions { 0 } else { 1000 },
+                },
+            }),
         );
     }
 }

@@ -28,7 +28,8 @@ use self::{adoption::Adoption, clock::Clock, etcd::Etcd, nodes::Guest};
 use crate::sequence::Action;
 
 /// The images with their versions. Each has a template of the same name.
-pub(crate) const IMAGES: [(&str, &str); 4] = [("old", "v1.33.6"), ("new", "v1.34.2"), ("patched", "v1.34.3"), (BROKEN, "v1.34.4")];
+pub(crate) const IMAGES: [(&str, &str); 4] =
+    [("old", "v1.33.6"), ("new", "v1.34.2"), ("patched", "v1.34.3"), (BROKEN, "v1.34.4")];
 /// The image whose kubelet does not start.
 pub(crate) const BROKEN: &str = "broken";
 pub(crate) const FLAVORS: [(&str, u64); 3] = [("small", 2), ("medium", 4), ("large", 8)];
@@ -97,20 +98,33 @@ impl SharedSite {
         for (name, version) in IMAGES {
             cloud.resources.add(
                 "images",
-                json!({"name": name, "os_distro": "ubuntu", "kube_version": version, "status": "active", "keepalived": "true"}),
+                json!({
+                    "name": name,
+                    "os_distro": "ubuntu",
+                    "kube_version": version,
+                    "status": "active",
+                    "keepalived": "true",
+                }),
             );
         }
         for (name, cores) in FLAVORS {
-            cloud.resources.add("flavors", json!({"name": name, "vcpus": cores, "ram": 2048 * cores, "disk": 20}));
+            cloud
+                .resources
+                .add("flavors", json!({"name": name, "vcpus": cores, "ram": 2048 * cores, "disk": 20}));
         }
         cloud.zones.extend(ZONES.map(|zone| (zone, true)));
         let users = [
             ("networks", json!({"name": "storage"})),
             ("balancer_flavors", json!({"name": "pair"})),
-            ("security_groups", json!({"name": "monitoring", "security_group_rules": [{"direction": "egress"}]})),
+            (
+                "security_groups",
+                json!({"name": "monitoring", "security_group_rules": [{"direction": "egress"}]}),
+            ),
             ("floatingips", json!({"floating_ip_address": USER_ADDRESS, "project_id": "demo"})),
         ];
-        let protected = users.map(|(kind, resource)| (kind, text(&cloud.resources.add(kind, resource)["id"]).to_owned())).into();
+        let protected = users
+            .map(|(kind, resource)| (kind, text(&cloud.resources.add(kind, resource)["id"]).to_owned()))
+            .into();
         kubernetes.set_nodes(&[]);
         kubernetes.set("/api/v1/namespaces/kube-system/configmaps/kubelet-config", json!({}));
         Self(Arc::new(Mutex::new(Site {
@@ -152,7 +166,8 @@ impl Site {
 
     /// Runs a call of the product or a part of its scripts, and checks invariants 1, 2 and 6.
     fn on_our_behalf<T>(&mut self, call: &str, effect: impl FnOnce(&mut Self) -> T) -> T {
-        let state = |site: &Self| [site.api_works(), site.has_quorum(), site.has_data(), site.pool_has_user_member()];
+        let state =
+            |site: &Self| [site.api_works(), site.has_quorum(), site.has_data(), site.pool_has_user_member()];
         let before = state(self);
         let guarded = self.guarded_resources();
         let result = effect(self);
@@ -166,7 +181,10 @@ impl Site {
             self.violate(format!("invariant 1, etcd's data was destroyed: {call}"));
         }
         if (api || quorum) && !self.may_pause {
-            self.violate(format!("invariant 1, {}: {call}", if quorum { "etcd lost its quorum" } else { "the API was cut off" }));
+            self.violate(format!(
+                "invariant 1, {}: {call}",
+                if quorum { "etcd lost its quorum" } else { "the API was cut off" }
+            ));
         }
         if member || self.protected.iter().any(|(kind, id)| self.cloud.resources.find(kind, id).is_none()) {
             self.violate(format!("invariant 2, a user's resource was deleted: {call}"));
@@ -176,7 +194,11 @@ impl Site {
 
     /// Lets the cloud and the cluster catch up with the clock.
     pub(crate) fn pass(&mut self) {
-        self.cloud.pass(Pace { now: self.clock.elapsed().as_nanos().try_into().unwrap_or(u64::MAX), takes: ACTION_NS, fails: false });
+        self.cloud.pass(Pace {
+            now: self.clock.elapsed().as_nanos().try_into().unwrap_or(u64::MAX),
+            takes: ACTION_NS,
+            fails: false,
+        });
         self.hold_balancer_status();
         self.follow_servers();
         self.guests.values_mut().filter(|guest| self.clock.has_expired(guest)).for_each(Guest::notice_expiry);
@@ -186,7 +208,8 @@ impl Site {
 
     fn follow_servers(&mut self) {
         self.update_guests();
-        let serving = self.serving_master().map(|guest| (guest.server.clone(), guest.file("ca.key").to_owned()));
+        let serving =
+            self.serving_master().map(|guest| (guest.server.clone(), guest.file("ca.key").to_owned()));
         if serving != self.connections.0 {
             std::mem::replace(&mut self.connections, (serving, CancellationToken::new())).1.cancel();
         }
@@ -207,7 +230,8 @@ impl Site {
     }
 
     pub(crate) fn nodes_work(&self) -> bool {
-        self.api_works() && self.nodes().all(|node| self.runs_kubelet(node) && (!node.is_master || self.runs_etcd(node)))
+        self.api_works()
+            && self.nodes().all(|node| self.runs_kubelet(node) && (!node.is_master || self.runs_etcd(node)))
     }
 
     /// Names a part of the cluster that does not work, of those that its API can tell.

@@ -13,7 +13,11 @@ fn is_enabled(part: &Value) -> bool {
 
 impl Site {
     pub(super) fn balancer(&self) -> Option<&Value> {
-        self.cloud.resources.list("loadbalancers").iter().find(|balancer| balancer["vip_address"] == self.endpoint.0)
+        self.cloud
+            .resources
+            .list("loadbalancers")
+            .iter()
+            .find(|balancer| balancer["vip_address"] == self.endpoint.0)
     }
 
     pub(super) fn pool(&self) -> impl Iterator<Item = &Value> {
@@ -23,9 +27,13 @@ impl Site {
     pub(crate) fn add_user_network(&mut self) {
         let resources = &mut self.cloud.resources;
         let network = resources.add("networks", json!({"name": "campus", "port_security_enabled": false}));
-        let ipv4 = resources.add("subnets", json!({"name": "lab", "network_id": network["id"], "cidr": "10.0.0.0/16"}));
-        let ipv6 = resources.add("subnets", json!({"network_id": network["id"], "cidr": "fd00::/64", "ip_version": 6}));
-        let interface = self.cloud.add_port(json!({"device_owner": "network:router_interface", "fixed_ips": [{"subnet_id": ipv4["id"]}]}));
+        let ipv4 = resources
+            .add("subnets", json!({"name": "lab", "network_id": network["id"], "cidr": "10.0.0.0/16"}));
+        let ipv6 = resources
+            .add("subnets", json!({"network_id": network["id"], "cidr": "fd00::/64", "ip_version": 6}));
+        let interface = self.cloud.add_port(
+            json!({"device_owner": "network:router_interface", "fixed_ips": [{"subnet_id": ipv4["id"]}]}),
+        );
         let all = [("networks", network), ("subnets", ipv4), ("subnets", ipv6), ("ports", interface)];
         self.protected.extend(all.map(|(kind, resource)| (kind, text(&resource["id"]).to_owned())));
     }
@@ -36,12 +44,17 @@ impl Site {
 
     /// Those that the cluster has created.
     fn security_groups(&self) -> impl Iterator<Item = &Value> {
-        let is_own = |group: &&Value| ["jeroboam", "k8s-cluster"].iter().any(|prefix| text(&group["name"]).starts_with(prefix));
+        let is_own = |group: &&Value| {
+            ["jeroboam", "k8s-cluster"].iter().any(|prefix| text(&group["name"]).starts_with(prefix))
+        };
         self.cloud.resources.list("security_groups").iter().filter(is_own)
     }
 
     fn can_hold_virtual_ip(&self, master: &Guest) -> bool {
-        let permits = |port: &Value| port["security_groups"].is_null() || port["allowed_address_pairs"][0]["ip_address"] == self.endpoint.0;
+        let permits = |port: &Value| {
+            port["security_groups"].is_null()
+                || port["allowed_address_pairs"][0]["ip_address"] == self.endpoint.0
+        };
         master.file("keepalived.template").contains(&format!(" {}/32", self.endpoint.0))
             && self.port_at(&master.address).is_some_and(permits)
     }
@@ -49,22 +62,32 @@ impl Site {
     fn forwards_to(&self, master: &Guest) -> bool {
         master.address == self.endpoint.0
             || self.can_hold_virtual_ip(master)
-            || self
-                .pool()
-                .any(|member| member["address"] == master.address && member["provisioning_status"] != "ERROR" && is_enabled(member))
-                && self.balancer().is_some_and(is_enabled)
+            || self.pool().any(|member| {
+                member["address"] == master.address
+                    && member["provisioning_status"] != "ERROR"
+                    && is_enabled(member)
+            }) && self.balancer().is_some_and(is_enabled)
     }
 
-    /// The master that answers the nodes. A load balancer in `ERROR` keeps forwarding, as after the loss of one of two amphorae.
+    /// The master that answers the nodes. A load balancer in `ERROR` keeps forwarding, as after the loss of
+    /// one of two amphorae.
     pub(super) fn internal_master(&self) -> Option<&Guest> {
         let mut rules = self.security_groups().flat_map(|group| items(&group["security_group_rules"]));
-        let is_open = self.has_quorum() && (rules.any(|rule| rule["port_range_min"] == 6443) || self.security_groups().next().is_none());
-        self.masters().find(|master| is_open && self.runs_etcd(master) && self.forwards_to(master) && !self.clock.has_expired(master))
+        let is_open = self.has_quorum()
+            && (rules.any(|rule| rule["port_range_min"] == 6443) || self.security_groups().next().is_none());
+        self.masters().find(|master| {
+            is_open && self.runs_etcd(master) && self.forwards_to(master) && !self.clock.has_expired(master)
+        })
     }
 
     /// The master that answers users and members.
     pub(crate) fn serving_master(&self) -> Option<&Guest> {
-        let address = self.cloud.resources.list("floatingips").iter().find(|address| address["floating_ip_address"] == self.endpoint.1)?;
+        let address = self
+            .cloud
+            .resources
+            .list("floatingips")
+            .iter()
+            .find(|address| address["floating_ip_address"] == self.endpoint.1)?;
         let port = self.cloud.resources.find("ports", text(&address["port_id"]))?;
         self.internal_master().filter(|_| port["fixed_ips"][0]["ip_address"] == self.endpoint.0)
     }
@@ -72,13 +95,19 @@ impl Site {
     /// Whether the security groups admit other users' ranges to this port than those that the label lists.
     pub(crate) fn admits_other_than(&self, port: u16, label: &str) -> bool {
         let rules = self.security_groups().flat_map(|group| items(&group["security_group_rules"]));
-        let ranges = Vec::from_iter(rules.filter(|rule| rule["port_range_min"] == port).map(|rule| text(&rule["remote_ip_prefix"])));
-        ["198.18.0.0/24", "198.51.100.0/24", "203.0.113.0/24"].iter().any(|range| ranges.contains(range) != label.contains(range))
+        let ranges = Vec::from_iter(
+            rules.filter(|rule| rule["port_range_min"] == port).map(|rule| text(&rule["remote_ip_prefix"])),
+        );
+        ["198.18.0.0/24", "198.51.100.0/24", "203.0.113.0/24"]
+            .iter()
+            .any(|range| ranges.contains(range) != label.contains(range))
     }
 
     /// Whether nodes reach the members.
     pub(super) fn has_egress(&self) -> bool {
-        self.security_groups().all(|group| items(&group["security_group_rules"]).iter().any(|rule| rule["direction"] == "egress"))
+        self.security_groups().all(|group| {
+            items(&group["security_group_rules"]).iter().any(|rule| rule["direction"] == "egress")
+        })
     }
 
     pub(crate) fn api_works(&self) -> bool {
@@ -98,7 +127,12 @@ impl Site {
     /// Fixes the API's addresses, as the first master's certificates do.
     pub(super) fn set_endpoint(&mut self, fixed: &str) -> Option<()> {
         let port = self.port_at(fixed)?;
-        let address = self.cloud.resources.list("floatingips").iter().find(|address| address["port_id"] == port["id"])?;
+        let address = self
+            .cloud
+            .resources
+            .list("floatingips")
+            .iter()
+            .find(|address| address["port_id"] == port["id"])?;
         self.endpoint = (fixed.to_owned(), text(&address["floating_ip_address"]).to_owned());
         Some(())
     }

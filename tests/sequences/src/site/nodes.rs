@@ -1,4 +1,5 @@
-//! The guests on the cluster's servers. They speak the join route, and act on the settings and files of their scripts.
+//! The guests on the cluster's servers. They speak the join route, and act on the settings and files of their
+//! scripts.
 
 use std::{collections::BTreeMap, io::Read, sync::Arc};
 
@@ -66,10 +67,19 @@ fn keys(bundle: &str) -> impl Iterator<Item = Vec<u8>> {
 
 impl Guest {
     pub(super) fn inherited(cluster: &MagnumCluster, machine: &Machine, server: &Value) -> Self {
-        let files = [("ca.crt", &cluster.ca.certificate), ("ca.key", &cluster.ca.key), ("etcd.key", &cluster.etcd.key)];
+        let files = [
+            ("ca.crt", &cluster.ca.certificate),
+            ("ca.key", &cluster.ca.key),
+            ("etcd.key", &cluster.etcd.key),
+        ];
         let Machine { name, address, is_master, .. } = machine.clone();
         let (image, version) = IMAGES[0];
-        let fields = [&server["id"], &server["flavor"]["original_name"], &server["hostId"], &server["OS-EXT-AZ:availability_zone"]];
+        let fields = [
+            &server["id"],
+            &server["flavor"]["original_name"],
+            &server["hostId"],
+            &server["OS-EXT-AZ:availability_zone"],
+        ];
         let [server, flavor, host, zone] = fields.map(|field| text(field).to_owned());
         Self {
             server,
@@ -99,7 +109,10 @@ impl Guest {
     }
 
     pub(super) fn setting(&self, name: &str) -> &str {
-        self.file("take").lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default()
+        self.file("take")
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix('='))
+            .unwrap_or_default()
     }
 
     /// `program` is 0 for the API server, and 1 for the scheduler.
@@ -112,9 +125,15 @@ impl Guest {
     }
 
     pub(super) fn labels(&self) -> Value {
-        let config: Value = serde_json::from_str(self.file("join.yaml").trim_start_matches("---")).unwrap_or_default();
-        let flags = items(&config["nodeRegistration"]["kubeletExtraArgs"]).iter().filter(|flag| flag["name"] == "node-labels");
-        flags.flat_map(|flag| text(&flag["value"]).split(',')).filter_map(|label| label.split_once('=')).collect()
+        let config: Value =
+            serde_json::from_str(self.file("join.yaml").trim_start_matches("---")).unwrap_or_default();
+        let flags = items(&config["nodeRegistration"]["kubeletExtraArgs"])
+            .iter()
+            .filter(|flag| flag["name"] == "node-labels");
+        flags
+            .flat_map(|flag| text(&flag["value"]).split(','))
+            .filter_map(|label| label.split_once('='))
+            .collect()
     }
 
     /// No annotation arrives then, so the node asks.
@@ -132,8 +151,13 @@ impl Guest {
     }
 
     fn read_script(&mut self, script: &[u8]) {
-        for (command, content) in String::from_utf8_lossy(script).split("\nEND\n").filter_map(|part| part.rsplit_once(" <<'END'\n")) {
-            Arc::make_mut(&mut self.files).insert(command.rsplit([' ', '\n']).next().unwrap_or_default().to_owned(), content.to_owned());
+        for (command, content) in
+            String::from_utf8_lossy(script).split("\nEND\n").filter_map(|part| part.rsplit_once(" <<'END'\n"))
+        {
+            Arc::make_mut(&mut self.files).insert(
+                command.rsplit([' ', '\n']).next().unwrap_or_default().to_owned(),
+                content.to_owned(),
+            );
         }
         self.lacks_scheduler = self.has_broken_option(1);
         self.ca_end_s = clock::end_s(self.file("ca.crt")).unwrap_or_default();
@@ -141,11 +165,16 @@ impl Guest {
             "" => format!("{}-{:0>6}", self.setting("PREFIX"), self.setting("NUMBER")),
             name => name.to_owned(),
         };
-        (self.address, self.is_master) = (self.setting("ADDRESS").to_owned(), self.setting("PREFIX") == "master");
+        (self.address, self.is_master) =
+            (self.setting("ADDRESS").to_owned(), self.setting("PREFIX") == "master");
     }
 
     async fn send(&self, member: &Member, mut body: Value) -> Result<Response> {
-        let token = if self.phase == Phase::Rotating { format!("{}.{}", self.setting("CLUSTER"), self.server) } else { self.token.clone() };
+        let token = if self.phase == Phase::Rotating {
+            format!("{}.{}", self.setting("CLUSTER"), self.server)
+        } else {
+            self.token.clone()
+        };
         body["token"] = token.into();
         body["claim"] = self.server.clone().into();
         member.send("POST /v1/join", &body, false).await
@@ -161,14 +190,19 @@ impl Guest {
 
 impl Site {
     fn guest_of(&self, server: &Value) -> Option<Guest> {
-        let user_data: Value =
-            serde_json::from_slice(STANDARD.decode(text(&server["user_data"])).ok()?.strip_prefix(b"#cloud-config")?).ok()?;
-        let token = items(&user_data["write_files"]).iter().find(|file| file["path"] == "/etc/jeroboam/join.token")?;
-        let volume = self.cloud.resources.find("volumes", text(&server["block_device_mapping_v2"][0]["uuid"]));
-        let image = self
-            .cloud
-            .resources
-            .find("images", text(volume.map_or(&server["imageRef"], |volume| &volume["volume_image_metadata"]["image_id"])))?;
+        let user_data: Value = serde_json::from_slice(
+            STANDARD.decode(text(&server["user_data"])).ok()?.strip_prefix(b"#cloud-config")?,
+        )
+        .ok()?;
+        let token = items(&user_data["write_files"])
+            .iter()
+            .find(|file| file["path"] == "/etc/jeroboam/join.token")?;
+        let volume =
+            self.cloud.resources.find("volumes", text(&server["block_device_mapping_v2"][0]["uuid"]));
+        let image = self.cloud.resources.find(
+            "images",
+            text(volume.map_or(&server["imageRef"], |volume| &volume["volume_image_metadata"]["image_id"])),
+        )?;
         let fields = [
             &server["id"],
             &token["content"],
@@ -179,24 +213,47 @@ impl Site {
             &server["OS-EXT-AZ:availability_zone"],
         ];
         let [server, token, image, version, flavor, host, zone] = fields.map(|field| text(field).to_owned());
-        Some(Guest { server, token, image, version, flavor, host, zone, is_running: true, ..Guest::default() })
+        Some(Guest {
+            server,
+            token,
+            image,
+            version,
+            flavor,
+            host,
+            zone,
+            is_running: true,
+            ..Guest::default()
+        })
     }
 
     pub(super) fn update_guests(&mut self) {
-        let is_new = |server: &&Value| server["status"] == "ACTIVE" && !self.guests.contains_key(text(&server["id"]));
-        let new = Vec::from_iter(self.cloud.resources.list("servers").iter().filter(is_new).filter_map(|server| self.guest_of(server)));
+        let is_new =
+            |server: &&Value| server["status"] == "ACTIVE" && !self.guests.contains_key(text(&server["id"]));
+        let new = Vec::from_iter(
+            self.cloud
+                .resources
+                .list("servers")
+                .iter()
+                .filter(is_new)
+                .filter_map(|server| self.guest_of(server)),
+        );
         self.guests.extend(new.into_iter().map(|guest| (guest.server.clone(), guest)));
         self.guests.retain(|id, guest| {
             let server = self.cloud.resources.find("servers", id);
             guest.is_deleted = server.is_none_or(|server| server["OS-EXT-STS:task_state"] == "deleting");
-            guest.is_running &= guest.compute_is_down || (!guest.is_deleted && server.is_some_and(|server| server["status"] == "ACTIVE"));
+            guest.is_running &= guest.compute_is_down
+                || (!guest.is_deleted && server.is_some_and(|server| server["status"] == "ACTIVE"));
             guest.is_running || server.is_some()
         });
     }
 
     fn boot(&mut self, guest: &Guest, snapshot: Option<usize>) -> Result<(), String> {
         if guest.is_master && guest.setting("START") == "join" {
-            guest.setting("PREDECESSORS").split(' ').chain([guest.address.as_str()]).try_for_each(|address| self.remove_member(address))?;
+            guest
+                .setting("PREDECESSORS")
+                .split(' ')
+                .chain([guest.address.as_str()])
+                .try_for_each(|address| self.remove_member(address))?;
         }
         if guest.image == BROKEN {
             return Err("the kubelet does not start".to_owned());
@@ -206,22 +263,30 @@ impl Site {
         }
         if guest.is_master {
             self.start_member(guest, snapshot)?;
-        } else if self
-            .internal_master()
-            .is_none_or(|master| !keys(master.file("ca.crt")).take(1).all(|key| keys(guest.file("ca.crt")).any(|own| own == key)))
-        {
+        } else if self.internal_master().is_none_or(|master| {
+            !keys(master.file("ca.crt")).take(1).all(|key| keys(guest.file("ca.crt")).any(|own| own == key))
+        }) {
             return Err("kubeadm cannot reach or verify the API".to_owned());
         } else if self.nodes().any(|other| other.name == guest.name && other.is_running) {
             return Err("a Node with this name is Ready".to_owned());
         }
         if guest.is_master && guest.setting("START") == "init" {
-            self.set_endpoint(Some(guest.setting("BALANCER")).filter(|address| !address.is_empty()).unwrap_or(&guest.address));
+            self.set_endpoint(
+                Some(guest.setting("BALANCER"))
+                    .filter(|address| !address.is_empty())
+                    .unwrap_or(&guest.address),
+            );
         }
         let all = || self.nodes().filter(|node| node.is_running && node.name != guest.name).chain([guest]);
         if all().any(|node| node.file("init.yaml").contains("kubelet-certificate-authority"))
-            && all().any(|node| node.file("serving.pem").is_empty() || !node.file("join.yaml").contains("serving.pem"))
+            && all().any(|node| {
+                node.file("serving.pem").is_empty() || !node.file("join.yaml").contains("serving.pem")
+            })
         {
-            self.violate(format!("invariant 1, a master rejects a kubelet: since the boot of {}", guest.name));
+            self.violate(format!(
+                "invariant 1, a master rejects a kubelet: since the boot of {}",
+                guest.name
+            ));
         }
         self.check_inheritance(guest);
         self.register(guest);
@@ -233,29 +298,48 @@ impl Site {
 
 /// Lets each guest take the next step of its script.
 pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
-    let is_active = |guest: &&Guest| guest.is_running && !guest.is_deleted && guest.phase != Phase::Idle && !guest.is_inherited();
+    let is_active = |guest: &&Guest| {
+        guest.is_running && !guest.is_deleted && guest.phase != Phase::Idle && !guest.is_inherited()
+    };
     let active = Vec::from_iter(site.lock().guests.values().filter(is_active).cloned());
     for guest in active.into_iter().filter(|_| site.lock().has_egress()) {
-        if guest.is_master && guest.phase == Phase::Reporting(Ok(())) && site.lock().webhook_refuses_masters() {
+        if guest.is_master && guest.phase == Phase::Reporting(Ok(())) && site.lock().webhook_refuses_masters()
+        {
             continue;
         }
         let response = match &guest.phase {
             Phase::Fetching => Some(guest.send(member, json!({"kubeadm_version": guest.version})).await?),
-            Phase::Reporting(result) => {
-                Some(guest.send(member, json!({"succeeded": result.is_ok(), "reason": result.as_ref().err()})).await?)
-            }
+            Phase::Reporting(result) => Some(
+                guest
+                    .send(member, json!({"succeeded": result.is_ok(), "reason": result.as_ref().err()}))
+                    .await?,
+            ),
             Phase::Rotating => Some(guest.send(member, json!({"reason": guest.file("phase")})).await?),
             Phase::Booting(_) | Phase::Idle | Phase::Inherited => None,
         };
         let next = match (&guest.phase, response.as_ref().map(|response| response.status)) {
             (Phase::Fetching, Some(200)) => Phase::Booting(0),
-            (Phase::Fetching, Some(400)) | (Phase::Reporting(_), Some(204 | 401)) | (Phase::Rotating, Some(401)) => Phase::Idle,
+            (Phase::Fetching, Some(400))
+            | (Phase::Reporting(_), Some(204 | 401))
+            | (Phase::Rotating, Some(401)) => Phase::Idle,
             (Phase::Booting(tries), _) => {
-                let snapshot = if guest.setting("START") == "snapshot" { guest.fetch_snapshot(member).await? } else { None };
-                let call =
-                    format!("{} boots ({}, {}, {}, {})", guest.name, guest.setting("START"), guest.image, guest.flavor, guest.server);
+                let snapshot = if guest.setting("START") == "snapshot" {
+                    guest.fetch_snapshot(member).await?
+                } else {
+                    None
+                };
+                let call = format!(
+                    "{} boots ({}, {}, {}, {})",
+                    guest.name,
+                    guest.setting("START"),
+                    guest.image,
+                    guest.flavor,
+                    guest.server
+                );
                 match site.lock().on_our_behalf(&call, |site| site.boot(&guest, snapshot)) {
-                    Err(_) if *tries < PATIENCE && guest.image != BROKEN && !guest.lacks_scheduler => Phase::Booting(tries + 1),
+                    Err(_) if *tries < PATIENCE && guest.image != BROKEN && !guest.lacks_scheduler => {
+                        Phase::Booting(tries + 1)
+                    }
                     result => Phase::Reporting(result),
                 }
             }

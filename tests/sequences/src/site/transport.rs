@@ -1,4 +1,5 @@
-//! Serves the product's requests in memory: to the cloud, to Kubernetes over TLS, and to etcd through a forwarded port.
+//! Serves the product's requests in memory: to the cloud, to Kubernetes over TLS, and to etcd through a
+//! forwarded port.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -61,9 +62,11 @@ impl Transport for SharedSite {
     async fn send(&self, service: &str, request: Request<Bytes>) -> Result<HttpResponse, Error> {
         let (mut head, body) = request.into_parts();
         head.headers.insert("host", HeaderValue::from_static("cloud.test"));
-        let request = CloudRequest::read(&head, &body).ok_or_else(|| Error::Settings(format!("{} is no part of the cloud", head.uri)))?;
+        let request = CloudRequest::read(&head, &body)
+            .ok_or_else(|| Error::Settings(format!("{} is no part of the cloud", head.uri)))?;
         self.lock().check_sole_writer(&request.line, request.changes());
-        let creates = head.method == "POST" && ["/servers", "/loadbalancers"].iter().any(|path| head.uri.path().ends_with(path));
+        let creates = head.method == "POST"
+            && ["/servers", "/loadbalancers"].iter().any(|path| head.uri.path().ends_with(path));
         if creates && self.lock().faults.contains(&Action::SlowCreates) {
             let site = self.clone();
             tokio::spawn(async move {
@@ -84,7 +87,13 @@ impl Dialer for SharedSite {
     async fn dial(&self, _: model::id::ClusterId) -> io::Result<Box<dyn Stream>> {
         let site = self.lock();
         let master = site.serving_master().ok_or(io::ErrorKind::ConnectionRefused)?;
-        let acceptor = || site.acceptor(&Tls::issue(master.file("ca.crt"), master.file("ca.key"), site.endpoint.1.parse()?)?);
+        let acceptor = || {
+            site.acceptor(&Tls::issue(
+                master.file("ca.crt"),
+                master.file("ca.key"),
+                site.endpoint.1.parse()?,
+            )?)
+        };
         let acceptor = acceptor().map_err(io::Error::other)?;
         drop(site);
         Ok(Box::new(self.serve(acceptor)))
@@ -92,7 +101,8 @@ impl Dialer for SharedSite {
 }
 
 impl SharedSite {
-    /// Returns a connection that lasts while the same master serves the API. etcd's paths differ from those of Kubernetes.
+    /// Returns a connection that lasts while the same master serves the API. etcd's paths differ from those
+    /// of Kubernetes.
     fn serve(&self, acceptor: TlsAcceptor) -> DuplexStream {
         let (near, far) = tokio::io::duplex(1 << 16);
         let site = self.clone();
@@ -117,14 +127,19 @@ impl SharedSite {
         Ok(match (head.uri.path(), site.kubernetes.watch(&request)) {
             (_, Some(lines)) => listener::streamed(lines),
             ("/version", _) => listener::response(Answer::plain(200, json!({"gitVersion": version}))),
-            (path, _) if path.starts_with("/v3/") => listener::response(site.call_etcd(path, &serde_json::from_slice(&body)?)),
+            (path, _) if path.starts_with("/v3/") => {
+                listener::response(site.call_etcd(path, &serde_json::from_slice(&body)?))
+            }
             _ => listener::response(site.kubernetes.execute(&request).0),
         })
     }
 
     fn forward_port(&self, request: Request<Incoming>) -> Result<Response<Body>> {
-        let tls = self.lock().etcd_tls(request.uri().path().rsplit('/').nth(1).unwrap_or_default().trim_start_matches("etcd-"))?;
+        let tls = self.lock().etcd_tls(
+            request.uri().path().rsplit('/').nth(1).unwrap_or_default().trim_start_matches("etcd-"),
+        )?;
         let acceptor = self.lock().acceptor(&tls)?;
-        etcd::forward_port(request.into_parts().0, self.serve(acceptor)).context("invalid WebSocket handshake")
+        etcd::forward_port(request.into_parts().0, self.serve(acceptor))
+            .context("invalid WebSocket handshake")
     }
 }

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum, builder::RangedU64ValueParser};
 
-/// Benchmark Jeroboam and print Markdown; without a command: throughput, failover, large, isolation, capacity, and fleet on both backends
+/// Benchmark Jeroboam and print Markdown; without a command: throughput, failover, large, isolation,
+/// capacity, and fleet on both backends
 #[derive(Debug, Parser)]
 #[command(name = "bench")]
 pub(crate) struct Arguments {
@@ -71,10 +72,12 @@ pub(crate) struct Capacity {
     /// The kind of the clusters
     #[arg(long, value_enum, default_value_t = Self::default().backend)]
     pub backend: Backend,
-    /// The sizes of the Raft groups; a comma-separated list. The first is the base of "linear", and runs beside each other one
+    /// The sizes of the Raft groups; a comma-separated list. The first is the base of "linear", and runs
+    /// beside each other one
     #[arg(long, value_delimiter = ',', default_values_t = Self::default().members, value_parser = RangedU64ValueParser::<u16>::new().range(1..=50))]
     pub members: Vec<u16>,
-    /// Each member's quota in percent of a core. The quotas of the first and the largest group should leave 80% of a core for the backend, or 40% on docker
+    /// Each member's quota in percent of a core. The quotas of the first and the largest group should leave
+    /// 80% of a core for the backend, or 40% on docker
     #[arg(long, default_value_t = Self::default().quota, value_parser = RangedU64ValueParser::<u32>::new().range(1..=10_000))]
     pub quota: u32,
     /// conductor.leader_weight of all groups but the first
@@ -112,7 +115,8 @@ pub(crate) enum Benchmark {
         #[arg(long, value_name = "DIRECTORY")]
         profiles: Option<PathBuf>,
     },
-    /// Find how many clusters Raft groups of several sizes poll on time, with a CPU quota per member; needs root
+    /// Find how many clusters Raft groups of several sizes poll on time, with a CPU quota per member; needs
+    /// root
     Capacity(Capacity),
     /// Create and poll very many clusters, then kill the leader
     Fleet(Fleet),
@@ -137,13 +141,16 @@ mod tests {
 
     #[test]
     fn invalid_benchmark_arguments_are_refused() {
-        let wrong = [["--seconds", "0"], ["--connections", "1,0"], ["--connections", "many"], ["--fast", "1"]];
+        let wrong =
+            [["--seconds", "0"], ["--connections", "1,0"], ["--connections", "many"], ["--fast", "1"]];
         for words in wrong {
             assert!(Arguments::try_parse_from(["bench", words[0], words[1]]).is_err(), "{words:?}");
         }
-        let some = Arguments::try_parse_from(["bench", "--connections", "1,256", "--seconds", "2"]).expect("a good command line");
+        let some = Arguments::try_parse_from(["bench", "--connections", "1,256", "--seconds", "2"])
+            .expect("a good command line");
         assert_eq!((some.connections, some.seconds, some.only_creates), (vec![1, 256], 2, false));
-        let lists = Arguments::try_parse_from(["bench", "lists", "--seconds", "2"]).expect("a good command line");
+        let lists =
+            Arguments::try_parse_from(["bench", "lists", "--seconds", "2"]).expect("a good command line");
         assert_eq!((lists.what, lists.seconds), (Some(Benchmark::Lists), 2));
     }
 }

@@ -24,7 +24,11 @@ impl Cluster {
         let directory = directory.join("etcd");
         std::fs::create_dir_all(&directory)?;
         let tls = tls(&directory)?;
-        let names: Vec<String> = PEER_PORTS.iter().enumerate().map(|(index, port)| format!("e{index}=https://127.0.0.1:{port}")).collect();
+        let names: Vec<String> = PEER_PORTS
+            .iter()
+            .enumerate()
+            .map(|(index, port)| format!("e{index}=https://127.0.0.1:{port}"))
+            .collect();
         let mut members = Vec::new();
         for (index, (client, peer)) in CLIENT_PORTS.iter().zip(PEER_PORTS).enumerate() {
             let log = std::fs::File::create(directory.join(format!("e{index}.log")))?;
@@ -36,7 +40,12 @@ impl Cluster {
                     .args(["--advertise-client-urls", &format!("http://127.0.0.1:{client}")])
                     .args(["--listen-peer-urls", &format!("https://127.0.0.1:{peer}")])
                     .args(["--initial-advertise-peer-urls", &format!("https://127.0.0.1:{peer}")])
-                    .args(["--initial-cluster", &names.join(","), "--initial-cluster-token", "jeroboam-bench"])
+                    .args([
+                        "--initial-cluster",
+                        &names.join(","),
+                        "--initial-cluster-token",
+                        "jeroboam-bench",
+                    ])
                     .args(&tls)
                     .args(["--logger", "zap", "--log-outputs", "stderr"])
                     .env("ETCD_UNSUPPORTED_ARCH", std::env::consts::ARCH)
@@ -54,7 +63,8 @@ impl Cluster {
 
     /// Returns the version that the servers report.
     pub(crate) fn version(&self) -> Result<String> {
-        let versions: Value = serde_json::from_str(&jeroboam::get(&format!("http://{}/version", self.endpoints()[0]))?)?;
+        let versions: Value =
+            serde_json::from_str(&jeroboam::get(&format!("http://{}/version", self.endpoints()[0]))?)?;
         Ok(versions["etcdserver"].as_str().ok_or("etcd reports no version")?.to_owned())
     }
 
@@ -70,7 +80,8 @@ impl Cluster {
     fn wait_until_healthy(&self) -> Result<()> {
         let end = Instant::now() + Duration::from_secs(30);
         for endpoint in self.endpoints() {
-            while !jeroboam::get(&format!("http://{endpoint}/health")).is_ok_and(|text| text.contains("true")) {
+            while !jeroboam::get(&format!("http://{endpoint}/health")).is_ok_and(|text| text.contains("true"))
+            {
                 if Instant::now() > end {
                     return Err("etcd did not become healthy within 30 s".into());
                 }
@@ -117,17 +128,25 @@ impl Peer for Cluster {
 
     fn read(&self) -> Result<Call> {
         let page = self.range(json!({"keys_only": true, "limit": READ_OBJECTS}))?;
-        let keys = page["kvs"].as_array().into_iter().flatten().map(|pair| BASE64.decode(pair["key"].as_str().unwrap_or_default()));
+        let keys = page["kvs"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|pair| BASE64.decode(pair["key"].as_str().unwrap_or_default()));
         Ok(Call::EtcdRange(keys.collect::<std::result::Result<_, _>>()?))
     }
 
     fn count(&self) -> Result<u64> {
         let response = self.range(json!({"count_only": true}))?;
-        Ok(response["count"].as_str().ok_or_else(|| format!("no count in etcd's response: {response}"))?.parse()?)
+        Ok(response["count"]
+            .as_str()
+            .ok_or_else(|| format!("no count in etcd's response: {response}"))?
+            .parse()?)
     }
 
     fn write(&self, http: &reqwest::Client, member: usize) -> reqwest::RequestBuilder {
-        http.post(format!("http://127.0.0.1:{}/v3/kv/put", CLIENT_PORTS[member])).body(r#"{"key":"QUJD","value":"QUJD"}"#)
+        http.post(format!("http://127.0.0.1:{}/v3/kv/put", CLIENT_PORTS[member]))
+            .body(r#"{"key":"QUJD","value":"QUJD"}"#)
     }
 
     fn leader_metric(&self) -> &'static str {

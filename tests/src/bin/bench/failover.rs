@@ -1,4 +1,5 @@
-//! Compares the time from `kill -9` of the leader to the next acknowledged write with etcd's, both with their default timeouts.
+//! Compares the time from `kill -9` of the leader to the next acknowledged write with etcd's, both with their
+//! default timeouts.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +9,8 @@ use crate::{Peer, Result, arguments::Arguments, etcd, goal::Goal, jeroboam, stal
 
 /// Each round starts both systems anew.
 const ROUNDS: usize = 9;
-/// Writes begin at this interval and do not wait for each other, because etcd never responds to one that it sent to the dead leader.
+/// Writes begin at this interval and do not wait for each other, because etcd never responds to one that it
+/// sent to the dead leader.
 const WRITE_INTERVAL: Duration = Duration::from_millis(10);
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -24,24 +26,42 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Vec<Goal>> {
         })?);
         ours.push(stall::repeat(|| {
             let directory = tempfile::tempdir()?;
-            let mut members = jeroboam::Cluster::start(arguments.jeroboam.as_deref(), directory.path(), jeroboam::Settings::default())?;
+            let mut members = jeroboam::Cluster::start(
+                arguments.jeroboam.as_deref(),
+                directory.path(),
+                jeroboam::Settings::default(),
+            )?;
             members.wait_for_voters()?;
             measure(&mut members)
         })?);
     }
-    println!("| Failover after `kill -9`, {ROUNDS} rounds | Shortest ms | Median ms | Longest ms |\n|---|---|---|---|");
+    println!(
+        "| Failover after `kill -9`, {ROUNDS} rounds | Shortest ms | Median ms | Longest ms \
+         |\n|---|---|---|---|"
+    );
     for (name, times) in [("etcd", &mut theirs), ("Jeroboam", &mut ours)] {
         times.sort_unstable();
-        println!("| {name} | {} | {} | {} |", times[0].as_millis(), times[ROUNDS / 2].as_millis(), times[ROUNDS - 1].as_millis());
+        println!(
+            "| {name} | {} | {} | {} |",
+            times[0].as_millis(),
+            times[ROUNDS / 2].as_millis(),
+            times[ROUNDS - 1].as_millis()
+        );
     }
     println!();
-    Ok(vec![Goal::at_most("failover after kill -9", ours[ROUNDS / 2].div_duration_f64(theirs[ROUNDS / 2]), 0.3, "× etcd")])
+    Ok(vec![Goal::at_most(
+        "failover after kill -9",
+        ours[ROUNDS / 2].div_duration_f64(theirs[ROUNDS / 2]),
+        0.3,
+        "× etcd",
+    )])
 }
 
 fn measure(peer: &mut dyn Peer) -> Result<Duration> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let http = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).build()?;
-    // Writes through every member, so that the connections between them are open as in a system that has been running.
+    // Writes through every member, so that the connections between them are open as in a system that has been
+    // running.
     for member in (0..3).cycle().take(30) {
         runtime.block_on(async { peer.write(&http, member).send().await?.error_for_status() })?;
     }

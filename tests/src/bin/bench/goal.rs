@@ -34,13 +34,17 @@ impl Goal {
         if self.is_skipped {
             return format!("| {measure} | {sign} {bound} {unit} | | SKIPPED |\n");
         }
-        format!("| {measure} | {sign} {bound} {unit} | {reached:.2} | {} |\n", if met { "met" } else { "MISSED" })
+        format!(
+            "| {measure} | {sign} {bound} {unit} | {reached:.2} | {} |\n",
+            if met { "met" } else { "MISSED" }
+        )
     }
 }
 
 /// Renders each goal and its result as Markdown.
 pub(crate) fn markdown(goals: &[Goal]) -> String {
-    "| Measure | Goal | Reached | |\n|---|---|---|---|\n".to_owned() + &goals.iter().map(Goal::line).collect::<String>()
+    "| Measure | Goal | Reached | |\n|---|---|---|---|\n".to_owned()
+        + &goals.iter().map(Goal::line).collect::<String>()
 }
 
 #[cfg(test)]
@@ -52,6 +56,9 @@ mod tests {
         assert_eq!(Goal::at_least("rate", 3.0, 3.0, "×").line(), "| rate | ≥ 3 × | 3.00 | met |\n");
         assert_eq!(Goal::at_most("time", 20.5, 20.0, "ms").line(), "| time | ≤ 20 ms | 20.50 | MISSED |\n");
         assert!(Goal::at_least("rate", f64::NAN, 3.0, "×").line().contains("MISSED"));
-        assert_eq!(Goal::at_most("time", 0.0, 20.0, "ms").skipped().line(), "| time | ≤ 20 ms | | SKIPPED |\n");
+        assert_eq!(
+            Goal::at_most("time", 0.0, 20.0, "ms").skipped().line(),
+            "| time | ≤ 20 ms | | SKIPPED |\n"
+        );
     }
 }

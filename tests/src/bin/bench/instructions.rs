@@ -1,7 +1,8 @@
-//! Counts the instructions and allocations per request of two builds with callgrind. Unlike rates, they hardly depend on the host's load.
+//! Counts the instructions and allocations per request of two builds with callgrind. Unlike rates, they
+//! hardly depend on the host's load.
 //!
-//! The counts are sums over three members, without the kernel. Valgrind slows the members about fifty times, so their timers are
-//! lengthened. Otherwise heartbeats would weigh more than in production.
+//! The counts are sums over three members, without the kernel. Valgrind slows the members about fifty times,
+//! so their timers are lengthened. Otherwise heartbeats would weigh more than in production.
 
 use std::{collections::BTreeSet, path::Path, process::Command};
 
@@ -15,10 +16,12 @@ use crate::{
 };
 
 const CLIENTS: u32 = 64;
-/// Creates before the count: enough that each further idempotency key evicts one, too few for a flush during the count.
+/// Creates before the count: enough that each further idempotency key evicts one, too few for a flush during
+/// the count.
 const FILL: u64 = 11_000;
 const COUNTED: u64 = 2_000;
-const TIMERS: [&str; 4] = ["raft.heartbeat=1s", "raft.election_min=10s", "raft.election_max=20s", "conductor.lease=60s"];
+const TIMERS: [&str; 4] =
+    ["raft.heartbeat=1s", "raft.election_min=10s", "raft.election_max=20s", "conductor.lease=60s"];
 const LOADS: [&str; 2] = ["create with a key", "read"];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,7 +40,10 @@ pub(crate) fn run(given: Option<&Path>, baseline: &Path, profiles: Option<&Path>
     println!("| Per request: baseline / measured | Instructions | Allocations |\n|---|---|---|");
     let mut goals = Vec::new();
     for ((load, before), after) in LOADS.into_iter().zip(before).zip(after) {
-        println!("| {load} | {} / {} | {} / {} |", before.instructions, after.instructions, before.allocations, after.allocations);
+        println!(
+            "| {load} | {} / {} | {} / {} |",
+            before.instructions, after.instructions, before.allocations, after.allocations
+        );
         goals.push(Goal::at_most(
             format!("instructions per {load}"),
             after.instructions as f64 / before.instructions as f64,
@@ -54,13 +60,17 @@ fn count(program: Option<&Path>, prefix: &Path) -> Result<Vec<Cost>> {
     let directory = tempfile::tempdir()?;
     let prefix = prefix.display();
     let output = format!("--callgrind-out-file={prefix}.%p");
-    let wrapper = ["valgrind", "--tool=callgrind", "--fair-sched=yes", "--instr-atstart=no", &output].map(str::to_owned).into();
+    let wrapper = ["valgrind", "--tool=callgrind", "--fair-sched=yes", "--instr-atstart=no", &output]
+        .map(str::to_owned)
+        .into();
     let mut settings = Settings { wrapper, ..Settings::default() };
     settings.set.extend(TIMERS.map(str::to_owned));
     let cluster = Cluster::start(program, directory.path(), settings)?;
     cluster.wait_for_voters()?;
     let control = |words: &[&str]| {
-        cluster.pids().iter().try_for_each(|pid| jeroboam::finish(Command::new("vgdb").arg(format!("--pid={pid}")).args(words)))
+        cluster.pids().iter().try_for_each(|pid| {
+            jeroboam::finish(Command::new("vgdb").arg(format!("--pid={pid}")).args(words))
+        })
     };
     let send = |call: &Call, requests| measure::send(cluster.endpoints(), call.clone(), CLIENTS, requests);
     send(&cluster.create(true), FILL)?;
@@ -76,12 +86,16 @@ fn count(program: Option<&Path>, prefix: &Path) -> Result<Vec<Cost>> {
         let read = |pid: &u32| parse(&std::fs::read_to_string(format!("{prefix}.{pid}.{number}"))?);
         let members = cluster.pids().iter().map(read).collect::<Result<Vec<_>>>()?;
         let each = |part: fn(&Cost) -> u64| members.iter().map(part).sum::<u64>() / COUNTED;
-        costs.push(Cost { instructions: each(|cost| cost.instructions), allocations: each(|cost| cost.allocations) });
+        costs.push(Cost {
+            instructions: each(|cost| cost.instructions),
+            allocations: each(|cost| cost.allocations),
+        });
     }
     Ok(costs)
 }
 
-/// Reads a profile. An allocation is a call from outside the allocators to one of their functions that return memory.
+/// Reads a profile. An allocation is a call from outside the allocators to one of their functions that return
+/// memory.
 fn parse(profile: &str) -> Result<Cost> {
     let mut inside = BTreeSet::new();
     let mut allocating = BTreeSet::new();
@@ -93,7 +107,9 @@ fn parse(profile: &str) -> Result<Cost> {
             Some((kind @ ("fn" | "cfn"), function)) => {
                 // Only the first mention of a function has its name.
                 let (id, name) = function.split_once(' ').unwrap_or((function, ""));
-                if name.trim_start_matches('_').starts_with("mi_") || ["malloc", "calloc", "realloc"].contains(&name) {
+                if name.trim_start_matches('_').starts_with("mi_")
+                    || ["malloc", "calloc", "realloc"].contains(&name)
+                {
                     inside.insert(id);
                     allocating.extend(name.contains("alloc").then_some(id));
                 }
@@ -115,9 +131,12 @@ mod tests {
 
     #[test]
     fn calls_within_the_allocator_are_no_allocations() {
-        let profile = "fn=(1) a::b\ncfn=(2) mi_malloc\ncalls=3 0\ncfn=(3) mi_free\ncalls=9 0\nfn=(2)\ncfn=(4) _mi_malloc_generic\ncalls=1 0\n\
-                       fn=(5) c\ncfn=(2)\ncalls=4 0\n";
+        let profile = "fn=(1) a::b\ncfn=(2) mi_malloc\ncalls=3 0\ncfn=(3) mi_free\ncalls=9 \
+                       0\nfn=(2)\ncfn=(4) _mi_malloc_generic\ncalls=1 0\nfn=(5) c\ncfn=(2)\ncalls=4 0\n";
         assert!(parse(profile).is_err());
-        assert_eq!(parse(&format!("{profile}totals: 70")).unwrap(), Cost { instructions: 70, allocations: 7 });
+        assert_eq!(
+            parse(&format!("{profile}totals: 70")).unwrap(),
+            Cost { instructions: 70, allocations: 7 }
+        );
     }
 }

@@ -26,14 +26,22 @@ pub(crate) fn run(given: Option<&Path>, seconds: u32) -> Result<Vec<Goal>> {
     let cluster = Cluster::start(given, directory.path(), Settings::default())?;
     cluster.wait_for_voters()?;
     let follower = vec![cluster.endpoint((cluster.leader()? + 1) % cluster.size())];
-    let large = serde_json::json!({"name": load::NAME, "coe": "swarm", "image_id": "fedora", "keypair_id": "key",
-        "labels": {"padding": "x".repeat(LABEL_BYTES)}});
+    let large = serde_json::json!({
+        "name": load::NAME,
+        "coe": "swarm",
+        "image_id": "fedora",
+        "keypair_id": "key",
+        "labels": {"padding": "x".repeat(LABEL_BYTES)},
+    });
     let create = Rest { body: Some(large.to_string()), ..jeroboam::create(NEIGHBOUR, load::NAME) };
     measure::send(follower.clone(), Call::Rest(jeroboam::create(NEIGHBOUR, load::NAME)), 1, SMALL_TEMPLATES)?;
     measure::send(follower.clone(), Call::Rest(create.clone()), 1, TEMPLATES)?;
     measure::send(follower.clone(), cluster.create(false), 1, 1)?;
     let read = measure::load(follower.clone(), cluster.read()?, 1, seconds);
-    println!("| {LISTS} clients list | Served / refused | Small read alone, mean / p99 ms | Beside them |\n|---|---|---|---|");
+    println!(
+        "| {LISTS} clients list | Served / refused | Small read alone, mean / p99 ms | Beside them \
+         |\n|---|---|---|---|"
+    );
     let mut worst = 0.0_f64;
     for path in PATHS {
         let list = Call::Rest(Rest { paths: vec![path.to_owned()], body: None, ..create.clone() });
@@ -64,10 +72,13 @@ pub(crate) fn run(given: Option<&Path>, seconds: u32) -> Result<Vec<Goal>> {
     Ok(vec![Goal::at_most(format!("a small read beside {LISTS} large lists, mean"), worst, 5.0, "× alone")])
 }
 
-/// Returns one client's mean and 99th percentile in milliseconds. A median would hide stalls, during which the client sends nothing.
+/// Returns one client's mean and 99th percentile in milliseconds. A median would hide stalls, during which
+/// the client sends nothing.
 fn times(report: &Report) -> Result<(f64, f64)> {
     match (report.percentile(99), &report.first_error) {
-        (Some(p99), None) => Ok((report.elapsed.as_secs_f64() * 1e3 / report.successes() as f64, p99.as_secs_f64() * 1e3)),
+        (Some(p99), None) => {
+            Ok((report.elapsed.as_secs_f64() * 1e3 / report.successes() as f64, p99.as_secs_f64() * 1e3))
+        }
         (_, cause) => Err(format!("a small read failed: {cause:?}").into()),
     }
 }

@@ -1,4 +1,5 @@
-//! Runs Jeroboam members as in production: mutual TLS between members, a token file or Keystone, and RocksDB on disk.
+//! Runs Jeroboam members as in production: mutual TLS between members, a token file or Keystone, and RocksDB
+//! on disk.
 
 use std::{
     path::{Path, PathBuf},
@@ -82,11 +83,24 @@ impl Cluster {
         let numbers = (settings.first..).take(settings.ports.len()).map(|number| number.to_string());
         finish(Command::new(&program).args(["pki", "init", "--dir"]).arg(&pki))?;
         let group = OsRandom.uuid().to_string();
-        finish(Command::new(&program).args(["pki", "member", "--cluster", &group]).args(numbers).arg("--dir").arg(&pki))?;
+        finish(
+            Command::new(&program)
+                .args(["pki", "member", "--cluster", &group])
+                .args(numbers)
+                .arg("--dir")
+                .arg(&pki),
+        )?;
         let entry = |token: &str, project: &str, role: &str| {
-            format!("[[token]]\ntoken = \"{token}\"\nproject_id = \"{project}\"\nuser_id = \"{project}\"\nroles = [\"{role}\"]\n\n")
+            format!(
+                "[[token]]\ntoken = \"{token}\"\nproject_id = \"{project}\"\nuser_id = \"{project}\"\nroles \
+                 = [\"{role}\"]\n\n"
+            )
         };
-        let fixed = [entry(TOKEN, "bench", "member"), entry(NEIGHBOUR, "neighbour", "member"), entry(ADMIN, "admin", "admin")];
+        let fixed = [
+            entry(TOKEN, "bench", "member"),
+            entry(NEIGHBOUR, "neighbour", "member"),
+            entry(ADMIN, "admin", "admin"),
+        ];
         let tenants = (0..settings.tenants).map(tenant).map(|name| entry(&name, &name, "member"));
         std::fs::write(directory.join("tokens.toml"), String::from_iter(fixed.into_iter().chain(tenants)))?;
         let ports = settings.ports.clone();
@@ -97,7 +111,17 @@ impl Cluster {
                 (0, Some(backup)) => {
                     let member = cluster.settings.first.to_string();
                     let peer = format!("127.0.0.1:{}", port + 1);
-                    let restore = ["backup", "restore", "--json", "--cluster", &group, "--member", &member, "--peer", &peer];
+                    let restore = [
+                        "backup",
+                        "restore",
+                        "--json",
+                        "--cluster",
+                        &group,
+                        "--member",
+                        &member,
+                        "--peer",
+                        &peer,
+                    ];
                     cluster.restored = Some(json(&cluster.command(&restore).arg(backup).output()?)?);
                     Vec::new()
                 }
@@ -145,12 +169,20 @@ impl Cluster {
         let log = std::fs::File::create(self.directory.join(format!("member-{number}.log")))?;
         let mut command = Command::new("env");
         command.args(&self.settings.wrapper).arg(&self.program);
-        command.args(["server", "--name", &format!("bench-{number}"), "--log-format", "human"]).arg("--data-dir").arg(self.data(number));
+        command
+            .args(["server", "--name", &format!("bench-{number}"), "--log-format", "human"])
+            .arg("--data-dir")
+            .arg(self.data(number));
         if self.settings.tokens {
             command.arg("--tokens").arg(self.directory.join("tokens.toml"));
         }
         let member = command
-            .args(["--listen", &format!("127.0.0.1:{port}"), "--peer-listen", &format!("127.0.0.1:{}", port + 1)])
+            .args([
+                "--listen",
+                &format!("127.0.0.1:{port}"),
+                "--peer-listen",
+                &format!("127.0.0.1:{}", port + 1),
+            ])
             .arg("--tls-dir")
             .arg(self.directory.join(format!("pki/member-{number}")))
             .args(["--set", "quota.templates=1000000000"])
@@ -172,8 +204,11 @@ impl Cluster {
             }
             let ended = self.members.last_mut().map(|member| member.0.try_wait()).transpose()?.flatten();
             if ended.is_some() || Instant::now() > end {
-                let log = std::fs::read_to_string(self.directory.join(format!("member-{number}.log"))).unwrap_or_default();
-                return Err(format!("member {number} is not ready; its log ends with:\n{}", tail(&log)).into());
+                let log = std::fs::read_to_string(self.directory.join(format!("member-{number}.log")))
+                    .unwrap_or_default();
+                return Err(
+                    format!("member {number} is not ready; its log ends with:\n{}", tail(&log)).into()
+                );
             }
             std::thread::park_timeout(Duration::from_millis(50));
         }
@@ -197,10 +232,27 @@ pub(crate) fn tenant(number: usize) -> String {
 
 /// Returns a typical template as JSON.
 pub(crate) fn template(name: &str) -> String {
-    serde_json::json!({"name": name, "flavor_id": "m1.small", "master_flavor_id": null, "image_id": "fedora-21-atomic",
-        "keypair_id": "testkey", "external_network_id": "ext-1", "fixed_network": null, "network_driver": null, "volume_driver": null,
-        "dns_nameserver": "8.8.8.8", "docker_volume_size": 1, "coe": "swarm", "http_proxy": null, "https_proxy": null, "no_proxy": null,
-        "labels": {"tier": "bench", "zone": "az-1"}, "tls_disabled": false, "public": false, "registry_enabled": false})
+    serde_json::json!({
+        "name": name,
+        "flavor_id": "m1.small",
+        "master_flavor_id": null,
+        "image_id": "fedora-21-atomic",
+        "keypair_id": "testkey",
+        "external_network_id": "ext-1",
+        "fixed_network": null,
+        "network_driver": null,
+        "volume_driver": null,
+        "dns_nameserver": "8.8.8.8",
+        "docker_volume_size": 1,
+        "coe": "swarm",
+        "http_proxy": null,
+        "https_proxy": null,
+        "no_proxy": null,
+        "labels": {"tier": "bench", "zone": "az-1"},
+        "tls_disabled": false,
+        "public": false,
+        "registry_enabled": false,
+    })
     .to_string()
 }
 
@@ -226,13 +278,18 @@ pub(crate) fn json(output: &Output) -> Result<serde_json::Value> {
 /// Runs a command, and fails unless it succeeds.
 pub(crate) fn finish(command: &mut Command) -> Result<()> {
     let output = command.stdin(Stdio::null()).output()?;
-    if output.status.success() { Ok(()) } else { Err(format!("{command:?}: {}", String::from_utf8_lossy(&output.stderr)).into()) }
+    if output.status.success() {
+        Ok(())
+    } else {
+        Err(format!("{command:?}: {}", String::from_utf8_lossy(&output.stderr)).into())
+    }
 }
 
 /// Fetches a text with the token of the measured project.
 pub(crate) fn get(url: &str) -> Result<String> {
     let text = crate::runtime()?.block_on(async {
-        let request = reqwest::Client::new().get(url).header("x-auth-token", TOKEN).timeout(Duration::from_secs(30));
+        let request =
+            reqwest::Client::new().get(url).header("x-auth-token", TOKEN).timeout(Duration::from_secs(30));
         request.send().await?.error_for_status()?.text().await
     })?;
     Ok(text)
@@ -243,7 +300,12 @@ pub(crate) fn peer_certificate() -> Result<(String, String, String)> {
     let now_ms = raft::platform::WallClock::now_ms(&raft::platform::OsWallClock);
     let authority = CertificateAuthority::new("bench", now_ms)?;
     let names = vec!["localhost".to_owned(), "127.0.0.1".to_owned()];
-    let issued = authority.issue(&Request { name: "etcd".to_owned(), names, now_ms, valid: Duration::from_secs(86_400) })?;
+    let issued = authority.issue(&Request {
+        name: "etcd".to_owned(),
+        names,
+        now_ms,
+        valid: Duration::from_secs(86_400),
+    })?;
     Ok((authority.certificate_pem().to_owned(), issued.certificate_pem, issued.key.pem().to_owned()))
 }
 
@@ -265,9 +327,15 @@ impl Peer for Cluster {
     }
 
     fn read(&self) -> Result<Call> {
-        let page: serde_json::Value =
-            serde_json::from_str(&get(&format!("http://{}/v1/baymodels?limit={READ_OBJECTS}", self.endpoint(0)))?)?;
-        let ids = page["baymodels"].as_array().into_iter().flatten().filter_map(|template| template["uuid"].as_str());
+        let page: serde_json::Value = serde_json::from_str(&get(&format!(
+            "http://{}/v1/baymodels?limit={READ_OBJECTS}",
+            self.endpoint(0)
+        ))?)?;
+        let ids = page["baymodels"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|template| template["uuid"].as_str());
         let paths = ids.map(|id| format!("/v1/baymodels/{id}")).collect();
         Ok(Call::Rest(Rest { paths, headers: vec![("x-auth-token", TOKEN.to_owned())], ..Rest::default() }))
     }
@@ -287,7 +355,9 @@ impl Peer for Cluster {
 
     fn write(&self, http: &reqwest::Client, member: usize) -> reqwest::RequestBuilder {
         let body = serde_json::json!({"name": "one", "coe": "swarm", "image_id": "fedora"});
-        http.post(format!("http://{}/v1/clustertemplates", self.endpoint(member))).header("x-auth-token", TOKEN).json(&body)
+        http.post(format!("http://{}/v1/clustertemplates", self.endpoint(member)))
+            .header("x-auth-token", TOKEN)
+            .json(&body)
     }
 
     fn leader_metric(&self) -> &'static str {

@@ -1,4 +1,5 @@
-//! Fills one member with up to a million templates of one name in one project, and measures what that costs everyone else.
+//! Fills one member with up to a million templates of one name in one project, and measures what that costs
+//! everyone else.
 
 use std::{
     cell::Cell,
@@ -32,12 +33,17 @@ struct Member {
 /// Prints the table and returns the goals.
 pub(crate) fn run(given: Option<&Path>) -> Result<Vec<Goal>> {
     let directory = tempfile::tempdir()?;
-    let cluster = Cluster::start(given, directory.path(), Settings { ports: vec![24511], ..Settings::default() })?;
+    let cluster =
+        Cluster::start(given, directory.path(), Settings { ports: vec![24511], ..Settings::default() })?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(Client::new(&cluster.endpoint(0))?.make(TOKEN, NAME))?;
     let mut member = Member { cluster, templates: 0, http: client()?, runtime };
-    println!("| Templates | GET by name, p50 ms | Sorted list, ms | Slowest `/livez` meanwhile, ms | Memory MiB |\n|---|---|---|---|---|");
-    let [(fewest, ..), (lookup, livez, _), (.., memory)] = [member.measure(50_000)?, member.measure(500_000)?, member.measure(1_000_000)?];
+    println!(
+        "| Templates | GET by name, p50 ms | Sorted list, ms | Slowest `/livez` meanwhile, ms | Memory MiB \
+         |\n|---|---|---|---|---|"
+    );
+    let [(fewest, ..), (lookup, livez, _), (.., memory)] =
+        [member.measure(50_000)?, member.measure(500_000)?, member.measure(1_000_000)?];
     println!();
     Ok(vec![
         Goal::at_most("GET by name among 500,000 templates", lookup / fewest, 1.5, "× that among 50,000"),
@@ -51,15 +57,19 @@ fn client() -> reqwest::Result<reqwest::Client> {
 }
 
 impl Member {
-    /// Grows to this many templates. Returns the time of a lookup, that of the slowest `/livez`, and the memory.
+    /// Grows to this many templates. Returns the time of a lookup, that of the slowest `/livez`, and the
+    /// memory.
     fn measure(&mut self, templates: u64) -> Result<(f64, f64, f64)> {
         eprintln!("bench: creating templates up to {templates} …");
-        let load = measure::load(self.cluster.endpoints(), Call::Rest(jeroboam::create(NEIGHBOUR, NAME)), 256, 1);
+        let load =
+            measure::load(self.cluster.endpoints(), Call::Rest(jeroboam::create(NEIGHBOUR, NAME)), 256, 1);
         while self.templates < templates {
             stall::repeat(|| {
                 let report = load.run()?;
                 self.templates += report.successes();
-                report.first_error.map_or(Ok(()), |cause| Err(format!("{} creates failed: {cause}", report.errors).into()))
+                report
+                    .first_error
+                    .map_or(Ok(()), |cause| Err(format!("{} creates failed: {cause}", report.errors).into()))
             })?;
         }
         let (lookup, (list, livez)) = stall::repeat(|| {

@@ -1,7 +1,7 @@
 //! `make bench`: measures the release build, prints Markdown, and compares the results with their goals.
 //!
-//! Without a command it runs `throughput`, `failover`, `large`, `isolation`, `conduct::capacity`, and `conduct::fleet` on both backends. A
-//! missed goal does not change the exit status.
+//! Without a command it runs `throughput`, `failover`, `large`, `isolation`, `conduct::capacity`, and
+//! `conduct::fleet` on both backends. A missed goal does not change the exit status.
 
 mod arguments;
 mod backup;
@@ -117,7 +117,9 @@ fn run(arguments: &Arguments) -> Result<()> {
         Some(Benchmark::Failover) => failover::run(arguments)?,
         Some(Benchmark::Large) => large::run(given)?,
         Some(Benchmark::Isolation) => isolation::run(given, arguments.seconds)?,
-        Some(Benchmark::Instructions { baseline, profiles }) => instructions::run(given, baseline, profiles.as_deref())?,
+        Some(Benchmark::Instructions { baseline, profiles }) => {
+            instructions::run(given, baseline, profiles.as_deref())?
+        }
         Some(Benchmark::Capacity(plan)) => conduct::capacity::run(arguments, plan)?,
         Some(Benchmark::Fleet(plan)) => conduct::fleet::run(given, plan)?,
         Some(Benchmark::Lists) => return lists::run(given),

@@ -46,7 +46,12 @@ pub(crate) fn load(endpoints: Vec<String>, call: Call, clients: u32, seconds: u3
 pub(crate) fn send(endpoints: Vec<String>, call: Call, clients: u32, requests: u64) -> Result<()> {
     let report = load(endpoints, call, clients, 600).run_at_most(requests)?;
     if report.successes() < requests {
-        return Err(format!("only {} of {requests} requests succeeded: {:?}", report.successes(), report.first_error).into());
+        return Err(format!(
+            "only {} of {requests} requests succeeded: {:?}",
+            report.successes(),
+            report.first_error
+        )
+        .into());
     }
     Ok(())
 }
@@ -60,7 +65,10 @@ pub(crate) fn run(load: &Load, pids: &[u32], finish: impl FnOnce() -> Result<()>
     let generator_us = usage::cpu_us(&generator)? - generator_before;
     let mib = usage::resident_mib(pids)?;
     let cause = report.first_error.as_deref().unwrap_or("none was sent");
-    let (p50, p99) = report.percentile(50).zip(report.percentile(99)).ok_or_else(|| format!("no request succeeded: {cause}"))?;
+    let (p50, p99) = report
+        .percentile(50)
+        .zip(report.percentile(99))
+        .ok_or_else(|| format!("no request succeeded: {cause}"))?;
     if report.errors > 0 {
         eprintln!("bench: {} requests failed, the first with: {cause}", report.errors);
     }
@@ -78,7 +86,8 @@ pub(crate) fn run(load: &Load, pids: &[u32], finish: impl FnOnce() -> Result<()>
     })
 }
 
-/// Waits until these servers are quiet, so that the compactions after a load count for it, and do not slow the next one.
+/// Waits until these servers are quiet, so that the compactions after a load count for it, and do not slow
+/// the next one.
 pub(crate) fn settle(pids: &[u32]) -> Result<()> {
     let began = Instant::now();
     while began.elapsed() < SETTLE_TIMEOUT {

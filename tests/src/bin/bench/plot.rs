@@ -24,7 +24,8 @@ impl Plot {
 
     fn svg(&self) -> String {
         let points = || self.series.iter().flat_map(|(_, points)| points);
-        let (right, highest) = points().fold((1.0_f64, 1.0_f64), |(right, top), (x, y)| (right.max(*x), top.max(*y)));
+        let (right, highest) =
+            points().fold((1.0_f64, 1.0_f64), |(right, top), (x, y)| (right.max(*x), top.max(*y)));
         let step = tick(highest);
         let top = (highest / step).ceil() * step;
         let place = |x: f64, y: f64| (x / right * WIDTH, HEIGHT - y / top * HEIGHT);
@@ -41,14 +42,29 @@ impl Plot {
             ));
         }
         for (value, _) in &self.series[0].1 {
-            lines.push(format!(r#"<text x="{:.1}" y="{}" text-anchor="middle">{value}</text>"#, place(*value, 0.0).0, HEIGHT + 18.0));
+            lines.push(format!(
+                r#"<text x="{:.1}" y="{}" text-anchor="middle">{value}</text>"#,
+                place(*value, 0.0).0,
+                HEIGHT + 18.0
+            ));
         }
         for (row, ((name, points), color)) in (0..).zip(self.series.iter().zip(COLORS)) {
             let placed: Vec<(f64, f64)> = points.iter().map(|(x, y)| place(*x, *y)).collect();
             let path: Vec<String> = placed.iter().map(|(x, y)| format!("{x:.1},{y:.1}")).collect();
-            lines.push(format!(r#"<polyline points="{}" fill="none" stroke="{color}" stroke-width="2"/>"#, path.join(" ")));
-            lines.extend(placed.iter().map(|(x, y)| format!(r#"<circle cx="{x:.1}" cy="{y:.1}" r="4" fill="{color}"/>"#)));
-            lines.push(format!(r#"<text x="{}" y="{}" fill="{color}">● {name}</text>"#, WIDTH + 12.0, 12 + 20 * row));
+            lines.push(format!(
+                r#"<polyline points="{}" fill="none" stroke="{color}" stroke-width="2"/>"#,
+                path.join(" ")
+            ));
+            lines.extend(
+                placed
+                    .iter()
+                    .map(|(x, y)| format!(r#"<circle cx="{x:.1}" cy="{y:.1}" r="4" fill="{color}"/>"#)),
+            );
+            lines.push(format!(
+                r#"<text x="{}" y="{}" fill="{color}">● {name}</text>"#,
+                WIDTH + 12.0,
+                12 + 20 * row
+            ));
         }
         lines.join("\n") + "\n</svg>\n"
     }
@@ -57,7 +73,11 @@ impl Plot {
 /// Returns the distance of at most five grid lines: 1, 2 or 5 times a power of ten.
 fn tick(highest: f64) -> f64 {
     let power = 10_f64.powf((highest / 5.0).log10().floor());
-    [1.0, 2.0, 5.0].map(|factor| factor * power).into_iter().find(|step| step * 5.0 >= highest).unwrap_or(10.0 * power)
+    [1.0, 2.0, 5.0]
+        .map(|factor| factor * power)
+        .into_iter()
+        .find(|step| step * 5.0 >= highest)
+        .unwrap_or(10.0 * power)
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Repeats a step of a benchmark during which the host stood still, as a virtual machine does when it is migrated or starved.
+//! Repeats a step of a benchmark during which the host stood still, as a virtual machine does when it is
+//! migrated or starved.
 
 use std::{
     sync::mpsc::{RecvTimeoutError, sync_channel},
@@ -37,7 +38,8 @@ fn watch<T>(step: impl FnOnce() -> T) -> (T, Duration) {
             let mut last = Instant::now();
             loop {
                 let is_last = ended.recv_timeout(TICK) != Err(RecvTimeoutError::Timeout);
-                longest = longest.max(std::mem::replace(&mut last, Instant::now()).elapsed().saturating_sub(TICK));
+                longest =
+                    longest.max(std::mem::replace(&mut last, Instant::now()).elapsed().saturating_sub(TICK));
                 if is_last {
                     return longest;
                 }
@@ -55,14 +57,19 @@ mod tests {
 
     fn outcome(attempts: &[(std::result::Result<u32, &str>, Duration)]) -> std::result::Result<u32, String> {
         let mut attempts = attempts.iter().cycle();
-        first_undisturbed(|| attempts.next().map(|(result, delay)| (result.map_err(Into::into), *delay)).unwrap())
-            .map_err(|error| error.to_string())
+        first_undisturbed(|| {
+            attempts.next().map(|(result, delay)| (result.map_err(Into::into), *delay)).unwrap()
+        })
+        .map_err(|error| error.to_string())
     }
 
     #[test]
     fn only_a_step_with_a_stall_is_repeated_and_not_forever() {
         assert_eq!(outcome(&[(Ok(1), STALL), (Err("late"), STALL), (Ok(3), TICK)]), Ok(3));
         assert_eq!(outcome(&[(Err("broken"), TICK), (Ok(2), TICK)]), Err("broken".to_owned()));
-        assert_eq!(outcome(&[(Ok(1), STALL)]), Err("the host stalled during 4 runs of one step in a row".to_owned()));
+        assert_eq!(
+            outcome(&[(Ok(1), STALL)]),
+            Err("the host stalled during 4 runs of one step in a row".to_owned())
+        );
     }
 }

@@ -48,17 +48,18 @@ pub(crate) fn created<'a>(rows: impl Iterator<Item = &'a Row>) -> [u64; 2] {
 /// Renders the rows as Markdown.
 pub(crate) fn markdown(rows: &[Row], seconds: u32, etcd_version: &str) -> String {
     let mut text = format!(
-        "Three members each, mutual TLS between members on both sides, {seconds} s per cell, all servers and the load generator on the same \
-         {} cores; per cell etcd {etcd_version} over gRPC / Jeroboam.\n\n\
-         | load | in flight | rate per s | ratio | p50 ms | p99 ms | CPU µs per op | generator's µs | memory MiB | errors |\n\
-         |---|---|---|---|---|---|---|---|---|---|\n",
+        "Three members each, mutual TLS between members on both sides, {seconds} s per cell, all servers \
+         and the load generator on the same {} cores; per cell etcd {etcd_version} over gRPC / \
+         Jeroboam.\n\n| load | in flight | rate per s | ratio | p50 ms | p99 ms | CPU µs per op | \
+         generator's µs | memory MiB | errors |\n|---|---|---|---|---|---|---|---|---|---|\n",
         std::thread::available_parallelism().map_or(0, usize::from),
     );
     for row in rows {
         let etcd = &row.etcd;
         let ours = &row.ours;
         text.push_str(&format!(
-            "| {} | {} | {:.0} / {:.0} | **{:.2}** | {:.2} / {:.2} | {:.1} / {:.1} | {:.0} / {:.0} | {:.0} / {:.0} | {} / {} | {} / {} |\n",
+            "| {} | {} | {:.0} / {:.0} | **{:.2}** | {:.2} / {:.2} | {:.1} / {:.1} | {:.0} / {:.0} | {:.0} \
+             / {:.0} | {} / {} | {} / {} |\n",
             row.kind.name(),
             row.connections,
             etcd.rate,

@@ -10,7 +10,8 @@ pub(crate) fn cpu_us(pids: &[u32]) -> Result<u64> {
         // The command's name may hold spaces: fields are counted from its closing parenthesis.
         let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
         for field in [11, 12] {
-            ticks += fields.get(field).and_then(|text| text.parse::<u64>().ok()).ok_or("no CPU times in /proc")?;
+            ticks +=
+                fields.get(field).and_then(|text| text.parse::<u64>().ok()).ok_or("no CPU times in /proc")?;
         }
     }
     // USER_HZ is 100 on every Linux that Rust runs on.

@@ -1,8 +1,8 @@
 //! `planted`: plants known bugs one after the other and shows which check finds each.
 //!
-//! `planted MESSAGES [NAME…]`; MESSAGES is a file with what `cargo test --no-run --message-format=json` said of the test binaries, built with
-//! the feature `faults`. `make planted` does both. Each check runs once without its bug and must pass, and once with it and must fail: a check
-//! that cannot fail is worth nothing.
+//! `planted MESSAGES [NAME…]`; MESSAGES is a file with what `cargo test --no-run --message-format=json` said
+//! of the test binaries, built with the feature `faults`. `make planted` does both. Each check runs once
+//! without its bug and must pass, and once with it and must fail: a check that cannot fail is worth nothing.
 
 mod run;
 mod table;
@@ -24,13 +24,18 @@ type Row = (&'static Bug, Check);
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let Some((messages, names)) = arguments.split_first() else { return wrong("usage: planted MESSAGES [NAME…]") };
+    let Some((messages, names)) = arguments.split_first() else {
+        return wrong("usage: planted MESSAGES [NAME…]");
+    };
     let messages = match std::fs::read_to_string(messages) {
         Ok(text) => text,
         Err(error) => return wrong(&format!("{messages}: {error}")),
     };
     if let Some(unknown) = names.iter().find(|name| BUGS.iter().all(|bug| bug.name != **name)) {
-        return wrong(&format!("no bug {unknown} is planted; there are {}", BUGS.map(|bug| bug.name).join(", ")));
+        return wrong(&format!(
+            "no bug {unknown} is planted; there are {}",
+            BUGS.map(|bug| bug.name).join(", ")
+        ));
     }
     let wanted = BUGS.iter().filter(|bug| names.is_empty() || names.iter().any(|name| name == bug.name));
     let rows: Vec<Row> = wanted.flat_map(|bug| bug.checks.iter().map(move |check| (bug, *check))).collect();
@@ -38,7 +43,11 @@ fn main() -> ExitCode {
     let found = all(&run::built(&messages), &rows);
     show(&rows, &found);
     let caught = found.iter().filter(|found| found.caught && found.sound).count();
-    println!("planted bugs: {caught} of {} checks found theirs, {:.0} s", rows.len(), began.elapsed().as_secs_f64());
+    println!(
+        "planted bugs: {caught} of {} checks found theirs, {:.0} s",
+        rows.len(),
+        began.elapsed().as_secs_f64()
+    );
     if caught == rows.len() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

@@ -24,7 +24,10 @@ pub(crate) fn built(messages: &str) -> Built {
         .filter_map(|artifact| {
             let program = artifact["executable"].as_str()?;
             let package = Path::new(artifact["manifest_path"].as_str()?).parent()?.file_name()?.to_str()?;
-            artifact["target"]["name"].as_str()?.ends_with("-it").then(|| (package.to_owned(), program.into()))
+            artifact["target"]["name"]
+                .as_str()?
+                .ends_with("-it")
+                .then(|| (package.to_owned(), program.into()))
         })
         .collect()
 }
@@ -75,7 +78,9 @@ fn run(program: &Path, test: &str, faults: &str) -> Ended {
     match output(&mut command) {
         Err(reason) => Ended::Not(reason),
         Ok(text) if text.contains("test result: ok. 1 passed") => Ended::Passed,
-        Ok(text) if text.contains("test result: FAILED. 0 passed; 1 failed") => Ended::Failed(complaint(&text)),
+        Ok(text) if text.contains("test result: FAILED. 0 passed; 1 failed") => {
+            Ended::Failed(complaint(&text))
+        }
         Ok(text) => Ended::Not(format!("{test} did not run: {}", text.lines().last().unwrap_or_default())),
     }
 }
@@ -83,7 +88,8 @@ fn run(program: &Path, test: &str, faults: &str) -> Ended {
 /// All that a program prints; an error if it goes on beyond the limit.
 fn output(command: &mut Command) -> Result<String, String> {
     let words = |error: std::io::Error| error.to_string();
-    let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(words)?;
+    let mut child =
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(words)?;
     let readers = [child.stderr.take().map(read), child.stdout.take().map(read)];
     let began = Instant::now();
     while child.try_wait().map_err(words)?.is_none() {
@@ -129,7 +135,8 @@ mod tests {
 
     #[test]
     fn first_failure_message_is_shown() {
-        let text = "running 1 test\n\nthread 'a' panicked at x.rs:1:2:\nassertion failed: left\n  left: 1\nthread 'a' panicked at y\nmore";
+        let text = "running 1 test\n\nthread 'a' panicked at x.rs:1:2:\nassertion failed: left\n  left: \
+                    1\nthread 'a' panicked at y\nmore";
         assert_eq!(complaint(text), "assertion failed: left");
         assert_eq!(complaint(""), "it failed without a word");
     }

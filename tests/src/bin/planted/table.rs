@@ -1,7 +1,7 @@
 //! The bugs of `tests/planted-bugs.patch`, and the checks that must catch them.
 //!
-//! Each check is the cheapest one that sees the bug's effect: on the state (`model`), on the log and the backend (`conductor`), on a backend
-//! over HTTP (`drivers`), or on clients (`api`).
+//! Each check is the cheapest one that sees the bug's effect: on the state (`model`), on the log and the
+//! backend (`conductor`), on a backend over HTTP (`drivers`), or on clients (`api`).
 
 /// One planted bug.
 pub(crate) struct Bug {
@@ -47,7 +47,10 @@ pub(crate) const BUGS: [Bug; 11] = [
         name: "m6",
         what: "neither apply nor the owner checks the epoch",
         place: "model/src/ownership/query.rs",
-        checks: &[model("operation::an_old_epoch_reports_nothing"), conducting("fencing::late_report_of_a_partitioned_owner_is_ignored")],
+        checks: &[
+            model("operation::an_old_epoch_reports_nothing"),
+            conducting("fencing::late_report_of_a_partitioned_owner_is_ignored"),
+        ],
     },
     Bug {
         name: "m6-mark",
@@ -127,7 +130,9 @@ mod tests {
         let mut planted = BTreeSet::new();
         for section in PATCH.split("\n+++ ").skip(1) {
             let file = section.lines().next().unwrap();
-            planted.extend(section.split("planted!(\"").skip(1).map(|rest| (rest.split('"').next().unwrap(), file)));
+            planted.extend(
+                section.split("planted!(\"").skip(1).map(|rest| (rest.split('"').next().unwrap(), file)),
+            );
         }
         for bug in &BUGS {
             assert!(planted.contains(&(bug.name, bug.place)), "{} is not planted in {}", bug.name, bug.place);
@@ -139,7 +144,10 @@ mod tests {
 
     #[test]
     fn the_patch_still_applies() {
-        let check = Command::new("git").args(["-C", "..", "apply", "-p0", "--check", "tests/planted-bugs.patch"]).output().unwrap();
+        let check = Command::new("git")
+            .args(["-C", "..", "apply", "-p0", "--check", "tests/planted-bugs.patch"])
+            .output()
+            .unwrap();
         assert!(check.status.success(), "{}", String::from_utf8_lossy(&check.stderr));
     }
 }

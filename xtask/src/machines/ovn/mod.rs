@@ -1,4 +1,5 @@
-//! The network backend: OVN with one chassis, on the userspace datapath of Open vSwitch, which needs no kernel module.
+//! The network backend: OVN with one chassis, on the userspace datapath of Open vSwitch, which needs no
+//! kernel module.
 
 mod gateway;
 pub(super) mod programs;
@@ -12,11 +13,13 @@ use crate::{command::Variables, daemon::Daemon, files, services::openstack::Proc
 const CHASSIS: &str = "chassis";
 
 /// The name under which the tools look for a database's socket, and its schema.
-const DATABASES: [(&str, &str); 3] = [("db", "openvswitch/vswitch"), ("ovnnb_db", "ovn/ovn-nb"), ("ovnsb_db", "ovn/ovn-sb")];
+const DATABASES: [(&str, &str); 3] =
+    [("db", "openvswitch/vswitch"), ("ovnnb_db", "ovn/ovn-nb"), ("ovnsb_db", "ovn/ovn-sb")];
 
 #[rustfmt::skip]
 pub(super) const PROCESSES: &[Process] = &[
-    // Neutron elects its first worker through a temporary file that is named after a process ID, and each new cloud repeats those.
+    // Neutron elects its first worker through a temporary file that is named after a process ID, and each new
+    // cloud repeats those.
     ("neutron", "neutron", "TMPDIR=${run}/state/neutron OS_NEUTRON_CONFIG_DIR=${etc}/neutron OS_NEUTRON_CONFIG_FILES=neutron.conf
         ${bin}/python -m testcloud.uwsgi_server --ini ${etc}/neutron/uwsgi.ini"),
     ("neutron", "neutron-ovn-agent", "${bin}/neutron-ovn-agent --config-file ${etc}/neutron/agent.conf"),
@@ -51,13 +54,18 @@ pub(super) fn start() -> Result<()> {
             cmd!("ovsdb-tool create {stem}.db {root}/usr/share/{schema}.ovsschema").quietly()?;
         }
         let server = cmd!("ovsdb-server -vsyslog:off {stem}.db --remote=punix:{stem}.sock");
-        daemon(name).start(server)?.wait(60, || cmd!("ovsdb-client --timeout=10 list-dbs unix:{stem}.sock").quietly())?;
+        daemon(name)
+            .start(server)?
+            .wait(60, || cmd!("ovsdb-client --timeout=10 list-dbs unix:{stem}.sock").quietly())?;
     }
     configure_switch()?;
     daemon("ovs-vswitchd").start(cmd!("ovs-vswitchd -vsyslog:off --pidfile --disable-system"))?;
     daemon("ovn-northd").start(cmd!("ovn-northd -vsyslog:off --pidfile"))?;
     daemon("ovn-controller").start(cmd!("ovn-controller -vsyslog:off --pidfile"))?.wait(60, || {
-        ensure!(cmd!("ovn-sbctl --timeout=10 --bare --columns=name list Chassis").read()? == CHASSIS, "the chassis has not registered");
+        ensure!(
+            cmd!("ovn-sbctl --timeout=10 --bare --columns=name list Chassis").read()? == CHASSIS,
+            "the chassis has not registered"
+        );
         cmd!("ovn-nbctl --timeout=10 --wait=hv sync").quietly()
     })
 }
@@ -80,8 +88,8 @@ fn configure_switch() -> Result<()> {
     cmd!("ovs-vsctl --timeout=60 --no-wait init -- set Open_vSwitch . {settings...}").quietly()?;
     gateway::LINKS.into_iter().try_for_each(|(network, link)| {
         cmd!(
-            "ovs-vsctl --timeout=60 --no-wait --may-exist add-br br-{network} -- set Bridge br-{network} datapath_type=netdev
-             -- --may-exist add-port br-{network} {link}"
+            "ovs-vsctl --timeout=60 --no-wait --may-exist add-br br-{network} -- set Bridge br-{network}
+             datapath_type=netdev -- --may-exist add-port br-{network} {link}"
         )
         .quietly()
     })

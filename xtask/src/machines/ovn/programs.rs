@@ -40,19 +40,30 @@ pub(crate) fn install(venv: &str) -> Result<()> {
     let root = root();
     let packages = python_packages();
     // With no package counted as installed, apt also fetches the release's C library.
-    let arguments = ["install", "--download-only", "--no-install-recommends", "-oDir::State::status=/dev/null", "ovn-central", "ovn-host"];
+    let arguments = [
+        "install",
+        "--download-only",
+        "--no-install-recommends",
+        "-oDir::State::status=/dev/null",
+        "ovn-central",
+        "ovn-host",
+    ];
     install::once(&root, RELEASE, || install::unpack(&root, RELEASE, &arguments))?;
     write_launchers(&root)?;
     install::python_beside(venv, &packages, PYTHON)
 }
 
-/// The programs need a newer C library than the machine may have, so they run through their own release's loader.
+/// The programs need a newer C library than the machine may have, so they run through their own release's
+/// loader.
 fn write_launchers(root: &str) -> Result<()> {
     let libraries = format!("{root}/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
-    let loader = files::list(&libraries).into_iter().find(|path| files::base_name(path).starts_with("ld-linux"));
+    let loader =
+        files::list(&libraries).into_iter().find(|path| files::base_name(path).starts_with("ld-linux"));
     let loader = loader.with_context(|| format!("{libraries} has no loader"))?;
     PROGRAMS.iter().try_for_each(|program| {
-        let launcher = format!("#!/bin/sh\nexec '{loader}' --library-path '{libraries}' '{root}/usr/{program}' \"$@\"\n");
+        let launcher = format!(
+            "#!/bin/sh\nexec '{loader}' --library-path '{libraries}' '{root}/usr/{program}' \"$@\"\n"
+        );
         files::write_program(&cache(&format!("machines/bin/{}", files::base_name(program))), &launcher)
     })
 }

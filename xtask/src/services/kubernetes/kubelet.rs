@@ -43,7 +43,10 @@ impl Kubernetes {
         docker::up()?.cancel();
         import_images()?;
         if !files::exists(&self.saved_settings()) {
-            files::write(&self.saved_settings(), cmd!("sysctl vm.overcommit_memory kernel.panic kernel.panic_on_oops").read()?)?;
+            files::write(
+                &self.saved_settings(),
+                cmd!("sysctl vm.overcommit_memory kernel.panic kernel.panic_on_oops").read()?,
+            )?;
         }
         if !self.is_built() {
             let run = &self.run;
@@ -61,10 +64,13 @@ impl Kubernetes {
         let port = self.offset(1012);
         let health = self.offset(1013);
         let common = cmd!(
-            "{programs}/kubelet --config={run}/kubelet.yaml --kubeconfig={run}/pki/kubelet.kubeconfig --hostname-override={REAL_NODE}
-             --root-dir={run}/kubelet --cert-dir={run}/kubelet/pki"
+            "{programs}/kubelet --config={run}/kubelet.yaml --kubeconfig={run}/pki/kubelet.kubeconfig
+             --hostname-override={REAL_NODE} --root-dir={run}/kubelet --cert-dir={run}/kubelet/pki"
         );
-        let config = files::template("kubernetes/kubelet.yaml", &[("run", run), ("port", &port), ("health", &health)])?;
+        let config = files::template(
+            "kubernetes/kubelet.yaml",
+            &[("run", run), ("port", &port), ("health", &health)],
+        )?;
         let (name, config, kubelet) = if self.is_built() {
             let flags = [
                 format!("--docker-endpoint=unix://{SOCKET}"),
@@ -74,7 +80,13 @@ impl Kubernetes {
             ];
             ("kubelet", config, common.args(flags))
         } else {
-            ("node-1", format!("{config}containerRuntimeEndpoint: unix://{run}/runtime.sock\npodLogsDir: {run}/pods\n"), common)
+            (
+                "node-1",
+                format!(
+                    "{config}containerRuntimeEndpoint: unix://{run}/runtime.sock\npodLogsDir: {run}/pods\n"
+                ),
+                common,
+            )
         };
         files::write(&format!("{run}/kubelet.yaml"), config)?;
         self.start(name, kubelet).map(drop)
@@ -88,9 +100,16 @@ impl Kubernetes {
     fn start_containerd(&self) -> Result<()> {
         let run = &self.run;
         let values = [("run", run.as_str()), ("programs", self.programs.trim_end_matches("/bin"))];
-        files::write(&format!("{run}/networks/pods.conflist"), files::template("kubernetes/pods.conflist", &values)?)?;
-        files::write(&format!("{run}/runtime.toml"), files::template("kubernetes/containerd.toml", &values)?)?;
-        self.start("runtime", cmd!("containerd --config {run}/runtime.toml"))?.wait(30, || self.ctr(&["version"]).quietly())
+        files::write(
+            &format!("{run}/networks/pods.conflist"),
+            files::template("kubernetes/pods.conflist", &values)?,
+        )?;
+        files::write(
+            &format!("{run}/runtime.toml"),
+            files::template("kubernetes/containerd.toml", &values)?,
+        )?;
+        self.start("runtime", cmd!("containerd --config {run}/runtime.toml"))?
+            .wait(30, || self.ctr(&["version"]).quietly())
     }
 
     /// Containers and their mounts outlive the kubelet.
@@ -109,8 +128,11 @@ impl Kubernetes {
             self.daemon("runtime").stop()?;
         }
         let mounts = files::read("/proc/mounts")?;
-        let mut mounts =
-            mounts.lines().rev().filter_map(|line| line.split(' ').nth(1)).filter(|path| path.starts_with(&format!("{}/", self.run)));
+        let mut mounts = mounts
+            .lines()
+            .rev()
+            .filter_map(|line| line.split(' ').nth(1))
+            .filter(|path| path.starts_with(&format!("{}/", self.run)));
         mounts.try_for_each(|path| cmd!("umount {path}").quietly())
     }
 }

@@ -1,7 +1,8 @@
 //! A real Kubernetes.
 //!
-//! Version 1.20 is [built](build) from Debian's source, and has hollow nodes: the real kubelet over containers that do nothing. With
-//! `JEROBOAM_KUBERNETES_VERSION=1.34` the programs are conda-forge's, and the only node is a [real one](kubelet).
+//! Version 1.20 is [built](build) from Debian's source, and has hollow nodes: the real kubelet over
+//! containers that do nothing. With `JEROBOAM_KUBERNETES_VERSION=1.34` the programs are conda-forge's, and
+//! the only node is a [real one](kubelet).
 
 mod build;
 pub(crate) mod kubelet;
@@ -39,11 +40,22 @@ impl Kubernetes {
     /// Two versions can run at the same time.
     pub(crate) fn of_version(version: &str) -> Result<Self> {
         let (home, bin, port, hollow) = match version {
-            BUILT => (cache("kubernetes"), "", 16443, variable("JEROBOAM_KUBERNETES_NODES").map_or(Ok(3), |count| count.parse())?),
+            BUILT => (
+                cache("kubernetes"),
+                "",
+                16443,
+                variable("JEROBOAM_KUBERNETES_NODES").map_or(Ok(3), |count| count.parse())?,
+            ),
             _ => (cache(&format!("kubernetes-{version}")), "/bin", 16463, 0),
         };
         let port = files::port_variable("JEROBOAM_KUBERNETES_PORT", port)?;
-        Ok(Self { version: version.to_owned(), programs: format!("{home}/programs{bin}"), run: format!("{home}/run"), port, hollow })
+        Ok(Self {
+            version: version.to_owned(),
+            programs: format!("{home}/programs{bin}"),
+            run: format!("{home}/run"),
+            port,
+            hollow,
+        })
     }
 
     /// Only for [`Self::start_control_plane`], with the programs of this directory.
@@ -70,15 +82,22 @@ impl Kubernetes {
             build::build(&self.programs, &[&CONTROL_PLANE, further].concat())?;
         } else {
             let [server, node] = ["server", "node"].map(|part| format!("kubernetes-{part}={}", self.version));
-            install::conda(&format!("kubernetes-{}/programs", self.version), &[&server, &node, "cni-plugins"])?;
+            install::conda(
+                &format!("kubernetes-{}/programs", self.version),
+                &[&server, &node, "cni-plugins"],
+            )?;
         }
         Ok(self.programs.clone())
     }
 
     /// Empty unless it runs.
     pub(crate) fn variables(&self) -> Variables {
-        let server = self.daemon("store").runs().then(|| ("JEROBOAM_TEST_KUBERNETES", format!("{}/pki/admin.kubeconfig", self.run)));
-        let kubelet = files::exists(&self.saved_settings()).then(|| ("JEROBOAM_TEST_KUBELET", REAL_NODE.to_owned()));
+        let server = self
+            .daemon("store")
+            .runs()
+            .then(|| ("JEROBOAM_TEST_KUBERNETES", format!("{}/pki/admin.kubeconfig", self.run)));
+        let kubelet =
+            files::exists(&self.saved_settings()).then(|| ("JEROBOAM_TEST_KUBELET", REAL_NODE.to_owned()));
         server.into_iter().chain(kubelet).collect()
     }
 
@@ -94,7 +113,8 @@ impl Kubernetes {
         self.start_control_plane()?;
         (1..=self.hollow).try_for_each(|number| self.start_part(&format!("node-{number}")))?;
         for number in 1..=self.hollow {
-            self.daemon(&format!("node-{number}")).wait(120, || self.is_ready(&format!("127.0.1.{number}")))?;
+            self.daemon(&format!("node-{number}"))
+                .wait(120, || self.is_ready(&format!("127.0.1.{number}")))?;
         }
         if with_kubelet {
             self.add_real_node()?;
@@ -125,7 +145,10 @@ impl Kubernetes {
     }
 
     fn is_ready(&self, node: &str) -> Result<()> {
-        ensure!(node_is_ready(&serde_json::from_str(&self.get(&format!("/api/v1/nodes/{node}"))?)?), "the node is not ready");
+        ensure!(
+            node_is_ready(&serde_json::from_str(&self.get(&format!("/api/v1/nodes/{node}"))?)?),
+            "the node is not ready"
+        );
         Ok(())
     }
 
@@ -133,12 +156,15 @@ impl Kubernetes {
         let run = &self.run;
         let [clients, peers] = [1000, 1001].map(|offset| format!("http://127.0.0.1:{}", self.offset(offset)));
         let etcd = cmd!(
-            "etcd --name store --data-dir {run}/store --unsafe-no-fsync --initial-cluster store={peers} --listen-client-urls {clients}
-             --advertise-client-urls {clients} --listen-peer-urls {peers} --initial-advertise-peer-urls {peers}"
+            "etcd --name store --data-dir {run}/store --unsafe-no-fsync --initial-cluster store={peers}
+             --listen-client-urls {clients} --advertise-client-urls {clients} --listen-peer-urls {peers}
+             --initial-advertise-peer-urls {peers}"
         );
-        // With one write before the API server starts, version 1 is older than all that it remembers, and a test can get 410.
+        // With one write before the API server starts, version 1 is older than all that it remembers, and a
+        // test can get 410.
         let write = r#"{"key": "YmVmb3Jl"}"#;
-        self.start("store", etcd)?.wait(60, || cmd!("curl -fsS --noproxy * {clients}/v3/kv/put -d {write}").quietly())
+        self.start("store", etcd)?
+            .wait(60, || cmd!("curl -fsS --noproxy * {clients}/v3/kv/put -d {write}").quietly())
     }
 
     /// Starts `api` or `node-NUMBER`, unless it runs.
@@ -149,12 +175,14 @@ impl Kubernetes {
         let kubelet = self.offset(1012);
         match part.strip_prefix("node-") {
             Some("1") if !self.is_built() => self.start_kubelet(),
-            // A hollow node's fakes share maps without locks. One that crashes is restarted, or its pods could never be deleted.
+            // A hollow node's fakes share maps without locks. One that crashes is restarted, or its pods
+            // could never be deleted.
             Some(number) if number.parse().is_ok_and(|number| (1..=self.hollow).contains(&number)) => {
                 let restart = r#"for _ in 1 2 3 4 5 6 7 8 9 10; do "$0" "$@"; sleep 1; done"#;
                 let node = cmd!(
-                    "sh -c {restart} {programs}/kubemark --morph=kubelet --name=127.0.1.{number} --kubeconfig={pki}/{part}.kubeconfig
-                     --kubelet-port={kubelet} --kubelet-read-only-port=0 --docker=unix://{run}/none.sock --containerd={run}/none.sock"
+                    "sh -c {restart} {programs}/kubemark --morph=kubelet --name=127.0.1.{number}
+                     --kubeconfig={pki}/{part}.kubeconfig --kubelet-port={kubelet} --kubelet-read-only-port=0
+                     --docker=unix://{run}/none.sock --containerd={run}/none.sock"
                 );
                 self.start(part, node.env("TMPDIR", &format!("{run}/tmp"))).map(drop)
             }
@@ -162,13 +190,18 @@ impl Kubernetes {
                 let addresses = cmd!("hostname -I").read().unwrap_or_default();
                 let outward = addresses.split_whitespace().next().unwrap_or("192.0.2.1");
                 let api = cmd!(
-                    "{programs}/kube-apiserver --etcd-servers=http://127.0.0.1:{store} --bind-address=127.0.0.1 --secure-port={port}
-                     --advertise-address={outward} --service-cluster-ip-range=10.96.0.0/24 --allow-privileged=true --profiling=false
-                     --tls-cert-file={pki}/api.crt --tls-private-key-file={pki}/api.key --client-ca-file={pki}/ca.crt
-                     --authorization-mode=Node,RBAC --enable-admission-plugins=NodeRestriction
-                     --service-account-issuer=https://kubernetes.default.svc --service-account-key-file={pki}/accounts.pub
-                     --service-account-signing-key-file={pki}/accounts.key --kubelet-certificate-authority={pki}/ca.crt
-                     --kubelet-client-certificate={pki}/to-kubelets.crt --kubelet-client-key={pki}/to-kubelets.key"
+                    "{programs}/kube-apiserver --etcd-servers=http://127.0.0.1:{store}
+                     --bind-address=127.0.0.1 --secure-port={port} --advertise-address={outward}
+                     --service-cluster-ip-range=10.96.0.0/24 --allow-privileged=true --profiling=false
+                     --tls-cert-file={pki}/api.crt --tls-private-key-file={pki}/api.key
+                     --client-ca-file={pki}/ca.crt --authorization-mode=Node,RBAC
+                     --enable-admission-plugins=NodeRestriction
+                     --service-account-issuer=https://kubernetes.default.svc
+                     --service-account-key-file={pki}/accounts.pub
+                     --service-account-signing-key-file={pki}/accounts.key
+                     --kubelet-certificate-authority={pki}/ca.crt
+                     --kubelet-client-certificate={pki}/to-kubelets.crt
+                     --kubelet-client-key={pki}/to-kubelets.key"
                 );
                 self.start(part, api)?.wait(180, || self.get("/readyz").map(drop))
             }
@@ -184,14 +217,23 @@ impl Kubernetes {
             // In 1.20 a second port would serve anybody.
             let closed = self.is_built().then_some("--port=0");
             cmd!(
-                "{programs}/{program} --kubeconfig={pki}/{name}.kubeconfig --authentication-kubeconfig={pki}/{name}.kubeconfig
-                 --authorization-kubeconfig={pki}/{name}.kubeconfig --bind-address=127.0.0.1 --secure-port={port} {closed...}
-                 --tls-cert-file={pki}/{name}.crt --tls-private-key-file={pki}/{name}.key --leader-elect=false"
+                "{programs}/{program} --kubeconfig={pki}/{name}.kubeconfig
+                 --authentication-kubeconfig={pki}/{name}.kubeconfig
+                 --authorization-kubeconfig={pki}/{name}.kubeconfig --bind-address=127.0.0.1
+                 --secure-port={port} {closed...} --tls-cert-file={pki}/{name}.crt
+                 --tls-private-key-file={pki}/{name}.key --leader-elect=false"
             )
         };
         let controller = component("kube-controller-manager", "controller", self.offset(1010))
-            .args(["--use-service-account-credentials", "--node-monitor-period=2s", "--node-monitor-grace-period=20s"])
-            .args([format!("--service-account-private-key-file={pki}/accounts.key"), format!("--root-ca-file={pki}/ca.crt")]);
+            .args([
+                "--use-service-account-credentials",
+                "--node-monitor-period=2s",
+                "--node-monitor-grace-period=20s",
+            ])
+            .args([
+                format!("--service-account-private-key-file={pki}/accounts.key"),
+                format!("--root-ca-file={pki}/ca.crt"),
+            ]);
         self.start("controller", controller)?;
         self.start("scheduler", component("kube-scheduler", "scheduler", self.offset(1011)))?;
         wait::until("the default service account exists", 120, || {
@@ -203,7 +245,10 @@ impl Kubernetes {
     }
 
     pub(crate) fn down(&self) -> Result<()> {
-        Daemon::all(&format!("{}/log", self.run)).iter().filter(|daemon| daemon.name() != "runtime").try_for_each(Daemon::kill)?;
+        Daemon::all(&format!("{}/log", self.run))
+            .iter()
+            .filter(|daemon| daemon.name() != "runtime")
+            .try_for_each(Daemon::kill)?;
         if files::exists(&self.saved_settings()) {
             self.remove_real_node()?;
         }

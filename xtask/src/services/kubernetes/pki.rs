@@ -17,7 +17,9 @@ pub(crate) fn issue(ca: &str, stem: &str, subject: &str, extensions: &str) -> Re
     let request = cmd!("openssl req -new {KEY...} -subj {subject} -keyout {stem}.key").read()?;
     let common = "basicConstraints=critical,CA:FALSE\nkeyUsage=critical,digitalSignature\nauthorityKeyIdentifier=keyid";
     files::write(&format!("{stem}.extensions"), format!("{common}\n{extensions}\n"))?;
-    let sign = cmd!("openssl x509 -req -CA {ca}.crt -CAkey {ca}.key -CAcreateserial -days 3650 -extfile {stem}.extensions -out {stem}.crt");
+    let sign = cmd!(
+        "openssl x509 -req -CA {ca}.crt -CAkey {ca}.key -CAcreateserial -days 3650 -extfile {stem}.extensions -out {stem}.crt"
+    );
     sign.input(request).quietly()
 }
 
@@ -32,13 +34,16 @@ pub(crate) fn create(pki: &str, port: u16, hollow: u16) -> Result<()> {
     let client = "extendedKeyUsage=clientAuth";
     let local = "subjectAltName=IP:127.0.0.1,DNS:localhost";
     let both = format!("{client},serverAuth\n{local}");
-    let api = format!("extendedKeyUsage=serverAuth\n{local},IP:10.96.0.1,DNS:kubernetes,DNS:kubernetes.default,DNS:kubernetes.default.svc");
+    let api = format!(
+        "extendedKeyUsage=serverAuth\n{local},IP:10.96.0.1,DNS:kubernetes,DNS:kubernetes.default,DNS:kubernetes.default.svc"
+    );
     let base64 = |stem: &str, extension: &str| cmd!("base64 -w0 {stem}.{extension}").read();
     let component = |name: &str, subject: &str, extensions: &str| {
         let stem = format!("{pki}/{name}");
         issue(&ca, &stem, subject, extensions)?;
         let values = [port.to_string(), base64(&ca, "crt")?, base64(&stem, "crt")?, base64(&stem, "key")?];
-        let values: Vec<_> = ["port", "ca", "certificate", "key"].into_iter().zip(values.iter().map(String::as_str)).collect();
+        let values: Vec<_> =
+            ["port", "ca", "certificate", "key"].into_iter().zip(values.iter().map(String::as_str)).collect();
         files::write(&format!("{stem}.kubeconfig"), files::template("kubernetes/kubeconfig.yaml", &values)?)
     };
     component("api", "/CN=kube-apiserver", &api)?;
@@ -47,6 +52,11 @@ pub(crate) fn create(pki: &str, port: u16, hollow: u16) -> Result<()> {
     component("controller", "/CN=system:kube-controller-manager", &both)?;
     component("scheduler", "/CN=system:kube-scheduler", &both)?;
     component("kubelet", &format!("/O=system:nodes/CN=system:node:{REAL_NODE}"), &both)?;
-    (1..=hollow)
-        .try_for_each(|number| component(&format!("node-{number}"), &format!("/O=system:nodes/CN=system:node:127.0.1.{number}"), client))
+    (1..=hollow).try_for_each(|number| {
+        component(
+            &format!("node-{number}"),
+            &format!("/O=system:nodes/CN=system:node:127.0.1.{number}"),
+            client,
+        )
+    })
 }

@@ -1,6 +1,7 @@
 //! Each OpenStack service's databases and processes.
 //!
-//! A command line is split at spaces, and then rendered like the configuration files in `xtask/templates/openstack`. `env` runs it.
+//! A command line is split at spaces, and then rendered like the configuration files in
+//! `xtask/templates/openstack`. `env` runs it.
 
 /// The order fixes the ports, which the kept databases and the test cloud's packet filter name.
 pub(super) const PORTS: [&str; 13] = [
@@ -35,7 +36,8 @@ pub(super) const PACKAGES: &[&str] = &[
 ];
 
 /// The databases that the first start creates and keeps.
-pub(super) const DATABASES: &[&str] = &["neutron", "cinder", "heat", "glance", "placement", "nova_api", "nova", "nova_cell0", "octavia"];
+pub(super) const DATABASES: &[&str] =
+    &["neutron", "cinder", "heat", "glance", "placement", "nova_api", "nova", "nova_cell0", "octavia"];
 
 pub(super) const SCHEMA: &[&str] = &[
     "${bin}/neutron-db-manage --config-file ${etc}/neutron/neutron.conf upgrade heads",
@@ -44,7 +46,8 @@ pub(super) const SCHEMA: &[&str] = &[
     "${bin}/glance-manage --config-file ${etc}/glance/glance-api.conf db_sync",
     "${bin}/placement-manage --config-file ${etc}/placement/placement.conf db sync",
     "${bin}/nova-manage --config-file ${etc}/nova/nova.conf api_db sync",
-    "${bin}/nova-manage --config-file ${etc}/nova/nova.conf cell_v2 map_cell0 --database_connection ${database:nova_cell0}",
+    "${bin}/nova-manage --config-file ${etc}/nova/nova.conf cell_v2 map_cell0 --database_connection \
+     ${database:nova_cell0}",
     "${bin}/nova-manage --config-file ${etc}/nova/nova.conf db sync",
     "${bin}/nova-manage --config-file ${etc}/nova/nova.conf cell_v2 create_cell --name cell1",
     "${bin}/octavia-db-manage --config-file ${etc}/octavia/octavia.conf upgrade head",
@@ -87,12 +90,17 @@ pub(super) const PROCESSES: &[Process] = &[
 
 /// The Erlang node and its epmd are this cloud's own.
 pub(super) const RABBIT: &str = "HOME=${run}/rabbit ERL_EPMD_PORT=${port:epmd} ERL_EPMD_ADDRESS=127.0.0.1
-    RABBITMQ_NODENAME=jeroboam-tests@localhost RABBITMQ_NODE_IP_ADDRESS=127.0.0.1 RABBITMQ_NODE_PORT=${port:rabbit}
-    RABBITMQ_DIST_PORT=${port:rabbit-nodes} RABBITMQ_MNESIA_BASE=${run}/rabbit/data RABBITMQ_LOG_BASE=${run}/rabbit/log
-    RABBITMQ_PID_FILE=${run}/rabbit/pid RABBITMQ_CONFIG_FILE=${etc}/rabbit/rabbitmq RABBITMQ_CONF_ENV_FILE=/dev/null
+    RABBITMQ_NODENAME=jeroboam-tests@localhost RABBITMQ_NODE_IP_ADDRESS=127.0.0.1 \
+                                 RABBITMQ_NODE_PORT=${port:rabbit}
+    RABBITMQ_DIST_PORT=${port:rabbit-nodes} RABBITMQ_MNESIA_BASE=${run}/rabbit/data \
+                                 RABBITMQ_LOG_BASE=${run}/rabbit/log
+    RABBITMQ_PID_FILE=${run}/rabbit/pid RABBITMQ_CONFIG_FILE=${etc}/rabbit/rabbitmq \
+                                 RABBITMQ_CONF_ENV_FILE=/dev/null
     RABBITMQ_ENABLED_PLUGINS_FILE=${run}/rabbit/plugins";
 
 /// Without care for power loss.
-pub(super) const MARIA: &str = "mariadbd --no-defaults --user=${user} --datadir=${run}/maria --bind-address=127.0.0.1 --port=${port:maria}
-    --socket=${run}/maria.sock --innodb-flush-log-at-trx-commit=0 --innodb-buffer-pool-size=64M --max-connections=300
+pub(super) const MARIA: &str = "mariadbd --no-defaults --user=${user} --datadir=${run}/maria \
+                                --bind-address=127.0.0.1 --port=${port:maria}
+    --socket=${run}/maria.sock --innodb-flush-log-at-trx-commit=0 --innodb-buffer-pool-size=64M \
+                                --max-connections=300
     --performance-schema=OFF --skip-log-bin";

@@ -1,7 +1,8 @@
 //! A small real OpenStack, in about 2.5 GiB of memory.
 //!
-//! MariaDB and RabbitMQ are Debian's, and the services PyPI's. Nothing is behind them: Neutron binds every port, and Cinder and Nova use
-//! their own fake drivers, unless a [`Profile`] replaces those. The empty databases of the first start are kept for later ones.
+//! MariaDB and RabbitMQ are Debian's, and the services PyPI's. Nothing is behind them: Neutron binds every
+//! port, and Cinder and Nova use their own fake drivers, unless a [`Profile`] replaces those. The empty
+//! databases of the first start are kept for later ones.
 
 mod catalog;
 
@@ -26,9 +27,11 @@ const VENV: &str = "openstack/venv-1";
 /// The differences of the test cloud.
 #[derive(Clone, Default)]
 pub(crate) struct Profile {
-    /// Directories of `xtask/templates` whose files are appended to the configuration. The last value of an option wins.
+    /// Directories of `xtask/templates` whose files are appended to the configuration. The last value of an
+    /// option wins.
     pub templates: Vec<&'static str>,
-    /// Replace the usual ones of their names, or start before the others of their service. An empty command line starts nothing.
+    /// Replace the usual ones of their names, or start before the others of their service. An empty command
+    /// line starts nothing.
     pub processes: Vec<Process>,
     pub variables: Variables,
 }
@@ -61,7 +64,12 @@ impl OpenStack {
     /// The one on loopback.
     pub(crate) fn shared() -> Result<Self> {
         let first_port = files::port_variable("JEROBOAM_OPENSTACK_PORT", 15510)?;
-        Ok(Self { run: cache("openstack/run"), first_port, keystone: Keystone::shared()?, profile: Profile::default() })
+        Ok(Self {
+            run: cache("openstack/run"),
+            first_port,
+            keystone: Keystone::shared()?,
+            profile: Profile::default(),
+        })
     }
 
     pub(crate) fn port(&self, name: &str) -> Option<u16> {
@@ -74,9 +82,13 @@ impl OpenStack {
 
     pub(crate) fn variables(&self) -> Variables {
         let mut variables = self.keystone.variables();
-        variables.extend([("JEROBOAM_TEST_OPENSTACK", self.keystone.url()), ("JEROBOAM_TEST_OPENSTACK_PASSWORD", PASSWORD.to_owned())]);
+        variables.extend([
+            ("JEROBOAM_TEST_OPENSTACK", self.keystone.url()),
+            ("JEROBOAM_TEST_OPENSTACK_PASSWORD", PASSWORD.to_owned()),
+        ]);
         let magnum = self.daemon("magnum").pid().zip(self.port("magnum"));
-        variables.extend(magnum.map(|(pid, port)| ("JEROBOAM_TEST_MAGNUM", format!("{pid}@127.0.0.1:{port}"))));
+        variables
+            .extend(magnum.map(|(pid, port)| ("JEROBOAM_TEST_MAGNUM", format!("{pid}@127.0.0.1:{port}"))));
         variables
     }
 
@@ -84,7 +96,10 @@ impl OpenStack {
         let url = self.keystone.url();
         let login = |user: &str| {
             let project = "project_name = service\nuser_domain_name = Default\nproject_domain_name = Default";
-            format!("auth_url = {url}\nauth_type = password\nusername = {user}\npassword = {PASSWORD}\n{project}\nregion_name = here")
+            format!(
+                "auth_url = {url}\nauth_type = password\nusername = {user}\npassword = \
+                 {PASSWORD}\n{project}\nregion_name = here"
+            )
         };
         Some(match name.split_once(':').unwrap_or((name, "")) {
             ("run", "") => self.run.clone(),
@@ -97,10 +112,16 @@ impl OpenStack {
             ("keystone", "") => url.trim_end_matches("/v3").to_owned(),
             ("broker", "") => format!("rabbit://guest:guest@127.0.0.1:{}/", self.port("rabbit")?),
             ("port", service) => self.port(service)?.to_string(),
-            ("database", name) => format!("mysql+pymysql://cloud:{PASSWORD}@127.0.0.1:{}/{name}", self.port("maria")?),
+            ("database", name) => {
+                format!("mysql+pymysql://cloud:{PASSWORD}@127.0.0.1:{}/{name}", self.port("maria")?)
+            }
             ("login", user) => login(user),
             ("authtoken", user) => {
-                format!("[keystone_authtoken]\nwww_authenticate_uri = {url}\nservice_token_roles_required = true\n{}", login(user))
+                format!(
+                    "[keystone_authtoken]\nwww_authenticate_uri = {url}\nservice_token_roles_required = \
+                     true\n{}",
+                    login(user)
+                )
             }
             ("variable", name) => self.profile.variables.iter().find(|(known, _)| *known == name)?.1.clone(),
             ("include", name) => files::template(name, &[]).ok()?,
@@ -109,12 +130,16 @@ impl OpenStack {
     }
 
     pub(crate) fn command(&self, line: &str) -> Result<Command> {
-        let words = line.split_whitespace().map(|word| files::render(word, &|name| self.placeholder(name))).collect::<Result<Vec<_>>>()?;
+        let words = line
+            .split_whitespace()
+            .map(|word| files::render(word, &|name| self.placeholder(name)))
+            .collect::<Result<Vec<_>>>()?;
         let command = cmd!("env {words...}").directory(&self.run).env("PYTHONWARNINGS", "ignore");
         Ok(command.envs(&self.keystone.variables()).envs(&self.profile.variables))
     }
 
-    /// Starts what these services lack. `magnum` gets 1,000 templates, unless `magnum-conductor` comes with it.
+    /// Starts what these services lack. `magnum` gets 1,000 templates, unless `magnum-conductor` comes with
+    /// it.
     pub(crate) fn up(&self, services: &[&str]) -> Result<Cleanup<'static>> {
         for name in services {
             ensure!(PROCESSES.iter().any(|(service, ..)| service == name), "there is no service {name}");
@@ -131,9 +156,14 @@ impl OpenStack {
             files::write(&format!("{}/keystone-is-ours", self.run), "")?;
             self.keystone.up()?.cancel();
         }
-        let named = PORTS.into_iter().filter(|name| services.contains(if *name == "placement" { &"nova" } else { name }));
+        let named = PORTS
+            .into_iter()
+            .filter(|name| services.contains(if *name == "placement" { &"nova" } else { name }));
         let catalog: Vec<_> = named.map(|name| format!("{name}=${{port:{name}}}")).collect();
-        let seed = |part: &str| self.command(&format!("${{bin}}/python ${{helpers}}/seed.py {part} {}", catalog.join(" ")))?.quietly();
+        let seed = |part: &str| {
+            self.command(&format!("${{bin}}/python ${{helpers}}/seed.py {part} {}", catalog.join(" ")))?
+                .quietly()
+        };
         seed("people")?;
         self.start_database()?;
         self.start_broker()?;
@@ -167,19 +197,25 @@ impl OpenStack {
             let source = checkout(&format!("xtask/templates/{set}"));
             for template in files::list(&source).iter().flat_map(|service| files::list(service)) {
                 let path = format!("{etc}{}", template.trim_start_matches(&source));
-                let text = files::render(&files::read(&template)?, &|name| self.placeholder(name)).context(template)?;
+                let text = files::render(&files::read(&template)?, &|name| self.placeholder(name))
+                    .context(template)?;
                 files::write(&path, files::read(&path).unwrap_or_default() + &text)?;
             }
         }
         files::copy(&format!("{venv}/etc/nova/api-paste.ini"), &format!("{etc}/nova/"))?;
         files::link(".", &format!("{etc}/barbican/.barbican"))?;
         // As installed, Barbican asks for no token.
-        let paste =
-            cmd!("sed '/^\\[composite:main\\]/,/^\\[/s#^/v1:.*#/v1: barbican-api-keystone#' {venv}/etc/barbican/barbican-api-paste.ini")
-                .read()?;
+        let paste = cmd!(
+            "sed '/^\\[composite:main\\]/,/^\\[/s#^/v1:.*#/v1: barbican-api-keystone#'
+             {venv}/etc/barbican/barbican-api-paste.ini"
+        )
+        .read()?;
         files::write(&format!("{etc}/barbican/paste.ini"), paste)?;
-        cmd!("openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -subj /CN=tests -keyout {etc}/octavia/ca.key -out {etc}/octavia/ca.pem")
-            .quietly()
+        cmd!(
+            "openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -subj /CN=tests
+             -keyout {etc}/octavia/ca.key -out {etc}/octavia/ca.pem"
+        )
+        .quietly()
     }
 
     fn sql(&self, statements: &str) -> Result<String> {
@@ -198,7 +234,8 @@ impl OpenStack {
         let start = || maria.start(self.command(MARIA)?)?.wait(60, || self.sql("select 1").map(drop));
         if !files::exists(&schema) {
             say!("creating the databases (a minute or two)");
-            let create = "mariadb-install-db --no-defaults --user=${user} --datadir=${run}/maria --auth-root-authentication-method=normal";
+            let create = "mariadb-install-db --no-defaults --user=${user} --datadir=${run}/maria \
+                          --auth-root-authentication-method=normal";
             self.command(create)?.args(["--skip-test-db"]).quietly()?;
             start()?;
             DATABASES.iter().try_for_each(|name| self.create_database(name))?;
@@ -213,38 +250,54 @@ impl OpenStack {
     }
 
     fn start_broker(&self) -> Result<()> {
-        let listens = |name: &str| Ok(TcpStream::connect(("127.0.0.1", self.port(name).context("no port")?)).map(drop)?);
-        let server = files::list("/usr/lib/rabbitmq/lib").pop().context("RabbitMQ is not installed")? + "/sbin/rabbitmq-server";
+        let listens = |name: &str| {
+            Ok(TcpStream::connect(("127.0.0.1", self.port(name).context("no port")?)).map(drop)?)
+        };
+        let server = files::list("/usr/lib/rabbitmq/lib").pop().context("RabbitMQ is not installed")?
+            + "/sbin/rabbitmq-server";
         files::create_directories(&self.run, &["rabbit/data", "rabbit/log"])?;
         files::write(&format!("{}/rabbit/plugins", self.run), "[].\n")?;
         // Erlang would start an epmd too late, and leave it running.
         self.daemon("epmd").start(self.command(RABBIT)?.args(["epmd"]))?.wait(30, || listens("epmd"))?;
-        let rabbit =
-            self.command(RABBIT)?.args(["RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-kernel inet_dist_use_interface {127,0,0,1}", &server]);
+        let rabbit = self.command(RABBIT)?.args([
+            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-kernel inet_dist_use_interface {127,0,0,1}",
+            &server,
+        ]);
         self.daemon("rabbit").start(rabbit)?.wait(300, || listens("rabbit"))
     }
 
     fn start(&self, service: &str, all: &[&str]) -> Result<()> {
         match service {
             _ if self.daemon(service).runs() => {}
-            "barbican" => self.command("HOME=${etc}/barbican ${bin}/barbican-manage db upgrade")?.quietly()?,
+            "barbican" => {
+                self.command("HOME=${etc}/barbican ${bin}/barbican-manage db upgrade")?.quietly()?
+            }
             "magnum" => self.prepare_magnum(!all.contains(&"magnum-conductor"))?,
             _ => {}
         }
         let own = &self.profile.processes;
         let added = own.iter().filter(|(_, name, _)| PROCESSES.iter().all(|usual| usual.1 != *name));
-        let usual = PROCESSES.iter().map(|usual| own.iter().find(|(_, name, _)| *name == usual.1).unwrap_or(usual));
-        for (_, name, line) in added.chain(usual).filter(|process| process.0 == service && !process.2.is_empty()) {
+        let usual =
+            PROCESSES.iter().map(|usual| own.iter().find(|(_, name, _)| *name == usual.1).unwrap_or(usual));
+        for (_, name, line) in
+            added.chain(usual).filter(|process| process.0 == service && !process.2.is_empty())
+        {
             let daemon = self.daemon(name);
             daemon.start(self.command(line)?)?;
-            self.port(name).map_or(Ok(()), |port| daemon.wait_for_http(&format!("http://127.0.0.1:{port}/")))?;
+            self.port(name)
+                .map_or(Ok(()), |port| daemon.wait_for_http(&format!("http://127.0.0.1:{port}/")))?;
         }
         if service == "nova" {
             // Servers are placed only on hosts that the cell knows.
             wait::until("Nova has a host", 600, || {
-                let known = || Ok::<_, anyhow::Error>(self.sql("select count(*) from nova_api.host_mappings")? != "0");
+                let known = || {
+                    Ok::<_, anyhow::Error>(self.sql("select count(*) from nova_api.host_mappings")? != "0")
+                };
                 if !known()? {
-                    self.command("${bin}/nova-manage --config-file ${etc}/nova/nova.conf cell_v2 discover_hosts")?.quietly()?;
+                    self.command(
+                        "${bin}/nova-manage --config-file ${etc}/nova/nova.conf cell_v2 discover_hosts",
+                    )?
+                    .quietly()?;
                 }
                 ensure!(known()?, "see {}/log/nova-compute.log", self.run);
                 Ok(())
@@ -257,7 +310,9 @@ impl OpenStack {
         install_magnum()?;
         self.create_database("magnum")?;
         self.command("${bin}/magnum-db-manage --config-file ${etc}/magnum/magnum.conf upgrade")?.quietly()?;
-        let fill = self.command("${bin}/python ${helpers}/magnum_templates.py --config-file ${etc}/magnum/magnum.conf")?;
+        let fill = self.command(
+            "${bin}/python ${helpers}/magnum_templates.py --config-file ${etc}/magnum/magnum.conf",
+        )?;
         if with_templates { fill.quietly() } else { Ok(()) }
     }
 
@@ -265,7 +320,11 @@ impl OpenStack {
     fn stop(&self) -> Result<()> {
         Daemon::all(&format!("{}/log", self.run)).iter().try_for_each(Daemon::kill)?;
         let marker = format!("{}/keystone-is-ours", self.run);
-        if files::exists(&marker) { self.keystone.down().and_then(|()| files::remove(&marker)) } else { Ok(()) }
+        if files::exists(&marker) {
+            self.keystone.down().and_then(|()| files::remove(&marker))
+        } else {
+            Ok(())
+        }
     }
 
     pub(crate) fn down(&self) -> Result<()> {

@@ -1,5 +1,5 @@
-//! Two nodes become one Kubernetes. A pod on one is reached from the other through a service: at first, under another CA, and after a
-//! power loss.
+//! Two nodes become one Kubernetes. A pod on one is reached from the other through a service: at first, under
+//! another CA, and after a power loss.
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -19,7 +19,13 @@ use crate::{
     wait::until,
 };
 
-pub(super) const COE: Coe = Coe { name: "kubernetes", api_port: "6443", scripts: &["common", "authorities", "kubernetes"], furnish, check };
+pub(super) const COE: Coe = Coe {
+    name: "kubernetes",
+    api_port: "6443",
+    scripts: &["common", "authorities", "kubernetes"],
+    furnish,
+    check,
+};
 
 fn furnish(Nodes { work, .. }: &Nodes, root: &str) -> Result<Vec<String>> {
     let programs = Kubernetes::shared()?.install(&["kubelet", "kube-proxy"])?;
@@ -33,11 +39,17 @@ fn check(nodes: &Nodes) -> Result<()> {
     let api = format!("https://{}:6443/api", nodes.address("master"));
     let service = "10.254.0.80";
     let name = &nodes.name;
-    let get = |client, trusted, path: &str| nodes.curl(client, trusted).args([format!("{api}/v1/{path}")]).read();
+    let get =
+        |client, trusted, path: &str| nodes.curl(client, trusted).args([format!("{api}/v1/{path}")]).read();
     let post = |path: &str, body: Value| {
         nodes
             .curl("old", "old")
-            .args(["-HContent-Type:application/json", "-d", &body.to_string(), &format!("{api}/v1/namespaces/default/{path}")])
+            .args([
+                "-HContent-Type:application/json",
+                "-d",
+                &body.to_string(),
+                &format!("{api}/v1/namespaces/default/{path}"),
+            ])
             .read()
     };
     let ready = |client, trusted| {
@@ -55,16 +67,33 @@ fn check(nodes: &Nodes) -> Result<()> {
             "web",
         )
     };
-    let logged = |ca| expect("the API server gets the pod's log", get(ca, ca, "namespaces/default/pods/web/log")?, "serving");
+    let logged = |ca| {
+        expect(
+            "the API server gets the pod's log",
+            get(ca, ca, "namespaces/default/pods/web/log")?,
+            "serving",
+        )
+    };
 
     ready("old", "old")?;
-    nodes.on("minion", &["ctr", "--namespace", "k8s.io", "images", "import", "/machine/images.tar"]).quietly()?;
-    let container = json!({"name": "web", "image": SLEEPER, "command": ["sh", "-c", "echo serving; exec httpd -f -h /etc"]});
+    nodes
+        .on("minion", &["ctr", "--namespace", "k8s.io", "images", "import", "/machine/images.tar"])
+        .quietly()?;
+    let container = json!({
+        "name": "web",
+        "image": SLEEPER,
+        "command": ["sh", "-c", "echo serving; exec httpd -f -h /etc"],
+    });
     let spec = json!({"nodeSelector": {"magnum.openstack.org/role": "worker"}, "containers": [container]});
-    until("a pod is accepted", 120, || post("pods", json!({"metadata": {"name": "web", "labels": {"app": "web"}}, "spec": spec})))?;
+    until("a pod is accepted", 120, || {
+        post("pods", json!({"metadata": {"name": "web", "labels": {"app": "web"}}, "spec": spec}))
+    })?;
     post(
         "services",
-        json!({"metadata": {"name": "web"}, "spec": {"clusterIP": service, "selector": {"app": "web"}, "ports": [{"port": 80}]}}),
+        json!({
+            "metadata": {"name": "web"},
+            "spec": {"clusterIP": service, "selector": {"app": "web"}, "ports": [{"port": 80}]},
+        }),
     )?;
     until("the pod serves", 120, served)?;
     logged("old")?;

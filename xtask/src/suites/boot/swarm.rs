@@ -5,12 +5,20 @@ use anyhow::Result;
 use super::{Coe, Nodes, ROLES};
 use crate::{files, suites::expect};
 
-pub(super) const COE: Coe =
-    Coe { name: "swarm-mode", api_port: "2376", scripts: &["common", "authorities", "door", "docker", "swarm"], furnish, check };
+pub(super) const COE: Coe = Coe {
+    name: "swarm-mode",
+    api_port: "2376",
+    scripts: &["common", "authorities", "door", "docker", "swarm"],
+    furnish,
+    check,
+};
 
 fn furnish(_: &Nodes, root: &str) -> Result<Vec<String>> {
     // An engine in a container may lack packet filters and overlays.
-    files::write(&format!("{root}/etc/docker/daemon.json"), r#"{"iptables": false, "ip6tables": false, "storage-driver": "vfs"}"#)?;
+    files::write(
+        &format!("{root}/etc/docker/daemon.json"),
+        r#"{"iptables": false, "ip6tables": false, "storage-driver": "vfs"}"#,
+    )?;
     for unit in ["docker.service", "docker.socket"] {
         files::copy(&format!("/lib/systemd/system/{unit}"), &format!("{root}/etc/systemd/system/"))?;
     }
@@ -22,10 +30,16 @@ fn check(nodes: &Nodes) -> Result<()> {
     let engine = || nodes.on("master", &["cat", "/run/docker.pid"]).read();
     let served = |client, trusted, expected| {
         let ping = |role| {
-            nodes.curl(client, trusted).args([format!("https://{}:2376/_ping", nodes.address(role))]).read().is_ok_and(|body| body == "OK")
+            nodes
+                .curl(client, trusted)
+                .args([format!("https://{}:2376/_ping", nodes.address(role))])
+                .read()
+                .is_ok_and(|body| body == "OK")
         };
         expect(
-            &format!("the engines serve a client of the {client} CA that trusts the {trusted} one: {expected}"),
+            &format!(
+                "the engines serve a client of the {client} CA that trusts the {trusted} one: {expected}"
+            ),
             ROLES.map(ping),
             [expected; 2],
         )

@@ -1,6 +1,8 @@
-//! Runs the quickstart's `sh` blocks in one shell, and checks its claims at the engine and at the published ports.
+//! Runs the quickstart's `sh` blocks in one shell, and checks its claims at the engine and at the published
+//! ports.
 //!
-//! Only the server's ports and the images differ from the page, so that it needs neither port 9511 nor a registry.
+//! Only the server's ports and the images differ from the page, so that it needs neither port 9511 nor a
+//! registry.
 
 use std::{
     io::{Read as _, Write as _},
@@ -25,7 +27,8 @@ const BROKEN: &str = "alpine:3";
 const REDIS: &str = "redis:7-alpine";
 const LIMIT_S: u64 = 300;
 
-/// However the commands end, the server is killed and the cluster's ID is kept. `observe` runs between the blocks.
+/// However the commands end, the server is killed and the cluster's ID is kept. `observe` runs between the
+/// blocks.
 const PRELUDE: &str = r#"
 remember() { [ -s cluster ] || jeroboam cluster list --json --retry-for 0s | jq -j '.[].uuid' >cluster; }
 observe() {
@@ -56,19 +59,32 @@ pub(super) fn check() -> Result<()> {
     }
     files::write(&format!("{work}/script"), script)?;
     // Not ephemeral ports, which another program's connection could take while the server is down.
-    let mut free = (19_511..19_600).map(|port| format!("127.0.0.1:{port}")).filter(|address| TcpListener::bind(address).is_ok());
+    let mut free = (19_511..19_600)
+        .map(|port| format!("127.0.0.1:{port}"))
+        .filter(|address| TcpListener::bind(address).is_ok());
     let (api, peer) = free.next().zip(free.next()).context("no port is free")?;
     // An empty environment keeps the caller's proxies, OS_* variables and settings out.
     let path = format!("{}:{}", files::target("debug"), search_path());
-    let shell = cmd!("env -i HOME={work} TMPDIR={work} PATH={path} JEROBOAM__API__LISTEN={api} JEROBOAM__PEER__LISTEN={peer} bash script");
+    let shell = cmd!(
+        "env -i HOME={work} TMPDIR={work} PATH={path} JEROBOAM__API__LISTEN={api}
+         JEROBOAM__PEER__LISTEN={peer} bash script"
+    );
     let (probed, output) = std::thread::scope(|scope| {
         let shell = scope.spawn(|| shell.directory(&work).limit(LIMIT_S).read());
         (probe(&format!("{work}/addresses"), || shell.is_finished()), shell.join())
     });
-    let output =
-        output.map_err(|_| anyhow!("the shell's thread panicked"))?.with_context(|| files::tail(&format!("{work}/quickstart.log"), 18))?;
+    let output = output
+        .map_err(|_| anyhow!("the shell's thread panicked"))?
+        .with_context(|| files::tail(&format!("{work}/quickstart.log"), 18))?;
     say!("{output}");
-    for expected in ["+ cluster shop", "\n+PONG", "Ready to accept", "update failed", "web is rolled back", "cluster.delete succeeded"] {
+    for expected in [
+        "+ cluster shop",
+        "\n+PONG",
+        "Ready to accept",
+        "update failed",
+        "web is rolled back",
+        "cluster.delete succeeded",
+    ] {
         ensure!(output.contains(expected), "the quickstart's output lacks {expected:?}");
     }
     probed.and_then(|()| check_replicas(&files::read(&format!("{work}/replicas"))?))
@@ -84,7 +100,9 @@ fn stand_in(image: &str) -> Result<String> {
             REDIS => {
                 for program in ["redis-check-rdb", "redis-cli"].into_iter().filter_map(which) {
                     files::copy(&program, &format!("{root}/bin/"))?;
-                    node_image::libraries("/", &[program])?.iter().try_for_each(|path| files::copy(path, &format!("{root}{path}")))?;
+                    node_image::libraries("/", &[program])?
+                        .iter()
+                        .try_for_each(|path| files::copy(path, &format!("{root}{path}")))?;
                 }
                 // The same program under another name. The server's own package would install a service.
                 files::link("redis-check-rdb", &format!("{root}/bin/redis-server"))?;
@@ -117,7 +135,10 @@ fn probe(file: &str, has_ended: impl Fn() -> bool) -> Result<()> {
             ensure!(addresses.lines().count() == 3, "expected three addresses: {addresses}");
             let down = Vec::from_iter(addresses.lines().filter(|address| !answers(address)));
             // The probes are not simultaneous, so the first must still be down after the second.
-            ensure!(down.len() < 2 || answers(down[0]) || !files::exists(file), "these replicas were down together: {down:?}");
+            ensure!(
+                down.len() < 2 || answers(down[0]) || !files::exists(file),
+                "these replicas were down together: {down:?}"
+            );
             rounds += 1;
         }
         Ok(has_ended().then_some(()))
@@ -134,7 +155,13 @@ fn check_replicas(lines: &str) -> Result<()> {
     };
     let counts = |line: &str| [OLD, NEW, BROKEN].map(|image| line.matches(image).count());
     ensure!(killed.contains(OLD) && killed.contains(NEW), "the kill has missed the rollout:\n{lines}");
-    ensure!([created, updated, failed, restored].map(counts) == [[3, 0, 0], [0, 3, 0], [0, 2, 1], [0, 3, 0]], "wrong images:\n{lines}");
-    ensure!(updated.split(' ').filter(|kept| restored.contains(kept)).count() == 3, "db and two replicas must stay:\n{lines}");
+    ensure!(
+        [created, updated, failed, restored].map(counts) == [[3, 0, 0], [0, 3, 0], [0, 2, 1], [0, 3, 0]],
+        "wrong images:\n{lines}"
+    );
+    ensure!(
+        updated.split(' ').filter(|kept| restored.contains(kept)).count() == 3,
+        "db and two replicas must stay:\n{lines}"
+    );
     Ok(())
 }

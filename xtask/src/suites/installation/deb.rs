@@ -30,16 +30,25 @@ impl Deb {
 /// This machine's release, from the mirrors that its apt uses.
 fn debian_archive() -> Result<String> {
     let release = files::read("/etc/os-release")?;
-    let release = release.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME=")).context("this system has no code name")?;
+    let release = release
+        .lines()
+        .find_map(|line| line.strip_prefix("VERSION_CODENAME="))
+        .context("this system has no code name")?;
     let archive = cache(&format!("debian-{release}.tar"));
     if !files::exists(&archive) {
         install::debian(&["mmdebstrap"])?;
         let sources = ["/etc/apt/sources.list", "/etc/apt/sources.list.d/debian.sources"];
         let sources = sources.into_iter().filter(|path| files::read(path).is_ok_and(|text| !text.is_empty()));
-        let options = format!("Acquire::Retries \"3\"; {}", cmd!("apt-config dump Acquire::http Acquire::https").read()?);
-        cmd!("mmdebstrap --quiet --variant=apt --format=tar --include=systemd,adduser,ca-certificates --aptopt={options} {release} {archive}.new {sources...}")
-            .privileged()
-            .quietly()?;
+        let options = format!(
+            "Acquire::Retries \"3\"; {}",
+            cmd!("apt-config dump Acquire::http Acquire::https").read()?
+        );
+        cmd!(
+            "mmdebstrap --quiet --variant=apt --format=tar --include=systemd,adduser,ca-certificates
+             --aptopt={options} {release} {archive}.new {sources...}"
+        )
+        .privileged()
+        .quietly()?;
         files::rename(&format!("{archive}.new"), &archive)?;
     }
     Ok(archive)
@@ -52,19 +61,22 @@ impl Method for Deb {
         let archive = debian_archive()?;
         docker!("import {archive} {name}").quietly()?;
         // systemd needs its own cgroups and, for the unit's sandbox, mount namespaces.
-        let init =
-            "findmnt -rno TARGET -R /sys/fs/cgroup | xargs -n 1 mount -o remount,bind,rw; exec /lib/systemd/systemd --unit=basic.target";
+        let init = "findmnt -rno TARGET -R /sys/fs/cgroup | xargs -n 1 mount -o remount,bind,rw; exec \
+                    /lib/systemd/systemd --unit=basic.target";
         for member in 1..=3 {
             let container = format!("{name}-{member}");
             docker!(
-                "run --detach --tty --name {container} --network host --cgroupns private --cap-add SYS_ADMIN --tmpfs /run
-                 --security-opt seccomp=unconfined --security-opt apparmor=unconfined -e container=docker -v {package}:/jeroboam.deb:ro
-                 -v {work}:{work} -v {SOCKET}:/docker.sock {name} sh -c {init}"
+                "run --detach --tty --name {container} --network host --cgroupns private --cap-add SYS_ADMIN
+                 --tmpfs /run --security-opt seccomp=unconfined --security-opt apparmor=unconfined
+                 -e container=docker -v {package}:/jeroboam.deb:ro -v {work}:{work} -v {SOCKET}:/docker.sock
+                 {name} sh -c {init}"
             )
             .quietly()?;
             until("systemd runs", 60, || self.on(member, "systemctl is-active basic.target").quietly())?;
             self.on(member, "dpkg -i /jeroboam.deb").quietly()?;
-            self.on(member, "groupadd --non-unique docker --gid").args([cmd!("stat -c %g {SOCKET}").read()?]).quietly()?;
+            self.on(member, "groupadd --non-unique docker --gid")
+                .args([cmd!("stat -c %g {SOCKET}").read()?])
+                .quietly()?;
             self.on(member, "usermod -aG docker jeroboam").quietly()?;
         }
         expect("the service waits for its configuration", self.property(1, "ActiveState")?, "inactive")
@@ -92,20 +104,36 @@ impl Method for Deb {
     }
 
     fn revive(&self, member: u64) -> Result<()> {
-        until("systemd has restarted the member", 60, || self.on(member, "systemctl is-active jeroboam").quietly())?;
+        until("systemd has restarted the member", 60, || {
+            self.on(member, "systemctl is-active jeroboam").quietly()
+        })?;
         expect("it was restarted once", self.property(member, "NRestarts")?, "1")
     }
 
     fn check(&self) -> Result<()> {
-        expect("the state directory is private", self.on(1, "stat -c %U:%a /var/lib/jeroboam").read()?, "jeroboam:700")?;
+        expect(
+            "the state directory is private",
+            self.on(1, "stat -c %U:%a /var/lib/jeroboam").read()?,
+            "jeroboam:700",
+        )?;
         let records = self.on(1, "find /var/lib/jeroboam-membership -name member-1.*.record").read()?;
         expect("the unit lets a member write its record", records.is_empty(), false)?;
-        let manuals = "ls /usr/share/man/man1/jeroboam.1.gz /usr/share/man/man1/jeroboam-upgrade-finalize.1.gz
-            /usr/share/bash-completion/completions/jeroboam /usr/share/zsh/vendor-completions/_jeroboam /usr/share/fish/vendor_completions.d/jeroboam.fish";
+        let manuals = "ls /usr/share/man/man1/jeroboam.1.gz \
+                       /usr/share/man/man1/jeroboam-upgrade-finalize.1.gz
+            /usr/share/bash-completion/completions/jeroboam /usr/share/zsh/vendor-completions/_jeroboam \
+                       /usr/share/fish/vendor_completions.d/jeroboam.fish";
         self.on(1, manuals).quietly()?;
-        self.on(1, "systemd-analyze security --offline=true --threshold=20 /lib/systemd/system/jeroboam.service").quietly()?;
+        self.on(
+            1,
+            "systemd-analyze security --offline=true --threshold=20 /lib/systemd/system/jeroboam.service",
+        )
+        .quietly()?;
         let pid = self.property(1, "MainPID")?;
-        expect("the system call filter is active", self.on(1, &format!("grep ^Seccomp: /proc/{pid}/status")).read()?, "Seccomp:\t2")?;
+        expect(
+            "the system call filter is active",
+            self.on(1, &format!("grep ^Seccomp: /proc/{pid}/status")).read()?,
+            "Seccomp:\t2",
+        )?;
         self.on(1, "dpkg -i /jeroboam.deb").quietly()?;
         expect("a package upgrade restarts nothing", &self.property(1, "MainPID")?, &pid)?;
         self.on(2, "systemctl stop jeroboam").quietly()?;

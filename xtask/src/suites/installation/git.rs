@@ -14,7 +14,9 @@ impl Method for Git {
         let url = format!("file://{}", files::checkout(""));
         let head = cmd!("git rev-parse HEAD").read()?;
         let root = format!("{}/root", self.work);
-        let install = cargo::as_user(&["install", "--locked", "--git", &url, "--rev", &head, "--root", &root, "jeroboam"])?;
+        let install = cargo::as_user(&[
+            "install", "--locked", "--git", &url, "--rev", &head, "--root", &root, "jeroboam",
+        ])?;
         // Cargo compiles RocksDB again after each build that has linked the cached library.
         crate::install::debian(&["ccache"])?;
         let install = install.env("CXX", "ccache g++").env("CCACHE_SLOPPINESS", "time_macros");
@@ -36,7 +38,11 @@ impl Method for Git {
     }
 
     fn start(&self, member: u64) -> Result<()> {
-        let server = self.jeroboam(member).args(["server", "--config", &format!("{}/{member}/jeroboam.toml", self.work)]);
+        let server = self.jeroboam(member).args([
+            "server",
+            "--config",
+            &format!("{}/{member}/jeroboam.toml", self.work),
+        ]);
         Daemon::new(&self.work, &member.to_string()).start(server).map(drop)
     }
 

@@ -26,7 +26,10 @@ impl Image {
 impl Method for Image {
     fn install(&self, dist: &str) -> Result<()> {
         let loaded = docker!("load -q -i").args([newest(dist, ".oci.tar")?]).read()?;
-        let image = loaded.lines().find_map(|line| line.strip_prefix("Loaded image: ")).context("Docker loaded no image")?;
+        let image = loaded
+            .lines()
+            .find_map(|line| line.strip_prefix("Loaded image: "))
+            .context("Docker loaded no image")?;
         self.image.get_or_init(|| image.to_owned());
         Ok(())
     }
@@ -54,8 +57,8 @@ impl Method for Image {
         let group = cmd!("stat -c %g {SOCKET}").read()?;
         cmd!("chown -R 9511 {etc}").privileged().quietly()?;
         docker!(
-            "run --detach --name {container} --network host --read-only --cap-drop ALL -v {etc}:/etc/jeroboam:ro -v {SOCKET}:{SOCKET}
-             --group-add {group} {image...}"
+            "run --detach --name {container} --network host --read-only --cap-drop ALL
+             -v {etc}:/etc/jeroboam:ro -v {SOCKET}:{SOCKET} --group-add {group} {image...}"
         )
         .quietly()
     }
@@ -81,7 +84,11 @@ impl Method for Image {
             1,
         )?;
         docker!("stop -t 45 {container}").quietly()?;
-        expect("docker stop ends it gracefully", docker!("inspect -f '{{.State.ExitCode}}' {container}").read()?, "0")
+        expect(
+            "docker stop ends it gracefully",
+            docker!("inspect -f '{{.State.ExitCode}}' {container}").read()?,
+            "0",
+        )
     }
 
     fn remove(&self) -> Result<()> {

@@ -1,4 +1,5 @@
-//! Installs Jeroboam outside the checkout as a user would, starts three members, and runs a real container through a kill of the leader.
+//! Installs Jeroboam outside the checkout as a user would, starts three members, and runs a real container
+//! through a kill of the leader.
 //!
 //! Starting the members is part of each method under test, so this does not use the test kit.
 
@@ -54,9 +55,16 @@ pub(crate) fn test(method: &str, dist: &str) -> Result<()> {
     files::create_directory(&format!("{work}/pki"))?;
     installation.install(dist)?;
     start_members(&*installation, &work)?;
-    api(2, "POST", "baymodels", Some(json!({"name": "small", "coe": "swarm", "image_id": "none", "keypair_id": "none"})))?;
-    let cluster =
-        api(3, "POST", "bays", Some(json!({"name": "web", "baymodel_id": "small"})))?["uuid"].as_str().context("no uuid")?.to_owned();
+    api(
+        2,
+        "POST",
+        "baymodels",
+        Some(json!({"name": "small", "coe": "swarm", "image_id": "none", "keypair_id": "none"})),
+    )?;
+    let cluster = api(3, "POST", "bays", Some(json!({"name": "web", "baymodel_id": "small"})))?["uuid"]
+        .as_str()
+        .context("no uuid")?
+        .to_owned();
     let label = format!("jeroboam.cluster={cluster}");
     _cluster = Cleanup::new(move || docker::clear(&label));
     failover(&*installation, &cluster)?;
@@ -73,14 +81,16 @@ fn api(member: u64, method: &str, path: &str, body: Option<Value>) -> Result<Val
     let address = address(member, 0);
     let body = body.into_iter().flat_map(|body| ["-d".to_owned(), body.to_string()]);
     let response = cmd!(
-        "curl -sS --noproxy * --fail-with-body --max-time 60 -X {method} -HX-Auth-Token:install -HContent-Type:application/json {body...}
-         http://{address}/v1/{path}"
+        "curl -sS --noproxy * --fail-with-body --max-time 60 -X {method} -HX-Auth-Token:install
+         -HContent-Type:application/json {body...} http://{address}/v1/{path}"
     );
     Ok(serde_json::from_str(&response.read()?).unwrap_or_default())
 }
 
 fn shows(condition: &str, member: u64, path: &str, holds: impl Fn(&Value) -> bool) -> Result<()> {
-    until(condition, 60, || api(member, "GET", path, None).and_then(|body| holds(&body).then_some(()).context(body)))?;
+    until(condition, 60, || {
+        api(member, "GET", path, None).and_then(|body| holds(&body).then_some(()).context(body))
+    })?;
     say!("ok: {condition}");
     Ok(())
 }
@@ -101,8 +111,13 @@ fn newest(dist: &str, ending: &str) -> Result<String> {
 
 fn start_members(installation: &dyn Method, work: &str) -> Result<()> {
     let version = installation.jeroboam(0).args(["--version"]).read()?;
-    let commit = version.split_once(" (").map_or("", |(_, commit)| commit.trim_end_matches(')').trim_end_matches("-dirty"));
-    ensure!(commit.len() >= 7 && commit.bytes().all(|byte| byte.is_ascii_hexdigit()), "--version names no commit: {version}");
+    let commit = version
+        .split_once(" (")
+        .map_or("", |(_, commit)| commit.trim_end_matches(')').trim_end_matches("-dirty"));
+    ensure!(
+        commit.len() >= 7 && commit.bytes().all(|byte| byte.is_ascii_hexdigit()),
+        "--version names no commit: {version}"
+    );
     say!("ok: installed {version}");
     let pki = format!("{work}/pki");
     installation.jeroboam(0).args(["pki", "init", "--dir", &pki]).quietly()?;
@@ -116,15 +131,21 @@ fn start_members(installation: &dyn Method, work: &str) -> Result<()> {
         let (etc, socket) = installation.paths(member);
         let api = address(member, 0);
         let peer = address(member, 1);
-        let values = [("api", api.as_str()), ("peer", &peer), ("etc", &etc), ("entry", &entry), ("socket", socket)];
-        files::write(&format!("{work}/{member}/jeroboam.toml"), files::template("installed-member.toml", &values)?)?;
+        let values =
+            [("api", api.as_str()), ("peer", &peer), ("etc", &etc), ("entry", &entry), ("socket", socket)];
+        files::write(
+            &format!("{work}/{member}/jeroboam.toml"),
+            files::template("installed-member.toml", &values)?,
+        )?;
         files::write(
             &format!("{work}/{member}/tokens.toml"),
             "[[token]]\ntoken = 'install'\nproject_id = 'p'\nuser_id = 'u'\nroles = ['admin']\n",
         )?;
         files::rename(&format!("{pki}/member-{member}"), &format!("{work}/{member}/tls"))?;
         installation.start(member)?;
-        shows(&format!("member {member} votes"), member, "jeroboam/status", |status| length(&status["voters"]) == Some(member))?;
+        shows(&format!("member {member} votes"), member, "jeroboam/status", |status| {
+            length(&status["voters"]) == Some(member)
+        })?;
     }
     Ok(())
 }
@@ -136,17 +157,25 @@ fn failover(installation: &dyn Method, cluster: &str) -> Result<()> {
     let survivor = leader % 3 + 1;
     let running = || docker!("ps -q --no-trunc --filter label=jeroboam.cluster={cluster}").read();
     let run_container = |name: &str| {
-        api(survivor, "POST", "containers", Some(json!({"name": name, "image": BUSYBOX, "bay_uuid": cluster, "command": "sleep 1000"})))?;
+        api(
+            survivor,
+            "POST",
+            "containers",
+            Some(json!({"name": name, "image": BUSYBOX, "bay_uuid": cluster, "command": "sleep 1000"})),
+        )?;
         api(survivor, "PUT", &format!("containers/{name}/start"), None)
     };
     installation.jeroboam(survivor).args(["ownership", "pin", "web", &leader.to_string()]).quietly()?;
-    shows("the leader owns the cluster", survivor, "jeroboam/ownership", |map| map["ownership"][0]["member"] == leader)?;
+    shows("the leader owns the cluster", survivor, "jeroboam/ownership", |map| {
+        map["ownership"][0]["member"] == leader
+    })?;
     run_container("before")?;
     let container = running()?;
     expect("Docker runs one container", container.lines().count(), 1)?;
 
     installation.kill(leader)?;
-    let elected = |status: &Value| status["term"].as_u64() > before["term"].as_u64() && !status["leader"].is_null();
+    let elected =
+        |status: &Value| status["term"].as_u64() > before["term"].as_u64() && !status["leader"].is_null();
     shows("a leader is elected after the kill", survivor, "jeroboam/status", elected)?;
     let executed = api(survivor, "PUT", "containers/before/execute?command=echo+alive", None)?;
     expect("a command runs in the container", executed["output"].as_str().map(str::trim_end), Some("alive"))?;
@@ -154,7 +183,9 @@ fn failover(installation: &dyn Method, cluster: &str) -> Result<()> {
     run_container("after")?;
     expect("Docker runs two containers", running()?.lines().count(), 2)?;
     installation.revive(leader)?;
-    shows("the killed member serves both containers", leader, "containers", |page| length(&page["containers"]) == Some(2))?;
+    shows("the killed member serves both containers", leader, "containers", |page| {
+        length(&page["containers"]) == Some(2)
+    })?;
 
     api(leader, "DELETE", "bays/web", None)?;
     shows("the cluster is deleted", leader, "bays", |page| length(&page["bays"]) == Some(0))?;

@@ -1,4 +1,5 @@
-//! Fuzzes the literal parser: round trips through the notations of Python and JSON, and agreement with the JSON parser.
+//! Fuzzes the literal parser: round trips through the notations of Python and JSON, and agreement with the
+//! JSON parser.
 //!
 //! For a long run, set `PROPTEST_CASES` and `PROPTEST_RNG_SEED`.
 
@@ -12,8 +13,8 @@ use proptest::{
 use super::{DEPTH_MAX, Value, pairs, parse};
 
 const FRAGMENTS: &[&str] = &[
-    "", "[", "]", "{", "}", "(", ")", ",", ":", "'", "\"", "\\", "\\u", "\\ud83d", "\\U", "\\x", "\\b", "-", "0", "e9", ".", "=", " ",
-    "\n", "é",
+    "", "[", "]", "{", "}", "(", ")", ",", ":", "'", "\"", "\\", "\\u", "\\ud83d", "\\U", "\\x", "\\b", "-",
+    "0", "e9", ".", "=", " ", "\n", "é",
 ];
 
 #[derive(Clone, Copy, Debug)]
@@ -25,7 +26,8 @@ enum Notation {
 }
 
 fn text() -> impl Strategy<Value = String> {
-    vec(any::<char>().prop_filter("stored keys end with NUL", |char| *char != '\0'), 0..5).prop_map(String::from_iter)
+    vec(any::<char>().prop_filter("stored keys end with NUL", |char| *char != '\0'), 0..5)
+        .prop_map(String::from_iter)
 }
 
 fn value() -> impl Strategy<Value = Value> {
@@ -37,7 +39,8 @@ fn value() -> impl Strategy<Value = Value> {
         text().prop_map(Value::Text),
     ];
     scalar.prop_recursive(3, 12, 4, |inner| {
-        let map = btree_map(text(), inner.clone(), 0..4).prop_map(|map| Value::Map(map.into_iter().collect()));
+        let map =
+            btree_map(text(), inner.clone(), 0..4).prop_map(|map| Value::Map(map.into_iter().collect()));
         prop_oneof![vec(inner, 0..4).prop_map(Value::List), map]
     })
 }
@@ -49,7 +52,9 @@ fn quoted(text: &str, notation: Notation) -> String {
         (' '..='~', _) => char.to_string(),
         ('\u{8}', Notation::Json) => "\\b".to_owned(),
         ('\u{c}', Notation::Json) => "\\f".to_owned(),
-        (_, Notation::Json) => char.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")).collect(),
+        (_, Notation::Json) => {
+            char.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")).collect()
+        }
         (..='\u{ff}', Notation::Python) => format!("\\x{:02x}", u32::from(char)),
         (..='\u{ffff}', Notation::Python) => format!("\\u{:04x}", u32::from(char)),
         (_, Notation::Python) => format!("\\U{:08x}", u32::from(char)),
@@ -67,9 +72,14 @@ fn print(value: &Value, notation: Notation) -> String {
         (Value::Integer(number), _) => number.to_string(),
         (Value::Float(number), _) => format!("{number:?}"),
         (Value::Text(text), _) => quoted(text, notation),
-        (Value::List(list), _) => format!("[{}]", list.iter().map(|item| print(item, notation)).collect::<Vec<_>>().join(", ")),
+        (Value::List(list), _) => {
+            format!("[{}]", list.iter().map(|item| print(item, notation)).collect::<Vec<_>>().join(", "))
+        }
         (Value::Map(map), _) => {
-            let entries: Vec<_> = map.iter().map(|(key, item)| format!("{}: {}", quoted(key, notation), print(item, notation))).collect();
+            let entries: Vec<_> = map
+                .iter()
+                .map(|(key, item)| format!("{}: {}", quoted(key, notation), print(item, notation)))
+                .collect();
             format!("{{{}}}", entries.join(", "))
         }
     }
@@ -82,14 +92,17 @@ fn notation() -> impl Strategy<Value = Notation> {
 /// A printed value, sometimes nested to around the depth limit, with some characters replaced.
 fn mutated() -> impl Strategy<Value = String> {
     let nesting = prop_oneof![4 => Just(0), 1 => DEPTH_MAX - 3..DEPTH_MAX + 2];
-    (value(), notation(), nesting, vec((any::<Index>(), select(FRAGMENTS)), 0..3)).prop_map(|(value, notation, nesting, edits)| {
-        let printed = format!("{}{}{}", "[".repeat(nesting), print(&value, notation), "]".repeat(nesting));
-        let mut parts: Vec<&str> = printed.split_inclusive(|_: char| true).collect();
-        for (at, fragment) in edits {
-            *at.get_mut(&mut parts) = fragment;
-        }
-        parts.concat()
-    })
+    (value(), notation(), nesting, vec((any::<Index>(), select(FRAGMENTS)), 0..3)).prop_map(
+        |(value, notation, nesting, edits)| {
+            let printed =
+                format!("{}{}{}", "[".repeat(nesting), print(&value, notation), "]".repeat(nesting));
+            let mut parts: Vec<&str> = printed.split_inclusive(|_: char| true).collect();
+            for (at, fragment) in edits {
+                *at.get_mut(&mut parts) = fragment;
+            }
+            parts.concat()
+        },
+    )
 }
 
 /// The depth of a value, and the number of its nodes and string bytes.
@@ -106,14 +119,20 @@ fn measure(value: &Value) -> (usize, usize) {
     }
 }
 
-/// Equality, except that serde_json rounds floats less exactly and reads `-0` and integers beyond 64 bits as floats.
+/// Equality, except that serde_json rounds floats less exactly and reads `-0` and integers beyond 64 bits as
+/// floats.
 fn same(ours: &Value, json: &Value) -> bool {
     match (ours, json) {
         (Value::Integer(ours), Value::Float(_)) => same(&Value::Float(*ours as f64), json),
-        (Value::Float(ours), Value::Float(json)) => (ours - json).abs() <= json.abs() * 1e-14 + f64::MIN_POSITIVE,
-        (Value::List(ours), Value::List(json)) => ours.len() == json.len() && ours.iter().zip(json).all(|(ours, json)| same(ours, json)),
+        (Value::Float(ours), Value::Float(json)) => {
+            (ours - json).abs() <= json.abs() * 1e-14 + f64::MIN_POSITIVE
+        }
+        (Value::List(ours), Value::List(json)) => {
+            ours.len() == json.len() && ours.iter().zip(json).all(|(ours, json)| same(ours, json))
+        }
         (Value::Map(ours), Value::Map(json)) => {
-            ours.len() == json.len() && ours.iter().zip(json).all(|(ours, json)| ours.0 == json.0 && same(&ours.1, &json.1))
+            ours.len() == json.len()
+                && ours.iter().zip(json).all(|(ours, json)| ours.0 == json.0 && same(&ours.1, &json.1))
         }
         _ => ours == json,
     }

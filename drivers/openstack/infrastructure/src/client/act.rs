@@ -8,15 +8,23 @@ use crate::{ledger::Entry, plan::Action, role::Kind, spec::Spec};
 
 /// The most ports that a refused deletion names.
 const MAX_NAMED_PORTS: usize = 5;
-/// Octavia's OVN provider leaves the port of its health checks behind if any load balancer in the cloud has one with a similar address.
+/// Octavia's OVN provider leaves the port of its health checks behind if any load balancer in the cloud has
+/// one with a similar address.
 const OVN_MONITOR: &str = "ovn-lb-hm:distributed";
 
 impl Client<'_> {
     /// Returns the new resource's ID.
-    pub(crate) async fn create(&self, spec: Option<&Spec>, entry: &Entry, inputs: &Inputs, user_data: &str) -> Result<String, Error> {
+    pub(crate) async fn create(
+        &self,
+        spec: Option<&Spec>,
+        entry: &Entry,
+        inputs: &Inputs,
+        user_data: &str,
+    ) -> Result<String, Error> {
         let body = spec.and_then(|spec| self.body(spec, entry, inputs, user_data));
-        let (resource, rest) =
-            body.ok_or_else(|| Error::Settings("the cloud did not show an address or a port that it needs".to_owned()))?;
+        let (resource, rest) = body.ok_or_else(|| {
+            Error::Settings("the cloud did not show an address or a port that it needs".to_owned())
+        })?;
         entry.role.kind().collection().create(self.session, resource, rest).await
     }
 
@@ -28,19 +36,37 @@ impl Client<'_> {
             Action::Create(_) => Err(Error::Settings(format!("{id} exists already"))),
             Action::Delete => self.delete(kind, id).await,
             Action::Stop => match nova::stop_server(session, id).await {
-                Err(Error::Refused { status: 409, message, .. }) if message.contains("powering-off") => Ok(()),
+                Err(Error::Refused { status: 409, message, .. }) if message.contains("powering-off") => {
+                    Ok(())
+                }
                 stopped => stopped,
             },
             Action::ClearRoutes => collection.put(session, id, "", &json!({"router": {"routes": []}})).await,
-            Action::AddRules(rules) => Collection::RULES.create_all(session, rules.iter().map(|rule| self.rule(id, rule)).collect()).await,
+            Action::AddRules(rules) => {
+                Collection::RULES
+                    .create_all(session, rules.iter().map(|rule| self.rule(id, rule)).collect())
+                    .await
+            }
             Action::DeleteRule(rule) => Collection::RULES.delete(session, rule).await,
-            Action::AttachSubnet(subnet) => collection.put(session, id, "/add_router_interface", &json!({"subnet_id": subnet})).await,
-            Action::DetachSubnet(subnet) => collection.put(session, id, "/remove_router_interface", &json!({"subnet_id": subnet})).await,
-            Action::Associate(port) => collection.put(session, id, "", &json!({"floatingip": {"port_id": port}})).await,
+            Action::AttachSubnet(subnet) => {
+                collection.put(session, id, "/add_router_interface", &json!({"subnet_id": subnet})).await
+            }
+            Action::DetachSubnet(subnet) => {
+                collection.put(session, id, "/remove_router_interface", &json!({"subnet_id": subnet})).await
+            }
+            Action::Associate(port) => {
+                collection.put(session, id, "", &json!({"floatingip": {"port_id": port}})).await
+            }
             Action::SetMembers { pool, subnet, members, foreign } => {
-                let members = members.iter().map(|(address, port)| json!({"address": address, "protocol_port": port, "subnet_id": subnet}));
-                let members = members.chain(foreign.iter().map(|(address, port)| json!({"address": address, "protocol_port": port})));
-                Collection::POOLS.put(session, pool, "/members", &json!({"members": members.collect::<Value>()})).await
+                let members = members.iter().map(
+                    |(address, port)| json!({"address": address, "protocol_port": port, "subnet_id": subnet}),
+                );
+                let members = members.chain(
+                    foreign.iter().map(|(address, port)| json!({"address": address, "protocol_port": port})),
+                );
+                Collection::POOLS
+                    .put(session, pool, "/members", &json!({"members": members.collect::<Value>()}))
+                    .await
             }
         }
     }
@@ -58,7 +84,9 @@ impl Client<'_> {
             {
                 return Collection::PORTS.delete(self.session, &port.id).await;
             }
-            let describe = |port: neutron::Port| if port.name.is_empty() { port.id } else { format!("{} ({})", port.id, port.name) };
+            let describe = |port: neutron::Port| {
+                if port.name.is_empty() { port.id } else { format!("{} ({})", port.id, port.name) }
+            };
             if !ports.is_empty() {
                 let names = Vec::from_iter(ports.into_iter().take(MAX_NAMED_PORTS).map(describe));
                 message.push_str(&format!(" Ports in the way: {}.", names.join(", ")));
@@ -72,13 +100,20 @@ impl Client<'_> {
         let ports = match kind {
             Kind::SecurityGroup => neutron::ports_of_security_group(self.session, id).await?,
             Kind::Network => neutron::ports_of_network(self.session, id).await?,
-            Kind::Subnet => match Collection::SUBNETS.show(self.session, id, "").await?.unwrap_or_default()["network_id"].as_str() {
-                Some(network) => neutron::ports_of_network(self.session, network).await?,
-                None => Vec::new(),
-            },
+            Kind::Subnet => {
+                match Collection::SUBNETS.show(self.session, id, "").await?.unwrap_or_default()["network_id"]
+                    .as_str()
+                {
+                    Some(network) => neutron::ports_of_network(self.session, network).await?,
+                    None => Vec::new(),
+                }
+            }
             _ => Vec::new(),
         };
         // Neutron deletes its DHCP and metadata ports by itself.
-        Ok(ports.into_iter().filter(|port| !["network:dhcp", "network:distributed"].contains(&port.device_owner.as_str())).collect())
+        Ok(ports
+            .into_iter()
+            .filter(|port| !["network:dhcp", "network:distributed"].contains(&port.device_owner.as_str()))
+            .collect())
     }
 }

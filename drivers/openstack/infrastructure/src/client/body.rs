@@ -29,7 +29,13 @@ fn without_nulls(mut json: Value) -> Value {
 
 impl Client<'_> {
     /// Returns the resource and the rest of the body; `None` if the spec or the inputs lack a part.
-    pub(super) fn body(&self, spec: &Spec, entry: &Entry, inputs: &Inputs, user_data: &str) -> Option<(Value, Value)> {
+    pub(super) fn body(
+        &self,
+        spec: &Spec,
+        entry: &Entry,
+        inputs: &Inputs,
+        user_data: &str,
+    ) -> Option<(Value, Value)> {
         let mark = entry.mark(self.cluster);
         let role = &entry.role;
         let id = |role: &Role| inputs.get(role).map(|resource| resource.id.as_str());
@@ -41,27 +47,42 @@ impl Client<'_> {
             Role::Network | Role::SecurityGroup(_) => json!({"name": name, "description": mark}),
             Role::Subnet | Role::Ipv6Subnet => {
                 let mut subnet = subnet(spec, role)?;
-                (subnet["name"], subnet["description"], subnet["network_id"]) = (name.into(), mark.into(), id(&Role::Network)?.into());
+                (subnet["name"], subnet["description"], subnet["network_id"]) =
+                    (name.into(), mark.into(), id(&Role::Network)?.into());
                 subnet
             }
             Role::VirtualIp => {
-                let address = without_nulls(json!({"subnet_id": id(&Role::Subnet)?, "ip_address": spec.balancer_address}));
+                let address = without_nulls(
+                    json!({"subnet_id": id(&Role::Subnet)?, "ip_address": spec.balancer_address}),
+                );
                 json!({
                     "name": name, "description": mark, "network_id": id(&Role::Network)?, "fixed_ips": [address],
                     // In the default group, the address would be admitted to the project's other servers.
                     "security_groups": [],
-                    // Without address pairs, OVN's routers would send to this port's own MAC address, unless it is disabled.
+                    // Without address pairs, OVN's routers would send to this port's own MAC address, unless
+                    // it is disabled.
                     "admin_state_up": spec.port_security,
                 })
             }
-            Role::Router => json!({"name": name, "description": mark, "external_gateway_info": {"network_id": spec.external_network}}),
+            Role::Router => {
+                json!({
+                    "name": name,
+                    "description": mark,
+                    "external_gateway_info": {"network_id": spec.external_network},
+                })
+            }
             Role::ServerGroup(group) => json!({"name": mark, "policies": [spec.server_groups.get(group)?]}),
             Role::Balancer => {
                 let balancer = spec.balancer.as_ref()?;
                 let subnet = inputs.get(&Role::Subnet)?;
                 json!({
-                    "name": name, "description": mark, "tags": [self.tag()], "vip_subnet_id": subnet.id, "provider": balancer.provider,
-                    "listeners": [listener(balancer, &name, subnet.address.as_ref()?)], "vip_address": spec.balancer_address,
+                    "name": name,
+                    "description": mark,
+                    "tags": [self.tag()],
+                    "vip_subnet_id": subnet.id,
+                    "provider": balancer.provider,
+                    "listeners": [listener(balancer, &name, subnet.address.as_ref()?)],
+                    "vip_address": spec.balancer_address,
                     "flavor_id": balancer.flavor,
                 })
             }
@@ -79,17 +100,23 @@ impl Client<'_> {
                 let volume = spec.volume(role)?;
                 let image = matches!(role, Role::BootVolume(_)).then_some(&node?.image);
                 json!({
-                    "name": name, "metadata": metadata, "size": volume.size_gb, "volume_type": volume.volume_type,
-                    "availability_zone": volume.zone, "imageRef": image,
+                    "name": name,
+                    "metadata": metadata,
+                    "size": volume.size_gb,
+                    "volume_type": volume.volume_type,
+                    "availability_zone": volume.zone,
+                    "imageRef": image,
                 })
             }
             Role::Server(node_id) => {
                 if let Some(group) = id(&Role::ServerGroup(node_id.group.clone())) {
                     rest["os:scheduler_hints"] = json!({"group": group});
                 }
-                let mut server = node?.server(id(&Role::BootVolume(node_id.clone())), id(&Role::DataVolume(node_id.clone())));
+                let mut server = node?
+                    .server(id(&Role::BootVolume(node_id.clone())), id(&Role::DataVolume(node_id.clone())));
                 let extra = Role::extra_ports(node_id);
-                let ports = [id(&Role::Port(node_id.clone()))?].into_iter().chain(extra.iter().filter_map(id));
+                let ports =
+                    [id(&Role::Port(node_id.clone()))?].into_iter().chain(extra.iter().filter_map(id));
                 server["networks"] = ports.map(|port| json!({"port": port})).collect();
                 server["user_data"] = STANDARD.encode(user_data).into();
                 server["metadata"] = metadata;
@@ -100,10 +127,13 @@ impl Client<'_> {
         Some((without_nulls(resource), rest))
     }
 
-    /// Names are only for people. A node group's name may be too long for one, or have characters that the cloud's database lacks.
+    /// Names are only for people. A node group's name may be too long for one, or have characters that the
+    /// cloud's database lacks.
     pub(super) fn name(&self, role: &Role) -> String {
         let role = role.to_string();
-        let words = role.split(|char: char| !char.is_ascii_alphanumeric()).filter(|word| !["", "of", "the"].contains(word));
+        let words = role
+            .split(|char: char| !char.is_ascii_alphanumeric())
+            .filter(|word| !["", "of", "the"].contains(word));
         format!("jeroboam-{}-{:.100}", self.cluster, words.collect::<Vec<_>>().join("-"))
     }
 
@@ -114,10 +144,15 @@ impl Client<'_> {
             Remote::Ipv6Group(group) => (None, Some(group), true),
         };
         without_nulls(json!({
-            "security_group_id": group, "description": self.tag(), "direction": "ingress", "protocol": protocol,
+            "security_group_id": group,
+            "description": self.tag(),
+            "direction": "ingress",
+            "protocol": protocol,
             "ethertype": if is_ipv6 { "IPv6" } else { "IPv4" },
-            "port_range_min": ports.map(|ports| ports.0), "port_range_max": ports.map(|ports| ports.1),
-            "remote_ip_prefix": cidr, "remote_group_id": remote_group,
+            "port_range_min": ports.map(|ports| ports.0),
+            "port_range_max": ports.map(|ports| ports.1),
+            "remote_ip_prefix": cidr,
+            "remote_group_id": remote_group,
         }))
     }
 }
@@ -125,9 +160,14 @@ impl Client<'_> {
 fn subnet(spec: &Spec, role: &Role) -> Option<Value> {
     let Network::Own { cidr, nameservers } = &spec.network else { return None };
     let mut subnet = match (role, &spec.ipv6_subnet) {
-        (Role::Subnet, _) => return Some(json!({"ip_version": 4, "cidr": cidr, "dns_nameservers": nameservers})),
-        // Neutron's default gateway is the subnet-router anycast address, which every node that forwards also takes.
-        (_, Some(Ipv6Subnet::Range(cidr))) => json!({"cidr": cidr, "gateway_ip": format!("{}1", cidr.strip_suffix("/64")?)}),
+        (Role::Subnet, _) => {
+            return Some(json!({"ip_version": 4, "cidr": cidr, "dns_nameservers": nameservers}));
+        }
+        // Neutron's default gateway is the subnet-router anycast address, which every node that forwards also
+        // takes.
+        (_, Some(Ipv6Subnet::Range(cidr))) => {
+            json!({"cidr": cidr, "gateway_ip": format!("{}1", cidr.strip_suffix("/64")?)})
+        }
         (_, Some(Ipv6Subnet::Pool(pool))) => json!({"subnetpool_id": pool, "prefixlen": 64}),
         _ => return None,
     };
@@ -145,32 +185,48 @@ fn port(spec: &Spec, role: &Role, node: &Node, inputs: &Inputs) -> Option<Value>
         let extra = node.extra_ports.get(*position)?;
         // Without the field, a filtered port gets the project's default group.
         return Some(json!({
-            "network_id": extra.network, "security_groups": (extra.is_filtered && !groups.is_empty()).then_some(groups),
-            "binding:vnic_type": extra.vnic_type.as_deref().or(vnic_type), "fixed_ips": extra.lacks_subnet.then(|| json!([])),
+            "network_id": extra.network,
+            "security_groups": (extra.is_filtered && !groups.is_empty()).then_some(groups),
+            "binding:vnic_type": extra.vnic_type.as_deref().or(vnic_type),
+            "fixed_ips": extra.lacks_subnet.then(|| json!([])),
         }));
     }
     let network = inputs.get(&Role::Network)?;
     let subnets = [inputs.get(&Role::Subnet)?].into_iter().chain(inputs.get(&Role::Ipv6Subnet));
-    let virtual_ip = spec.balancer_address.as_ref().or_else(|| inputs.get(&Role::VirtualIp)?.address.as_ref());
+    let virtual_ip =
+        spec.balancer_address.as_ref().or_else(|| inputs.get(&Role::VirtualIp)?.address.as_ref());
     let has_pair = spec.port_security && node.tier == Tier::Masters && spec.wants(&Role::VirtualIp);
     let pairs = has_pair.then(|| json!([{"ip_address": virtual_ip}]));
     Some(json!({
         "network_id": network.id, "fixed_ips": Value::from_iter(subnets.map(|subnet| json!({"subnet_id": subnet.id}))),
         "binding:vnic_type": vnic_type, "allowed_address_pairs": pairs,
         "security_groups": spec.port_security.then_some(groups),
-        // Only the network's owner may send this field. A cloud without the extension rejects it, and does not show it either.
+        // Only the network's owner may send this field. A cloud without the extension rejects it, and does
+        // not show it either.
         "port_security_enabled": (network.lacks_port_security == spec.port_security).then_some(spec.port_security),
     }))
 }
 
 fn listener(balancer: &Balancer, name: &str, subnet: &String) -> Value {
     let is_restricted = !balancer.allowed_cidrs.is_empty() && !balancer.is_ovn();
-    let allowed = is_restricted.then(|| balancer.allowed_cidrs.iter().chain([subnet]).collect::<BTreeSet<_>>());
-    let monitor = balancer.monitor.then(|| json!({"type": "TCP", "delay": 5, "timeout": 5, "max_retries": 5}));
-    let pool = without_nulls(json!({"name": name, "protocol": "TCP", "lb_algorithm": balancer.algorithm, "healthmonitor": monitor}));
+    let allowed =
+        is_restricted.then(|| balancer.allowed_cidrs.iter().chain([subnet]).collect::<BTreeSet<_>>());
+    let monitor =
+        balancer.monitor.then(|| json!({"type": "TCP", "delay": 5, "timeout": 5, "max_retries": 5}));
+    let pool = without_nulls(json!({
+        "name": name,
+        "protocol": "TCP",
+        "lb_algorithm": balancer.algorithm,
+        "healthmonitor": monitor,
+    }));
     let idle_ms = (!balancer.is_ovn()).then_some(IDLE_MS);
     without_nulls(json!({
-        "name": name, "protocol": "TCP", "protocol_port": balancer.port, "allowed_cidrs": allowed, "default_pool": pool,
-        "timeout_client_data": idle_ms, "timeout_member_data": idle_ms,
+        "name": name,
+        "protocol": "TCP",
+        "protocol_port": balancer.port,
+        "allowed_cidrs": allowed,
+        "default_pool": pool,
+        "timeout_client_data": idle_ms,
+        "timeout_member_data": idle_ms,
     }))
 }

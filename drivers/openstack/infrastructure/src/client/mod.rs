@@ -14,10 +14,12 @@ use crate::role::Kind;
 
 /// The key of the cluster's ID in metadata, as with the other drivers.
 const CLUSTER_KEY: &str = "jeroboam.cluster";
-/// The key of the mark in the metadata of servers and volumes. Server groups have it as their name, and all others as their description.
+/// The key of the mark in the metadata of servers and volumes. Server groups have it as their name, and all
+/// others as their description.
 const MARK_KEY: &str = "jeroboam.mark";
 
-/// The most requests that one cluster has in flight for one purpose, so that a large cluster does not fill the member's queues.
+/// The most requests that one cluster has in flight for one purpose, so that a large cluster does not fill
+/// the member's queues.
 pub(crate) const CONCURRENT: usize = 10;
 
 /// Makes the requests for one cluster.
@@ -47,7 +49,8 @@ pub struct Marked {
     pub id: String,
 }
 
-/// Lists a project's marked resources, to find those that no ledger knows. A service that the cloud lacks has none.
+/// Lists a project's marked resources, to find those that no ledger knows. A service that the cloud lacks has
+/// none.
 ///
 /// # Errors
 /// Fails if a request does.
@@ -58,8 +61,14 @@ pub async fn marked(session: &Session) -> Result<Vec<Marked>, Error> {
         let list = if matches!(list, Err(Error::NoEndpoint { .. })) { Vec::new() } else { list? };
         found.extend(list.iter().filter_map(|json| {
             let resource = parse::resource(kind, json, "")?;
-            let (cluster, _) = resource.mark.strip_prefix(CLUSTER_KEY)?.strip_prefix('=')?.split_once(" resource=")?;
-            Some(Marked { cluster: cluster.to_owned(), kind, name: parse::text(&json["name"]).unwrap_or_default(), id: resource.id })
+            let (cluster, _) =
+                resource.mark.strip_prefix(CLUSTER_KEY)?.strip_prefix('=')?.split_once(" resource=")?;
+            Some(Marked {
+                cluster: cluster.to_owned(),
+                kind,
+                name: parse::text(&json["name"]).unwrap_or_default(),
+                id: resource.id,
+            })
         }));
     }
     Ok(found)

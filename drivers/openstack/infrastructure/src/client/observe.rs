@@ -1,6 +1,7 @@
 //! Reads the resources of a ledger, and the project's quota.
 //!
-//! Users can edit tags and descriptions, so these only save requests: a recorded ID that a search misses is requested by itself.
+//! Users can edit tags and descriptions, so these only save requests: a recorded ID that a search misses is
+//! requested by itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,12 +22,19 @@ const MARKS_PER_REQUEST: usize = 20;
 
 impl Client<'_> {
     /// Reads the kinds that are not `known`. One kind's failure leaves the others' results.
-    pub(crate) async fn observe(&self, ledger: &Ledger, known: BTreeMap<Kind, Listing>, with_quota: bool) -> Observation {
+    pub(crate) async fn observe(
+        &self,
+        ledger: &Ledger,
+        known: BTreeMap<Kind, Listing>,
+        with_quota: bool,
+    ) -> Observation {
         let mut by_kind: BTreeMap<Kind, Vec<&Entry>> = BTreeMap::new();
         ledger.entries().for_each(|entry| by_kind.entry(entry.role.kind()).or_default().push(entry));
         by_kind.retain(|kind, _| !known.contains_key(kind));
         let listings = join_all(by_kind.iter().map(|(kind, entries)| self.listing(*kind, entries)));
-        let (listings, quotas) = tokio::join!(listings, async { if with_quota { self.quotas().await } else { Quotas::default() } });
+        let (listings, quotas) = tokio::join!(listings, async {
+            if with_quota { self.quotas().await } else { Quotas::default() }
+        });
         let mut observation = Observation { listings: known, quotas, ..Observation::default() };
         for (kind, result) in by_kind.into_keys().zip(listings) {
             match result {
@@ -43,7 +51,8 @@ impl Client<'_> {
     async fn listing(&self, kind: Kind, entries: &[&Entry]) -> Result<Listing, Error> {
         let mut found = self.search(kind, entries).await?;
         let listed: BTreeSet<_> = found.iter().filter_map(|json| parse::text(&json["id"])).collect();
-        let missed: Vec<_> = entries.iter().filter_map(|entry| entry.id.clone()).filter(|id| !listed.contains(id)).collect();
+        let missed: Vec<_> =
+            entries.iter().filter_map(|entry| entry.id.clone()).filter(|id| !listed.contains(id)).collect();
         let show = |id: String| async move { (kind.collection().show(self.session, &id, "").await, id) };
         let mut listing = Listing::default();
         let mut responses = stream::iter(missed).map(show).buffered(CONCURRENT);
@@ -54,7 +63,8 @@ impl Client<'_> {
                 Ok(_) => drop(listing.absent.insert(id)),
                 Err(error) => {
                     listing.errors.insert(id, error.to_string());
-                    // One server of a cell that is down fails by itself. A silent service would cost a timeout for each.
+                    // One server of a cell that is down fails by itself. A silent service would cost a
+                    // timeout for each.
                     if error.status().is_none() {
                         break;
                     }
@@ -66,10 +76,14 @@ impl Client<'_> {
             match (kind, parse::text(&json["pools"][0]["id"])) {
                 (Kind::Router, _) => {
                     let interfaces = self.interfaces(&resource.id).await?;
-                    resource.parts = Parts::Subnets(interfaces.iter().filter_map(|address| parse::text(&address["subnet_id"])).collect());
+                    resource.parts = Parts::Subnets(
+                        interfaces.iter().filter_map(|address| parse::text(&address["subnet_id"])).collect(),
+                    );
                     resource.blocks_egress = parse::router_blocks_egress(&json, &interfaces);
                 }
-                (Kind::Balancer, Some(pool)) if resource.health == Health::Ready => resource.parts = self.members(pool).await?,
+                (Kind::Balancer, Some(pool)) if resource.health == Health::Ready => {
+                    resource.parts = self.members(pool).await?
+                }
                 _ => {}
             }
             listing.present.insert(resource.id.clone(), resource);
@@ -82,12 +96,21 @@ impl Client<'_> {
         let session = self.session;
         match kind {
             Kind::Server | Kind::Balancer => collection.list(session, &[("tags", &self.tag())]).await,
-            Kind::Volume => collection.list(session, &[("metadata", &json!({CLUSTER_KEY: self.cluster}).to_string())]).await,
+            Kind::Volume => {
+                collection
+                    .list(session, &[("metadata", &json!({CLUSTER_KEY: self.cluster}).to_string())])
+                    .await
+            }
             Kind::ServerGroup => collection.list(session, &[]).await,
             // Most versions of Neutron accept no tags for a new resource.
             _ => {
-                let ids: Vec<_> = entries.iter().filter_map(|entry| Some(("id", entry.id.as_deref()?))).collect();
-                let marks: Vec<_> = entries.iter().filter(|entry| entry.id.is_none()).map(|entry| entry.mark(self.cluster)).collect();
+                let ids: Vec<_> =
+                    entries.iter().filter_map(|entry| Some(("id", entry.id.as_deref()?))).collect();
+                let marks: Vec<_> = entries
+                    .iter()
+                    .filter(|entry| entry.id.is_none())
+                    .map(|entry| entry.mark(self.cluster))
+                    .collect();
                 let marks: Vec<_> = marks.iter().map(|mark| ("description", mark.as_str())).collect();
                 let mut found = Vec::new();
                 for query in ids.chunks(IDS_PER_REQUEST).chain(marks.chunks(MARKS_PER_REQUEST)) {
@@ -101,8 +124,11 @@ impl Client<'_> {
     /// Returns their `fixed_ips`.
     async fn interfaces(&self, router: &str) -> Result<Vec<Value>, Error> {
         let ports = Collection::PORTS.list(self.session, &[("device_id", router)]).await?;
-        let is_own =
-            |port: &&Value| ["network:router_gateway", "network:router_ha_interface"].iter().all(|owner| port["device_owner"] != *owner);
+        let is_own = |port: &&Value| {
+            ["network:router_gateway", "network:router_ha_interface"]
+                .iter()
+                .all(|owner| port["device_owner"] != *owner)
+        };
         let addresses = ports
             .iter()
             .filter(is_own)
@@ -119,7 +145,9 @@ impl Client<'_> {
 
     /// Octavia does not report its usage.
     async fn quotas(&self) -> Quotas {
-        let limits = async |target| self.session.get::<Value>(target, "/limits").await.map(|body| body["limits"]["absolute"].clone());
+        let limits = async |target| {
+            self.session.get::<Value>(target, "/limits").await.map(|body| body["limits"]["absolute"].clone())
+        };
         let network = async {
             let project = self.session.granted().await.ok()?.token.project.as_ref()?.id.clone();
             Collection::NETWORK_QUOTAS.show(self.session, &project, "/details").await.ok()?
@@ -144,12 +172,18 @@ impl Client<'_> {
             (Quota::Count(Kind::SecurityGroup), "security_group"),
             (Quota::Rules, "security_group_rule"),
         ];
-        let all = absolute.into_iter().chain(detailed.map(|(quota, name)| (quota, &neutron[name]["limit"], &neutron[name]["used"])));
+        let all = absolute
+            .into_iter()
+            .chain(detailed.map(|(quota, name)| (quota, &neutron[name]["limit"], &neutron[name]["used"])));
         let mut quotas = Quotas { error, ..Quotas::default() };
         for (quota, limit, used) in all {
             match (quota, limit.as_i64(), used.as_i64()) {
-                (Quota::Cores | Quota::RamMb | Quota::Count(Kind::ServerGroup), Some(0), _) => quotas.ambiguous.extend([quota]),
-                (_, Some(limit @ 0..), Some(used)) => quotas.unused.extend([(quota, limit.saturating_sub(used))]),
+                (Quota::Cores | Quota::RamMb | Quota::Count(Kind::ServerGroup), Some(0), _) => {
+                    quotas.ambiguous.extend([quota])
+                }
+                (_, Some(limit @ 0..), Some(used)) => {
+                    quotas.unused.extend([(quota, limit.saturating_sub(used))])
+                }
                 _ => {}
             }
         }

@@ -33,12 +33,17 @@ pub(super) fn resource(kind: Kind, json: &Value, tag: &str) -> Option<Resource> 
     let (address, port) = match kind {
         Kind::Subnet => (&json["cidr"], &Value::Null),
         // Neutron adds the addresses of SLAAC subnets unasked, and sorts all as text.
-        Kind::Port => (list(&json["fixed_ips"]).find(is_ipv4).map_or(&Value::Null, |fixed| &fixed["ip_address"]), &json["id"]),
+        Kind::Port => (
+            list(&json["fixed_ips"]).find(is_ipv4).map_or(&Value::Null, |fixed| &fixed["ip_address"]),
+            &json["id"],
+        ),
         Kind::FloatingIp => (&json["floating_ip_address"], &json["port_id"]),
         Kind::Balancer => (&json["vip_address"], &json["vip_port_id"]),
         _ => (&Value::Null, &Value::Null),
     };
-    let rules = json["security_group_rules"].as_array().map(|rules| rules.iter().filter_map(|json| rule(json, tag)).collect());
+    let rules = json["security_group_rules"]
+        .as_array()
+        .map(|rules| rules.iter().filter_map(|json| rule(json, tag)).collect());
     Some(Resource {
         id: text(&json["id"])?,
         mark: text(mark).unwrap_or_default(),
@@ -49,7 +54,11 @@ pub(super) fn resource(kind: Kind, json: &Value, tag: &str) -> Option<Resource> 
         port: text(port),
         parts: rules.map_or(Parts::None, Parts::Rules),
         name: text(&json["name"]).unwrap_or_default(),
-        servers: attached.chain(list(&json["members"])).chain([&json["device_id"]]).filter_map(text).collect(),
+        servers: attached
+            .chain(list(&json["members"]))
+            .chain([&json["device_id"]])
+            .filter_map(text)
+            .collect(),
         host: text(&json["hostId"]),
         flavor: text(&json["flavor"]["original_name"]),
         zone: text(&json["OS-EXT-AZ:availability_zone"]),
@@ -70,15 +79,21 @@ fn is_ipv4(fixed: &&Value) -> bool {
 
 fn group_blocks_egress(json: &Value) -> bool {
     let lets_out = |rule: &Value| {
-        rule["direction"] == "egress" && rule["ethertype"] != "IPv6" && matches!(rule["protocol"].as_str(), None | Some("tcp" | "6" | "0"))
+        rule["direction"] == "egress"
+            && rule["ethertype"] != "IPv6"
+            && matches!(rule["protocol"].as_str(), None | Some("tcp" | "6" | "0"))
     };
     json["security_group_rules"].as_array().is_some_and(|rules| !rules.iter().any(lets_out))
 }
 
 pub(super) fn router_blocks_egress(json: &Value, interfaces: &[Value]) -> bool {
     // The members may be on another of its subnets.
-    let joins_subnets = BTreeSet::from_iter(interfaces.iter().filter(is_ipv4).map(|fixed| fixed["subnet_id"].as_str())).len() > 1;
-    json.get("external_gateway_info").is_some_and(Value::is_null) && list(&json["routes"]).next().is_none() && !joins_subnets
+    let joins_subnets =
+        BTreeSet::from_iter(interfaces.iter().filter(is_ipv4).map(|fixed| fixed["subnet_id"].as_str())).len()
+            > 1;
+    json.get("external_gateway_info").is_some_and(Value::is_null)
+        && list(&json["routes"]).next().is_none()
+        && !joins_subnets
 }
 
 fn list(value: &Value) -> impl Iterator<Item = &Value> {
@@ -106,21 +121,30 @@ pub(super) fn member(json: &Value) -> Option<((String, u16), Member)> {
 }
 
 fn health(kind: Kind, json: &Value) -> Health {
-    let status = json[if kind == Kind::Balancer { "provisioning_status" } else { "status" }].as_str().unwrap_or("unknown");
+    let status = json[if kind == Kind::Balancer { "provisioning_status" } else { "status" }]
+        .as_str()
+        .unwrap_or("unknown");
     match (kind, status) {
         (Kind::Server, _) if json["OS-EXT-STS:task_state"] == "deleting" => Health::Deleting,
         (Kind::Server | Kind::Balancer, "ACTIVE") => Health::Ready,
-        (Kind::Volume, "available" | "reserved" | "attaching" | "in-use" | "detaching" | "backing-up") => Health::Ready,
-        (Kind::Server | Kind::Balancer, "ERROR") | (Kind::Volume, "error") => Health::Failed(match json["fault"]["message"].as_str() {
-            Some(reason) => reason.chars().take(MAX_REASON).collect(),
-            None => format!("{} reports the status {status}", kind.service()),
-        }),
-        (Kind::Server, "SOFT_DELETED") => Health::Failed("it was deleted, and can still be restored".to_owned()),
+        (Kind::Volume, "available" | "reserved" | "attaching" | "in-use" | "detaching" | "backing-up") => {
+            Health::Ready
+        }
+        (Kind::Server | Kind::Balancer, "ERROR") | (Kind::Volume, "error") => {
+            Health::Failed(match json["fault"]["message"].as_str() {
+                Some(reason) => reason.chars().take(MAX_REASON).collect(),
+                None => format!("{} reports the status {status}", kind.service()),
+            })
+        }
+        (Kind::Server, "SOFT_DELETED") => {
+            Health::Failed("it was deleted, and can still be restored".to_owned())
+        }
         (Kind::Balancer, "PENDING_DELETE") | (Kind::Volume, "deleting") => Health::Deleting,
         // The task tells a wait for the scheduler from one for the network or the image.
-        (Kind::Server, "BUILD") => {
-            Health::Busy(text(&json["OS-EXT-STS:task_state"]).map_or_else(|| status.to_owned(), |task| format!("{status} ({task:.40})")))
-        }
+        (Kind::Server, "BUILD") => Health::Busy(
+            text(&json["OS-EXT-STS:task_state"])
+                .map_or_else(|| status.to_owned(), |task| format!("{status} ({task:.40})")),
+        ),
         (Kind::Server | Kind::Balancer | Kind::Volume, _) => Health::Busy(status.to_owned()),
         // A port or floating IP is DOWN until its server runs.
         _ => Health::Ready,
@@ -136,7 +160,10 @@ fn rule(json: &Value, tag: &str) -> Option<ObservedRule> {
     let remote = match text(&json["remote_group_id"]) {
         Some(group) if is_ipv6 => Remote::Ipv6Group(group),
         Some(group) => Remote::Group(group),
-        None => Remote::Cidr(text(&json["remote_ip_prefix"]).unwrap_or_else(|| if is_ipv6 { "::/0" } else { "0.0.0.0/0" }.to_owned())),
+        None => Remote::Cidr(
+            text(&json["remote_ip_prefix"])
+                .unwrap_or_else(|| if is_ipv6 { "::/0" } else { "0.0.0.0/0" }.to_owned()),
+        ),
     };
     // Neutron keeps a protocol as it was given, but refuses its other spelling as a duplicate.
     let protocol = match json["protocol"].as_str()? {
@@ -148,7 +175,11 @@ fn rule(json: &Value, tag: &str) -> Option<ObservedRule> {
     };
     let first = port_number(&json["port_range_min"]);
     let ports = first.map(|first| (first, port_number(&json["port_range_max"]).unwrap_or(first)));
-    Some(ObservedRule { id: text(&json["id"])?, permission: Permission::new(protocol, ports, remote), is_ours: json["description"] == tag })
+    Some(ObservedRule {
+        id: text(&json["id"])?,
+        permission: Permission::new(protocol, ports, remote),
+        is_ours: json["description"] == tag,
+    })
 }
 
 #[cfg(test)]
@@ -166,7 +197,9 @@ mod tests {
         let all_tcp = Some(Permission::new("tcp", Some((1, 65535)), Remote::Cidr("0.0.0.0/0".to_owned())));
         assert_eq!(read(json!({"protocol": "6", "ethertype": "IPv4"})), all_tcp);
         assert_eq!(
-            read(json!({"protocol": "tcp", "port_range_min": 1, "port_range_max": 65535, "remote_ip_prefix": "0.0.0.0/0"})),
+            read(
+                json!({"protocol": "tcp", "port_range_min": 1, "port_range_max": 65535, "remote_ip_prefix": "0.0.0.0/0"})
+            ),
             all_tcp
         );
         assert_ne!(read(json!({"protocol": "tcp", "ethertype": "IPv6"})), all_tcp);

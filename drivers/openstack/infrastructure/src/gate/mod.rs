@@ -1,7 +1,7 @@
 //! The gate for destructive calls. Pure.
 //!
-//! The planner can add no call but through `check`. Condemnation is final, so a master passes [`Retirement`]'s checks before it.
-//! Missing information closes the gate.
+//! The planner can add no call but through `check`. Condemnation is final, so a master passes
+//! [`Retirement`]'s checks before it. Missing information closes the gate.
 
 mod masters;
 
@@ -22,20 +22,26 @@ pub(crate) enum Verdict {
     Wait,
     /// Never: the resource is a user's now, for this reason.
     Keep(String),
-    /// The server's volume goes to a successor. Nova deletes a server whose host is down only on paper, and both would write to it.
+    /// The server's volume goes to a successor. Nova deletes a server whose host is down only on paper, and
+    /// both would write to it.
     StopFirst,
 }
 
 /// Judges a call for the resource of `entry`.
 pub(crate) fn check(action: &Action, entry: &Entry, ledger: &Ledger, observation: &Observation) -> Verdict {
     let permit_if = |is_safe: bool| if is_safe { Verdict::Permit } else { Verdict::Wait };
-    let Some(resource) = observation.resource(entry) else { return permit_if(matches!(action, Action::Create(_))) };
+    let Some(resource) = observation.resource(entry) else {
+        return permit_if(matches!(action, Action::Create(_)));
+    };
     match (action, &resource.parts) {
         (Action::Create(_) | Action::AddRules(_) | Action::AttachSubnet(_), _) => Verdict::Permit,
         (Action::Associate(_), _) => permit_if(resource.port.is_none()),
-        (Action::DeleteRule(id), Parts::Rules(rules)) => permit_if(rules.iter().any(|rule| rule.id == *id && rule.is_ours)),
+        (Action::DeleteRule(id), Parts::Rules(rules)) => {
+            permit_if(rules.iter().any(|rule| rule.id == *id && rule.is_ours))
+        }
         (Action::SetMembers { members, foreign, .. }, Parts::Pool { members: present, .. }) => {
-            let mut removed = present.iter().filter(|(key, _)| !members.contains(*key) && !foreign.contains(*key));
+            let mut removed =
+                present.iter().filter(|(key, _)| !members.contains(*key) && !foreign.contains(*key));
             permit_if(!members.is_empty() && removed.all(|(_, member)| member.is_ours))
         }
         (Action::DeleteRule(_) | Action::SetMembers { .. }, _) => Verdict::Wait,
@@ -47,7 +53,8 @@ pub(crate) fn check(action: &Action, entry: &Entry, ledger: &Ledger, observation
                 (_, Claim::Claimed(reason)) => Verdict::Keep(reason.clone()),
                 (Kind::FloatingIp | Kind::Port | Kind::Volume, Claim::Unchecked) => Verdict::Wait,
                 (Kind::Server, _)
-                    if resource.health == Health::Ready && parts.any(|part| part.role.kind() == Kind::Volume && part.state.is_live()) =>
+                    if resource.health == Health::Ready
+                        && parts.any(|part| part.role.kind() == Kind::Volume && part.state.is_live()) =>
                 {
                     Verdict::StopFirst
                 }

@@ -19,7 +19,11 @@ impl Planner<'_> {
         let mut vacant = Vec::new();
         for role in spec.roles() {
             if let Some(failure) = self.ledger.failures().get(&role) {
-                let attempts = if failure.attempts == 1 { "1 attempt".to_owned() } else { format!("{} attempts", failure.attempts) };
+                let attempts = if failure.attempts == 1 {
+                    "1 attempt".to_owned()
+                } else {
+                    format!("{} attempts", failure.attempts)
+                };
                 self.problem(&role, format!("{} ({attempts})", failure.reason));
             }
             match spec.borrowed(&role) {
@@ -33,11 +37,13 @@ impl Planner<'_> {
                 None => vacant.push(role),
             }
         }
-        // The cloud refuses a second subnet with the same range, and a second floating IP or server on a port.
+        // The cloud refuses a second subnet with the same range, and a second floating IP or server on a
+        // port.
         let mut unique = self.entries(&[State::Condemned]);
         unique.retain(|entry| {
             !entry.is_held
-                && (matches!(entry.role.kind(), Kind::Subnet | Kind::FloatingIp | Kind::Balancer) || self.is_in_the_way(spec, entry))
+                && (matches!(entry.role.kind(), Kind::Subnet | Kind::FloatingIp | Kind::Balancer)
+                    || self.is_in_the_way(spec, entry))
         });
         let mut admitted = self.within_quota(spec, vacant);
         admitted.sort_by_cached_key(|role| priority::is_of_worker(spec, role));
@@ -46,7 +52,10 @@ impl Planner<'_> {
                 || self.yields_to_masters(spec, role)
                 || self.awaits_placement(spec, role)
                 || self.awaits_chosen_address(spec, role);
-            if !self.has_room(role) || is_early || self.fate_sharing(role).iter().any(|role| self.is_backing_off(role)) {
+            if !self.has_room(role)
+                || is_early
+                || self.fate_sharing(role).iter().any(|role| self.is_backing_off(role))
+            {
                 self.wait(role);
             } else if unique.iter().all(|entry| entry.role != *role) {
                 self.intend(spec, role.clone())?;
@@ -55,42 +64,51 @@ impl Planner<'_> {
         Ok(admitted.into_iter().filter(|role| self.ledger.live(role).is_none()).collect())
     }
 
-    /// Whether a condemned server has its successor's port or, unless its deletion is stuck, the host that a new master should get.
+    /// Whether a condemned server has its successor's port or, unless its deletion is stuck, the host that a
+    /// new master should get.
     fn is_in_the_way(&self, spec: &Spec, entry: &Entry) -> bool {
         let Role::Server(node) = &entry.role else { return false };
-        let has_port = self.ledger.live(&Role::Port(node.clone())).is_some_and(|port| entry.uses.contains(&port.serial));
-        let has_host = spec.server_groups.contains_key(&node.group) && !priority::is_of_worker(spec, &entry.role);
+        let has_port =
+            self.ledger.live(&Role::Port(node.clone())).is_some_and(|port| entry.uses.contains(&port.serial));
+        let has_host =
+            spec.server_groups.contains_key(&node.group) && !priority::is_of_worker(spec, &entry.role);
         has_port || (has_host && self.age_ms(entry.changed_ms) < PATIENCE_MS)
     }
 
-    /// Nova's soft anti-affinity counts only the servers that have spawned, so it would put simultaneous masters on one host.
+    /// Nova's soft anti-affinity counts only the servers that have spawned, so it would put simultaneous
+    /// masters on one host.
     fn awaits_placement(&self, spec: &Spec, role: &Role) -> bool {
         let Role::Server(node) = role else { return false };
-        let is_building =
-            |other: &NodeId| self.ledger.live(&Role::Server(other.clone())).is_some_and(|server| server.state != State::Ready);
-        let is_spread = spec.server_groups.get(&node.group).is_some_and(|policy| policy == "soft-anti-affinity");
+        let is_building = |other: &NodeId| {
+            self.ledger.live(&Role::Server(other.clone())).is_some_and(|server| server.state != State::Ready)
+        };
+        let is_spread =
+            spec.server_groups.get(&node.group).is_some_and(|policy| policy == "soft-anti-affinity");
         is_spread
             && spec.nodes.get(node).is_some_and(|node| node.tier == Tier::Masters && !node.bare_metal)
             && spec.masters().any(is_building)
     }
 
-    /// Neutron could give a node the address that the user has chosen for a new load balancer, or that of a deleted virtual IP.
+    /// Neutron could give a node the address that the user has chosen for a new load balancer, or that of a
+    /// deleted virtual IP.
     fn awaits_chosen_address(&self, spec: &Spec, role: &Role) -> bool {
-        let is_requested = self.ledger.live(&spec.api_role()).is_some_and(|balancer| balancer.state == State::Intended);
+        let is_requested =
+            self.ledger.live(&spec.api_role()).is_some_and(|balancer| balancer.state == State::Intended);
         matches!(role, Role::Port(_))
             && (self.is_starting || spec.wants(&Role::VirtualIp))
             && spec.balancer_address.is_some()
             && is_requested
     }
 
-    /// A floating IP is not needed before cloud-init has run. Earlier, it would compete with Nova for Neutron, and be lost with a failed
-    /// build.
+    /// A floating IP is not needed before cloud-init has run. Earlier, it would compete with Nova for
+    /// Neutron, and be lost with a failed build.
     fn awaits_server(&self, role: &Role) -> bool {
         let Role::Address(node) = role else { return false };
         self.ledger.live(&Role::Server(node.clone())).is_some_and(|server| server.state != State::Ready)
     }
 
-    /// The roles whose failure holds this one back. A node without a server needs no other resources, but can boot without its address.
+    /// The roles whose failure holds this one back. A node without a server needs no other resources, but can
+    /// boot without its address.
     fn fate_sharing(&self, role: &Role) -> Vec<Role> {
         let mut roles = role.node().map_or_else(|| vec![role.clone()], |node| Role::of_node(node).to_vec());
         roles.retain(|other| other == role || !matches!(other, Role::Address(_)));
@@ -99,7 +117,8 @@ impl Planner<'_> {
 
     fn is_backing_off(&self, role: &Role) -> bool {
         self.ledger.failures().get(role).is_some_and(|failure| {
-            let backoff_ms = FIRST_BACKOFF_MS.saturating_mul(2_u64.saturating_pow(failure.attempts.saturating_sub(1)));
+            let backoff_ms =
+                FIRST_BACKOFF_MS.saturating_mul(2_u64.saturating_pow(failure.attempts.saturating_sub(1)));
             self.age_ms(failure.at_ms) < backoff_ms.min(MAX_BACKOFF_MS)
         })
     }

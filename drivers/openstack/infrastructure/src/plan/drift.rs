@@ -1,4 +1,5 @@
-//! Creates and repairs the parts that have no entries: the router's interface, rules, pool members, and the targets of floating IPs.
+//! Creates and repairs the parts that have no entries: the router's interface, rules, pool members, and the
+//! targets of floating IPs.
 //!
 //! A part is changed only if everything that it should contain has been observed.
 
@@ -17,7 +18,8 @@ const SUBNETS: [Role; 2] = [Role::Subnet, Role::Ipv6Subnet];
 impl Planner<'_> {
     /// With `retries`, members in `ERROR` are requested again. An operation would never end if it did that.
     pub(super) fn repair(&mut self, spec: &Spec, retries: bool) {
-        let unattached = SUBNETS.iter().filter(|role| !self.is_attached(role)).find_map(|role| self.usable(role));
+        let unattached =
+            SUBNETS.iter().filter(|role| !self.is_attached(role)).find_map(|role| self.usable(role));
         if let Some(((serial, _), (_, subnet))) = self.usable(&Role::Router).zip(unattached) {
             self.act(&Role::Router, serial, Action::AttachSubnet(subnet.id.clone()));
         }
@@ -47,7 +49,9 @@ impl Planner<'_> {
         let remote = match &rule.source {
             Source::Cidr(cidr) => Remote::Cidr(cidr.clone()),
             Source::Subnet => Remote::Cidr(self.usable(&Role::Subnet)?.1.address.clone()?),
-            Source::Ipv6Tier(tier) => Remote::Ipv6Group(self.usable(&Role::SecurityGroup(*tier))?.1.id.clone()),
+            Source::Ipv6Tier(tier) => {
+                Remote::Ipv6Group(self.usable(&Role::SecurityGroup(*tier))?.1.id.clone())
+            }
             Source::Tier(tier) => Remote::Group(self.usable(&Role::SecurityGroup(*tier))?.1.id.clone()),
         };
         Some(Permission::new(rule.protocol, rule.ports, remote))
@@ -57,9 +61,17 @@ impl Planner<'_> {
         let role = Role::SecurityGroup(tier);
         let (serial, group) = self.usable(&role)?;
         let Parts::Rules(rules) = &group.parts else { return None };
-        let wanted: BTreeSet<_> =
-            spec.rules.iter().filter(|rule| rule.tier == tier).map(|rule| self.permission(rule)).collect::<Option<_>>()?;
-        let missing: Vec<_> = wanted.iter().filter(|wanted| rules.iter().all(|rule| rule.permission != **wanted)).cloned().collect();
+        let wanted: BTreeSet<_> = spec
+            .rules
+            .iter()
+            .filter(|rule| rule.tier == tier)
+            .map(|rule| self.permission(rule))
+            .collect::<Option<_>>()?;
+        let missing: Vec<_> = wanted
+            .iter()
+            .filter(|wanted| rules.iter().all(|rule| rule.permission != **wanted))
+            .cloned()
+            .collect();
         if !missing.is_empty() {
             // Obsolete rules stay until these exist, so that a changed rule interrupts no traffic.
             self.act(&role, serial, Action::AddRules(missing));
@@ -80,19 +92,34 @@ impl Planner<'_> {
         };
         let mut members = BTreeSet::new();
         let ports = Vec::from_iter(spec.masters().cloned().map(Role::Port));
-        for entry in self.ledger.entries().filter(|entry| (entry.state == State::Ready || entry.is_held) && ports.contains(&entry.role)) {
+        for entry in self
+            .ledger
+            .entries()
+            .filter(|entry| (entry.state == State::Ready || entry.is_held) && ports.contains(&entry.role))
+        {
             match self.presence(entry) {
-                Presence::Present(resource) => members.extend(resource.address.clone().map(|address| (address, port))),
+                Presence::Present(resource) => {
+                    members.extend(resource.address.clone().map(|address| (address, port)))
+                }
                 Presence::Absent => {}
                 Presence::Unknown => return None,
             }
         }
         let others = observed.iter().filter(|(key, _)| !members.contains(*key));
-        let foreign = BTreeSet::from_iter(others.filter(|(_, member)| !member.is_ours).map(|(key, _)| key.clone()));
-        let is_set = |key| observed.get(key).is_some_and(|member| !(retries && matches!(member.health, Health::Failed(_))));
-        if !members.is_empty() && (members.len() + foreign.len() != observed.len() || !members.iter().all(is_set)) {
+        let foreign =
+            BTreeSet::from_iter(others.filter(|(_, member)| !member.is_ours).map(|(key, _)| key.clone()));
+        let is_set = |key| {
+            observed.get(key).is_some_and(|member| !(retries && matches!(member.health, Health::Failed(_))))
+        };
+        if !members.is_empty()
+            && (members.len() + foreign.len() != observed.len() || !members.iter().all(is_set))
+        {
             let subnet = self.usable(&Role::Subnet)?.1.id.clone();
-            self.act(&Role::Balancer, serial, Action::SetMembers { pool: id.clone(), subnet, members, foreign });
+            self.act(
+                &Role::Balancer,
+                serial,
+                Action::SetMembers { pool: id.clone(), subnet, members, foreign },
+            );
         }
         Some(())
     }
@@ -103,7 +130,9 @@ impl Planner<'_> {
         match &address.port {
             None => drop(self.act(role, serial, Action::Associate(port.clone()))),
             // Taking it back would cut off the user's own server.
-            Some(other) if other != port => self.problem(role, format!("{} was moved to the port {other}", address.id)),
+            Some(other) if other != port => {
+                self.problem(role, format!("{} was moved to the port {other}", address.id))
+            }
             Some(_) => {}
         }
         Some(())

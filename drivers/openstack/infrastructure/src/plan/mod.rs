@@ -1,7 +1,7 @@
 //! Decides the next changes and calls: a pure function of the spec, the ledger, the observation and the time.
 //!
-//! The phases work on a copy of the ledger, so each sees the changes of those before it. The calls are valid only after the changes have
-//! been committed.
+//! The phases work on a copy of the ledger, so each sees the changes of those before it. The calls are valid
+//! only after the changes have been committed.
 
 mod create;
 mod delete;
@@ -84,7 +84,12 @@ pub(crate) fn plan(
 }
 
 /// Plans only the calls that repair drift, which need no commit.
-pub(crate) fn plan_repairs(spec: &Spec, ledger: &Ledger, observation: &Observation, now_ms: u64) -> (Vec<(u64, Action)>, Vec<Problem>) {
+pub(crate) fn plan_repairs(
+    spec: &Spec,
+    ledger: &Ledger,
+    observation: &Observation,
+    now_ms: u64,
+) -> (Vec<(u64, Action)>, Vec<Problem>) {
     let mut planner = Planner::new(Some(spec), ledger, observation, now_ms);
     planner.repair(spec, true);
     (planner.actions.into_values().flatten().collect(), planner.problems)
@@ -110,7 +115,9 @@ impl<'a> Planner<'a> {
             group: None,
             message: error.clone(),
         });
-        let own = ledger.entries().filter_map(|entry| Some(Problem::of(&entry.role, observation.error(entry)?.clone())));
+        let own = ledger
+            .entries()
+            .filter_map(|entry| Some(Problem::of(&entry.role, observation.error(entry)?.clone())));
         let problems = general.chain(own).collect();
         let changes = Vec::new();
         let actions = BTreeMap::new();
@@ -178,7 +185,11 @@ impl<'a> Planner<'a> {
 
     /// The serial and the resource of a role, if others can build on it now.
     fn usable(&self, role: &Role) -> Option<(u64, &'a Resource)> {
-        let entry = self.ledger.live(role).filter(|entry| matches!(entry.state, State::Ready | State::Borrowed))?;
-        self.observation.resource(entry).filter(|resource| resource.health == Health::Ready).map(|resource| (entry.serial, resource))
+        let entry =
+            self.ledger.live(role).filter(|entry| matches!(entry.state, State::Ready | State::Borrowed))?;
+        self.observation
+            .resource(entry)
+            .filter(|resource| resource.health == Health::Ready)
+            .map(|resource| (entry.serial, resource))
     }
 }

@@ -1,7 +1,8 @@
 //! Puts a new cluster's master first, because workers cannot join before its API server runs.
 //!
-//! A pass waits for its slowest call, and Nova builds the servers of one pass in any order. So the calls that no master waits for are left
-//! to the pass after the one that requests the masters' servers. Nothing waits for a build, or for a call that has failed.
+//! A pass waits for its slowest call, and Nova builds the servers of one pass in any order. So the calls that
+//! no master waits for are left to the pass after the one that requests the masters' servers. Nothing waits
+//! for a build, or for a call that has failed.
 
 use super::{Action, Planner};
 use crate::{
@@ -20,10 +21,13 @@ pub(super) fn is_of_worker(spec: &Spec, role: &Role) -> bool {
 }
 
 impl Planner<'_> {
-    /// Whether a role is a worker's, and this pass requests the first servers of masters. Their roles must have been planned.
+    /// Whether a role is a worker's, and this pass requests the first servers of masters. Their roles must
+    /// have been planned.
     pub(super) fn yields_to_masters(&self, spec: &Spec, role: &Role) -> bool {
         let mut masters = spec.nodes.iter().filter(|(_, node)| node.tier == Tier::Masters);
-        self.is_starting && is_of_worker(spec, role) && masters.any(|(id, _)| self.ledger.live(&Role::Server(id.clone())).is_some())
+        self.is_starting
+            && is_of_worker(spec, role)
+            && masters.any(|(id, _)| self.ledger.live(&Role::Server(id.clone())).is_some())
     }
 
     /// Drops the calls for new rules, unless the pass has no others.

@@ -1,7 +1,8 @@
 //! Checks the project's quota before anything is created.
 //!
-//! A new cluster must fit as a whole. Later, the shared resources and each node group are checked apart, so that a group that is too large
-//! holds up no other. A limit that could not be read stops nothing: the cloud enforces it anyway.
+//! A new cluster must fit as a whole. Later, the shared resources and each node group are checked apart, so
+//! that a group that is too large holds up no other. A limit that could not be read stops nothing: the cloud
+//! enforces it anyway.
 
 use std::collections::BTreeMap;
 
@@ -21,14 +22,18 @@ pub(crate) fn cost(spec: &Spec, role: &Role) -> Vec<(Quota, u64)> {
     let mut cost = vec![(Quota::Count(role.kind()), 1)];
     cost.extend(spec.volume(role).map(|volume| (Quota::VolumeGb, volume.size_gb)));
     match role {
-        Role::SecurityGroup(tier) => {
-            cost.push((Quota::Rules, DEFAULT_RULES + spec.rules.iter().filter(|rule| rule.tier == *tier).count() as u64))
-        }
+        Role::SecurityGroup(tier) => cost.push((
+            Quota::Rules,
+            DEFAULT_RULES + spec.rules.iter().filter(|rule| rule.tier == *tier).count() as u64,
+        )),
         // The router's interfaces, and the load balancer's address.
         Role::Router | Role::Ipv6Subnet | Role::Balancer => cost.push((Quota::Count(Kind::Port), 1)),
         Role::Server(node) => {
             cost.extend(
-                spec.nodes.get(node).into_iter().flat_map(|node| [(Quota::Cores, node.flavor.cores), (Quota::RamMb, node.flavor.ram_mb)]),
+                spec.nodes
+                    .get(node)
+                    .into_iter()
+                    .flat_map(|node| [(Quota::Cores, node.flavor.cores), (Quota::RamMb, node.flavor.ram_mb)]),
             );
         }
         _ => {}
@@ -68,23 +73,35 @@ impl Planner<'_> {
                 *sum = sum.saturating_add(amount);
             }
         }
-        let has_workers = |group: &str| spec.nodes.iter().any(|(id, node)| id.group == group && node.tier == Tier::Workers);
+        let has_workers =
+            |group: &str| spec.nodes.iter().any(|(id, node)| id.group == group && node.tier == Tier::Workers);
         let mut needs = Vec::from_iter(needs);
         needs.sort_by_cached_key(|(group, _)| group.as_deref().is_some_and(has_workers));
 
-        let mut available =
-            BTreeMap::from_iter(self.observation.quotas.unused.iter().map(|(quota, left)| (*quota, 0_u64.saturating_add_signed(*left))));
+        let mut available = BTreeMap::from_iter(
+            self.observation
+                .quotas
+                .unused
+                .iter()
+                .map(|(quota, left)| (*quota, 0_u64.saturating_add_signed(*left))),
+        );
         for (group, need) in needs {
             let shortage = |(quota, needed): (&Quota, &u64)| {
-                available.get(quota).filter(|left| *left < needed).map(|left| format!("{needed} {} ({left} available)", unit(*quota)))
+                available
+                    .get(quota)
+                    .filter(|left| *left < needed)
+                    .map(|left| format!("{needed} {} ({left} available)", unit(*quota)))
             };
             let shortages: Vec<_> = need.iter().filter_map(shortage).collect();
             if shortages.is_empty() {
                 available.iter_mut().for_each(|(quota, left)| *left -= need.get(quota).unwrap_or(&0));
                 continue;
             }
-            let subject = group.as_ref().map_or_else(|| "the cluster".to_owned(), |group| format!("the node group {group}"));
-            let message = format!("the project's quota is too small: {subject} needs {}", shortages.join(", "));
+            let subject = group
+                .as_ref()
+                .map_or_else(|| "the cluster".to_owned(), |group| format!("the node group {group}"));
+            let message =
+                format!("the project's quota is too small: {subject} needs {}", shortages.join(", "));
             self.problems.push(Problem { role: None, group: group.clone(), message });
             vacant.retain(|role| group_of(role) != group);
         }

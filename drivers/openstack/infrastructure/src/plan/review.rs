@@ -10,16 +10,21 @@ use crate::{
     spec::Tier,
 };
 
-/// An intent whose resource has not appeared after this time is given up. That is safe at any time; a shorter one only wastes resources.
+/// An intent whose resource has not appeared after this time is given up. That is safe at any time; a shorter
+/// one only wastes resources.
 const ABANDON_AFTER_MS: u64 = 15_000;
-/// The same if the request was sent and has no clear result. It doubles with each attempt, so that even a very slow cloud gets its time.
+/// The same if the request was sent and has no clear result. It doubles with each attempt, so that even a
+/// very slow cloud gets its time.
 const SLOW_CREATE_MS: u64 = 60_000;
 const MAX_DOUBLINGS: u32 = 3;
-/// The time after its intent within which a create request normally takes effect. The deletion of a cluster waits for it.
+/// The time after its intent within which a create request normally takes effect. The deletion of a cluster
+/// waits for it.
 const LATE_CALL_MS: u64 = 75_000;
-/// An abandoned intent is remembered this long, for a request that a frozen owner or a stalled service has held.
+/// An abandoned intent is remembered this long, for a request that a frozen owner or a stalled service has
+/// held.
 const TOMBSTONE_MS: u64 = 3_600_000;
-/// A resource that is not ready after this time has failed. Bare-metal servers and large images take tens of minutes.
+/// A resource that is not ready after this time has failed. Bare-metal servers and large images take tens of
+/// minutes.
 const BUILD_TIMEOUT_MS: u64 = 3_600_000;
 /// From this time on, users are told of a resource that is not ready.
 const SLOW_BUILD_MS: u64 = 300_000;
@@ -31,12 +36,15 @@ impl Planner<'_> {
     pub(super) fn resolve_intents(&mut self, cluster: &str) -> Result<(), InvalidChange> {
         let recorded: BTreeSet<_> = self.ledger.entries().filter_map(|entry| entry.id.clone()).collect();
         let listings = &self.observation.listings;
-        let mut candidates: Vec<_> =
-            listings.iter().flat_map(|(kind, list)| list.present.values().map(move |found| (*kind, found))).collect();
+        let mut candidates: Vec<_> = listings
+            .iter()
+            .flat_map(|(kind, list)| list.present.values().map(move |found| (*kind, found)))
+            .collect();
         candidates.retain(|(_, resource)| !recorded.contains(&resource.id));
         // Of several with one mark, the oldest is the original. It is inserted last.
         candidates.sort_by_key(|(_, resource)| (&resource.created_at, &resource.id));
-        let by_mark: BTreeMap<_, _> = candidates.iter().rev().map(|(kind, found)| ((*kind, found.mark.clone()), &found.id)).collect();
+        let by_mark: BTreeMap<_, _> =
+            candidates.iter().rev().map(|(kind, found)| ((*kind, found.mark.clone()), &found.id)).collect();
 
         for Entry { serial, .. } in self.entries(&[State::Intended, State::Abandoned]) {
             // Giving up a server may have abandoned this intent meanwhile.
@@ -49,12 +57,20 @@ impl Planner<'_> {
                 (None, State::Intended) if is_missing && age_ms >= self.patience_ms(&entry) => {
                     self.change(Change::Abandon(entry.serial))?;
                     let cause = entry.doubt.map(|error| format!(": {error}")).unwrap_or_default();
-                    self.fail(&entry.role, format!("the outcome of the create request is unknown{cause}"), false)?;
+                    self.fail(
+                        &entry.role,
+                        format!("the outcome of the create request is unknown{cause}"),
+                        false,
+                    )?;
                     self.wait(&entry.role);
                 }
                 (None, State::Intended) => self.wait(&entry.role),
-                (None, _) if is_missing && age_ms >= TOMBSTONE_MS => self.change(Change::Forget(entry.serial))?,
-                (None, _) if self.spec.is_none() && (age_ms < LATE_CALL_MS || !is_missing) => self.wait(&entry.role),
+                (None, _) if is_missing && age_ms >= TOMBSTONE_MS => {
+                    self.change(Change::Forget(entry.serial))?
+                }
+                (None, _) if self.spec.is_none() && (age_ms < LATE_CALL_MS || !is_missing) => {
+                    self.wait(&entry.role)
+                }
                 (None, _) => {}
             }
         }
@@ -71,7 +87,9 @@ impl Planner<'_> {
         let in_use = self.ledger.in_use();
         for Entry { serial, .. } in self.entries(&[State::Created, State::Ready, State::Borrowed]) {
             // The failure of a server may have condemned this one meanwhile.
-            let Some(entry) = self.ledger.entry(serial).filter(|entry| entry.state.is_live()).cloned() else { continue };
+            let Some(entry) = self.ledger.entry(serial).filter(|entry| entry.state.is_live()).cloned() else {
+                continue;
+            };
             match entry.state {
                 State::Borrowed if !self.wants(&entry.role) => self.change(Change::Forget(serial))?,
                 _ if self.changes.len() >= MAX_CHANGES => self.wait(&entry.role),
@@ -80,7 +98,8 @@ impl Planner<'_> {
                 _ => self.review_ready(&entry, in_use.contains(&serial))?,
             }
         }
-        let obsolete: Vec<_> = self.ledger.failures().keys().filter(|role| !self.wants(role)).cloned().collect();
+        let obsolete: Vec<_> =
+            self.ledger.failures().keys().filter(|role| !self.wants(role)).cloned().collect();
         obsolete.into_iter().try_for_each(|role| self.change(Change::Retry(role)))
     }
 
@@ -102,7 +121,13 @@ impl Planner<'_> {
                 format!("its status was still {status} after {} minutes", BUILD_TIMEOUT_MS / 60_000)
             }
             Some(Health::Busy(status)) if self.age_ms(entry.recorded_ms) >= SLOW_BUILD_MS => {
-                self.problem(&entry.role, format!("its status is still {status} after more than {} minutes", SLOW_BUILD_MS / 60_000));
+                self.problem(
+                    &entry.role,
+                    format!(
+                        "its status is still {status} after more than {} minutes",
+                        SLOW_BUILD_MS / 60_000
+                    ),
+                );
                 self.wait(&entry.role);
                 return Ok(());
             }
@@ -120,7 +145,8 @@ impl Planner<'_> {
         match self.presence(entry) {
             Presence::Present(resource) => match &resource.health {
                 Health::Ready => {}
-                // Each change of its members passes through such a status. The others' can last for ever, as a stopped server's does.
+                // Each change of its members passes through such a status. The others' can last for ever, as
+                // a stopped server's does.
                 Health::Busy(_) if role.kind() == Kind::Balancer => self.wait(role),
                 Health::Busy(status) => self.problem(role, format!("its status is {status}")),
                 Health::Deleting => self.problem(role, "it is being deleted".to_owned()),
@@ -129,20 +155,23 @@ impl Planner<'_> {
             Presence::Absent if entry.state == State::Ready && self.is_replaceable(role, is_used) => {
                 self.change(Change::Condemn(entry.serial))?;
             }
-            Presence::Absent => self.problem(role, format!("{} does not exist", entry.id.as_deref().unwrap_or_default())),
+            Presence::Absent => {
+                self.problem(role, format!("{} does not exist", entry.id.as_deref().unwrap_or_default()))
+            }
             Presence::Unknown => self.wait(role),
         }
         Ok(())
     }
 
-    /// Whether a new resource can stand in for one that has disappeared. Certificates and kubeconfigs name the API's address.
+    /// Whether a new resource can stand in for one that has disappeared. Certificates and kubeconfigs name
+    /// the API's address.
     fn is_replaceable(&self, role: &Role, is_used: bool) -> bool {
         match role {
             Role::Server(_) | Role::BalancerAddress => false,
             Role::Balancer | Role::VirtualIp => self.spec.is_some_and(|spec| spec.balancer_address.is_some()),
-            Role::Address(node) => {
-                self.spec.is_some_and(|spec| spec.balancer.is_some() || spec.nodes.get(node).is_some_and(|node| node.tier == Tier::Workers))
-            }
+            Role::Address(node) => self.spec.is_some_and(|spec| {
+                spec.balancer.is_some() || spec.nodes.get(node).is_some_and(|node| node.tier == Tier::Workers)
+            }),
             // Neutron deletes a SLAAC subnet that ports use, and gives them addresses of a new one.
             Role::Router | Role::ServerGroup(_) | Role::Ipv6Subnet => true,
             _ => !is_used,

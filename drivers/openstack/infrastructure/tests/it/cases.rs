@@ -42,7 +42,10 @@ async fn a_cluster_with_volumes_is_built_at_once_left_alone_and_deleted() {
     let began = Instant::now();
     add_node(&mut spec, "master", 0).data_volume = volume();
     add_node(&mut spec, "worker", 1).boot_volume = volume();
-    assert_eq!(stages(&world.run_for(Some(&spec), 10).await), [Stage::Preparing, Stage::Building, Stage::Preparing]);
+    assert_eq!(
+        stages(&world.run_for(Some(&spec), 10).await),
+        [Stage::Preparing, Stage::Building, Stage::Preparing]
+    );
     assert_eq!(stages(&world.converge(Some(&spec)).await), [Stage::Running; 3]);
     assert!(began.elapsed() < 3 * BUILD, "the volumes, then the servers: {:?}", began.elapsed());
     let calls = world.link.shared().changes.len();
@@ -64,7 +67,9 @@ async fn workers_and_rules_are_requested_one_pass_after_the_master_even_if_that_
         add_node(&mut spec, "gpu", 0);
         let seen = Arc::clone(&requests);
         world.script(move |request, body| {
-            let name = body["server"]["name"].as_str().or(request.line.contains("/security-group-rules").then_some("rules"));
+            let name = body["server"]["name"]
+                .as_str()
+                .or(request.line.contains("/security-group-rules").then_some("rules"));
             seen.lock().unwrap().extend(name.filter(|_| request.changes()).map(str::to_owned));
             if name == Some("master-0") { fate } else { Fate::Normal }
         });
@@ -101,7 +106,9 @@ async fn only_nova_is_read_while_only_servers_build_and_the_quota_is_read_once()
 
 #[tokio::test(start_paused = true)]
 async fn drift_during_a_build_is_repaired_before_the_cluster_is_settled_or_within_half_a_minute() {
-    let has_rule = |world: &World| world.resource("security_groups", &Role::SecurityGroup(Tier::Masters)).to_string().contains(":2379");
+    let has_rule = |world: &World| {
+        world.resource("security_groups", &Role::SecurityGroup(Tier::Masters)).to_string().contains(":2379")
+    };
     for is_stuck in [false, true] {
         let world = World::new();
         let spec = spec(1);
@@ -142,7 +149,12 @@ async fn every_kind_of_resource_is_adopted_after_a_lost_response() {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_resource_is_deleted_and_its_successor_stays() {
-    for request in ["POST /compute/v2.1/servers ", "POST /network/v2.0/ports", "POST /load-balancer", "POST /network/v2.0/routers"] {
+    for request in [
+        "POST /compute/v2.1/servers ",
+        "POST /network/v2.0/ports",
+        "POST /load-balancer",
+        "POST /network/v2.0/routers",
+    ] {
         let world = World::new();
         let spec = spec(1);
         world.inject(request, 1, Fate::Late(Duration::from_secs(300)));
@@ -172,9 +184,15 @@ async fn a_failing_server_is_retried_alone_three_times_and_leaves_nothing() {
     let spec = spec(2);
     world.inject(r#""name":"worker-1""#, u32::MAX, Fate::BuildFails);
     let report = world.settle(Some(&spec)).await;
-    assert_eq!(problems(&report), ["server of worker-1: No valid host was found. There are not enough hosts available. (3 attempts)"]);
+    assert_eq!(
+        problems(&report),
+        ["server of worker-1: No valid host was found. There are not enough hosts available. (3 attempts)"]
+    );
     assert_eq!(stages(&report), [Stage::Running, Stage::Running, Stage::Failed]);
-    assert_eq!(world.cloud(|cloud| ["servers", "floatingips"].map(|kind| cloud.resources.list(kind).len())), [2, 3]);
+    assert_eq!(
+        world.cloud(|cloud| ["servers", "floatingips"].map(|kind| cloud.resources.list(kind).len())),
+        [2, 3]
+    );
     world.script(|_, _| Fate::Normal);
     world.retry().await;
     assert_eq!(world.converge(Some(&spec)).await.nodes[&id("worker", 0)], report.nodes[&id("worker", 0)]);
@@ -238,7 +256,10 @@ async fn a_failed_request_never_means_absence() {
             "{fate:?}"
         );
         assert!(!world.run_for(None, 30).await.is_settled());
-        assert_eq!((world.owner.ledger().entries().count(), world.link.shared().changes.len()), (ledger.entries().count(), 0));
+        assert_eq!(
+            (world.owner.ledger().entries().count(), world.link.shared().changes.len()),
+            (ledger.entries().count(), 0)
+        );
     }
 }
 
@@ -248,11 +269,19 @@ async fn a_server_in_a_cell_that_is_down_is_unknown_and_affects_only_its_group()
     let world = created(&spec).await;
     let server = world.id(&worker(0));
     world.remove("servers", &server);
-    world.script(move |request, _| if request.line.ends_with(&server) { Fate::Rejected(500) } else { Fate::Normal });
+    world.script(
+        move |request, _| if request.line.ends_with(&server) { Fate::Rejected(500) } else { Fate::Normal },
+    );
     add_node(&mut spec, "gpu", 0);
     let report = world.run_for(Some(&spec), 40).await;
-    assert_eq!((stages(&report), &report.pending), (vec![Stage::Running, Stage::Running, Stage::Unknown], &[worker(0)].into()));
-    assert_eq!(report.problems.iter().map(|problem| problem.group.as_deref()).collect::<Vec<_>>(), [Some("worker")]);
+    assert_eq!(
+        (stages(&report), &report.pending),
+        (vec![Stage::Running, Stage::Running, Stage::Unknown], &[worker(0)].into())
+    );
+    assert_eq!(
+        report.problems.iter().map(|problem| problem.group.as_deref()).collect::<Vec<_>>(),
+        [Some("worker")]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -260,7 +289,11 @@ async fn a_new_cluster_that_exceeds_the_quota_creates_nothing() {
     let world = World::new();
     world.cloud(|cloud| cloud.quotas.extend([("servers", 2), ("ports", 4)]));
     let report = world.settle(Some(&spec(2))).await;
-    assert_eq!(problems(&report), ["the project's quota is too small: the cluster needs 5 ports (4 available), 3 instances (2 available)"]);
+    assert_eq!(
+        problems(&report),
+        ["the project's quota is too small: the cluster needs 5 ports (4 available), 3 instances (2 \
+          available)"]
+    );
     assert_eq!(world.link.shared().changes, [""; 0]);
     world.converge(Some(&spec(1))).await;
 }
@@ -274,8 +307,14 @@ async fn a_group_that_exceeds_the_quota_holds_up_no_other() {
         add_node(&mut spec, group, index);
     }
     let report = world.settle(Some(&spec)).await;
-    assert_eq!(problems(&report), ["the project's quota is too small: the node group large needs 2 instances (0 available)"]);
-    assert_eq!(stages(&report), [Stage::Preparing, Stage::Preparing, Stage::Running, Stage::Running, Stage::Running]);
+    assert_eq!(
+        problems(&report),
+        ["the project's quota is too small: the node group large needs 2 instances (0 available)"]
+    );
+    assert_eq!(
+        stages(&report),
+        [Stage::Preparing, Stage::Preparing, Stage::Running, Stage::Running, Stage::Running]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -286,7 +325,16 @@ async fn the_successor_of_a_failed_server_waits_for_its_quota() {
     world.cloud(|cloud| cloud.quotas.insert("servers", 1));
     world.inject("POST /compute/v2.1/servers ", 1, Fate::BuildFails);
     world.converge(Some(&spec)).await;
-    assert_eq!(world.link.shared().changes.iter().filter(|line| line.starts_with("POST") && line.ends_with("/servers")).count(), 2);
+    assert_eq!(
+        world
+            .link
+            .shared()
+            .changes
+            .iter()
+            .filter(|line| line.starts_with("POST") && line.ends_with("/servers"))
+            .count(),
+        2
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -313,7 +361,12 @@ async fn drift_is_repaired_and_the_users_rules_stay() {
     });
     spec.rules[0].ports = Some((8443, 8443));
     world.converge(Some(&spec)).await;
-    assert!(world.resource("security_groups", &group)["security_group_rules"].as_array().unwrap().contains(&own_rule));
+    assert!(
+        world.resource("security_groups", &group)["security_group_rules"]
+            .as_array()
+            .unwrap()
+            .contains(&own_rule)
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -335,7 +388,10 @@ async fn servers_and_addresses_that_have_served_are_reported_and_not_replaced() 
         "server of worker-1: Nova reports the status ERROR".to_owned(),
         "server of worker-2: its status is SHUTOFF".to_owned(),
     ];
-    assert_eq!((found, stages(&report)), (expected.to_vec(), vec![Stage::Running, Stage::Down, Stage::Down, Stage::Down]));
+    assert_eq!(
+        (found, stages(&report)),
+        (expected.to_vec(), vec![Stage::Running, Stage::Down, Stage::Down, Stage::Down])
+    );
     assert_eq!(world.link.shared().changes, [""; 0]);
     world.converge(None).await;
 }
@@ -349,7 +405,12 @@ async fn recorded_ids_count_and_names_tags_and_marks_do_not() {
     world.plant_copies();
     for kind in ["networks", "ports", "servers", "volumes", "loadbalancers"] {
         world.cloud(|cloud| {
-            for resource in cloud.resources.all(kind).iter_mut().filter(|resource| ids.iter().any(|id| resource["id"] == *id)) {
+            for resource in cloud
+                .resources
+                .all(kind)
+                .iter_mut()
+                .filter(|resource| ids.iter().any(|id| resource["id"] == *id))
+            {
                 resource["tags"] = json!([]);
                 resource["metadata"] = json!({});
                 resource["description"] = json!("edited");
@@ -367,7 +428,8 @@ async fn a_server_that_is_given_the_mark_of_an_abandoned_attempt_stays() {
     let spec = spec(0);
     world.inject("POST /compute/v2.1/servers ", 1, Fate::Rejected(500));
     let report = world.converge(Some(&spec)).await;
-    let mark = world.owner.ledger().entries().find(|entry| entry.state == State::Abandoned).unwrap().mark(CLUSTER);
+    let mark =
+        world.owner.ledger().entries().find(|entry| entry.state == State::Abandoned).unwrap().mark(CLUSTER);
     world.cloud(|cloud| cloud.resources.all("servers")[0]["metadata"]["jeroboam.mark"] = mark.into());
     assert_eq!(world.converge(Some(&spec)).await, report);
 }
@@ -375,14 +437,20 @@ async fn a_server_that_is_given_the_mark_of_an_abandoned_attempt_stays() {
 #[tokio::test(start_paused = true)]
 async fn a_foreign_port_that_blocks_the_deletion_is_named_and_kept() {
     let mut world = created(&spec(0)).await;
-    let port = world.plant("ports", json!({"name": "database", "fixed_ips": [{"subnet_id": world.id(&Role::Subnet)}]}));
+    let port = world
+        .plant("ports", json!({"name": "database", "fixed_ips": [{"subnet_id": world.id(&Role::Subnet)}]}));
     let report = world.run_for(None, 120).await;
-    assert!(!report.is_settled() && problems(&report)[0].ends_with(&format!("Ports in the way: {port} (database).")), "{report:?}");
+    assert!(
+        !report.is_settled()
+            && problems(&report)[0].ends_with(&format!("Ports in the way: {port} (database).")),
+        "{report:?}"
+    );
     world.unplant("ports", &port);
     world.converge(None).await;
 }
 
-/// The least time is Neutron's: a port and a floating IP for each node at the permitted rate. The servers can be built meanwhile.
+/// The least time is Neutron's: a port and a floating IP for each node at the permitted rate. The servers can
+/// be built meanwhile.
 #[tokio::test(start_paused = true)]
 async fn five_hundred_nodes_take_little_more_than_the_rate_limit_allows() {
     let world = World::new();
@@ -391,6 +459,9 @@ async fn five_hundred_nodes_take_little_more_than_the_rate_limit_allows() {
     world.cloud(|cloud| cloud.resources.page_size = Some(1000));
     world.converge(Some(&spec)).await;
     let ratio = began.elapsed().as_secs_f64() / (1000.0 / f64::from(PER_SECOND));
-    println!("500 nodes: {ratio:.2} times the least time, in virtual time; requests: {:?}", world.link.shared().counts);
+    println!(
+        "500 nodes: {ratio:.2} times the least time, in virtual time; requests: {:?}",
+        world.link.shared().counts
+    );
     assert!(ratio <= 1.2, "{ratio}");
 }

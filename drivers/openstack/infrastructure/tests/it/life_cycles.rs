@@ -13,7 +13,8 @@ use crate::{
     world::World,
 };
 
-/// The latest effect of a call. It exceeds the time that a deletion waits, so some resources are found only through their tombstones.
+/// The latest effect of a call. It exceeds the time that a deletion waits, so some resources are found only
+/// through their tombstones.
 const LATEST: Duration = Duration::from_secs(400);
 
 fn add_random_node(spec: &mut Spec, group: &str, index: u64, random: &mut RandomSource) {
@@ -31,7 +32,15 @@ fn disturb(world: &World, mut random: RandomSource) {
         }
         let longest = if random.percent(80) { 40 } else { LATEST.as_secs() };
         let late = Fate::Late(Duration::from_secs(random.between(1, longest)));
-        let fates = [late, late, Fate::ResponseLost, Fate::BuildFails, Fate::Unreachable, Fate::Rejected(429), Fate::Rejected(500)];
+        let fates = [
+            late,
+            late,
+            Fate::ResponseLost,
+            Fate::BuildFails,
+            Fate::Unreachable,
+            Fate::Rejected(429),
+            Fate::Rejected(500),
+        ];
         *random.pick(&fates).unwrap()
     });
 }
@@ -97,18 +106,26 @@ async fn life_cycle(seed: u64) {
     spec.balancer.as_mut().unwrap().is_virtual_ip = seed.is_multiple_of(3);
     spec.balancer.take_if(|_| random.percent(30));
     world.cloud(|cloud| cloud.resources.page_size = random.percent(30).then_some(2));
-    world.plant("servers", json!({"name": "worker-0", "status": "ERROR", "tags": ["jeroboam.cluster=another"]}));
+    world.plant(
+        "servers",
+        json!({"name": "worker-0", "status": "ERROR", "tags": ["jeroboam.cluster=another"]}),
+    );
     (0..random.between(0, 3)).for_each(|index| add_random_node(&mut spec, "worker", index, &mut random));
 
     for index in 10..10 + random.between(1, 4) {
-        let ready: Vec<_> = world.owner.ledger().entries().filter(|entry| entry.state == State::Ready).cloned().collect();
+        let ready: Vec<_> =
+            world.owner.ledger().entries().filter(|entry| entry.state == State::Ready).cloned().collect();
         struggle(&mut world, Some(&spec), &mut random).await;
         // Otherwise the next change, or the deletion, meets unfinished work.
         if random.percent(60) {
             recover(&world, Some(&spec)).await;
         }
-        let servers = ready.iter().filter(|entry| matches!(&entry.role, Role::Server(node) if spec.nodes.contains_key(node)));
-        servers.for_each(|entry| assert_eq!(world.owner.ledger().live(&entry.role), Some(entry), "a ready server was replaced"));
+        let servers = ready
+            .iter()
+            .filter(|entry| matches!(&entry.role, Role::Server(node) if spec.nodes.contains_key(node)));
+        servers.for_each(|entry| {
+            assert_eq!(world.owner.ledger().live(&entry.role), Some(entry), "a ready server was replaced")
+        });
 
         let group = *random.pick(&["master", "worker", "gpu"]).unwrap();
         spec.nodes.retain(|id, node| (node.tier == Tier::Masters && id.index == 0) || random.percent(70));
@@ -125,13 +142,19 @@ async fn life_cycle(seed: u64) {
 #[test]
 fn nothing_is_duplicated_or_leaked_and_nothing_foreign_is_touched() {
     let seeds = std::env::var("JEROBOAM_LIFE_CYCLES").unwrap_or_else(|_| "0..30".to_owned());
-    let (first, end) = seeds.split_once("..").map(|(first, end)| (first.parse().unwrap(), end.parse().unwrap())).unwrap();
+    let (first, end) =
+        seeds.split_once("..").map(|(first, end)| (first.parse().unwrap(), end.parse().unwrap())).unwrap();
     assert!(first < end, "{seeds} has no seed");
     for seed in first..end {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         // The checks of each request run in spawned tasks.
-        runtime.enable_time().start_paused(true).unhandled_panic(tokio::runtime::UnhandledPanic::ShutdownRuntime);
-        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| runtime.build().unwrap().block_on(life_cycle(seed))));
+        runtime
+            .enable_time()
+            .start_paused(true)
+            .unhandled_panic(tokio::runtime::UnhandledPanic::ShutdownRuntime);
+        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+            runtime.build().unwrap().block_on(life_cycle(seed))
+        }));
         assert!(result.is_ok(), "repeat with JEROBOAM_LIFE_CYCLES={seed}..{}", seed + 1);
     }
 }

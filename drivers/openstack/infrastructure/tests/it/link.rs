@@ -98,9 +98,12 @@ impl Link {
             let id = path.trim_end_matches("/action").rsplit('/').next().unwrap();
             let mut shared = self.shared.lock().unwrap();
             let log = self.log.lock().unwrap();
-            shared
-                .condemned
-                .extend(log.ledger.entries().filter(|entry| entry.state == State::Condemned).filter_map(|entry| entry.id.clone()));
+            shared.condemned.extend(
+                log.ledger
+                    .entries()
+                    .filter(|entry| entry.state == State::Condemned)
+                    .filter_map(|entry| entry.id.clone()),
+            );
             assert!(shared.condemned.contains(id), "{path} was not condemned");
         }
     }
@@ -111,11 +114,23 @@ impl Link {
         let (response, _) = shared.cloud.execute(request, "");
         if request.changes() {
             shared.changes.push(request.line.clone());
-            let has_mark = request.line.starts_with("POST") && body.to_string().contains(&format!("{} ", crate::sample::CLUSTER));
-            assert!(!has_mark || response.status >= 300 || shared.accepted.insert(body.to_string()), "created twice: {body}");
+            let has_mark = request.line.starts_with("POST")
+                && body.to_string().contains(&format!("{} ", crate::sample::CLUSTER));
+            assert!(
+                !has_mark || response.status >= 300 || shared.accepted.insert(body.to_string()),
+                "created twice: {body}"
+            );
         }
-        let headers = response.token.iter().map(|token| ("x-subject-token".parse().unwrap(), token.parse().unwrap())).collect();
-        HttpResponse { status: response.status.try_into().unwrap(), headers, body: response.body.to_string().into() }
+        let headers = response
+            .token
+            .iter()
+            .map(|token| ("x-subject-token".parse().unwrap(), token.parse().unwrap()))
+            .collect();
+        HttpResponse {
+            status: response.status.try_into().unwrap(),
+            headers,
+            body: response.body.to_string().into(),
+        }
     }
 }
 
@@ -136,7 +151,8 @@ impl Transport for Link {
         let service = service.to_owned();
         let reason = "injected".to_owned();
         let error = |status: u16| {
-            let headers = HeaderMap::from_iter((status == 429).then(|| ("retry-after".parse().unwrap(), 3.into())));
+            let headers =
+                HeaderMap::from_iter((status == 429).then(|| ("retry-after".parse().unwrap(), 3.into())));
             Ok(HttpResponse { status: status.try_into().unwrap(), headers, body: "injected".into() })
         };
         let delay = match fate {

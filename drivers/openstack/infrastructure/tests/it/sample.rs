@@ -128,6 +128,10 @@ impl Owner for Member {
             return Err(CommitError::Deposed);
         }
         log.ledger.apply(self.now_ms(), &changes).unwrap();
-        if std::mem::take(&mut log.loses_response) { Err(CommitError::Unknown) } else { Ok(log.ledger.clone()) }
+        if std::mem::take(&mut log.loses_response) {
+            Err(CommitError::Unknown)
+        } else {
+            Ok(log.ledger.clone())
+        }
     }
 }

@@ -1,4 +1,5 @@
-//! Scenarios in which an emptied member starts with `bootstrap = true`. It must refuse to create a second group.
+//! Scenarios in which an emptied member starts with `bootstrap = true`. It must refuse to create a second
+//! group.
 
 use std::time::Duration;
 
@@ -15,7 +16,9 @@ pub(super) async fn after_wipe(run: &mut FaultRun, scenario: Scenario) -> Result
     run.create_through(&[victim], "before", 30).await?;
     match scenario {
         Scenario::WipedBootstrapIsolated => drop(run.begin_on(FaultSpec::Partition, victim).await?),
-        Scenario::WipedBootstrapAlone => drop(run.begin(FaultSpec::Kill, &["n2", "n3"].map(str::to_owned)).await?),
+        Scenario::WipedBootstrapAlone => {
+            drop(run.begin(FaultSpec::Kill, &["n2", "n3"].map(str::to_owned)).await?)
+        }
         // No peer calls a removed member.
         Scenario::RemovedBootstrap => drop(run.harness.cluster.tell("n2", &["member", "remove", "1"]).await?),
         _ => {}
@@ -25,7 +28,9 @@ pub(super) async fn after_wipe(run: &mut FaultRun, scenario: Scenario) -> Result
     run.end(wipe).await?;
     let acknowledged = watch(run, victim, "after").await?;
     if acknowledged > 0 {
-        run.summary.finding(format!("the wiped {victim} founded a second group, which acknowledged {acknowledged} creates"));
+        run.summary.finding(format!(
+            "the wiped {victim} founded a second group, which acknowledged {acknowledged} creates"
+        ));
         return Ok(());
     }
     // 3 for the record of an earlier group, 4 for a certificate that may not bootstrap.

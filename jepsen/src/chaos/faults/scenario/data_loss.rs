@@ -21,7 +21,8 @@ const ELECTION: Duration = Duration::from_millis(1500);
 /// The bytes in the log's last block at which the bit is flipped: dozens of entries, and room for a few more.
 const LAST_BLOCK_FILL: std::ops::Range<u64> = 16_000..28_000;
 
-/// Entries exist only on the leader and on follower A. A loses them to a flipped bit, and returns before the leader does.
+/// Entries exist only on the leader and on follower A. A loses them to a flipped bit, and returns before the
+/// leader does.
 pub(super) async fn wal_bit_flip(run: &mut FaultRun) -> Result<(), Error> {
     let [_, _, lagging] = run.roles().await?;
     let partition = run.begin_on(FaultSpec::Partition, &lagging).await?;
@@ -39,7 +40,9 @@ pub(super) async fn wal_bit_flip(run: &mut FaultRun) -> Result<(), Error> {
     run.end(flip).await?;
     let endpoint = run.endpoint(&damaged)?;
     if Wait::every_ms(10, WATCH).holds(async || Ok(admin::is_ready(&endpoint).await)).await? {
-        run.summary.finding(format!("{damaged} is ready, although the only intact copy of its lost entries is down"));
+        run.summary.finding(format!(
+            "{damaged} is ready, although the only intact copy of its lost entries is down"
+        ));
     }
     // If the two have elected a leader, its entries now take the place of the lost ones.
     watch(run, &lagging, "after").await?;
@@ -60,11 +63,13 @@ async fn fill_last_block(run: &mut FaultRun, leader: &str, member: &str) -> Resu
 
 pub(super) fn wal_length(data: &Path) -> Result<u64, Error> {
     let newest = damage::files(data)?.into_iter().find(|(kind, _)| *kind == FileKind::LogWal);
-    let (_, path) = newest.ok_or_else(|| Error::Setup(format!("{} has no write-ahead log", data.display())))?;
+    let (_, path) =
+        newest.ok_or_else(|| Error::Setup(format!("{} has no write-ahead log", data.display())))?;
     Ok(fs::metadata(&path).map_err(Error::file("read", &path))?.len())
 }
 
-/// A follower returns from a copy of its directory that is one start old: first under the same leader, then under another.
+/// A follower returns from a copy of its directory that is one start old: first under the same leader, then
+/// under another.
 pub(super) async fn older_copy(run: &mut FaultRun) -> Result<(), Error> {
     let [leader, follower, _] = run.roles().await?;
     run.create_through(&[&follower], "first", 10).await?;

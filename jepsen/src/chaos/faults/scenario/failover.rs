@@ -1,6 +1,7 @@
 //! Failover with the default timeouts, on a slow network or on slow disks.
 //!
-//! The failover time runs from the SIGKILL of the leader to the first acknowledgement of a create that was sent after it.
+//! The failover time runs from the SIGKILL of the leader to the first acknowledgement of a create that was
+//! sent after it.
 
 use std::time::Duration;
 
@@ -33,9 +34,14 @@ const POLL_MS: u64 = 50;
 
 /// Kills the leader repeatedly while `condition` applies to all members.
 pub(super) async fn measure(run: &mut FaultRun, condition: Option<FaultSpec>) -> Result<(), Error> {
-    let (_, load) = run.harness.start_creates(&run.harness.api_client.with_attempt(ATTEMPT), "create", CREATES_PER_SECOND);
+    let (_, load) = run.harness.start_creates(
+        &run.harness.api_client.with_attempt(ATTEMPT),
+        "create",
+        CREATES_PER_SECOND,
+    );
     sleep(LOCAL_CALM).await;
-    let (kills, calm) = if condition.is_some() { (IMPAIRED_KILLS, ADAPTATION) } else { (LOCAL_KILLS, LOCAL_CALM) };
+    let (kills, calm) =
+        if condition.is_some() { (IMPAIRED_KILLS, ADAPTATION) } else { (LOCAL_KILLS, LOCAL_CALM) };
     if let Some(condition) = condition {
         run.begin(condition, &run.harness.cluster.names()).await?;
     }
@@ -57,23 +63,30 @@ pub(super) async fn measure(run: &mut FaultRun, condition: Option<FaultSpec>) ->
     table.row(&[name, format!("{} of {kills}", times.len()), shown, each.join(" ")]);
     run.summary.table(table);
     if run.targets && condition.is_none() && median > LOCAL_MEDIAN_TARGET_MS {
-        run.summary.missed(format!("the median failover takes {median:.0} ms; the target is {LOCAL_MEDIAN_TARGET_MS} ms"));
+        run.summary.missed(format!(
+            "the median failover takes {median:.0} ms; the target is {LOCAL_MEDIAN_TARGET_MS} ms"
+        ));
     }
     Ok(())
 }
 
-/// Kills the leader and restarts it after the failover. Returns the failover time in nanoseconds, or `None` after a finding.
+/// Kills the leader and restarts it after the failover. Returns the failover time in nanoseconds, or `None`
+/// after a finding.
 async fn fail_over(run: &mut FaultRun) -> Result<Option<u64>, Error> {
     let limit = FAILOVER_LIMIT.as_secs();
     if next_acknowledgement(&run.harness.recorder).await.is_none() {
-        run.summary.finding(format!("liveness: with all members running, no create was acknowledged within {limit} s"));
+        run.summary.finding(format!(
+            "liveness: with all members running, no create was acknowledged within {limit} s"
+        ));
         return Ok(None);
     }
     let [leader, ..] = run.roles().await?;
     let killed = run.harness.recorder.clock().now();
     let kill = run.begin_on(FaultSpec::Kill, &leader).await?;
     let Some(acknowledged) = next_acknowledgement(&run.harness.recorder).await else {
-        run.summary.finding(format!("liveness: no create was acknowledged within {limit} s after the leader {leader} was killed"));
+        run.summary.finding(format!(
+            "liveness: no create was acknowledged within {limit} s after the leader {leader} was killed"
+        ));
         return Ok(None);
     };
     run.end(kill).await?;
@@ -84,7 +97,12 @@ async fn fail_over(run: &mut FaultRun) -> Result<Option<u64>, Error> {
 /// The time of the first acknowledgement of a create that is sent from now on.
 async fn next_acknowledgement(recorder: &Recorder) -> Option<u64> {
     let from = recorder.len();
-    let first =
-        async || Ok(operation::pair(&recorder.since(from)).iter().filter(|one| one.outcome == Outcome::Ok).map(|one| one.ended).min());
+    let first = async || {
+        Ok(operation::pair(&recorder.since(from))
+            .iter()
+            .filter(|one| one.outcome == Outcome::Ok)
+            .map(|one| one.ended)
+            .min())
+    };
     Wait::every_ms(POLL_MS, FAILOVER_LIMIT).find("an acknowledgement", first).await.ok()
 }

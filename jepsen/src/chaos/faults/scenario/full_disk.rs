@@ -1,7 +1,8 @@
 //! Disks fill up while a tenant creates large templates.
 //!
-//! The free space is halved step by step until creates are refused, so the scenario does not depend on the alarm's threshold. A
-//! filler file takes most of the space: the tenant stays far below any quota, and only the space alarm can refuse its creates.
+//! The free space is halved step by step until creates are refused, so the scenario does not depend on the
+//! alarm's threshold. A filler file takes most of the space: the tenant stays far below any quota, and only
+//! the space alarm can refuse its creates.
 
 use std::time::Duration;
 
@@ -58,7 +59,8 @@ pub(super) async fn fill_and_release(run: &mut FaultRun) -> Result<(), Error> {
     run.injector.end_all(&mut run.harness.cluster).await?;
     if let Some(exit) = run.injector.exits().first() {
         let count = run.injector.exits().len();
-        run.summary.finding(format!("{count} members exited on a full disk; {}: {}", exit.member, exit.message));
+        run.summary
+            .finding(format!("{count} members exited on a full disk; {}: {}", exit.member, exit.message));
         return Ok(());
     }
     await_cleared(run, &members).await;
@@ -122,7 +124,11 @@ async fn check_alarmed_member(run: &mut FaultRun, member: &Endpoint, template: &
     for (duty, request, is_right) in checks {
         let attempt = member.send(&request, REQUEST).await;
         if !is_right(&attempt) {
-            run.summary.finding(format!("during the space alarm {} must {duty}: {}", member.name, describe(&attempt)));
+            run.summary.finding(format!(
+                "during the space alarm {} must {duty}: {}",
+                member.name,
+                describe(&attempt)
+            ));
         }
     }
 }
@@ -137,25 +143,34 @@ async fn await_cleared(run: &mut FaultRun, members: &[Endpoint]) {
             }
             if started.elapsed() > CLEARED_WITHIN {
                 let limit = CLEARED_WITHIN.as_secs();
-                return run.summary.finding(format!("{limit} s after the space is back, {} responds {}", member.name, describe(&attempt)));
+                return run.summary.finding(format!(
+                    "{limit} s after the space is back, {} responds {}",
+                    member.name,
+                    describe(&attempt)
+                ));
             }
             sleep(CREATE_INTERVAL).await;
         }
     }
-    run.summary.note(format!("all members accepted creates {:.1} s after the space was back", started.elapsed().as_secs_f64()));
+    run.summary.note(format!(
+        "all members accepted creates {:.1} s after the space was back",
+        started.elapsed().as_secs_f64()
+    ));
 }
 
 /// An error response that names the cause, as opposed to a crash, a quota or a missing leader.
 fn refused_for_space(attempt: &Attempt) -> bool {
     let Attempt::Answered(reply) = attempt else { return false };
     let text = reply.body.to_string().to_lowercase();
-    reply.status == 507 || (reply.status >= 400 && reply.status != 500 && (text.contains("space") || text.contains("disk")))
+    reply.status == 507
+        || (reply.status >= 400 && reply.status != 500 && (text.contains("space") || text.contains("disk")))
 }
 
 fn large_template(run: &mut FaultRun) -> Request {
     let key = run.harness.rng.key();
     let mut request = baymodel::create(&format!("{UNRECORDED}{key}"), 0, key);
-    let labels: Map<String, Value> = (0..LABELS).map(|number| (format!("l{number}"), "x".repeat(LABEL_BYTES).into())).collect();
+    let labels: Map<String, Value> =
+        (0..LABELS).map(|number| (format!("l{number}"), "x".repeat(LABEL_BYTES).into())).collect();
     if let Some(body) = &mut request.body {
         body["labels"] = labels.into();
     }

@@ -29,25 +29,31 @@ const OBSERVATION: Duration = Duration::from_secs(4);
 const AT_ONCE: Duration = Duration::from_millis(500);
 const POLL: Duration = Duration::from_millis(50);
 
-/// HAProxy must avoid an isolated member after this time: [`UNREADY_WITHIN`], two of its health checks, and a margin.
+/// HAProxy must avoid an isolated member after this time: [`UNREADY_WITHIN`], two of its health checks, and a
+/// margin.
 const REROUTED_WITHIN: Duration = Duration::from_millis(3500);
 /// The latency up to which a request counts as routed to a healthy member.
 const REROUTED_LATENCY: Duration = Duration::from_secs(1);
 /// Clients of this API wait this long for a response.
 const CLIENT_PATIENCE: Duration = Duration::from_secs(30);
-/// Requests come in bursts. With single requests, `balance leastconn` would avoid a member merely because one is stuck there.
+/// Requests come in bursts. With single requests, `balance leastconn` would avoid a member merely because one
+/// is stuck there.
 const BURST: usize = 9;
 const BURSTS: usize = 12;
 const BURST_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A follower, then the leader, loses contact with both other members: they are killed, or it is cut off.
 pub(super) async fn minority(run: &mut FaultRun, scenario: Scenario) -> Result<(), Error> {
-    let mut table = Table::new("a member without a quorum, in ms", &["role", "last ready after", "write refused in", "read refused in"]);
+    let mut table = Table::new(
+        "a member without a quorum, in ms",
+        &["role", "last ready after", "write refused in", "read refused in"],
+    );
     for role in ["follower", "leader"] {
         let load = run.start_creates(role, 20);
         sleep(Duration::from_secs(1)).await;
         let [leader, follower, third] = run.roles().await?;
-        let (member, others) = if role == "leader" { (leader, [follower, third]) } else { (follower, [leader, third]) };
+        let (member, others) =
+            if role == "leader" { (leader, [follower, third]) } else { (follower, [leader, third]) };
         match scenario {
             Scenario::LostQuorum => run.begin(FaultSpec::Kill, &others).await?,
             _ => run.begin_on(FaultSpec::Partition, &member).await?,
@@ -63,7 +69,8 @@ pub(super) async fn minority(run: &mut FaultRun, scenario: Scenario) -> Result<(
     Ok(())
 }
 
-/// Checks a member that has just lost its quorum. Returns the last time it was ready, and the latencies of a write and a read.
+/// Checks a member that has just lost its quorum. Returns the last time it was ready, and the latencies of a
+/// write and a read.
 async fn expect_unavailable(run: &mut FaultRun, member: &str, role: &str) -> Result<[Duration; 3], Error> {
     let endpoint = run.endpoint(member)?;
     let started = Instant::now();
@@ -96,7 +103,11 @@ async fn expect_unavailable(run: &mut FaultRun, member: &str, role: &str) -> Res
     }
     for (request, (attempt, latency)) in [("write", &write), ("read", &read)] {
         if status(attempt) != Some(503) || *latency > AT_ONCE {
-            problems.push(format!("does not refuse a {request} at once: {} after {} ms", describe(attempt), latency.as_millis()));
+            problems.push(format!(
+                "does not refuse a {request} at once: {} after {} ms",
+                describe(attempt),
+                latency.as_millis()
+            ));
         }
     }
     if admin::counters(&endpoint, ["raft_has_leader"]).await? != [0] {
@@ -111,29 +122,47 @@ async fn expect_unavailable(run: &mut FaultRun, member: &str, role: &str) -> Res
     Ok([last_ready, write.1, read.1])
 }
 
-/// Clients without retries use HAProxy while a follower, then the leader, is cut off from the other members but not from HAProxy.
+/// Clients without retries use HAProxy while a follower, then the leader, is cut off from the other members
+/// but not from HAProxy.
 pub(super) async fn balancer(run: &mut FaultRun) -> Result<(), Error> {
     let (balancer, front) = run.harness.start_balancer().await?;
-    let mut table = Table::new("creates through HAProxy", &["isolated", "sent", "failed", "slowest, ms", "slowest after rerouting, ms"]);
+    let mut table = Table::new(
+        "creates through HAProxy",
+        &["isolated", "sent", "failed", "slowest, ms", "slowest after rerouting, ms"],
+    );
     for role in ["follower", "leader"] {
         let [leader, follower, _] = run.roles().await?;
-        let partition = run.begin_on(FaultSpec::Partition, if role == "leader" { &leader } else { &follower }).await?;
+        let partition =
+            run.begin_on(FaultSpec::Partition, if role == "leader" { &leader } else { &follower }).await?;
         let outcomes = send_bursts(run, &front, role).await;
         run.end(partition).await?;
 
         let failures: Vec<&String> = outcomes.iter().filter_map(|outcome| outcome.failure.as_ref()).collect();
-        let slowest = |from| outcomes.iter().filter(|one| one.sent >= from).map(|one| one.latency).max().unwrap_or_default();
+        let slowest = |from| {
+            outcomes.iter().filter(|one| one.sent >= from).map(|one| one.latency).max().unwrap_or_default()
+        };
         let overall = slowest(Duration::ZERO).as_millis();
         let rerouted = slowest(REROUTED_WITHIN);
         if let Some(first) = failures.first() {
-            run.summary.finding(format!("with the {role} isolated, {} creates through HAProxy failed: {first}", failures.len()));
+            run.summary.finding(format!(
+                "with the {role} isolated, {} creates through HAProxy failed: {first}",
+                failures.len()
+            ));
         }
         if rerouted > REROUTED_LATENCY {
-            run.summary.finding(format!("HAProxy does not route around the isolated {role}: a create took {} ms", rerouted.as_millis()));
+            run.summary.finding(format!(
+                "HAProxy does not route around the isolated {role}: a create took {} ms",
+                rerouted.as_millis()
+            ));
         }
         let late = outcomes.iter().filter(|outcome| outcome.sent >= REROUTED_WITHIN).count() as u64;
         run.summary.coverage(role, Coverage::default().with("creates after rerouting", late, BURST as u64));
-        let counts = [outcomes.len().to_string(), failures.len().to_string(), overall.to_string(), rerouted.as_millis().to_string()];
+        let counts = [
+            outcomes.len().to_string(),
+            failures.len().to_string(),
+            overall.to_string(),
+            rerouted.as_millis().to_string(),
+        ];
         table.row(&[&[role.to_owned()][..], &counts].concat());
         if !run.recover().await? {
             break;
@@ -163,9 +192,14 @@ async fn send_bursts(run: &FaultRun, front: &Endpoint, prefix: &str) -> Vec<Bala
         let sent = started.elapsed();
         bursts.spawn(async move {
             let names: Vec<String> = (0..BURST).map(|number| format!("{prefix}-{burst}-{number}")).collect();
-            let attempts = join_all(names.iter().map(|name| create_once(&recorder, &front, name, CLIENT_PATIENCE))).await;
-            let outcome =
-                |(attempt, latency)| BalancedCreate { sent, latency, failure: (!succeeded(&attempt)).then(|| describe(&attempt)) };
+            let attempts =
+                join_all(names.iter().map(|name| create_once(&recorder, &front, name, CLIENT_PATIENCE)))
+                    .await;
+            let outcome = |(attempt, latency)| BalancedCreate {
+                sent,
+                latency,
+                failure: (!succeeded(&attempt)).then(|| describe(&attempt)),
+            };
             attempts.into_iter().map(outcome).collect::<Vec<_>>()
         });
         sleep(BURST_INTERVAL).await;

@@ -31,7 +31,11 @@ const ALARM_WITHIN: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(100);
 
 /// Leaves the writes on the leader and the witness only, and returns the stopped follower's fault.
-async fn write_past_copy(run: &mut FaultRun, [leader, follower, witness]: &[String; 3], prefix: &str) -> Result<FaultId, Error> {
+async fn write_past_copy(
+    run: &mut FaultRun,
+    [leader, follower, witness]: &[String; 3],
+    prefix: &str,
+) -> Result<FaultId, Error> {
     run.injector.back_up(run.harness.cluster.member(leader)?).await?;
     let kill = run.begin_on(FaultSpec::Kill, follower).await?;
     run.create_through(&[leader], prefix, WRITES_AT_RISK).await?;
@@ -40,7 +44,8 @@ async fn write_past_copy(run: &mut FaultRun, [leader, follower, witness]: &[Stri
     Ok(kill)
 }
 
-/// The reverted leader and the lagging follower can reach the member that has the writes, so nothing may be lost.
+/// The reverted leader and the lagging follower can reach the member that has the writes, so nothing may be
+/// lost.
 pub(super) async fn revert_with_witness(run: &mut FaultRun) -> Result<(), Error> {
     let _sampling = run.watch_health();
     for round in 0..ROUNDS {
@@ -56,7 +61,8 @@ pub(super) async fn revert_with_witness(run: &mut FaultRun) -> Result<(), Error>
     Ok(())
 }
 
-/// The two elect a leader while the witness is cut off. The final checks recover its copy, and require all its writes.
+/// The two elect a leader while the witness is cut off. The final checks recover its copy, and require all
+/// its writes.
 pub(super) async fn revert_without_witness(run: &mut FaultRun, by_snapshot: bool) -> Result<(), Error> {
     let _sampling = run.watch_health();
     let roles = run.roles().await?;
@@ -65,10 +71,15 @@ pub(super) async fn revert_without_witness(run: &mut FaultRun, by_snapshot: bool
     let partition = run.begin_on(FaultSpec::Partition, witness).await?;
     let revert = run.begin_on(FaultSpec::Revert, leader).await?;
     let now = run.now();
-    run.majority_fault = Some(MajorityFault { victims: vec![leader.clone()], unreplicated: now..now, diverges_from: Some(now) });
+    run.majority_fault = Some(MajorityFault {
+        victims: vec![leader.clone()],
+        unreplicated: now..now,
+        diverges_from: Some(now),
+    });
     run.end(revert).await?;
     run.end(kill).await?;
-    run.create_through(&[leader, follower], "diverged", if by_snapshot { WRITES_FOR_A_SNAPSHOT } else { 5 }).await?;
+    run.create_through(&[leader, follower], "diverged", if by_snapshot { WRITES_FOR_A_SNAPSHOT } else { 5 })
+        .await?;
     if by_snapshot {
         await_purge(run, [leader, follower], witness).await?;
     }
@@ -98,7 +109,8 @@ async fn await_purge(run: &mut FaultRun, members: [&String; 2], witness: &str) -
     Ok(())
 }
 
-/// One member lags, and the other two lose half of the newest writes. Writes must stop until the operator has run `recover`.
+/// One member lags, and the other two lose half of the newest writes. Writes must stop until the operator has
+/// run `recover`.
 pub(super) async fn truncate(run: &mut FaultRun) -> Result<(), Error> {
     let _sampling = run.watch_health();
     let [leader, follower, lagging] = run.roles().await?;
@@ -110,14 +122,19 @@ pub(super) async fn truncate(run: &mut FaultRun) -> Result<(), Error> {
     let mut truncations = Vec::new();
     for victim in &victims {
         let length = usize::try_from(wal_length(&run.harness.cluster.member(victim)?.data)?).unwrap_or(0);
-        truncations.push(FaultSpec::Damage(Damage { file: FileKind::LogWal, method: Method::Truncate, position: 8 * length }));
+        truncations.push(FaultSpec::Damage(Damage {
+            file: FileKind::LogWal,
+            method: Method::Truncate,
+            position: 8 * length,
+        }));
     }
     run.create_through(&victims, "at-risk", 40).await?;
     run.begin(FaultSpec::Kill, &victims).await?;
     for (victim, truncation) in victims.iter().zip(truncations) {
         run.begin_on(truncation, victim).await?;
     }
-    run.majority_fault = Some(MajorityFault { victims: victims.to_vec(), unreplicated: cut..run.now(), diverges_from: None });
+    run.majority_fault =
+        Some(MajorityFault { victims: victims.to_vec(), unreplicated: cut..run.now(), diverges_from: None });
     run.end(partition).await?;
     run.injector.end_all(&mut run.harness.cluster).await?;
 
@@ -127,15 +144,21 @@ pub(super) async fn truncate(run: &mut FaultRun) -> Result<(), Error> {
     // The alarm must not clear by itself.
     sleep(WATCH / 2).await;
     for member in run.harness.api_client.roster().all() {
-        let (attempt, _) = create_once(&run.creates, &member, &format!("halted-{}", member.name), 2 * REQUEST).await;
+        let (attempt, _) =
+            create_once(&run.creates, &member, &format!("halted-{}", member.name), 2 * REQUEST).await;
         if status(&attempt) != Some(503) || admin::is_ready(&member).await {
-            run.summary.finding(format!("{} is ready or does not refuse a write during the alarm: {}", member.name, describe(&attempt)));
+            run.summary.finding(format!(
+                "{} is ready or does not refuse a write during the alarm: {}",
+                member.name,
+                describe(&attempt)
+            ));
         }
     }
     Ok(())
 }
 
-/// Waits until every member shows an alarm that asks for `recover` and contains `words`. None may report "healthy" meanwhile.
+/// Waits until every member shows an alarm that asks for `recover` and contains `words`. None may report
+/// "healthy" meanwhile.
 async fn await_alarm(run: &mut FaultRun, words: &str) -> bool {
     let console = run.harness.cluster.console();
     let names = run.harness.cluster.names();
@@ -148,8 +171,10 @@ async fn await_alarm(run: &mut FaultRun, words: &str) -> bool {
         let health: Vec<&str> = statuses.iter().map(|status| status.health()).collect();
         if health.contains(&"healthy") || started.elapsed() > ALARM_WITHIN {
             let elapsed = started.elapsed().as_secs_f64();
-            run.summary
-                .finding(format!("a quorum has lost writes, but after {elapsed:.1} s {names:?} report {health:?}, not all the alarm"));
+            run.summary.finding(format!(
+                "a quorum has lost writes, but after {elapsed:.1} s {names:?} report {health:?}, not all \
+                 the alarm"
+            ));
             return false;
         }
         sleep(POLL).await;

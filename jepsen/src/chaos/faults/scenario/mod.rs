@@ -1,6 +1,8 @@
-//! Scripted scenarios: each reproduces one known failure with as few changes to the product's default settings as it allows.
+//! Scripted scenarios: each reproduces one known failure with as few changes to the product's default
+//! settings as it allows.
 //!
-//! Every scenario ends with the same checks: all members serve again, no create is lost or doubled, and the digests are equal.
+//! Every scenario ends with the same checks: all members serve again, no create is lost or doubled, and the
+//! digests are equal.
 
 mod bootstrap;
 mod clocks;
@@ -47,9 +49,11 @@ pub enum Scenario {
     RemovedBootstrap,
     /// Member 2 loses its data and restarts with --bootstrap
     SecondHostBootstrap,
-    /// The leader returns to a disk snapshot and restarts with a lagging follower; the third member has the lost writes
+    /// The leader returns to a disk snapshot and restarts with a lagging follower; the third member has the
+    /// lost writes
     RevertedLeader,
-    /// The same while the third member is cut off; it must raise an alarm, and `recover` must bring the writes back
+    /// The same while the third member is cut off; it must raise an alarm, and `recover` must bring the
+    /// writes back
     RevertedLeaderConflict,
     /// The same with a short log, so that the third member is offered a snapshot
     RevertedLeaderSnapshot,
@@ -110,7 +114,11 @@ impl Scenario {
         RunSettings {
             // Five, so that the group keeps its quorum without the two victims.
             members: if self == Self::TokenOfLostMember { 5 } else { 3 },
-            storage: if matches!(self, Self::FullDisk | Self::LearnerLowDisk) { Storage::PrivateDisk } else { Storage::Shared },
+            storage: if matches!(self, Self::FullDisk | Self::LearnerLowDisk) {
+                Storage::PrivateDisk
+            } else {
+                Storage::Shared
+            },
             memory_cap: (self == Self::MemoryFlood).then_some(MEMORY_CAP),
             tuning: match self {
                 Self::RevertedLeaderSnapshot => SHORT_LOG.to_vec(),
@@ -130,7 +138,10 @@ impl Scenario {
         if recovered {
             let faults = run.injector.faults();
             let installed = faults.iter().filter(|fault| fault.evidence.is_some()).count() as u64;
-            run.summary.coverage("faults", Coverage::default().with("faults installed", installed, faults.len().max(1) as u64));
+            run.summary.coverage(
+                "faults",
+                Coverage::default().with("faults installed", installed, faults.len().max(1) as u64),
+            );
         }
         Ok(())
     }
@@ -156,7 +167,9 @@ impl Scenario {
             Self::PeerPort => peer_port::close_at_leader(run).await,
             Self::InterruptedDemotion => maintain(run, Maintenance::MembershipChange(Change::Demote)).await,
             Self::InterruptedPromotion => maintain(run, Maintenance::MembershipChange(Change::Promote)).await,
-            Self::InterruptedReplacement => maintain(run, Maintenance::MembershipChange(Change::Replace)).await,
+            Self::InterruptedReplacement => {
+                maintain(run, Maintenance::MembershipChange(Change::Replace)).await
+            }
             Self::WrongCertificate => mistakes::wrong_certificate(run).await,
             Self::TokenOfLostMember => mistakes::token_of_lost_member(run).await,
             Self::LearnerLowDisk => full_disk::low_learner(run).await,

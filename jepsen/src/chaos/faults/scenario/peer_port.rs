@@ -1,4 +1,5 @@
-//! The leader can reach its followers, but they cannot connect to it. `/readyz` must agree with what clients get.
+//! The leader can reach its followers, but they cannot connect to it. `/readyz` must agree with what clients
+//! get.
 
 use std::time::Duration;
 
@@ -28,21 +29,31 @@ pub(super) async fn close_at_leader(run: &mut FaultRun) -> Result<(), Error> {
     let fault = run.begin_on(FaultSpec::PeerPort, &leader).await?;
     let observations = join_all(members.iter().map(|member| observe(&run.creates, member))).await;
     run.end(fault).await?;
-    let mut table = Table::new("with the leader's peer port closed", &["member", "ready without serving, ms", "serves in the end"]);
+    let mut table = Table::new(
+        "with the leader's peer port closed",
+        &["member", "ready without serving, ms", "serves in the end"],
+    );
     for (member, (disagreement, serves)) in members.iter().zip(observations) {
         let name = &member.name;
         table.row(&[name.to_string(), disagreement.as_millis().to_string(), serves.to_string()]);
         if disagreement > DISAGREEMENT {
-            run.summary.finding(format!("{name} passes /readyz but serves nothing for {:.1} s", disagreement.as_secs_f64()));
+            run.summary.finding(format!(
+                "{name} passes /readyz but serves nothing for {:.1} s",
+                disagreement.as_secs_f64()
+            ));
         } else if !serves && **name != *leader {
-            run.summary.finding(format!("liveness: {name} does not serve {} s after the leader's port was closed", OBSERVATION.as_secs()));
+            run.summary.finding(format!(
+                "liveness: {name} does not serve {} s after the leader's port was closed",
+                OBSERVATION.as_secs()
+            ));
         }
     }
     run.summary.table(table);
     Ok(())
 }
 
-/// Returns the longest time for which a member was ready but failed a read or a write, and whether it served the last two.
+/// Returns the longest time for which a member was ready but failed a read or a write, and whether it served
+/// the last two.
 async fn observe(recorder: &Recorder, member: &Endpoint) -> (Duration, bool) {
     let started = Instant::now();
     let list = Request::get("/v1/baymodels?limit=1");
@@ -51,7 +62,8 @@ async fn observe(recorder: &Recorder, member: &Endpoint) -> (Duration, bool) {
     let mut serves = false;
     for number in (0..).take_while(|_| started.elapsed() < OBSERVATION) {
         let name = format!("{}-{number}", member.name);
-        let (read, (write, _)) = tokio::join!(member.send(&list, ATTEMPT), create_once(recorder, member, &name, ATTEMPT));
+        let (read, (write, _)) =
+            tokio::join!(member.send(&list, ATTEMPT), create_once(recorder, member, &name, ATTEMPT));
         serves = succeeded(&read) && succeeded(&write);
         if serves || !admin::is_ready(member).await {
             agreed = Instant::now();

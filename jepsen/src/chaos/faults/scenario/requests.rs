@@ -21,7 +21,12 @@ pub(super) const WATCH_CREATES: u64 = 60;
 const POLL: Duration = Duration::from_millis(10);
 
 /// Sends one recorded create to one endpoint, without retries. Returns the outcome and its latency.
-pub(super) async fn create_once(recorder: &Recorder, endpoint: &Endpoint, name: &str, limit: Duration) -> (Attempt, Duration) {
+pub(super) async fn create_once(
+    recorder: &Recorder,
+    endpoint: &Endpoint,
+    name: &str,
+    limit: Duration,
+) -> (Attempt, Duration) {
     let begin = creates::invoke(recorder, name);
     let started = Instant::now();
     let attempt = endpoint.send(&baymodel::create(name, 0, name.to_owned()), limit).await;
@@ -45,13 +50,15 @@ pub(super) fn succeeded(attempt: &Attempt) -> bool {
 
 pub(super) fn describe(attempt: &Attempt) -> String {
     match attempt {
-        Attempt::Answered(reply) => format!("{} {}", reply.status, reply.body.to_string().chars().take(300).collect::<String>()),
+        Attempt::Answered(reply) => {
+            format!("{} {}", reply.status, reply.body.to_string().chars().take(300).collect::<String>())
+        }
         Attempt::Unreachable(reason) | Attempt::Lost(reason) => format!("no response ({reason})"),
     }
 }
 
-/// Sends creates to one member, ready or not. It may refuse them, but must not respond with another object, or hang while it is
-/// ready. Returns the number of acknowledged creates.
+/// Sends creates to one member, ready or not. It may refuse them, but must not respond with another object,
+/// or hang while it is ready. Returns the number of acknowledged creates.
 pub(super) async fn watch(run: &mut FaultRun, member: &str, prefix: &str) -> Result<u64, Error> {
     let endpoint = run.endpoint(member)?;
     let started = Instant::now();
@@ -67,11 +74,17 @@ pub(super) async fn watch(run: &mut FaultRun, member: &str, prefix: &str) -> Res
             Attempt::Answered(reply) if succeeded(&attempt) => {
                 acknowledged += 1;
                 if reply.body["name"] != name.as_str() {
-                    first_problem.get_or_insert(format!("{member} responded to the create of {name} with {}", reply.body["name"]));
+                    first_problem.get_or_insert(format!(
+                        "{member} responded to the create of {name} with {}",
+                        reply.body["name"]
+                    ));
                 }
             }
             _ if latency >= REQUEST && was_ready && admin::is_ready(&endpoint).await => {
-                first_problem.get_or_insert(format!("{member} is ready, but did not respond to a create within {} s", REQUEST.as_secs()));
+                first_problem.get_or_insert(format!(
+                    "{member} is ready, but did not respond to a create within {} s",
+                    REQUEST.as_secs()
+                ));
             }
             _ => sleep(POLL).await,
         }

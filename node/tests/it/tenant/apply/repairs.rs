@@ -16,31 +16,59 @@ use crate::{
 
 fn file(name: &str, image: &str, command: &str) -> String {
     let rest = "volumes: [{mount_path: /data}], health_check: {command: ls, interval: 1}";
-    format!("clusters: [{{name: web, containers: [{{name: {name}, image: {image:?}, command: {command:?}, {rest}}}]}}]")
+    format!(
+        "clusters: [{{name: web, containers: [{{name: {name}, image: {image:?}, command: {command:?}, \
+         {rest}}}]}}]"
+    )
 }
 
 #[test]
 fn the_next_run_repairs_a_failed_pull_a_failed_start_and_a_loss() {
     with_cluster(|tenant| {
         let unreachable = format!("127.0.0.1:{}/db", crate::member::free_port());
-        let mut run = tenant.save(&file("db", &unreachable, SERVER)).command("apply -f f").stderr(Stdio::piped()).spawn().unwrap();
-        assert!(BufReader::new(run.stderr.take().unwrap()).lines().any(|line| line.unwrap().ends_with("; retrying")));
+        let mut run = tenant
+            .save(&file("db", &unreachable, SERVER))
+            .command("apply -f f")
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        assert!(
+            BufReader::new(run.stderr.take().unwrap())
+                .lines()
+                .any(|line| line.unwrap().ends_with("; retrying"))
+        );
         run.kill().unwrap();
         run.wait().unwrap();
         tenant.save(&file("db", BUSYBOX, SERVER)).text("apply -f f");
         tenant.text("container exec db touch /data/kept");
 
-        docker(&["rm", "-f", &format!("jeroboam-{}", tenant.json("container show db")["uuid"].as_str().unwrap())]);
-        let await_error =
-            || wait_until("the error is recorded", || tenant.json("api get containers?problem=true")["containers"][0].is_object());
+        docker(&[
+            "rm",
+            "-f",
+            &format!("jeroboam-{}", tenant.json("container show db")["uuid"].as_str().unwrap()),
+        ]);
+        let await_error = || {
+            wait_until("the error is recorded", || {
+                tenant.json("api get containers?problem=true")["containers"][0].is_object()
+            })
+        };
         await_error();
         assert!(tenant.text("apply -f f --plan").contains("+     state: \"running\""));
         tenant.text("apply -f f");
 
-        tenant.save(&file("next", BUSYBOX, "no-such-program")).fails("apply -f f --prune", 1, "no-such-program");
+        tenant.save(&file("next", BUSYBOX, "no-such-program")).fails(
+            "apply -f f --prune",
+            1,
+            "no-such-program",
+        );
         tenant.text("container exec db test -e /data/kept");
         await_error();
-        assert!(tenant.save(&file("next", BUSYBOX, SERVER)).text("apply -f f --prune").contains("its volume \"/data\" is deleted"));
+        assert!(
+            tenant
+                .save(&file("next", BUSYBOX, SERVER))
+                .text("apply -f f --prune")
+                .contains("its volume \"/data\" is deleted")
+        );
         tenant.text("container exec next true");
     });
 }
@@ -48,13 +76,24 @@ fn the_next_run_repairs_a_failed_pull_a_failed_start_and_a_loss() {
 #[test]
 fn a_wrong_image_does_not_cost_the_container_whose_port_it_needs() {
     with_cluster(|tenant| {
-        let ports = format!("ports: [{{container_port: 80, host_port: {}}}], volumes:", crate::member::free_port());
+        let ports =
+            format!("ports: [{{container_port: 80, host_port: {}}}], volumes:", crate::member::free_port());
         let file = |name, image| file(name, image, SERVER).replace("volumes:", &ports);
         let names = |tenant: &Tenant| {
-            Vec::from_iter(tenant.json("api get containers")["containers"].as_array().unwrap().iter().map(|row| row["name"].clone()))
+            Vec::from_iter(
+                tenant.json("api get containers")["containers"]
+                    .as_array()
+                    .unwrap()
+                    .iter()
+                    .map(|row| row["name"].clone()),
+            )
         };
         tenant.save(&file("old", BUSYBOX)).text("apply -f f");
-        tenant.save(&file("new", "jeroboam/BUSYBOX:1")).fails("apply -f f --prune", 1, "invalid reference format");
+        tenant.save(&file("new", "jeroboam/BUSYBOX:1")).fails(
+            "apply -f f --prune",
+            1,
+            "invalid reference format",
+        );
         assert_eq!(names(tenant), ["old"]);
         tenant.text("container exec old true");
         tenant.save(&file("new", BUSYBOX)).text("apply -f f --prune");

@@ -31,7 +31,8 @@ fn draw(runner: &mut TestRunner, shape: &Value) -> Value {
         }
         Value::Object(fields) => {
             let field = |(key, shape): (&String, _)| {
-                (!key.ends_with('?') || pick(runner, 0..3) > 0).then(|| (pick(runner, key.trim_end_matches('?')), draw(runner, shape)))
+                (!key.ends_with('?') || pick(runner, 0..3) > 0)
+                    .then(|| (pick(runner, key.trim_end_matches('?')), draw(runner, shape)))
             };
             fields.iter().filter_map(field).collect()
         }
@@ -44,9 +45,12 @@ fn create(tenant: &Tenant, file: &Value) {
     let api = Api::with_token("secret", &[tenant.urls()], std::time::Duration::from_secs(60)).unwrap();
     let post = |path: &[&str], mut body: Value| {
         body.as_object_mut().unwrap().retain(|key, _| key != "nodegroups" && key != "containers");
-        api.send(&Request::new(Method::POST, path).unwrap().json(body.clone())).unwrap_or_else(|error| panic!("{body}: {error}"));
+        api.send(&Request::new(Method::POST, path).unwrap().json(body.clone()))
+            .unwrap_or_else(|error| panic!("{body}: {error}"));
     };
-    let is_idle = || !api.send(&Request::get(&["clusters"]).unwrap()).unwrap().body.to_string().contains("_IN_PROGRESS");
+    let is_idle = || {
+        !api.send(&Request::get(&["clusters"]).unwrap()).unwrap().body.to_string().contains("_IN_PROGRESS")
+    };
     items(&file["templates"]).for_each(|template| post(&["clustertemplates"], template.clone()));
     items(&file["clusters"]).for_each(|cluster| post(&["clusters"], cluster.clone()));
     wait_until("the clusters are complete", is_idle);
@@ -65,8 +69,15 @@ fn create(tenant: &Tenant, file: &Value) {
 
 /// Fails if none of the objects has some field of the schema.
 fn assert_covers(objects: &[&Value], schema: &Value) {
-    for (name, schema) in schema["properties"].as_object().into_iter().flatten().filter(|(name, _)| *name != "$schema") {
-        let values = Vec::from_iter(objects.iter().filter_map(|object| object.get(name)).flat_map(|value| items(value).chain([value])));
+    for (name, schema) in
+        schema["properties"].as_object().into_iter().flatten().filter(|(name, _)| *name != "$schema")
+    {
+        let values = Vec::from_iter(
+            objects
+                .iter()
+                .filter_map(|object| object.get(name))
+                .flat_map(|value| items(value).chain([value])),
+        );
         assert!(!values.is_empty(), "shapes.yaml lacks {name}");
         assert_covers(&values, schema.get("items").unwrap_or(schema));
     }
@@ -76,7 +87,9 @@ fn assert_covers(objects: &[&Value], schema: &Value) {
 fn assert_exported(name: &str, drawn: &Value, exported: &Value) {
     match (name, drawn) {
         ("password" | "merge_labels", _) => {}
-        (_, Value::Object(fields)) => fields.iter().for_each(|(name, value)| assert_exported(name, value, &exported[name])),
+        (_, Value::Object(fields)) => {
+            fields.iter().for_each(|(name, value)| assert_exported(name, value, &exported[name]))
+        }
         (_, Value::Array(list)) => {
             let own = Vec::from_iter(items(exported).filter(|item| item["name"] != "default-worker"));
             assert_eq!(list.len(), own.len(), "{name}");
@@ -96,7 +109,8 @@ fn assert_exported(name: &str, drawn: &Value, exported: &Value) {
 
 #[test]
 fn an_export_plans_no_change() {
-    let read = |path| input::yaml::document(&fs::read_to_string(path).unwrap()).unwrap().unwrap().to_json().unwrap();
+    let read =
+        |path| input::yaml::document(&fs::read_to_string(path).unwrap()).unwrap().unwrap().to_json().unwrap();
     let shapes = read("tests/it/tenant/apply/shapes.yaml");
     let mut runner = TestRunner::deterministic();
     let rounds = std::env::var("JEROBOAM_TEST_ROUNDS").map_or(1, |rounds| rounds.parse().unwrap());
@@ -105,19 +119,25 @@ fn an_export_plans_no_change() {
     for file in files {
         let tenant = Tenant::new(1, |backend, directory| {
             // Only an administrator may publish a template.
-            fs::write(directory.join("api.tokens"), TOKENS.replace("\"member\"", "\"admin\", \"member\"")).unwrap();
+            fs::write(directory.join("api.tokens"), TOKENS.replace("\"member\"", "\"admin\", \"member\""))
+                .unwrap();
             backend.member_settings(directory).unwrap().into_iter().collect()
         });
         let volume = tenant.backend.cloud(|cloud| cloud.add_volume("demo"));
         let with_image = |text: String, name| text.replace(name, &tenant.add_image());
-        let text = ["\"IMAGE\"", "\"OTHER_IMAGE\""].into_iter().fold(file.to_string().replace("VOLUME", &volume), with_image);
+        let text = ["\"IMAGE\"", "\"OTHER_IMAGE\""]
+            .into_iter()
+            .fold(file.to_string().replace("VOLUME", &volume), with_image);
         let file: Value = serde_json::from_str(&text).unwrap();
         create(&tenant, &file);
         let exports = ["export", "export --json"].map(|line| tenant.text(line));
         assert_exported("", &file, &serde_json::from_str(&exports[1]).unwrap());
         for text in exports.into_iter().chain([file.to_string()]) {
             let input = fs::File::open(tenant.save(&text).directory.path().join("f")).unwrap();
-            assert_eq!(said(&tenant.command("apply -f - --plan --prune").stdin(input).output().unwrap()), UNCHANGED);
+            assert_eq!(
+                said(&tenant.command("apply -f - --plan --prune").stdin(input).output().unwrap()),
+                UNCHANGED
+            );
         }
     }
 }

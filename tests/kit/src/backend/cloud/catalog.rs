@@ -20,8 +20,16 @@ pub enum Service {
 }
 
 impl Service {
-    pub(super) const ALL: [Self; 8] =
-        [Self::Keystone, Self::Heat, Self::Nova, Self::Cinder, Self::Glance, Self::Neutron, Self::Octavia, Self::Barbican];
+    pub(super) const ALL: [Self; 8] = [
+        Self::Keystone,
+        Self::Heat,
+        Self::Nova,
+        Self::Cinder,
+        Self::Glance,
+        Self::Neutron,
+        Self::Octavia,
+        Self::Barbican,
+    ];
 
     /// The type in the catalog, which is also the first segment of the service's paths.
     pub const fn kind(self) -> &'static str {
@@ -82,11 +90,16 @@ impl Endpoint {
 
 pub(super) fn render(catalog: &[Endpoint], host: &str, project: &str) -> Value {
     let endpoint = |&Endpoint { service, interface, region, reachable }: &Endpoint| {
-        let url = format!("http://{}/{}", if reachable { host } else { "127.0.0.1:1" }, service.endpoint_path(project));
+        let url = format!(
+            "http://{}/{}",
+            if reachable { host } else { "127.0.0.1:1" },
+            service.endpoint_path(project)
+        );
         json!({"interface": interface, "region": region, "region_id": region, "url": url})
     };
     let entry = |service: Service| {
-        let endpoints: Vec<_> = catalog.iter().filter(|endpoint| endpoint.service == service).map(endpoint).collect();
+        let endpoints: Vec<_> =
+            catalog.iter().filter(|endpoint| endpoint.service == service).map(endpoint).collect();
         (!endpoints.is_empty()).then(|| json!({"type": service.kind(), "endpoints": endpoints}))
     };
     Service::ALL.into_iter().filter_map(entry).collect()

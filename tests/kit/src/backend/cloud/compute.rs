@@ -13,12 +13,20 @@ use crate::backend::{
 };
 
 fn render((stack, server): (&Stack, &Server)) -> Value {
-    json!({"id": server.id, "status": "ACTIVE", "image": {"id": server.image}, "metadata": {"jeroboam.cluster": stack.cluster()}})
+    json!({
+        "id": server.id,
+        "status": "ACTIVE",
+        "image": {"id": server.image},
+        "metadata": {"jeroboam.cluster": stack.cluster()},
+    })
 }
 
 impl Cloud {
     fn servers_of_stacks(&self) -> impl Iterator<Item = (&Stack, &Server)> {
-        let all = self.stacks.values().flat_map(|stack| stack.masters().chain(stack.minions()).map(move |server| (stack, server)));
+        let all = self
+            .stacks
+            .values()
+            .flat_map(|stack| stack.masters().chain(stack.minions()).map(move |server| (stack, server)));
         all.filter(|(_, server)| !self.deleted_servers.contains(&server.id))
     }
 
@@ -28,7 +36,10 @@ impl Cloud {
     }
 
     pub(super) fn server(&self, id: &str) -> Option<Value> {
-        self.servers_of_stacks().find(|(_, server)| server.id == id).map(render).or_else(|| self.resources.find("servers", id).cloned())
+        self.servers_of_stacks()
+            .find(|(_, server)| server.id == id)
+            .map(render)
+            .or_else(|| self.resources.find("servers", id).cloned())
     }
 
     pub(super) fn compute(&mut self, request: &CloudRequest, caller: &Value) -> Option<Reply> {
@@ -44,20 +55,33 @@ impl Cloud {
                 self.deleted_servers.insert((*id).to_owned());
                 done(202, Value::Null, Outcome::Changed, (*id).to_owned())
             }
-            ("POST", ["servers", id, "os-volume_attachments"]) => self.attach(id, text(&request.body["volumeAttachment"], "volumeId")),
+            ("POST", ["servers", id, "os-volume_attachments"]) => {
+                self.attach(id, text(&request.body["volumeAttachment"], "volumeId"))
+            }
             ("DELETE", ["servers", id, "os-volume_attachments", volume]) => self.detach(id, volume),
             ("GET", ["flavors", id])
-                if *id != "detail" && self.resources.list("flavors").is_empty() && !self.retired_flavors.contains(*id) =>
+                if *id != "detail"
+                    && self.resources.list("flavors").is_empty()
+                    && !self.retired_flavors.contains(*id) =>
             {
                 looked(json!({"flavor": {"id": id, "name": id}}))
             }
             ("GET", ["os-keypairs"]) => {
-                let own = self.resources.list("keypairs").iter().filter(|pair| pair["user_id"] == caller["user"]["id"]);
-                looked(json!({"keypairs": own.map(|pair| json!({"keypair": {"name": pair["name"]}})).collect::<Value>()}))
+                let own = self
+                    .resources
+                    .list("keypairs")
+                    .iter()
+                    .filter(|pair| pair["user_id"] == caller["user"]["id"]);
+                looked(json!({
+                    "keypairs": own.map(|pair| json!({"keypair": {"name": pair["name"]}})).collect::<Value>(),
+                }))
             }
             ("GET", ["os-keypairs", name]) => {
-                let own =
-                    self.resources.list("keypairs").iter().find(|pair| pair["name"] == *name && pair["user_id"] == caller["user"]["id"]);
+                let own = self
+                    .resources
+                    .list("keypairs")
+                    .iter()
+                    .find(|pair| pair["name"] == *name && pair["user_id"] == caller["user"]["id"]);
                 own.map_or_else(|| Nova.not_found(name), |pair| looked(json!({"keypair": pair})))
             }
             _ => return None,

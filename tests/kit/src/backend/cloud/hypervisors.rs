@@ -17,13 +17,16 @@ impl Cloud {
     /// (`nova/scheduler/weights/affinity.py`), so simultaneous requests get the same one.
     pub(super) fn select_host(&self, group: &Value) -> Option<String> {
         let members = |host: &String| {
-            let is_there = |server: &&Value| server["group"] == *group && server["hostId"] == *host && server["status"] != "BUILD";
+            let is_there = |server: &&Value| {
+                server["group"] == *group && server["hostId"] == *host && server["status"] != "BUILD"
+            };
             if group.is_null() { 0 } else { self.resources.list("servers").iter().filter(is_there).count() }
         };
         (0..self.hosts).map(|number| format!("host-{number}")).min_by_key(members)
     }
 
-    /// A zone counts as available while its hosts are enabled, even if they are down (`nova/availability_zones.py`).
+    /// A zone counts as available while its hosts are enabled, even if they are down
+    /// (`nova/availability_zones.py`).
     pub(super) fn list_zones(&self) -> Reply {
         let zones = self.zones.keys().map(|name| json!({"zoneName": name, "zoneState": {"available": true}}));
         looked(json!({"availabilityZoneInfo": Value::from_iter(zones)}))
@@ -47,14 +50,18 @@ impl Cloud {
 
     /// The refusals are those of the decorators in `nova/compute/api.py`.
     pub(super) fn act_on_host(&mut self, request: &CloudRequest) -> Option<Reply> {
-        let ("POST", ["servers", id, "action"]) = (request.method(), &request.path()[..]) else { return None };
+        let ("POST", ["servers", id, "action"]) = (request.method(), &request.path()[..]) else {
+            return None;
+        };
         let server = self.resources.find_mut("servers", id).filter(|server| server["networks"].is_array())?;
         let is_down = server["compute_is_down"] == true;
         Some(match request.body.as_object()?.keys().next()?.as_str() {
             "os-getConsoleOutput" if is_down => Nova.error(500, "Unexpected API Error: MessagingTimeout"),
             "os-getConsoleOutput" => looked(json!({"output": text(server, "console")})),
             _ if server["locked"] == true => Nova.error(409, &format!("Instance {id} is locked")),
-            "os-stop" if !server[TASK].is_null() || !["ACTIVE", "ERROR"].contains(&text(server, "status")) => {
+            "os-stop"
+                if !server[TASK].is_null() || !["ACTIVE", "ERROR"].contains(&text(server, "status")) =>
+            {
                 Nova.error(409, &format!("Cannot 'stop' instance {id} while it is in its present state"))
             }
             "os-stop" => {

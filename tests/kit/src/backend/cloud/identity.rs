@@ -1,6 +1,7 @@
 //! Keystone: logins, the validation of tokens, and the rules for trusts.
 //!
-//! A user has its `roles` in its `project_id`, and on its domain. An assignment sets those, and is listed by its path in `assignments`.
+//! A user has its `roles` in its `project_id`, and on its domain. An assignment sets those, and is listed by
+//! its path in `assignments`.
 
 use std::collections::BTreeMap;
 
@@ -25,13 +26,19 @@ pub enum Scope<'a> {
     System,
 }
 
-/// Returns Keystone's description of a token. Its times are far in the future, because the fake does not read the wall clock.
+/// Returns Keystone's description of a token. Its times are far in the future, because the fake does not read
+/// the wall clock.
 pub fn describe_token(user: &str, scope: Scope<'_>, roles: &[&str]) -> Value {
     let domain = json!({"id": "default", "name": "Default"});
     let mut token = json!({
-        "methods": ["password"], "issued_at": "2100-01-01T00:00:00.000000Z", "expires_at": "2100-01-01T01:00:00.000000Z",
+        "methods": ["password"],
+        "issued_at": "2100-01-01T00:00:00.000000Z",
+        "expires_at": "2100-01-01T01:00:00.000000Z",
         "user": {"id": user, "name": user, "domain": domain},
-        "roles": roles.iter().map(|role| json!({"id": format!("id-of-{role}"), "name": role})).collect::<Value>(),
+        "roles": roles.iter().map(|role| json!({
+            "id": format!("id-of-{role}"),
+            "name": role,
+        })).collect::<Value>(),
     });
     match scope {
         Scope::Project(id) => token["project"] = json!({"id": id, "name": id, "domain": domain}),
@@ -46,9 +53,11 @@ pub fn describe_token(user: &str, scope: Scope<'_>, roles: &[&str]) -> Value {
 pub struct Identity {
     /// The lifetime of the tokens that logins get, in seconds; less than a day.
     pub lifetime_s: u64,
-    /// Whether unrestricted application credentials may not use trusts either, as after the fix for CVE-2026-43000.
+    /// Whether unrestricted application credentials may not use trusts either, as after the fix for
+    /// CVE-2026-43000.
     pub forbids_trusts: bool,
-    /// Whether any login with a trust succeeds, as the user `conductor`. A real Keystone beside this one may have created the trust.
+    /// Whether any login with a trust succeeds, as the user `conductor`. A real Keystone beside this one may
+    /// have created the trust.
     pub accepts_any_trust: bool,
     /// Each token's description, and its expiry on the run's clock.
     tokens: BTreeMap<String, (Value, u64)>,
@@ -57,7 +66,13 @@ pub struct Identity {
 
 impl Default for Identity {
     fn default() -> Self {
-        Self { lifetime_s: 3600, forbids_trusts: false, accepts_any_trust: false, tokens: BTreeMap::new(), issued: 0 }
+        Self {
+            lifetime_s: 3600,
+            forbids_trusts: false,
+            accepts_any_trust: false,
+            tokens: BTreeMap::new(),
+            issued: 0,
+        }
     }
 }
 
@@ -89,9 +104,12 @@ impl Identity {
 
 impl Cloud {
     pub(super) fn log_in(&mut self, request: &CloudRequest) -> Reply {
-        let Some(mut token) = self.authenticate(&request.body["auth"]) else { return Keystone.error(401, UNAUTHORIZED) };
+        let Some(mut token) = self.authenticate(&request.body["auth"]) else {
+            return Keystone.error(401, UNAUTHORIZED);
+        };
         let life = self.identity.lifetime_s;
-        token["expires_at"] = format!("2100-01-01T{:02}:{:02}:{:02}.000000Z", life / 3600, life / 60 % 60, life % 60).into();
+        token["expires_at"] =
+            format!("2100-01-01T{:02}:{:02}:{:02}.000000Z", life / 3600, life / 60 % 60, life % 60).into();
         self.identity.issued += 1;
         let secret = format!("token-{}", self.identity.issued);
         let expiry = self.pace.now.saturating_add(life * 1_000_000_000);
@@ -114,13 +132,19 @@ impl Cloud {
                 let user = self.referenced("users", &given["user"])?;
                 self.scoped(user, scope).filter(|_| user["password"] == given["user"]["password"])
             }
-            "token" => self.scoped(self.referenced("users", &self.identity.find(text(given, "id"), self.pace.now)?["user"])?, scope),
+            "token" => self.scoped(
+                self.referenced("users", &self.identity.find(text(given, "id"), self.pace.now)?["user"])?,
+                scope,
+            ),
             // It has a scope of its own, and Keystone rejects any other.
             "application_credential" if scope.is_null() => {
-                let credential = self.referenced("application_credentials", given).filter(|found| found["secret"] == given["secret"])?;
+                let credential = self
+                    .referenced("application_credentials", given)
+                    .filter(|found| found["secret"] == given["secret"])?;
                 let user = self.resources.find("users", text(credential, "user_id"))?;
                 let mut token = self.scoped(user, &json!({"project": {"id": user["project_id"]}}))?;
-                token["application_credential"] = json!({"id": credential["id"], "restricted": credential["unrestricted"] != true});
+                token["application_credential"] =
+                    json!({"id": credential["id"], "restricted": credential["unrestricted"] != true});
                 Some(token)
             }
             _ => None,
@@ -132,28 +156,45 @@ impl Cloud {
         if let Some(id) = reference["id"].as_str() {
             return self.resources.find(kind, id);
         }
-        let domain = if kind == "domains" { &Value::Null } else { &self.referenced("domains", &reference["domain"])?["id"] };
-        self.resources.list(kind).iter().find(|found| found["name"] == reference["name"] && found["domain_id"] == *domain)
+        let domain = if kind == "domains" {
+            &Value::Null
+        } else {
+            &self.referenced("domains", &reference["domain"])?["id"]
+        };
+        self.resources
+            .list(kind)
+            .iter()
+            .find(|found| found["name"] == reference["name"] && found["domain_id"] == *domain)
     }
 
     /// Describes a user's token, unless the user has no role in the scope.
     fn scoped(&self, user: &Value, scope: &Value) -> Option<Value> {
-        let roles: Vec<&str> = user["roles"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+        let roles: Vec<&str> =
+            user["roles"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
         let mut token = describe_token("", Scope::System, &roles);
         let domain = self.resources.find("domains", text(user, "domain_id"))?;
         token["user"] = json!({"id": user["id"], "name": user["name"], "domain": domain});
         token.as_object_mut()?.remove("system");
-        match scope.as_object().and_then(|scope| scope.iter().next()).map(|(kind, reference)| (kind.as_str(), reference)) {
+        match scope
+            .as_object()
+            .and_then(|scope| scope.iter().next())
+            .map(|(kind, reference)| (kind.as_str(), reference))
+        {
             None => token["roles"] = json!([]),
             Some(("project", reference)) => {
-                let project = self.referenced("projects", reference).filter(|project| project["id"] == user["project_id"])?;
+                let project = self
+                    .referenced("projects", reference)
+                    .filter(|project| project["id"] == user["project_id"])?;
                 token["project"] = json!({"id": project["id"], "name": project["name"], "domain": domain});
             }
             Some(("domain", reference)) => {
-                token["domain"] = self.referenced("domains", reference).filter(|found| *found == domain)?.clone()
+                token["domain"] =
+                    self.referenced("domains", reference).filter(|found| *found == domain)?.clone()
             }
             Some(("OS-TRUST:trust", reference)) => {
-                let trust = self.referenced("trusts", reference).filter(|trust| trust["trustee_user_id"] == user["id"])?;
+                let trust = self
+                    .referenced("trusts", reference)
+                    .filter(|trust| trust["trustee_user_id"] == user["id"])?;
                 let trustor = self.resources.find("users", text(trust, "trustor_user_id"))?;
                 token = self.scoped(trustor, &json!({"project": {"id": trust["project_id"]}}))?;
                 token["OS-TRUST:trust"] = json!({"id": trust["id"]});
@@ -167,28 +208,40 @@ impl Cloud {
     fn show_token(&self, mut token: Value, request: &CloudRequest) -> Reply {
         let is_scoped = ["project", "domain", "system"].iter().any(|scope| token.get(scope).is_some());
         if is_scoped && request.parameter("nocatalog").is_none() {
-            token["catalog"] = catalog::render(&self.catalog, request.header("host"), text(&token["project"], "id"));
+            token["catalog"] =
+                catalog::render(&self.catalog, request.header("host"), text(&token["project"], "id"));
         }
         looked(json!({"token": token}))
     }
 
     pub(super) fn keystone(&mut self, request: &CloudRequest, caller: &Value) -> Option<Reply> {
-        let forbidden = |action| Keystone.error(403, &format!("You are not authorized to perform the requested action: {action}."));
+        let forbidden = |action| {
+            Keystone.error(403, &format!("You are not authorized to perform the requested action: {action}."))
+        };
         let credential = &caller["application_credential"];
         Some(match (request.method(), &request.path()[..]) {
-            ("GET", ["auth", "tokens"]) => match self.identity.find(request.header("x-subject-token"), self.pace.now) {
-                Some(subject) if may_validate(caller, &subject) => self.show_token(subject, request),
-                Some(_) => forbidden("identity:validate_token"),
-                None => Keystone.not_found("The token"),
-            },
-            ("GET", ["auth", "projects"]) if self.quirks.contains(&Quirk::NoProjectList) => forbidden("identity:get_auth_projects"),
+            ("GET", ["auth", "tokens"]) => {
+                match self.identity.find(request.header("x-subject-token"), self.pace.now) {
+                    Some(subject) if may_validate(caller, &subject) => self.show_token(subject, request),
+                    Some(_) => forbidden("identity:validate_token"),
+                    None => Keystone.not_found("The token"),
+                }
+            }
+            ("GET", ["auth", "projects"]) if self.quirks.contains(&Quirk::NoProjectList) => {
+                forbidden("identity:get_auth_projects")
+            }
             ("GET", ["auth", "projects"]) => looked(json!({"projects": self.projects_of(caller)})),
-            (_, ["OS-TRUST", ..]) if !credential.is_null() && (credential["restricted"] == true || self.identity.forbids_trusts) => {
+            (_, ["OS-TRUST", ..])
+                if !credential.is_null()
+                    && (credential["restricted"] == true || self.identity.forbids_trusts) =>
+            {
                 forbidden("identity:create_trust")
             }
-            (_, [kind, target, "users", user, "roles", role] | ["OS-INHERIT", kind, target, "users", user, "roles", role, _]) => {
-                self.assignment(request, Some(*target).filter(|_| *kind == "projects"), user, role)?
-            }
+            (
+                _,
+                [kind, target, "users", user, "roles", role]
+                | ["OS-INHERIT", kind, target, "users", user, "roles", role, _],
+            ) => self.assignment(request, Some(*target).filter(|_| *kind == "projects"), user, role)?,
             _ => return None,
         })
     }
@@ -198,11 +251,18 @@ impl Cloud {
         let user = format!("/users/{}/", text(&caller["user"], "id"));
         let mut assignments = self.resources.list("assignments").iter().filter_map(Value::as_str);
         let inherits = assignments.any(|path| path.starts_with("OS-INHERIT") && path.contains(&user));
-        let projects = if inherits { self.resources.list("projects") } else { std::slice::from_ref(&caller["project"]) };
+        let projects =
+            if inherits { self.resources.list("projects") } else { std::slice::from_ref(&caller["project"]) };
         projects.iter().map(|project| json!({"id": project["id"], "enabled": true})).collect()
     }
 
-    fn assignment(&mut self, request: &CloudRequest, project: Option<&str>, user: &str, role: &str) -> Option<Reply> {
+    fn assignment(
+        &mut self,
+        request: &CloudRequest,
+        project: Option<&str>,
+        user: &str,
+        role: &str,
+    ) -> Option<Reply> {
         let path = Value::from(request.path().join("/"));
         if self.resources.list("assignments").contains(&path) {
             return Some(unchanged(204, Value::Null));
@@ -220,6 +280,10 @@ impl Cloud {
 
 /// By Keystone's policy, an impersonating trustee is not the subject of its token.
 fn may_validate(caller: &Value, subject: &Value) -> bool {
-    let is_service = caller["roles"].as_array().into_iter().flatten().any(|role| ["admin", "service"].contains(&text(role, "name")));
+    let is_service = caller["roles"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .any(|role| ["admin", "service"].contains(&text(role, "name")));
     is_service || (caller["user"]["id"] == subject["user"]["id"] && caller.get("OS-TRUST:trust").is_none())
 }

@@ -22,7 +22,10 @@ impl Cloud {
             ("PUT", ["lbaas", "listeners", id]) => {
                 let balancer = self.resources.find_mut("loadbalancers", id)?;
                 if balancer["provisioning_status"] != "ACTIVE" {
-                    return Some(Octavia.error(409, &format!("Load Balancer {id} is immutable and cannot be updated.")));
+                    return Some(
+                        Octavia
+                            .error(409, &format!("Load Balancer {id} is immutable and cannot be updated.")),
+                    );
                 }
                 balancer["listeners"][0]["allowed_cidrs"] = request.body["listener"]["allowed_cidrs"].clone();
                 self.transition("loadbalancers", id, ["PENDING_UPDATE", "ACTIVE"])

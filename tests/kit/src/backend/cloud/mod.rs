@@ -1,8 +1,10 @@
-//! The fake cloud: Keystone, Heat, Nova, Cinder, Glance, Neutron, Octavia and Barbican, as far as the product calls them.
+//! The fake cloud: Keystone, Heat, Nova, Cinder, Glance, Neutron, Octavia and Barbican, as far as the product
+//! calls them.
 //!
-//! Resources are JSON objects in [`Resources`], which tests read and change directly. Actions on stacks, servers, load balancers and volumes end later, as the
-//! [`Pace`] says. Each service can be given a [`Fault`]. `lib/openstack-client/tests/it/contract.rs` runs the same tests on this fake and on a
-//! real cloud.
+//! Resources are JSON objects in [`Resources`], which tests read and change directly. Actions on stacks,
+//! servers, load balancers and volumes end later, as the [`Pace`] says. Each service can be given a
+//! [`Fault`]. `lib/openstack-client/tests/it/contract.rs` runs the same tests on this fake and on a real
+//! cloud.
 
 mod block_storage;
 mod catalog;
@@ -82,8 +84,8 @@ pub struct Cloud {
     pub deleted_servers: BTreeSet<String>,
     /// While Nova lists no flavor, every flavor exists but these.
     pub retired_flavors: BTreeSet<String>,
-    /// The most resources that requests may create in a collection of Neutron, or in `servers`; their `cores`; and the `gigabytes` of all
-    /// volumes.
+    /// The most resources that requests may create in a collection of Neutron, or in `servers`; their
+    /// `cores`; and the `gigabytes` of all volumes.
     pub quotas: BTreeMap<&'static str, u64>,
     /// The number of hypervisors.
     pub hosts: usize,
@@ -98,7 +100,8 @@ pub struct Cloud {
     /// By ID, including the deleted ones.
     stacks: BTreeMap<String, Stack>,
     volume_actions: BTreeMap<String, block_storage::Action>,
-    /// The number of servers and the ID of the newest, when the volumes were last settled. One of them changes with each deletion.
+    /// The number of servers and the ID of the newest, when the volumes were last settled. One of them
+    /// changes with each deletion.
     last_servers: (usize, String),
     next: u64,
     pace: Pace,
@@ -124,7 +127,9 @@ impl Cloud {
         if let Some(reply) = self.faults.reply(request) {
             return reply;
         }
-        if let (Service::Keystone, ("POST", ["auth", "tokens"])) = (request.service, (request.method(), &request.path()[..])) {
+        if let (Service::Keystone, ("POST", ["auth", "tokens"])) =
+            (request.service, (request.method(), &request.path()[..]))
+        {
             return self.log_in(request);
         }
         let Some(token) = self.identity.find(request.header("x-auth-token"), self.pace.now) else {
@@ -136,13 +141,18 @@ impl Cloud {
         let reply = match request.service {
             Service::Keystone => self.keystone(request, &token),
             Service::Heat => self.orchestration(request, docker),
-            Service::Nova => self.act_on_host(request).or_else(|| self.own_servers(request)).or_else(|| self.compute(request, &token)),
+            Service::Nova => self
+                .act_on_host(request)
+                .or_else(|| self.own_servers(request))
+                .or_else(|| self.compute(request, &token)),
             Service::Cinder => self.block_storage(request),
             Service::Neutron => self.networking(request),
             Service::Octavia => self.listeners(request).or_else(|| self.load_balancing(request)),
             Service::Glance | Service::Barbican => None,
         };
-        reply.or_else(|| self.resources.execute(request)).unwrap_or_else(|| request.service.error(404, "The resource could not be found."))
+        reply
+            .or_else(|| self.resources.execute(request))
+            .unwrap_or_else(|| request.service.error(404, "The resource could not be found."))
     }
 }
 

@@ -1,11 +1,13 @@
 //! Heat's API.
 //!
-//! A request starts an action on a stack, which succeeds or fails later. The pitfalls of the real service are reproduced: a name is unique,
-//! even while its stack is being deleted; a stack with an action in progress rejects other changes (409); a path with only the name or only
-//! the ID is redirected; a deleted stack can still be read by its ID.
+//! A request starts an action on a stack, which succeeds or fails later. The pitfalls of the real service are
+//! reproduced: a name is unique, even while its stack is being deleted; a stack with an action in progress
+//! rejects other changes (409); a path with only the name or only the ID is redirected; a deleted stack can
+//! still be read by its ID.
 //!
-//! Templates are not evaluated; only their parameter names are read. A stack looks like the result of the product's templates: one group of
-//! servers for each count parameter. Indexes are never reused, servers can be removed by ID, and images can be set per server.
+//! Templates are not evaluated; only their parameter names are read. A stack looks like the result of the
+//! product's templates: one group of servers for each count parameter. Indexes are never reused, servers can
+//! be removed by ID, and images can be set per server.
 //!
 //! Not implemented: events, nested stacks as stacks, snapshots, signals and rollback.
 
@@ -43,7 +45,8 @@ impl Cloud {
 
     /// Adds a stack without tags, as Magnum would, and returns its ID.
     pub fn add_foreign_stack(&mut self, name: &str) -> String {
-        let (response, _) = self.create_stack(&json!({"stack_name": name, "template": "heat_template_version: queens"}));
+        let (response, _) =
+            self.create_stack(&json!({"stack_name": name, "template": "heat_template_version: queens"}));
         text(&response.body["stack"], "id").to_owned()
     }
 
@@ -74,26 +77,44 @@ impl Cloud {
             ("GET", ["stacks"]) => return Some(self.list_stacks(request)),
             ("POST", ["stacks"]) => return Some(self.create_stack(&request.body)),
             (_, ["stacks", either]) => {
-                let exists = self.stacks.values().any(|stack| stack.id == *either || (stack.name == *either && !stack.gone()));
-                return Some(if exists { error(302, "Found", "The full path has the name and the ID.") } else { not_found(either) });
+                let exists = self
+                    .stacks
+                    .values()
+                    .any(|stack| stack.id == *either || (stack.name == *either && !stack.gone()));
+                return Some(if exists {
+                    error(302, "Found", "The full path has the name and the ID.")
+                } else {
+                    not_found(either)
+                });
             }
             (_, ["stacks", name, id, rest @ ..]) => (*name, *id, rest),
             _ => return None,
         };
-        let Some(stack) = self.stacks.get_mut(id).filter(|stack| stack.name == name) else { return Some(not_found(name)) };
+        let Some(stack) = self.stacks.get_mut(id).filter(|stack| stack.name == name) else {
+            return Some(not_found(name));
+        };
         Some(match (request.method(), rest) {
             ("GET", []) => looked(json!({"stack": stack.shown(docker)})),
             ("GET", ["resources"]) => looked(json!({"resources": stack.resources()})),
-            ("PATCH" | "PUT", []) if stack.action == Action::Delete => {
-                error(400, "NotSupported", "Updating a stack when it is deleted or being deleted is not supported.")
-            }
-            ("PATCH" | "PUT", []) if stack.working() => {
-                error(409, "ActionInProgress", &format!("Stack {name} already has an action (UPDATE) in progress."))
-            }
+            ("PATCH" | "PUT", []) if stack.action == Action::Delete => error(
+                400,
+                "NotSupported",
+                "Updating a stack when it is deleted or being deleted is not supported.",
+            ),
+            ("PATCH" | "PUT", []) if stack.working() => error(
+                409,
+                "ActionInProgress",
+                &format!("Stack {name} already has an action (UPDATE) in progress."),
+            ),
             ("PATCH" | "PUT", []) => match stack.take(&request.body) {
                 Ok(()) => {
                     stack.begin(Action::Update, pace);
-                    done(202, json!("The server has accepted the request."), Outcome::Changed, name.to_owned())
+                    done(
+                        202,
+                        json!("The server has accepted the request."),
+                        Outcome::Changed,
+                        name.to_owned(),
+                    )
                 }
                 Err(message) => error(400, "StackValidationFailed", &message),
             },
@@ -113,10 +134,17 @@ impl Cloud {
     fn list_stacks(&self, request: &CloudRequest) -> Reply {
         let tags = request.parameter("tags").unwrap_or_default().split(',').filter(|tag| !tag.is_empty());
         let has_tags = |stack: &Stack| tags.clone().all(|tag| stack.tags.iter().any(|own| own == tag));
-        let fits = |stack: &&Stack| !stack.gone() && has_tags(stack) && request.parameter("name").is_none_or(|name| stack.name == name);
-        let follows = |stack: &&Stack| request.parameter("marker").is_none_or(|marker| stack.id.as_str() > marker);
+        let fits = |stack: &&Stack| {
+            !stack.gone()
+                && has_tags(stack)
+                && request.parameter("name").is_none_or(|name| stack.name == name)
+        };
+        let follows =
+            |stack: &&Stack| request.parameter("marker").is_none_or(|marker| stack.id.as_str() > marker);
         let size = request.parameter("limit").and_then(|limit| limit.parse().ok()).unwrap_or(PAGE).min(PAGE);
-        let mut page = json!({"stacks": self.stacks.values().filter(follows).filter(fits).take(size).map(Stack::row).collect::<Value>()});
+        let mut page = json!({
+            "stacks": self.stacks.values().filter(follows).filter(fits).take(size).map(Stack::row).collect::<Value>(),
+        });
         if request.parameter("with_count").is_some() {
             page["count"] = self.stacks.values().filter(fits).count().into();
         }

@@ -1,4 +1,5 @@
-//! Servers and load balancers that are created without a stack, and the project's quotas. Their actions end later, as the pace says.
+//! Servers and load balancers that are created without a stack, and the project's quotas. Their actions end
+//! later, as the pace says.
 
 use serde_json::{Value, json};
 
@@ -23,17 +24,35 @@ impl Cloud {
 
     pub(super) fn quota_error(&self, service: Service, kind: &str) -> Option<Reply> {
         let is_full = self.quotas.get(kind).is_some_and(|limit| self.used(kind) >= *limit);
-        is_full.then(|| service.error(if service == Service::Neutron { 409 } else { 403 }, &format!("Quota exceeded for {kind}.")))
+        is_full.then(|| {
+            service.error(
+                if service == Service::Neutron { 409 } else { 403 },
+                &format!("Quota exceeded for {kind}."),
+            )
+        })
     }
 
     /// Refuses the first ID that its collection lacks.
-    pub(super) fn missing(&self, service: Service, status: u16, references: &[(&str, &Value)]) -> Option<Reply> {
-        let id = references.iter().find_map(|(kind, id)| id.as_str().filter(|id| self.resources.find(kind, id).is_none()))?;
+    pub(super) fn missing(
+        &self,
+        service: Service,
+        status: u16,
+        references: &[(&str, &Value)],
+    ) -> Option<Reply> {
+        let id = references
+            .iter()
+            .find_map(|(kind, id)| id.as_str().filter(|id| self.resources.find(kind, id).is_none()))?;
         Some(service.error(status, &format!("{id} could not be found.")))
     }
 
-    /// Gives a resource one status now, and another when the action ends. That replaces any action in progress.
-    pub(super) fn transition(&mut self, kind: &'static str, id: &str, [meanwhile, result]: [&'static str; 2]) -> Reply {
+    /// Gives a resource one status now, and another when the action ends. That replaces any action in
+    /// progress.
+    pub(super) fn transition(
+        &mut self,
+        kind: &'static str,
+        id: &str,
+        [meanwhile, result]: [&'static str; 2],
+    ) -> Reply {
         self.transitions.retain(|(_, _, other, _)| other != id);
         self.transitions.insert((self.pace.now.saturating_add(self.pace.takes), kind, id.to_owned(), result));
         let field = if kind == "servers" { "status" } else { "provisioning_status" };
@@ -68,7 +87,10 @@ impl Cloud {
 
     fn bind_ports(&mut self, networks: &Value, server: &Value) {
         for network in networks.as_array().into_iter().flatten() {
-            self.resources.find_mut("ports", text(network, "port")).into_iter().for_each(|port| port["device_id"] = server.clone());
+            self.resources
+                .find_mut("ports", text(network, "port"))
+                .into_iter()
+                .for_each(|port| port["device_id"] = server.clone());
         }
     }
 
@@ -84,19 +106,25 @@ impl Cloud {
                 let limit = self.quotas.get("servers").map_or(json!(-1), |limit| json!(limit));
                 let unset = if self.quirks.contains(&Quirk::UnifiedLimits) { 0 } else { -1 };
                 looked(json!({"limits": {"absolute": {
-                    "maxTotalInstances": limit, "totalInstancesUsed": self.used("servers"),
-                    "maxTotalCores": self.quotas.get("cores").map_or(json!(unset), |limit| json!(limit)), "totalCoresUsed": self.used_cores(),
-                    "maxServerGroups": unset, "totalServerGroupsUsed": self.used("server_groups"),
+                    "maxTotalInstances": limit,
+                    "totalInstancesUsed": self.used("servers"),
+                    "maxTotalCores": self.quotas.get("cores").map_or(json!(unset), |limit| json!(limit)),
+                    "totalCoresUsed": self.used_cores(),
+                    "maxServerGroups": unset,
+                    "totalServerGroupsUsed": self.used("server_groups"),
                 }}}))
             }
             ("GET", ["os-availability-zone"]) => self.list_zones(),
-            ("GET", ["servers", "detail"]) if request.parameter("name").is_none() => self.resources.execute(request)?,
+            ("GET", ["servers", "detail"]) if request.parameter("name").is_none() => {
+                self.resources.execute(request)?
+            }
             ("POST", ["servers"]) if request.header("openstack-api-version") < "compute 2.52" => {
                 Nova.error(400, "Additional properties are not allowed ('tags' was unexpected)")
             }
             ("POST", ["servers"]) => self.create_server(&request.body),
             ("POST", ["servers", id, "action"]) if request.changes() => {
-                let server = self.resources.find_mut("servers", id).filter(|server| server["networks"].is_array())?;
+                let server =
+                    self.resources.find_mut("servers", id).filter(|server| server["networks"].is_array())?;
                 if std::mem::replace(&mut server["OS-EXT-STS:task_state"], "deleting".into()) != "deleting" {
                     self.transition("servers", id, ["ACTIVE", DELETED]);
                 }
@@ -110,14 +138,19 @@ impl Cloud {
         let server = &body["server"];
         let port = &body["server"]["networks"][0]["port"];
         let disks = server["block_device_mapping_v2"].as_array().map_or(&[][..], Vec::as_slice);
-        let volumes = || disks.iter().filter(|disk| disk["source_type"] == "volume").map(|disk| &disk["uuid"]);
+        let volumes =
+            || disks.iter().filter(|disk| disk["source_type"] == "volume").map(|disk| &disk["uuid"]);
         let mut references = vec![("ports", port), ("server_groups", &body["os:scheduler_hints"]["group"])];
         references.extend(volumes().map(|id| ("volumes", id)));
-        if let Some(refusal) = self.quota_error(Nova, "servers").or_else(|| self.missing(Nova, 400, &references)) {
+        if let Some(refusal) =
+            self.quota_error(Nova, "servers").or_else(|| self.missing(Nova, 400, &references))
+        {
             return refusal;
         }
         let has = |kind, id: &Value, field, value| {
-            self.resources.find(kind, id.as_str().unwrap_or_default()).is_some_and(|found| text(found, field) == value)
+            self.resources
+                .find(kind, id.as_str().unwrap_or_default())
+                .is_some_and(|found| text(found, field) == value)
         };
         if !has("ports", port, "device_id", "") {
             return Nova.error(409, &format!("Port {port} is still in use."));
@@ -129,23 +162,32 @@ impl Cloud {
         }
         let flavor = self.resources.find("flavors", text(server, "flavorRef")).unwrap_or(&Value::Null);
         let group = &body["os:scheduler_hints"]["group"];
-        if self.quotas.get("cores").is_some_and(|limit| self.used_cores() + flavor["vcpus"].as_u64().unwrap_or(0) > *limit) {
+        if self
+            .quotas
+            .get("cores")
+            .is_some_and(|limit| self.used_cores() + flavor["vcpus"].as_u64().unwrap_or(0) > *limit)
+        {
             return Nova.error(403, "Quota exceeded for cores.");
         }
         let mut new = server.clone();
-        let has_host = flavor["no_host"] != true && self.zones.get(text(server, "availability_zone")) != Some(&false);
+        let has_host =
+            flavor["no_host"] != true && self.zones.get(text(server, "availability_zone")) != Some(&false);
         new["OS-EXT-AZ:availability_zone"] = server["availability_zone"].as_str().unwrap_or("nova").into();
         new["hostId"] = self.select_host(group).filter(|_| has_host).unwrap_or_default().into();
-        new["flavor"] = json!({"original_name": flavor["name"], "vcpus": flavor["vcpus"], "ram": flavor["ram"]});
+        new["flavor"] =
+            json!({"original_name": flavor["name"], "vcpus": flavor["vcpus"], "ram": flavor["ram"]});
         new["group"] = group.clone();
         new["image"] = json!({"id": server["imageRef"]});
         let reply = self.build("servers", new, "BUILD");
         let id = &reply.0.body["server"]["id"];
         if let Some(group) = self.resources.find_mut("server_groups", group.as_str().unwrap_or_default()) {
-            group["members"] = group["members"].as_array().into_iter().flatten().chain([id]).cloned().collect();
+            group["members"] =
+                group["members"].as_array().into_iter().flatten().chain([id]).cloned().collect();
         }
         self.bind_ports(&server["networks"], id);
-        for volume in self.resources.all("volumes").iter_mut().filter(|volume| volumes().any(|id| volume["id"] == *id)) {
+        for volume in
+            self.resources.all("volumes").iter_mut().filter(|volume| volumes().any(|id| volume["id"] == *id))
+        {
             volume["status"] = "in-use".into();
             volume["attachments"] = json!([{"server_id": id}]);
         }
@@ -156,23 +198,33 @@ impl Cloud {
     pub(super) fn load_balancing(&mut self, request: &CloudRequest) -> Option<Reply> {
         let path = request.path();
         let new = &request.body["loadbalancer"];
-        if (request.method(), &path[..]) == ("POST", &["lbaas", "loadbalancers"]) && new["listeners"].is_array() {
+        if (request.method(), &path[..]) == ("POST", &["lbaas", "loadbalancers"])
+            && new["listeners"].is_array()
+        {
             return Some(
-                self.missing(Octavia, 400, &[("subnets", &new["vip_subnet_id"])]).unwrap_or_else(|| self.create_balancer(new.clone())),
+                self.missing(Octavia, 400, &[("subnets", &new["vip_subnet_id"])])
+                    .unwrap_or_else(|| self.create_balancer(new.clone())),
             );
         }
         if path == ["lbaas", "flavors"] {
             return Some(looked(json!({"flavors": self.resources.list("balancer_flavors")})));
         }
-        let balancer = self.resources.find_mut("loadbalancers", path.get(2)?).filter(|balancer| balancer["pools"].is_array())?;
+        let balancer = self
+            .resources
+            .find_mut("loadbalancers", path.get(2)?)
+            .filter(|balancer| balancer["pools"].is_array())?;
         let id = path[2];
         let status = text(balancer, "provisioning_status");
         Some(match (request.method(), path[1]) {
             ("GET", "pools") => looked(json!({"members": balancer["members"]})),
             ("PUT", "pools") if status == "ACTIVE" => {
                 let mut members = request.body["members"].clone();
-                for member in members.as_array_mut()?.iter_mut().filter(|_| self.quirks.contains(&Quirk::MembersFail)) {
-                    let works = |old: &Value| old["address"] == member["address"] && old["provisioning_status"] != "ERROR";
+                for member in
+                    members.as_array_mut()?.iter_mut().filter(|_| self.quirks.contains(&Quirk::MembersFail))
+                {
+                    let works = |old: &Value| {
+                        old["address"] == member["address"] && old["provisioning_status"] != "ERROR"
+                    };
                     if !balancer["members"].as_array()?.iter().any(works) {
                         member["provisioning_status"] = "ERROR".into();
                     }
@@ -180,9 +232,15 @@ impl Cloud {
                 balancer["members"] = members;
                 self.transition("loadbalancers", id, ["PENDING_UPDATE", "ACTIVE"])
             }
-            ("DELETE", _) if request.parameter("cascade").is_none() => Octavia.error(400, "Cannot delete Load Balancer with children"),
-            ("DELETE", _) if !status.starts_with("PENDING") => self.transition("loadbalancers", id, ["PENDING_DELETE", DELETED]),
-            ("PUT" | "DELETE", _) => Octavia.error(409, &format!("Load Balancer {id} is immutable and cannot be updated.")),
+            ("DELETE", _) if request.parameter("cascade").is_none() => {
+                Octavia.error(400, "Cannot delete Load Balancer with children")
+            }
+            ("DELETE", _) if !status.starts_with("PENDING") => {
+                self.transition("loadbalancers", id, ["PENDING_DELETE", DELETED])
+            }
+            ("PUT" | "DELETE", _) => {
+                Octavia.error(409, &format!("Load Balancer {id} is immutable and cannot be updated."))
+            }
             _ => return None,
         })
     }
@@ -190,9 +248,14 @@ impl Cloud {
     fn create_balancer(&mut self, mut new: Value) -> Reply {
         let algorithm = text(&new["listeners"][0]["default_pool"], "lb_algorithm");
         if self.quirks.contains(&Quirk::OvnByDefault) && algorithm != "SOURCE_IP_PORT" {
-            return Octavia.error(501, &format!("Provider 'ovn' does not support a requested option: {algorithm} algorithm"));
+            return Octavia.error(
+                501,
+                &format!("Provider 'ovn' does not support a requested option: {algorithm} algorithm"),
+            );
         }
-        if new["vip_address"].is_string() && self.has_port(|port| port["fixed_ips"][0]["ip_address"] == new["vip_address"]) {
+        if new["vip_address"].is_string()
+            && self.has_port(|port| port["fixed_ips"][0]["ip_address"] == new["vip_address"])
+        {
             return Octavia.error(409, "IP address already allocated in subnet.");
         }
         let address = json!({"subnet_id": new["vip_subnet_id"], "ip_address": new["vip_address"]});
@@ -201,7 +264,11 @@ impl Cloud {
         new["vip_address"] = port["fixed_ips"][0]["ip_address"].clone();
         new["members"] = json!([]);
         let reply = self.build("loadbalancers", new, "PENDING_CREATE");
-        self.resources.all("loadbalancers").last_mut().into_iter().for_each(|balancer| balancer["pools"] = json!([{"id": balancer["id"]}]));
+        self.resources
+            .all("loadbalancers")
+            .last_mut()
+            .into_iter()
+            .for_each(|balancer| balancer["pools"] = json!([{"id": balancer["id"]}]));
         reply
     }
 }

@@ -28,11 +28,14 @@ impl CloudRequest {
         let mut segments = head.uri.path().split('/').filter(|segment| !segment.is_empty()).map(decoded);
         let kind = segments.next()?;
         let version = segments.next()?;
-        let service = Service::ALL.into_iter().find(|service| service.kind() == kind && service.version() == version)?;
+        let service = Service::ALL
+            .into_iter()
+            .find(|service| service.kind() == kind && service.version() == version)?;
         Some(Self {
             service,
             line: format!("{} {}", head.method, head.uri),
-            project: matches!(service, Service::Heat | Service::Cinder).then(|| segments.next().unwrap_or_default()),
+            project: matches!(service, Service::Heat | Service::Cinder)
+                .then(|| segments.next().unwrap_or_default()),
             path: segments.collect(),
             query: parameters(head.uri.query().unwrap_or_default()).collect(),
             headers: head.headers.clone(),
@@ -57,19 +60,36 @@ impl CloudRequest {
         self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 
-    /// Returns whether the request changes a resource. Neither a login does, nor an action on a server that only probes its host.
+    /// Returns whether the request changes a resource. Neither a login does, nor an action on a server that
+    /// only probes its host.
     pub fn changes(&self) -> bool {
         match self.path()[..] {
             ["auth", "tokens"] => false,
-            ["servers", _, "action"] => ["forceDelete", "os-stop"].iter().any(|action| self.body.get(action).is_some()),
+            ["servers", _, "action"] => {
+                ["forceDelete", "os-stop"].iter().any(|action| self.body.get(action).is_some())
+            }
             _ => self.method() != "GET",
         }
     }
 
     /// Returns the name or ID that the request refers to.
     pub fn key(&self) -> &str {
-        let named = [text(&self.body, "stack_name"), text(&self.body["volume"], "name"), text(&self.body["volumeAttachment"], "volumeId")];
-        let in_path = self.path.get(3).filter(|_| self.service == Service::Nova).or(self.path.get(1)).map(String::as_str);
-        named.into_iter().find(|name| !name.is_empty()).or(in_path).or(self.parameter("tags")).unwrap_or_default()
+        let named = [
+            text(&self.body, "stack_name"),
+            text(&self.body["volume"], "name"),
+            text(&self.body["volumeAttachment"], "volumeId"),
+        ];
+        let in_path = self
+            .path
+            .get(3)
+            .filter(|_| self.service == Service::Nova)
+            .or(self.path.get(1))
+            .map(String::as_str);
+        named
+            .into_iter()
+            .find(|name| !name.is_empty())
+            .or(in_path)
+            .or(self.parameter("tags"))
+            .unwrap_or_default()
     }
 }

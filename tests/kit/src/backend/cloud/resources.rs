@@ -71,7 +71,9 @@ impl Resources {
     /// IDs ascend, except those that a test has chosen.
     fn position(&self, kind: &str, id: &str) -> Option<usize> {
         let all = self.list(kind);
-        all.binary_search_by_key(&id, |resource| text(resource, "id")).ok().or_else(|| all.iter().position(|resource| resource["id"] == id))
+        all.binary_search_by_key(&id, |resource| text(resource, "id"))
+            .ok()
+            .or_else(|| all.iter().position(|resource| resource["id"] == id))
     }
 
     /// Adds a resource under a new ID, and returns it.
@@ -98,7 +100,9 @@ impl Resources {
         let key = kind.trim_end_matches('s');
         let (id, rest) = match (request.method(), path) {
             ("GET", [_] | [_, "detail"]) => return Some(self.page(kind, request)),
-            ("POST", [_]) if matches!(service, Barbican | Glance) => return Some(self.create(service, kind, &request.body)),
+            ("POST", [_]) if matches!(service, Barbican | Glance) => {
+                return Some(self.create(service, kind, &request.body));
+            }
             ("POST", [_]) => return Some(self.create(service, kind, &request.body[key])),
             (_, [_, id, rest @ ..]) => (*id, rest),
             _ => return None,
@@ -108,10 +112,13 @@ impl Resources {
             ("GET", []) if service == Glance => looked(resource.clone()),
             ("GET", []) => looked(json!({key: resource})),
             ("PUT", ["file"]) if resource["status"] == "queued" => {
-                (resource["status"], resource["size"]) = ("active".into(), request.header("content-length").parse::<u64>().ok()?.into());
+                (resource["status"], resource["size"]) =
+                    ("active".into(), request.header("content-length").parse::<u64>().ok()?.into());
                 done(204, Value::Null, Outcome::Changed, id.to_owned())
             }
-            ("GET", ["payload"]) if request.header("accept") == "text/plain" => looked(resource["payload"].clone()),
+            ("GET", ["payload"]) if request.header("accept") == "text/plain" => {
+                looked(resource["payload"].clone())
+            }
             ("GET", ["payload"]) => service.error(406, "Wrong payload content-type."),
             ("PATCH", []) => {
                 resource.as_object_mut()?.extend(request.body[key].as_object()?.clone());
@@ -131,7 +138,9 @@ impl Resources {
 
     fn page(&self, kind: &str, request: &CloudRequest) -> Reply {
         let is_visible = |resource: &Value| {
-            resource.get(super::block_storage::PROJECT_KEY).is_none_or(|project| project.as_str() == request.project.as_deref())
+            resource
+                .get(super::block_storage::PROJECT_KEY)
+                .is_none_or(|project| project.as_str() == request.project.as_deref())
         };
         // The values of a repeated filter are alternatives.
         let filters: Vec<_> = request.query.chunk_by(|left, right| left.0 == right.0).collect();
@@ -140,15 +149,20 @@ impl Resources {
             let field = &resource[&values[0].0];
             values.iter().any(|(_, wanted)| matches(key, field, wanted))
         };
-        let fits = |resource: &&Value| filters.iter().all(|values| passes(resource, values)) && is_visible(resource);
+        let fits =
+            |resource: &&Value| filters.iter().all(|values| passes(resource, values)) && is_visible(resource);
         let mut rows: Vec<&Value> = self.list(kind).iter().filter(fits).collect();
         if let Some(marker) = request.parameter("marker") {
-            let Some(last) = rows.iter().position(|row| row["id"] == marker) else { return request.service.not_found(marker) };
+            let Some(last) = rows.iter().position(|row| row["id"] == marker) else {
+                return request.service.not_found(marker);
+            };
             rows.drain(..=last);
         }
         let size = self.page_size.unwrap_or(usize::MAX);
         // No client may send its token to this address.
-        let links = Vec::from_iter((rows.len() > size).then(|| json!({"rel": "next", "href": "http://127.0.0.1:1/elsewhere"})));
+        let links = Vec::from_iter(
+            (rows.len() > size).then(|| json!({"rel": "next", "href": "http://127.0.0.1:1/elsewhere"})),
+        );
         rows.truncate(size);
         looked(json!({kind: rows, format!("{kind}_links"): links}))
     }
@@ -157,7 +171,8 @@ impl Resources {
         if !resource.is_object() {
             return service.error(400, "The request body is invalid.");
         }
-        let is_same = |other: &Value| other["name"] == resource["name"] && other["domain_id"] == resource["domain_id"];
+        let is_same =
+            |other: &Value| other["name"] == resource["name"] && other["domain_id"] == resource["domain_id"];
         if kind == "users" && self.list(kind).iter().any(is_same) {
             return service.error(409, "Duplicate entry found.");
         }
@@ -179,12 +194,13 @@ impl Resources {
 fn matches(key: &str, field: &Value, wanted: &str) -> bool {
     match (key, field) {
         ("marker" | "limit" | "fields", _) => true,
-        ("fixed_ips", Value::Array(all)) => wanted.split_once('=').is_some_and(|(key, value)| all.iter().any(|one| one[key] == value)),
+        ("fixed_ips", Value::Array(all)) => {
+            wanted.split_once('=').is_some_and(|(key, value)| all.iter().any(|one| one[key] == value))
+        }
         (_, Value::Array(values)) => values.iter().any(|value| value == wanted),
         (_, Value::Bool(value)) => *value == wanted.eq_ignore_ascii_case("true"),
-        (_, Value::Object(values)) => {
-            serde_json::from_str::<Map<_, _>>(wanted).is_ok_and(|wanted| wanted.iter().all(|(key, value)| values.get(key) == Some(value)))
-        }
+        (_, Value::Object(values)) => serde_json::from_str::<Map<_, _>>(wanted)
+            .is_ok_and(|wanted| wanted.iter().all(|(key, value)| values.get(key) == Some(value))),
         (_, value) => value == wanted,
     }
 }

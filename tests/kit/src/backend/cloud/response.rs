@@ -23,7 +23,14 @@ impl Service {
     pub(super) fn typed_error(self, status: u16, kind: &str, message: &str) -> Reply {
         let body = match self {
             Self::Keystone => json!({"error": {"code": status, "message": message, "title": kind}}),
-            Self::Heat => json!({"code": status, "title": kind, "explanation": message, "error": {"type": kind, "message": message}}),
+            Self::Heat => {
+                json!({
+                    "code": status,
+                    "title": kind,
+                    "explanation": message,
+                    "error": {"type": kind, "message": message},
+                })
+            }
             Self::Nova | Self::Cinder => json!({kind: {"code": status, "message": message}}),
             Self::Glance => json!({"code": status.to_string(), "message": message, "title": kind}),
             Self::Neutron => json!({"NeutronError": {"type": kind, "message": message, "detail": ""}}),

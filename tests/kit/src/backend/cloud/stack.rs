@@ -52,7 +52,8 @@ struct Group {
     next: u64,
 }
 
-/// The prefix and suffix of a group's parameter and resource names: `minion` and nothing, or `minion` and `_17`.
+/// The prefix and suffix of a group's parameter and resource names: `minion` and nothing, or `minion` and
+/// `_17`.
 type Name = (&'static str, String);
 
 /// A parameter of a template.
@@ -91,10 +92,17 @@ pub struct Stack {
 /// Fails if the request cannot create a stack.
 pub(super) fn validate(name: &str, body: &Value) -> Result<(), String> {
     let first = name.bytes().next().is_some_and(|byte| byte.is_ascii_alphabetic());
-    if !first || name.len() > 255 || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte)) {
-        return Err(format!("Invalid stack name {name} must contain only alphanumeric or \"_-.\" characters, must start with alpha"));
+    if !first
+        || name.len() > 255
+        || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte))
+    {
+        return Err(format!(
+            "Invalid stack name {name} must contain only alphanumeric or \"_-.\" characters, must start \
+             with alpha"
+        ));
     }
-    if body.get("tags").and_then(Value::as_str).is_some_and(|tags| tags.split(',').any(|tag| tag.len() > 80)) {
+    if body.get("tags").and_then(Value::as_str).is_some_and(|tags| tags.split(',').any(|tag| tag.len() > 80))
+    {
         return Err("a tag is longer than 80 characters".to_owned());
     }
     let template = text(body, "template");
@@ -111,7 +119,8 @@ pub(super) fn validate(name: &str, body: &Value) -> Result<(), String> {
 
 /// Fails if a parameter without a default is missing.
 fn complete(known: &BTreeMap<String, Parameter>, given: &Map<String, Value>) -> Result<(), String> {
-    let missing = known.iter().find(|(name, parameter)| parameter.default.is_none() && !given.contains_key(*name));
+    let missing =
+        known.iter().find(|(name, parameter)| parameter.default.is_none() && !given.contains_key(*name));
     missing.map_or(Ok(()), |(name, _)| Err(format!("The Parameter ({name}) was not provided.")))
 }
 
@@ -120,7 +129,8 @@ fn parameters(template: &str) -> BTreeMap<String, Parameter> {
     let mut known: BTreeMap<String, Parameter> = BTreeMap::new();
     let mut inside = false;
     let mut last = String::new();
-    for line in template.lines().filter(|line| !line.trim().is_empty() && !line.trim_start().starts_with('#')) {
+    for line in template.lines().filter(|line| !line.trim().is_empty() && !line.trim_start().starts_with('#'))
+    {
         let indentation = line.len() - line.trim_start().len();
         let (word, rest) = line.trim().split_once(':').unwrap_or((line.trim(), ""));
         match (indentation, word) {
@@ -177,13 +187,19 @@ impl Stack {
     }
 
     fn servers(&self, of: impl Fn(&str) -> bool) -> impl Iterator<Item = &Server> {
-        self.groups.iter().filter(move |((noun, _), _)| of(noun)).flat_map(|(_, group)| group.servers.values())
+        self.groups
+            .iter()
+            .filter(move |((noun, _), _)| of(noun))
+            .flat_map(|(_, group)| group.servers.values())
     }
 
     /// Returns all machines with their host names.
     pub fn named_servers(&self) -> impl Iterator<Item = (String, &Server)> {
         self.groups.iter().flat_map(|((noun, end), group)| {
-            group.servers.iter().map(move |(index, server)| (format!("{noun}{}-{index:06}", end.replace('_', "-")), server))
+            group
+                .servers
+                .iter()
+                .map(move |(index, server)| (format!("{noun}{}-{index:06}", end.replace('_', "-")), server))
         })
     }
 
@@ -191,7 +207,9 @@ impl Stack {
     fn names(&self) -> Vec<Name> {
         let name = |parameter: &String| {
             let group = parameter.strip_prefix("number_of_")?;
-            ["master", "minion"].into_iter().find_map(|noun| Some((noun, group.strip_prefix(noun)?.strip_prefix('s')?.to_owned())))
+            ["master", "minion"]
+                .into_iter()
+                .find_map(|noun| Some((noun, group.strip_prefix(noun)?.strip_prefix('s')?.to_owned())))
         };
         self.known.keys().filter_map(name).collect()
     }
@@ -231,8 +249,8 @@ impl Stack {
         }
     }
 
-    /// Applies a new template, parameters and tags. Omitted values are kept, including the servers to remove. Like a real update, it
-    /// ignores parameters that the template lacks.
+    /// Applies a new template, parameters and tags. Omitted values are kept, including the servers to remove.
+    /// Like a real update, it ignores parameters that the template lacks.
     pub(super) fn take(&mut self, body: &Value) -> Result<(), String> {
         let template = text(body, "template");
         let known = if template.is_empty() { self.known.clone() } else { parameters(template) };
@@ -256,8 +274,10 @@ impl Stack {
         let word = self.action.word();
         if self.fails {
             self.state = State::Failed;
-            self.reason =
-                format!("Resource {word} failed: ResourceInError: resources.minions: Went to status ERROR due to \"No valid host\"");
+            self.reason = format!(
+                "Resource {word} failed: ResourceInError: resources.minions: Went to status ERROR due to \
+                 \"No valid host\""
+            );
             return false;
         }
         self.state = State::Complete;
@@ -277,7 +297,12 @@ impl Stack {
     }
 
     pub(super) fn fail(&mut self, server: &str) {
-        for one in self.groups.values_mut().flat_map(|group| group.servers.values_mut()).filter(|one| one.id == server) {
+        for one in self
+            .groups
+            .values_mut()
+            .flat_map(|group| group.servers.values_mut())
+            .filter(|one| one.id == server)
+        {
             one.failed = true;
         }
     }
@@ -325,8 +350,14 @@ impl Stack {
     /// Renders the stack as a list row.
     pub(super) fn row(&self) -> Value {
         json!({
-            "id": self.id, "stack_name": self.name, "stack_status": self.status(), "stack_status_reason": self.reason, "tags": self.tags,
-            "creation_time": "2026-01-01T00:00:00Z", "updated_time": null, "links": [],
+            "id": self.id,
+            "stack_name": self.name,
+            "stack_status": self.status(),
+            "stack_status_reason": self.reason,
+            "tags": self.tags,
+            "creation_time": "2026-01-01T00:00:00Z",
+            "updated_time": null,
+            "links": [],
         })
     }
 
@@ -344,14 +375,24 @@ impl Stack {
         };
         let parameters: Map<String, Value> = self.known.iter().map(parameter).collect();
         let ready = self.state == State::Complete && !self.gone();
-        let output = |key: String, value: Value| json!({"output_key": key, "output_value": value, "description": ""});
-        let mut outputs =
-            vec![output("api_address".to_owned(), if ready { json!(self.api_address.as_deref().unwrap_or(docker)) } else { Value::Null })];
+        let output =
+            |key: String, value: Value| json!({"output_key": key, "output_value": value, "description": ""});
+        let mut outputs = vec![output(
+            "api_address".to_owned(),
+            if ready { json!(self.api_address.as_deref().unwrap_or(docker)) } else { Value::Null },
+        )];
         let none = Group::default();
         let names = self.names();
-        let groups: Vec<(&Name, &Group)> = names.iter().map(|name| (name, self.groups.get(name).unwrap_or(&none))).collect();
-        outputs.extend(groups.iter().map(|((noun, end), group)| output(format!("{noun}_ids{end}"), group.ids())));
-        outputs.extend(groups.iter().map(|((noun, end), group)| output(format!("{noun}_addresses{end}"), group.addresses())));
+        let groups: Vec<(&Name, &Group)> =
+            names.iter().map(|name| (name, self.groups.get(name).unwrap_or(&none))).collect();
+        outputs.extend(
+            groups.iter().map(|((noun, end), group)| output(format!("{noun}_ids{end}"), group.ids())),
+        );
+        outputs.extend(
+            groups
+                .iter()
+                .map(|((noun, end), group)| output(format!("{noun}_addresses{end}"), group.addresses())),
+        );
         if let Some(shown) = shown.as_object_mut() {
             shown.insert("parameters".to_owned(), parameters.into());
             shown.insert("disable_rollback".to_owned(), true.into());
@@ -365,8 +406,12 @@ impl Stack {
         let row = |(number, server): (&u64, &Server)| {
             let status = if server.failed { "CHECK_FAILED" } else { "CREATE_COMPLETE" };
             json!({
-                "resource_name": "server", "resource_type": "OS::Nova::Server", "physical_resource_id": server.id,
-                "parent_resource": number.to_string(), "resource_status": status, "resource_status_reason": "",
+                "resource_name": "server",
+                "resource_type": "OS::Nova::Server",
+                "physical_resource_id": server.id,
+                "parent_resource": number.to_string(),
+                "resource_status": status,
+                "resource_status_reason": "",
             })
         };
         self.groups.values().flat_map(|group| &group.servers).map(row).collect()
@@ -400,7 +445,9 @@ impl Group {
     /// Returns how many machines the starting update takes out of service.
     fn out(&self, stack: &Stack, name: &Name) -> usize {
         let removed = stack.removed();
-        let goes = |(number, server): &(&u64, &Server)| removed.contains(&server.id) || server.image != stack.image(name, **number);
+        let goes = |(number, server): &(&u64, &Server)| {
+            removed.contains(&server.id) || server.image != stack.image(name, **number)
+        };
         let named = self.servers.iter().filter(goes).count();
         named.max(self.servers.len().saturating_sub(stack.wanted(name)))
     }
@@ -414,7 +461,8 @@ impl Group {
     }
 
     fn by_number(&self, text: impl Fn(&Server) -> &String) -> Value {
-        let rows: Map<String, Value> = self.servers.iter().map(|(number, server)| (number.to_string(), json!(text(server)))).collect();
+        let rows: Map<String, Value> =
+            self.servers.iter().map(|(number, server)| (number.to_string(), json!(text(server)))).collect();
         rows.into()
     }
 }

@@ -4,7 +4,9 @@ use serde_json::{Value, json};
 
 use super::*;
 
-const TEMPLATE: &str = "heat_template_version: 2018-08-31\nparameters:\n  number_of_masters:\n    type: number\n  number_of_minions:\n    type: number\n  minions_to_remove:\n    type: comma_delimited_list\n    default: []\nresources: {}\n";
+const TEMPLATE: &str = "heat_template_version: 2018-08-31\nparameters:\n  number_of_masters:\n    type: \
+                        number\n  number_of_minions:\n    type: number\n  minions_to_remove:\n    type: \
+                        comma_delimited_list\n    default: []\nresources: {}\n";
 
 struct Client {
     fake: Cloud,
@@ -29,15 +31,20 @@ impl Client {
         self.now += 1;
         self.fake.pass(Pace { now: self.now, takes: 10, fails: false });
         let request = hyper::Request::builder().method(method).uri(path).header("x-auth-token", &self.token);
-        let ask = CloudRequest::read(&request.body(()).unwrap().into_parts().0, body.to_string().as_bytes()).unwrap();
+        let ask = CloudRequest::read(&request.body(()).unwrap().into_parts().0, body.to_string().as_bytes())
+            .unwrap();
         let (answer, _) = self.fake.execute(&ask, "tcp://docker");
         self.token = answer.token.unwrap_or_else(|| self.token.clone());
         (answer.status, answer.body)
     }
 
     fn create(&mut self, name: &str, cluster: &str) -> (u16, Value) {
-        let body = json!({"stack_name": name, "template": TEMPLATE, "tags": format!("jeroboam.cluster={cluster}"),
-            "parameters": {"number_of_masters": 1, "number_of_minions": 3}});
+        let body = json!({
+            "stack_name": name,
+            "template": TEMPLATE,
+            "tags": format!("jeroboam.cluster={cluster}"),
+            "parameters": {"number_of_masters": 1, "number_of_minions": 3},
+        });
         self.ask("POST", "", &body)
     }
 
@@ -62,7 +69,10 @@ fn stack_names_are_unique_and_creation_takes_time() {
         (&shown["stack"]["stack_status"], &shown["stack"]["parameters"]["number_of_minions"]),
         (&json!("CREATE_COMPLETE"), &json!("3"))
     );
-    assert_eq!(cloud.ask("GET", "?tags=jeroboam.cluster%3D1", &Value::Null).1["stacks"].as_array().unwrap().len(), 1);
+    assert_eq!(
+        cloud.ask("GET", "?tags=jeroboam.cluster%3D1", &Value::Null).1["stacks"].as_array().unwrap().len(),
+        1
+    );
     assert_eq!(cloud.ask("GET", "?tags=jeroboam.cluster%3D2", &Value::Null).1["stacks"], json!([]));
     assert_eq!(cloud.ask("DELETE", &full, &Value::Null).0, 204);
     assert_eq!(cloud.create("a", "1").0, 409, "as long as it is being deleted");
@@ -79,7 +89,9 @@ fn nodes_are_removed_by_id_and_indexes_are_not_reused() {
     let (_, made) = cloud.create("a", "1");
     let full = format!("/a/{}", made["stack"]["id"].as_str().unwrap());
     cloud.wait();
-    let ids = |cloud: &mut Client| cloud.ask("GET", &full, &Value::Null).1["stack"]["outputs"][2]["output_value"].clone();
+    let ids = |cloud: &mut Client| {
+        cloud.ask("GET", &full, &Value::Null).1["stack"]["outputs"][2]["output_value"].clone()
+    };
     let before = ids(&mut cloud);
     let body = json!({"parameters": {"number_of_minions": 3, "minions_to_remove": [before["1"]]}});
     assert_eq!(cloud.ask("PATCH", &full, &body).0, 202);
@@ -89,9 +101,20 @@ fn nodes_are_removed_by_id_and_indexes_are_not_reused() {
     assert_eq!(cloud.ask("PATCH", &full, &json!({"parameters": {"number_of_minions": 4}})).0, 202);
     cloud.wait();
     let shown = cloud.ask("GET", &full, &Value::Null).1["stack"].clone();
-    assert_eq!(shown["parameters"]["minions_to_remove"], before["1"], "what is not said again stays as it was");
-    assert_eq!(shown["outputs"][2]["output_value"].as_object().unwrap().len(), 4, "and what is gone is not removed twice");
-    assert_eq!(cloud.ask("POST", "", &json!({"stack_name": "b", "template": TEMPLATE})).0, 400, "a parameter is missing");
+    assert_eq!(
+        shown["parameters"]["minions_to_remove"], before["1"],
+        "what is not said again stays as it was"
+    );
+    assert_eq!(
+        shown["outputs"][2]["output_value"].as_object().unwrap().len(),
+        4,
+        "and what is gone is not removed twice"
+    );
+    assert_eq!(
+        cloud.ask("POST", "", &json!({"stack_name": "b", "template": TEMPLATE})).0,
+        400,
+        "a parameter is missing"
+    );
 }
 
 #[test]
@@ -110,7 +133,8 @@ fn groups_come_and_go_with_the_template() {
         (&Value::Null, 5),
         "it is passed over"
     );
-    let asks = "  number_of_minions_7:\n    type: number\n  password:\n    type: string\n    hidden: true\nresources:";
+    let asks = "  number_of_minions_7:\n    type: number\n  password:\n    type: string\n    hidden: \
+                true\nresources:";
     let wider = TEMPLATE.replace("resources:", asks);
     assert_eq!(cloud.ask("PATCH", &full, &json!({"template": wider})).0, 400, "a parameter is missing");
     assert_eq!(cloud.ask("PATCH", &full, &json!({"template": wider, "parameters": more})).0, 202);
@@ -118,10 +142,16 @@ fn groups_come_and_go_with_the_template() {
     let wide = shown(&mut cloud);
     let ids = &wide["outputs"][3];
     let secret = &wide["parameters"]["password"];
-    assert_eq!((&ids["output_key"], ids["output_value"].as_object().unwrap().len(), secret), (&json!("minion_ids_7"), 2, &json!("******")));
+    assert_eq!(
+        (&ids["output_key"], ids["output_value"].as_object().unwrap().len(), secret),
+        (&json!("minion_ids_7"), 2, &json!("******"))
+    );
     assert_eq!(cloud.ask("PATCH", &full, &json!({"template": TEMPLATE})).0, 202);
     cloud.wait();
-    assert_eq!((shown(&mut cloud)["outputs"].clone(), cloud.fake.stacks()["1"][0].minions().count()), (same["outputs"].clone(), 3));
+    assert_eq!(
+        (shown(&mut cloud)["outputs"].clone(), cloud.fake.stacks()["1"][0].minions().count()),
+        (same["outputs"].clone(), 3)
+    );
 }
 
 #[test]
@@ -133,8 +163,16 @@ fn volume_attaches_to_one_node_and_is_deleted_only_when_free() {
     let server = cloud.fake.stacks()["1"][0].masters().next().unwrap().id.clone();
     let volumes = format!("/block-storage/v3/{PROJECT}/volumes");
     let attachments = format!("/compute/v2.1/servers/{server}/os-volume_attachments");
-    let wish = |size: u64, kind: Option<&str>| json!({"volume": {"name": "v", "size": size, "volume_type": kind, "metadata": {"k": "v"}}});
-    assert_eq!([(2000, None), (1, Some("slow"))].map(|(size, kind)| cloud.ask_at("POST", &volumes, &wish(size, kind)).0), [413, 404]);
+    let wish = |size: u64, kind: Option<&str>| {
+        json!({
+            "volume": {"name": "v", "size": size, "volume_type": kind, "metadata": {"k": "v"}},
+        })
+    };
+    assert_eq!(
+        [(2000, None), (1, Some("slow"))]
+            .map(|(size, kind)| cloud.ask_at("POST", &volumes, &wish(size, kind)).0),
+        [413, 404]
+    );
     let (status, volume) = cloud.ask_at("POST", &volumes, &wish(1, Some("fast")));
     let id = volume["volume"]["id"].as_str().unwrap().to_owned();
     let one = format!("{volumes}/{id}");
@@ -150,7 +188,10 @@ fn volume_attaches_to_one_node_and_is_deleted_only_when_free() {
     cloud.wait();
     assert_eq!(cloud.ask_at("DELETE", &one, &Value::Null).0, 202, "a machine that is gone has let go of it");
     cloud.wait();
-    assert_eq!(cloud.ask_at("GET", &format!("{volumes}/detail?metadata=%7B%22k%22%3A%22v%22%7D"), &Value::Null).1["volumes"], json!([]));
+    assert_eq!(
+        cloud.ask_at("GET", &format!("{volumes}/detail?metadata=%7B%22k%22%3A%22v%22%7D"), &Value::Null).1["volumes"],
+        json!([])
+    );
 }
 
 #[test]

@@ -20,7 +20,8 @@ use crate::{
 
 const CLIENT_PORT: u16 = 2379;
 
-/// Issues a member's certificate from the key of etcd's CA. `expires` is a Unix time. Clients need no certificate.
+/// Issues a member's certificate from the key of etcd's CA. `expires` is a Unix time. Clients need no
+/// certificate.
 pub fn tls(ca_key: &str, expires: Option<Duration>) -> Result<Tls, Error> {
     tls_of("etcd-ca", ca_key, expires)
 }
@@ -38,7 +39,9 @@ pub fn tls_of(ca_name: &str, ca_key: &str, expires: Option<Duration>) -> Result<
         let certificate = subject.signed_by(&key, &Issuer::new(authority, KeyPair::from_pem(ca_key)?))?.pem();
         Ok(Tls { certificate, key: key.serialize_pem(), client_cas: String::new() })
     };
-    issue().map_err(|error: rcgen::Error| Error::Setup(format!("failed to issue a certificate for etcd: {error}")))
+    issue().map_err(|error: rcgen::Error| {
+        Error::Setup(format!("failed to issue a certificate for etcd: {error}"))
+    })
 }
 
 /// Returns the JSON gateway's list of these members. A member's ID is its address.
@@ -51,13 +54,20 @@ pub fn member_list<'a>(addresses: impl IntoIterator<Item = &'a str>) -> Value {
 pub fn forward_port(head: Parts, etcd: DuplexStream) -> Option<Response<Body>> {
     let key = derive_accept_key(head.headers.get("sec-websocket-key")?.as_bytes());
     tokio::spawn(relay(hyper::upgrade::on(Request::from_parts(head, ())), etcd));
-    let response = Response::builder().status(101).header("upgrade", "websocket").header("connection", "Upgrade");
-    response.header("sec-websocket-accept", key).header("sec-websocket-protocol", "v4.channel.k8s.io").body(Body::default()).ok()
+    let response =
+        Response::builder().status(101).header("upgrade", "websocket").header("connection", "Upgrade");
+    response
+        .header("sec-websocket-accept", key)
+        .header("sec-websocket-protocol", "v4.channel.k8s.io")
+        .body(Body::default())
+        .ok()
 }
 
-/// Runs until either side closes. Each message starts with its channel, and the first of each channel names the port.
+/// Runs until either side closes. Each message starts with its channel, and the first of each channel names
+/// the port.
 async fn relay(upgrade: OnUpgrade, mut etcd: DuplexStream) -> Option<()> {
-    let mut socket = WebSocketStream::from_raw_socket(TokioIo::new(upgrade.await.ok()?), Role::Server, None).await;
+    let mut socket =
+        WebSocketStream::from_raw_socket(TokioIo::new(upgrade.await.ok()?), Role::Server, None).await;
     let message = |channel: u8, data: &[u8]| Message::binary([[channel].as_slice(), data].concat());
     for channel in [0, 1] {
         socket.send(message(channel, &CLIENT_PORT.to_le_bytes())).await.ok()?;

@@ -1,16 +1,18 @@
 //! A fake Kubernetes API.
 //!
-//! [`Kubernetes`] holds the objects. [`FakeKubernetes`] serves them on a port of their own, with injectable faults and optional TLS.
-//! A [`Backend`](super::Backend) serves them under a path prefix, with its journal and script. The contract tests in
-//! `drivers/tests/it/kubernetes` run against both this fake and a real API server.
+//! [`Kubernetes`] holds the objects. [`FakeKubernetes`] serves them on a port of their own, with injectable
+//! faults and optional TLS. A [`Backend`](super::Backend) serves them under a path prefix, with its journal
+//! and script. The contract tests in `drivers/tests/it/kubernetes` run against both this fake and a real API
+//! server.
 //!
-//! It has resource versions, preconditions, merge patches, server-side apply, selectors, pagination, watches, and evictions with
-//! disruption budgets. Controllers act at once: a new pod runs on the first node, and a deleted pod or namespace is gone. Only an evicted
-//! pod stays, until the test removes it, and an object with finalizers, until it loses them. Where versions differ, it behaves like 1.34,
-//! although it reports 1.20. It also has the types of a management cluster of Cluster API, without their controllers.
+//! It has resource versions, preconditions, merge patches, server-side apply, selectors, pagination, watches,
+//! and evictions with disruption budgets. Controllers act at once: a new pod runs on the first node, and a
+//! deleted pod or namespace is gone. Only an evicted pod stays, until the test removes it, and an object with
+//! finalizers, until it loses them. Where versions differ, it behaves like 1.34, although it reports 1.20. It
+//! also has the types of a management cluster of Cluster API, without their controllers.
 //!
-//! Not implemented: authorization, admission, defaults, validation other than of names and service ports, apply conflicts, ownership of
-//! list items, set-based selectors, bookmarks, logs and exec.
+//! Not implemented: authorization, admission, defaults, validation other than of names and service ports,
+//! apply conflicts, ownership of list items, set-based selectors, bookmarks, logs and exec.
 
 pub mod etcd;
 mod node;

@@ -27,10 +27,12 @@ impl Node {
 }
 
 impl Kubernetes {
-    /// Makes these the only nodes. One that exists with the same UID keeps its cordon, labels and annotations.
+    /// Makes these the only nodes. One that exists with the same UID keeps its cordon, labels and
+    /// annotations.
     pub fn set_nodes(&mut self, nodes: &[Node]) {
         for old in self.list(NODES) {
-            let [name, uid] = ["name", "uid"].map(|field| old["metadata"][field].as_str().unwrap_or_default());
+            let [name, uid] =
+                ["name", "uid"].map(|field| old["metadata"][field].as_str().unwrap_or_default());
             if !nodes.iter().any(|node| node.name == name && node.uid == uid) {
                 self.remove(&format!("{NODES}/{name}"));
             }
@@ -46,11 +48,17 @@ impl Kubernetes {
             "capacity": {"cpu": "2", "memory": "4Gi"},
             "nodeInfo": {"bootID": boot},
         });
-        self.patch(&format!("{NODES}/{name}"), &json!({"metadata": {"uid": uid}, "spec": {"podCIDR": "10.1.0.0/24"}, "status": status}));
+        self.patch(
+            &format!("{NODES}/{name}"),
+            &json!({"metadata": {"uid": uid}, "spec": {"podCIDR": "10.1.0.0/24"}, "status": status}),
+        );
     }
 
     /// Sets a node's condition `Ready` to `True`, `False` or `Unknown`.
     pub fn set_ready(&mut self, node: &str, status: &str) {
-        self.patch(&format!("{NODES}/{node}"), &json!({"status": {"conditions": [{"type": "Ready", "status": status}]}}));
+        self.patch(
+            &format!("{NODES}/{node}"),
+            &json!({"status": {"conditions": [{"type": "Ready", "status": status}]}}),
+        );
     }
 }

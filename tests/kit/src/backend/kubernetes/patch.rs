@@ -19,7 +19,9 @@ pub(super) fn merge(target: &mut Value, patch: &Value) {
 /// Applies a strategic merge patch, all of whose lists have the merge key `name`.
 pub(super) fn merge_by_name(target: &mut Value, patch: &Value) {
     match (target, patch) {
-        (target, Value::Object(changes)) => changes.iter().for_each(|(name, change)| merge_by_name(&mut target[name], change)),
+        (target, Value::Object(changes)) => {
+            changes.iter().for_each(|(name, change)| merge_by_name(&mut target[name], change))
+        }
         (Value::Array(items), Value::Array(changes)) => {
             for change in changes {
                 match items.iter_mut().find(|item| item["name"] == change["name"]) {
@@ -33,7 +35,8 @@ pub(super) fn merge_by_name(target: &mut Value, patch: &Value) {
     }
 }
 
-/// Merges the body of a create or a merge patch into an object, and adds its fields to those of the manager's updates.
+/// Merges the body of a create or a merge patch into an object, and adds its fields to those of the manager's
+/// updates.
 pub(super) fn update(object: &mut Value, body: &Value, manager: &str) {
     merge(object, body);
     // A client may rewrite the entries.
@@ -42,7 +45,8 @@ pub(super) fn update(object: &mut Value, body: &Value, manager: &str) {
     }
 }
 
-/// Merges a manifest into an object, and removes the fields that the manager applied before and that nobody owns now.
+/// Merges a manifest into an object, and removes the fields that the manager applied before and that nobody
+/// owns now.
 pub(super) fn apply(object: &mut Value, manifest: &Value, manager: &str) {
     let mut before = Value::Null;
     edit_entry(object, manager, "Apply", |owned| before = std::mem::replace(owned, owned_fields(manifest)));
@@ -58,10 +62,13 @@ fn entries(object: &Value) -> Vec<Value> {
 /// Changes the field set of an entry in `managedFields`, which is created if necessary.
 fn edit_entry(object: &mut Value, manager: &str, operation: &str, edit: impl FnOnce(&mut Value)) {
     let mut entries = entries(object);
-    let index = entries.iter().position(|entry| entry["manager"] == manager && entry["operation"] == operation).unwrap_or_else(|| {
-        entries.push(json!({"manager": manager, "operation": operation}));
-        entries.len() - 1
-    });
+    let index = entries
+        .iter()
+        .position(|entry| entry["manager"] == manager && entry["operation"] == operation)
+        .unwrap_or_else(|| {
+            entries.push(json!({"manager": manager, "operation": operation}));
+            entries.len() - 1
+        });
     edit(&mut entries[index]["fieldsV1"]);
     merge(object, &json!({"metadata": {"managedFields": entries}}));
 }

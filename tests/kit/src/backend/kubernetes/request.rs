@@ -28,17 +28,33 @@ const RESOURCES: &[Resource] = &[
     Resource { api_version: "v1", kind: "ReplicationController", plural: "replicationcontrollers" },
     Resource { api_version: "v1", kind: "Secret", plural: "secrets" },
     Resource { api_version: "v1", kind: "Service", plural: "services" },
-    Resource { api_version: ADMISSION, kind: "MutatingWebhookConfiguration", plural: "mutatingwebhookconfigurations" },
-    Resource { api_version: ADMISSION, kind: "ValidatingWebhookConfiguration", plural: "validatingwebhookconfigurations" },
+    Resource {
+        api_version: ADMISSION,
+        kind: "MutatingWebhookConfiguration",
+        plural: "mutatingwebhookconfigurations",
+    },
+    Resource {
+        api_version: ADMISSION,
+        kind: "ValidatingWebhookConfiguration",
+        plural: "validatingwebhookconfigurations",
+    },
     Resource { api_version: "apps/v1", kind: "DaemonSet", plural: "daemonsets" },
     Resource { api_version: "discovery.k8s.io/v1", kind: "EndpointSlice", plural: "endpointslices" },
     Resource { api_version: "apps/v1", kind: "Deployment", plural: "deployments" },
     Resource { api_version: "apps/v1", kind: "StatefulSet", plural: "statefulsets" },
     Resource { api_version: "networking.k8s.io/v1", kind: "NetworkPolicy", plural: "networkpolicies" },
     Resource { api_version: "policy/v1", kind: "PodDisruptionBudget", plural: "poddisruptionbudgets" },
-    Resource { api_version: "rbac.authorization.k8s.io/v1", kind: "ClusterRoleBinding", plural: "clusterrolebindings" },
+    Resource {
+        api_version: "rbac.authorization.k8s.io/v1",
+        kind: "ClusterRoleBinding",
+        plural: "clusterrolebindings",
+    },
     Resource { api_version: "rbac.authorization.k8s.io/v1", kind: "ClusterRole", plural: "clusterroles" },
-    Resource { api_version: "apiextensions.k8s.io/v1", kind: "CustomResourceDefinition", plural: "customresourcedefinitions" },
+    Resource {
+        api_version: "apiextensions.k8s.io/v1",
+        kind: "CustomResourceDefinition",
+        plural: "customresourcedefinitions",
+    },
     Resource { api_version: ADDONS, kind: "HelmRelease", plural: "helmreleases" },
     Resource { api_version: ADDONS, kind: "Manifests", plural: "manifests" },
     Resource { api_version: BOOTSTRAP, kind: "KubeadmConfig", plural: "kubeadmconfigs" },
@@ -46,11 +62,23 @@ const RESOURCES: &[Resource] = &[
     Resource { api_version: CLUSTER_API, kind: "Cluster", plural: "clusters" },
     Resource { api_version: CLUSTER_API, kind: "Machine", plural: "machines" },
     Resource { api_version: CLUSTER_API, kind: "MachineDeployment", plural: "machinedeployments" },
-    Resource { api_version: "controlplane.cluster.x-k8s.io/v1beta1", kind: "KubeadmControlPlane", plural: "kubeadmcontrolplanes" },
+    Resource {
+        api_version: "controlplane.cluster.x-k8s.io/v1beta1",
+        kind: "KubeadmControlPlane",
+        plural: "kubeadmcontrolplanes",
+    },
     Resource { api_version: INFRASTRUCTURE, kind: "OpenStackCluster", plural: "openstackclusters" },
     Resource { api_version: INFRASTRUCTURE, kind: "OpenStackMachine", plural: "openstackmachines" },
-    Resource { api_version: INFRASTRUCTURE, kind: "OpenStackMachineTemplate", plural: "openstackmachinetemplates" },
-    Resource { api_version: "infrastructure.cluster.x-k8s.io/v1alpha1", kind: "OpenStackServer", plural: "openstackservers" },
+    Resource {
+        api_version: INFRASTRUCTURE,
+        kind: "OpenStackMachineTemplate",
+        plural: "openstackmachinetemplates",
+    },
+    Resource {
+        api_version: "infrastructure.cluster.x-k8s.io/v1alpha1",
+        kind: "OpenStackServer",
+        plural: "openstackservers",
+    },
 ];
 
 impl Resource {
@@ -62,9 +90,13 @@ impl Resource {
 
 /// Returns the path of an object, from its kind, its namespace and its name.
 pub fn path_of(object: &Value) -> Option<String> {
-    let Resource { api_version, plural, .. } = RESOURCES.iter().find(|resource| object["kind"] == resource.kind)?;
+    let Resource { api_version, plural, .. } =
+        RESOURCES.iter().find(|resource| object["kind"] == resource.kind)?;
     let root = if api_version.contains('/') { "apis" } else { "api" };
-    let namespace = object["metadata"]["namespace"].as_str().map(|name| format!("namespaces/{name}/")).unwrap_or_default();
+    let namespace = object["metadata"]["namespace"]
+        .as_str()
+        .map(|name| format!("namespaces/{name}/"))
+        .unwrap_or_default();
     Some(format!("/{root}/{api_version}/{namespace}{plural}/{}", object["metadata"]["name"].as_str()?))
 }
 
@@ -90,7 +122,9 @@ impl Target {
             _ => (String::new(), rest),
         };
         let part = |index: usize| rest.get(index).map(|part| decoded(part)).unwrap_or_default();
-        let resource = RESOURCES.iter().find(|resource| resource.api_version == api_version && rest.first() == Some(&resource.plural))?;
+        let resource = RESOURCES
+            .iter()
+            .find(|resource| resource.api_version == api_version && rest.first() == Some(&resource.plural))?;
         Some(Self { resource, namespace, name: part(1), subresource: part(2) })
     }
 
@@ -120,7 +154,12 @@ impl KubernetesRequest {
             method: head.method.clone(),
             path: head.uri.path().strip_prefix(prefix)?.to_owned(),
             query: head.uri.query().unwrap_or_default().to_owned(),
-            content_type: head.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned(),
+            content_type: head
+                .headers
+                .get(CONTENT_TYPE)
+                .and_then(|value| value.to_str().ok())
+                .unwrap_or_default()
+                .to_owned(),
             body: serde_json::from_slice(body).unwrap_or_default(),
         })
     }

@@ -78,7 +78,11 @@ impl FakeKubernetes {
     pub fn start_at(address: std::net::SocketAddr) -> Result<Self, Error> {
         let state = Arc::new(Mutex::default());
         let served = Arc::clone(&state);
-        Ok(Self { listener: Listener::start(address, move |head, body| serve(Arc::clone(&served), head, body))?.with_http2(), state })
+        Ok(Self {
+            listener: Listener::start(address, move |head, body| serve(Arc::clone(&served), head, body))?
+                .with_http2(),
+            state,
+        })
     }
 
     /// Reads or changes the objects, between two requests.
@@ -86,7 +90,8 @@ impl FakeKubernetes {
         work(&mut lock(&self.state).kubernetes)
     }
 
-    /// Serves this JSON in place of each string [`Self::BULK`], so that large objects cost the fake neither memory nor time.
+    /// Serves this JSON in place of each string [`Self::BULK`], so that large objects cost the fake neither
+    /// memory nor time.
     pub fn set_bulk(&self, json: String) {
         lock(&self.state).bulk = Some(json.into());
     }
@@ -109,8 +114,8 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 impl State {
     /// Records a request, and takes its fault from the queue.
     fn receive(&mut self, head: &Parts, request: &KubernetesRequest) -> Option<Fault> {
-        let [epoch, authorization] =
-            ["jeroboam-epoch", "authorization"].map(|name| Some(head.headers.get(name)?.to_str().ok()?.to_owned()));
+        let [epoch, authorization] = ["jeroboam-epoch", "authorization"]
+            .map(|name| Some(head.headers.get(name)?.to_str().ok()?.to_owned()));
         self.received.push_back(Received {
             method: head.method.to_string(),
             path: request.path.clone(),
@@ -128,7 +133,9 @@ impl State {
 
 fn expanded(json: &str, bulk: &Bytes) -> impl Stream<Item = Bytes> + use<> {
     let marker = format!("{:?}", FakeKubernetes::BULK);
-    stream::iter(Vec::from_iter(json.split(&marker).flat_map(|piece| [bulk.clone(), piece.to_owned().into()]).skip(1)))
+    stream::iter(Vec::from_iter(
+        json.split(&marker).flat_map(|piece| [bulk.clone(), piece.to_owned().into()]).skip(1),
+    ))
 }
 
 async fn serve(state: Arc<Mutex<State>>, head: Parts, body: Bytes) -> Result<Response<Body>, Lost> {
@@ -143,9 +150,9 @@ async fn serve(state: Arc<Mutex<State>>, head: Parts, body: Bytes) -> Result<Res
         let response = match (fault, kubernetes.watch(&request), state.bulk.clone()) {
             (Some(Fault::Status(code)), ..) => listener::response(failure(code, "", "an injected fault")),
             (_, Some(lines), None) => listener::streamed(lines),
-            (_, Some(lines), Some(bulk)) => {
-                listener::streamed(lines.flat_map(move |line| expanded(&String::from_utf8_lossy(&line), &bulk)))
-            }
+            (_, Some(lines), Some(bulk)) => listener::streamed(
+                lines.flat_map(move |line| expanded(&String::from_utf8_lossy(&line), &bulk)),
+            ),
             (_, None, bulk) => match (kubernetes.execute(&request).0, bulk) {
                 (answer, Some(bulk)) if answer.status == 200 && answer.body.is_object() => {
                     listener::streamed(expanded(&answer.body.to_string(), &bulk))

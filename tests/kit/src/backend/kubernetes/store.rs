@@ -33,7 +33,8 @@ struct Change {
 impl Change {
     /// Returns the event for a watch. An object that enters or leaves the selection is added or deleted.
     fn event(&self, request: &KubernetesRequest) -> Option<Value> {
-        let [before, after] = [&self.before, &self.after].map(|object| object.as_ref().filter(|object| request.selects(object)));
+        let [before, after] = [&self.before, &self.after]
+            .map(|object| object.as_ref().filter(|object| request.selects(object)));
         let (kind, mut object) = match (before, after) {
             (None, None) => return None,
             (None, Some(object)) => ("ADDED", object.clone()),
@@ -45,15 +46,16 @@ impl Change {
     }
 }
 
-/// The state of a Kubernetes API. It starts with the namespaces `default` and `kube-system`, and the nodes `machine-1` and `machine-2`.
+/// The state of a Kubernetes API. It starts with the namespaces `default` and `kube-system`, and the nodes
+/// `machine-1` and `machine-2`.
 ///
 /// The methods that take a URL path act as another client or a controller would, without any check.
 #[derive(Clone, Debug)]
 pub struct Kubernetes {
     /// Whether `/readyz` reports that etcd has failed.
     pub etcd_failed: bool,
-    /// The most items of a page, if the request has a limit. A server may return fewer than that limit, and the default of two makes small
-    /// tests need several pages.
+    /// The most items of a page, if the request has a limit. A server may return fewer than that limit, and
+    /// the default of two makes small tests need several pages.
     pub page_size: usize,
     objects: BTreeMap<String, Value>,
     version: u64,
@@ -68,13 +70,16 @@ impl Default for Kubernetes {
         let objects = BTreeMap::new();
         let history = VecDeque::new();
         let watches = broadcast::Sender::new(HISTORY);
-        let mut new = Self { etcd_failed: false, page_size: 2, objects, version: 0, history, oldest: 0, watches };
+        let mut new =
+            Self { etcd_failed: false, page_size: 2, objects, version: 0, history, oldest: 0, watches };
         for name in ["default", "kube-system"] {
             new.set(&format!("/api/v1/namespaces/{name}"), json!({}));
         }
         new.set_nodes(&["machine-1", "machine-2"].map(Node::new));
-        let dns =
-            json!({"metadata": {"labels": {"kubernetes.io/service-name": "kube-dns"}}, "endpoints": [{"conditions": {"ready": true}}]});
+        let dns = json!({
+            "metadata": {"labels": {"kubernetes.io/service-name": "kube-dns"}},
+            "endpoints": [{"conditions": {"ready": true}}],
+        });
         new.set("/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices/kube-dns", dns);
         new.compact();
         new
@@ -94,7 +99,11 @@ impl Kubernetes {
 
     /// Returns the objects of the collection at a path.
     pub fn list(&self, path: &str) -> Vec<Value> {
-        Target::parse(path).iter().flat_map(|target| self.collection(target)).map(|(_, object)| object.clone()).collect()
+        Target::parse(path)
+            .iter()
+            .flat_map(|target| self.collection(target))
+            .map(|(_, object)| object.clone())
+            .collect()
     }
 
     /// Stores an object under a new version. Panics if the path names no known type.
@@ -115,7 +124,12 @@ impl Kubernetes {
     pub fn remove(&mut self, path: &str) {
         let Some(target) = Target::parse(path) else { return };
         if target.resource.kind == "Namespace" {
-            let contents: Vec<String> = self.objects.keys().filter(|key| key.split('/').nth(1) == Some(&target.name)).cloned().collect();
+            let contents: Vec<String> = self
+                .objects
+                .keys()
+                .filter(|key| key.split('/').nth(1) == Some(&target.name))
+                .cloned()
+                .collect();
             contents.into_iter().for_each(|key| self.write(key, None));
         }
         self.write(target.key(), None);
@@ -145,7 +159,10 @@ impl Kubernetes {
         let uid = object["metadata"]["uid"].as_str().map_or_else(|| format!("uid-{version}"), str::to_owned);
         let namespace = (!namespace.is_empty()).then_some(namespace);
         let metadata = json!({"name": name, "namespace": namespace, "uid": uid, "resourceVersion": version});
-        merge(&mut object, &json!({"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata}));
+        merge(
+            &mut object,
+            &json!({"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata}),
+        );
         self.write(target.key(), Some(object.clone()));
         object
     }
@@ -168,18 +185,26 @@ impl Kubernetes {
     /// Returns the lines of a watch, or `None` for any other request.
     pub fn watch(&self, request: &KubernetesRequest) -> Option<BoxStream<'static, Bytes>> {
         let target = Target::parse(&request.path).filter(|_| request.verb() == "api.watch")?;
-        let number = |name: &str| request.parameter(name).and_then(|text| text.parse::<u64>().ok()).filter(|number| *number > 0);
+        let number = |name: &str| {
+            request.parameter(name).and_then(|text| text.parse::<u64>().ok()).filter(|number| *number > 0)
+        };
         let from = number("resourceVersion").unwrap_or(self.version);
         let timeout = number("timeoutSeconds").unwrap_or(WATCH_TIMEOUT_S);
         let missed: Vec<_> = self.history.iter().filter(|change| change.version > from).cloned().collect();
-        let live = stream::unfold(self.watches.subscribe(), |mut changes| async { Some((changes.recv().await.ok()?, changes)) });
+        let live = stream::unfold(self.watches.subscribe(), |mut changes| async {
+            Some((changes.recv().await.ok()?, changes))
+        });
         let changes = stream::iter(missed).chain(live).take(if from < self.oldest { 0 } else { usize::MAX });
         let request = request.clone();
         let prefix = target.key();
-        let events =
-            changes.filter_map(move |change| future::ready(change.key.starts_with(&prefix).then(|| change.event(&request)).flatten()));
+        let events = changes.filter_map(move |change| {
+            future::ready(change.key.starts_with(&prefix).then(|| change.event(&request)).flatten())
+        });
         // The changes end only if the watch has missed some.
-        let expired = json!({"type": "ERROR", "object": failure(410, "Expired", &format!("too old resource version: {from}")).body});
+        let expired = json!({
+            "type": "ERROR",
+            "object": failure(410, "Expired", &format!("too old resource version: {from}")).body,
+        });
         let lines = events.chain(stream::iter([expired])).map(|event| Bytes::from(format!("{event}\n")));
         Some(lines.take_until(sleep(Duration::from_secs(timeout))).boxed())
     }

@@ -40,12 +40,20 @@ impl App {
 
     /// Returns the value of a label.
     pub fn label(&self, key: &str) -> &str {
-        self.definition.get("labels").and_then(|labels| labels.get(key)).and_then(Value::as_str).unwrap_or_default()
+        self.definition
+            .get("labels")
+            .and_then(|labels| labels.get(key))
+            .and_then(Value::as_str)
+            .unwrap_or_default()
     }
 
     /// Returns the desired number of tasks.
     pub fn instances(&self) -> usize {
-        self.definition.get("instances").and_then(Value::as_u64).and_then(|count| usize::try_from(count).ok()).unwrap_or(1)
+        self.definition
+            .get("instances")
+            .and_then(Value::as_u64)
+            .and_then(|count| usize::try_from(count).ok())
+            .unwrap_or(1)
     }
 
     /// Returns the ids of the running tasks.
@@ -58,7 +66,11 @@ impl App {
         let before = std::mem::replace(&mut self.definition, definition);
         version.clone_into(&mut self.version);
         let without = |definition: &Map<String, Value>| {
-            definition.iter().filter(|(key, _)| *key != "instances").map(|(key, value)| (key.clone(), value.clone())).collect::<Map<_, _>>()
+            definition
+                .iter()
+                .filter(|(key, _)| *key != "instances")
+                .map(|(key, value)| (key.clone(), value.clone()))
+                .collect::<Map<_, _>>()
         };
         if without(&before) != without(&self.definition) {
             version.clone_into(&mut self.config);
@@ -66,12 +78,17 @@ impl App {
     }
 
     fn image(&self) -> &str {
-        self.definition.get("container").and_then(|one| one.pointer("/docker/image")).and_then(Value::as_str).unwrap_or_default()
+        self.definition
+            .get("container")
+            .and_then(|one| one.pointer("/docker/image"))
+            .and_then(Value::as_str)
+            .unwrap_or_default()
     }
 
     /// Ends the tasks that are due to exit.
     pub(super) fn pass(&mut self, now: u64) {
-        let (ended, running) = self.tasks.drain(..).partition::<Vec<_>, _>(|task| task.ends.is_some_and(|(end, _)| end <= now));
+        let (ended, running) =
+            self.tasks.drain(..).partition::<Vec<_>, _>(|task| task.ends.is_some_and(|(end, _)| end <= now));
         self.tasks = running;
         for task in ended {
             self.rests = Some(self.config.clone());
@@ -83,12 +100,18 @@ impl App {
 
     fn fail(&mut self, message: &str, version: &str) {
         self.failure = Some(json!({
-            "appId": self.definition.get("id"), "host": "agent-1", "message": message, "state": "TASK_FAILED", "taskId": "t",
-            "timestamp": version, "version": version,
+            "appId": self.definition.get("id"),
+            "host": "agent-1",
+            "message": message,
+            "state": "TASK_FAILED",
+            "taskId": "t",
+            "timestamp": version,
+            "version": version,
         }));
     }
 
-    /// Replaces outdated tasks and scales to the desired count on these agents. Returns whether that succeeded.
+    /// Replaces outdated tasks and scales to the desired count on these agents. Returns whether that
+    /// succeeded.
     pub(super) fn settle(&mut self, now: u64, agents: &[String], fails: bool, next: &mut u64) -> bool {
         let config = self.config.clone();
         self.tasks.retain(|task| task.version >= config);
@@ -102,7 +125,9 @@ impl App {
             let program = Program::of(self.image(), self.definition.get("args"));
             let never = match program {
                 _ if fails => Some("the agent has no room for it after all".to_owned()),
-                Program::NotPulled => Some(format!("Failed to launch container: Failed to run 'docker pull {}'", self.image())),
+                Program::NotPulled => {
+                    Some(format!("Failed to launch container: Failed to run 'docker pull {}'", self.image()))
+                }
                 Program::NotFound => Some("Container exited with status 127".to_owned()),
                 Program::Ends(_) | Program::Runs => None,
             };
@@ -110,7 +135,11 @@ impl App {
                 self.fail(&reason, &version);
                 return false;
             }
-            let ends = if let Program::Ends(code) = program { Some((now.saturating_add(SHORT), code)) } else { None };
+            let ends = if let Program::Ends(code) = program {
+                Some((now.saturating_add(SHORT), code))
+            } else {
+                None
+            };
             let Some(agent) = agents.get(self.tasks.len() % agents.len().max(1)) else { return false };
             *next += 1;
             self.tasks.push(Task { id: *next, version, ends, agent: agent.clone() });
@@ -125,9 +154,18 @@ impl App {
         put("version", json!(self.version));
         put("versionInfo", json!({"lastScalingAt": self.version, "lastConfigChangeAt": self.config}));
         // Health checks always pass.
-        let looked_at = self.definition.get("healthChecks").and_then(Value::as_array).is_some_and(|checks| !checks.is_empty());
+        let looked_at = self
+            .definition
+            .get("healthChecks")
+            .and_then(Value::as_array)
+            .is_some_and(|checks| !checks.is_empty());
         let healthy = if looked_at { self.tasks.len() } else { 0 };
-        let counts = [("tasksStaged", 0), ("tasksRunning", self.tasks.len()), ("tasksHealthy", healthy), ("tasksUnhealthy", 0)];
+        let counts = [
+            ("tasksStaged", 0),
+            ("tasksRunning", self.tasks.len()),
+            ("tasksHealthy", healthy),
+            ("tasksUnhealthy", 0),
+        ];
         for (key, count) in counts {
             put(key, json!(count));
         }
@@ -145,12 +183,23 @@ impl App {
     }
 
     fn task(&self, task: &Task) -> Value {
-        let mappings =
-            self.definition.get("container").and_then(|one| one.get("portMappings")).and_then(Value::as_array).map_or(0, Vec::len);
+        let mappings = self
+            .definition
+            .get("container")
+            .and_then(|one| one.get("portMappings"))
+            .and_then(Value::as_array)
+            .map_or(0, Vec::len);
         let ports: Vec<u64> = (0..mappings).map(|index| 31_000 + task.id * 10 + index as u64).collect();
         json!({
-            "id": format!("task-{}", task.id), "appId": self.definition.get("id"), "host": task.agent, "slaveId": task.agent, "ports": ports,
-            "state": "TASK_RUNNING", "stagedAt": task.version, "startedAt": task.version, "version": task.version,
+            "id": format!("task-{}", task.id),
+            "appId": self.definition.get("id"),
+            "host": task.agent,
+            "slaveId": task.agent,
+            "ports": ports,
+            "state": "TASK_RUNNING",
+            "stagedAt": task.version,
+            "startedAt": task.version,
+            "version": task.version,
             "ipAddresses": [{"ipAddress": format!("172.17.0.{}", task.id % 250 + 2), "protocol": "IPv4"}],
         })
     }

@@ -1,7 +1,7 @@
 //! A scripted Marathon with a Mesos master behind it.
 //!
-//! Implements the documented part of the apps API and validates each definition against the published schema (`schema`). As in the real
-//! service:
+//! Implements the documented part of the apps API and validates each definition against the published schema
+//! (`schema`). As in the real service:
 //!
 //! * A change starts a deployment, which locks the app until it ends.
 //! * A concurrent change gets a 409 that names the deployments, unless it sets `force`, which cancels them.
@@ -12,7 +12,8 @@
 //!
 //! Nothing is executed: a program's behaviour is derived from its command line.
 //!
-//! Not implemented: groups, pods, queues, events, health checks, volumes, and agents with insufficient resources.
+//! Not implemented: groups, pods, queues, events, health checks, volumes, and agents with insufficient
+//! resources.
 
 mod app;
 mod schema;
@@ -84,14 +85,17 @@ impl Marathon {
         for app in self.apps.values_mut() {
             app.pass(pace.now);
         }
-        let agents: Vec<String> = self.agents.iter().filter(|(_, well)| **well).map(|(name, _)| name.clone()).collect();
+        let agents: Vec<String> =
+            self.agents.iter().filter(|(_, well)| **well).map(|(name, _)| name.clone()).collect();
         for deployment in &mut self.deployments {
             if deployment.due > pace.now {
                 continue;
             }
             let app = self.apps.get_mut(&deployment.app);
             // Real Marathon retries forever; one recorded failure is enough for the tests.
-            let reached = app.is_none_or(|app| !deployment.stuck && app.settle(pace.now, &agents, deployment.fails, &mut self.next));
+            let reached = app.is_none_or(|app| {
+                !deployment.stuck && app.settle(pace.now, &agents, deployment.fails, &mut self.next)
+            });
             deployment.stuck = !reached;
         }
         self.deployments.retain(|deployment| deployment.due > pace.now || deployment.stuck);
@@ -103,7 +107,8 @@ impl Marathon {
             return nothing(401, "Invalid username or password.");
         }
         let is = |name: &str, value: &str| request.parameter(name).as_deref() == Some(value);
-        let embedded = request.query.split('&').filter_map(|pair| pair.strip_prefix("embed=")?.split_once('.'));
+        let embedded =
+            request.query.split('&').filter_map(|pair| pair.strip_prefix("embed=")?.split_once('.'));
         let id = &request.key;
         let embed = embedded.map(|(_, part)| decoded(part)).collect::<Vec<_>>();
         let force = is("force", "true");
@@ -111,18 +116,30 @@ impl Marathon {
             "mesos.state" => looked(self.state()),
             "app.list" => {
                 let has = |app: &App, label: &str| {
-                    label.split_once("==").map_or(!app.label(label).is_empty(), |(key, value)| app.label(key) == value)
+                    label
+                        .split_once("==")
+                        .map_or(!app.label(label).is_empty(), |(key, value)| app.label(key) == value)
                 };
                 let label = request.parameter("label");
-                let apps = self.apps.values().filter(|app| label.as_ref().is_none_or(|label| has(app, label)));
+                let apps =
+                    self.apps.values().filter(|app| label.as_ref().is_none_or(|label| has(app, label)));
                 looked(json!({"apps": apps.map(|app| self.shown(app, &embed)).collect::<Value>()}))
             }
-            "app.show" => self.apps.get(id).map_or_else(|| missing(id), |app| looked(json!({"app": self.shown(app, &embed)}))),
+            "app.show" => self
+                .apps
+                .get(id)
+                .map_or_else(|| missing(id), |app| looked(json!({"app": self.shown(app, &embed)}))),
             "app.create" => self.create(&request.body, force),
             "app.change" => self.change(id, &request.body, (is("partialUpdate", "false"), force)),
             "app.remove" => self.remove(id, force),
             "deployment.list" => looked(self.deployments.iter().map(Deployment::shown).collect()),
-            _ => looked(json!({"name": "marathon", "version": "1.11.24", "elected": true, "marathon_config": {}, "http_config": {}})),
+            _ => looked(json!({
+                "name": "marathon",
+                "version": "1.11.24",
+                "elected": true,
+                "marathon_config": {},
+                "http_config": {},
+            })),
         }
     }
 
@@ -168,7 +185,8 @@ impl Marathon {
             return Ok(());
         }
         if !force {
-            let message = "App is locked by one or more deployments. Override with the option '?force=true'. View details at '/v2/deployments/<DEPLOYMENT_ID>'.";
+            let message = "App is locked by one or more deployments. Override with the option \
+                           '?force=true'. View details at '/v2/deployments/<DEPLOYMENT_ID>'.";
             return Err(json!({"message": message, "deployments": locks}));
         }
         self.forced += locks.len();
@@ -188,13 +206,22 @@ impl Marathon {
         let id = format!("deployment-{}", self.next);
         let Pace { now, takes, fails } = self.pace;
         let due = now.saturating_add(takes);
-        self.deployments.push(Deployment { id: id.clone(), app: app.to_owned(), version: version.to_owned(), due, fails, stuck: false });
+        self.deployments.push(Deployment {
+            id: id.clone(),
+            app: app.to_owned(),
+            version: version.to_owned(),
+            due,
+            fails,
+            stuck: false,
+        });
         json!({"version": version, "deploymentId": id})
     }
 
     fn create(&mut self, body: &Value, force: bool) -> (Answer, Effect) {
         let wrong = schema::of_new(body);
-        let Some(definition) = body.as_object().filter(|_| wrong.is_empty()) else { return unchanged(422, schema::refusal(&wrong)) };
+        let Some(definition) = body.as_object().filter(|_| wrong.is_empty()) else {
+            return unchanged(422, schema::refusal(&wrong));
+        };
         let id = definition.get("id").and_then(Value::as_str).unwrap_or_default().to_owned();
         if self.apps.contains_key(&id) {
             return nothing(409, &format!("An app with id [{id}] already exists."));
@@ -217,7 +244,9 @@ impl Marathon {
         if body.get("id").is_some_and(|own| own != id) {
             wrong.push(("/id".to_owned(), "is another one than that of the path".to_owned()));
         }
-        let Some(change) = body.as_object().filter(|_| wrong.is_empty()) else { return unchanged(422, schema::refusal(&wrong)) };
+        let Some(change) = body.as_object().filter(|_| wrong.is_empty()) else {
+            return unchanged(422, schema::refusal(&wrong));
+        };
         let Some(app) = self.apps.get(id) else {
             // Real Marathon creates the app if the definition is complete.
             let mut whole = change.clone();
@@ -259,20 +288,34 @@ impl Marathon {
     fn state(&self) -> Value {
         let agent = |(index, (name, active)): (usize, (&String, &bool))| {
             json!({
-                "id": format!("S{index}"), "hostname": name, "pid": format!("slave(1)@10.1.0.{}:5051", index + 1), "active": active,
+                "id": format!("S{index}"),
+                "hostname": name,
+                "pid": format!("slave(1)@10.1.0.{}:5051", index + 1),
+                "active": active,
                 "resources": {"cpus": 4.0, "mem": 8192.0, "disk": 1000.0, "ports": "[31000-32000]"},
             })
         };
         let agents: Vec<Value> = self.agents.iter().enumerate().map(agent).collect();
-        json!({"version": "1.11.0", "pid": "master@10.1.0.100:5050", "leader": "master@10.1.0.100:5050", "slaves": agents})
+        json!({
+            "version": "1.11.0",
+            "pid": "master@10.1.0.100:5050",
+            "leader": "master@10.1.0.100:5050",
+            "slaves": agents,
+        })
     }
 }
 
 impl Deployment {
     fn shown(&self) -> Value {
         json!({
-            "id": self.id, "version": self.version, "affectedApps": [self.app], "affectedPods": [], "steps": [], "currentActions": [],
-            "currentStep": 1, "totalSteps": 1,
+            "id": self.id,
+            "version": self.version,
+            "affectedApps": [self.app],
+            "affectedPods": [],
+            "steps": [],
+            "currentActions": [],
+            "currentStep": 1,
+            "totalSteps": 1,
         })
     }
 }

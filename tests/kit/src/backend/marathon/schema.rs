@@ -1,7 +1,8 @@
 //! Validates app definitions against Marathon's published schema.
 //!
-//! `app.json` follows Marathon's own schema for `POST /v2/apps` and `PUT /v2/apps/<id>` in 1.5 and later: fields, types and bounds. It is
-//! stricter in one respect: it rejects unknown fields, which some versions silently drop. Rules that span fields are in [`validate`].
+//! `app.json` follows Marathon's own schema for `POST /v2/apps` and `PUT /v2/apps/<id>` in 1.5 and later:
+//! fields, types and bounds. It is stricter in one respect: it rejects unknown fields, which some versions
+//! silently drop. Rules that span fields are in [`validate`].
 
 use serde_json::{Map, Value, json};
 
@@ -23,8 +24,13 @@ pub(super) fn of_new(body: &Value) -> Vec<SchemaError> {
 /// Validates an update, which may omit fields.
 pub(super) fn of_change(body: &Value) -> Vec<SchemaError> {
     let mut wrong = described(body, false);
-    if body.get("version").is_some() && body.as_object().is_some_and(|fields| fields.keys().any(|key| key != "version" && key != "id")) {
-        wrong.push(("/".to_owned(), "The 'version' field may only be combined with the 'id' field.".to_owned()));
+    if body.get("version").is_some()
+        && body.as_object().is_some_and(|fields| fields.keys().any(|key| key != "version" && key != "id"))
+    {
+        wrong.push((
+            "/".to_owned(),
+            "The 'version' field may only be combined with the 'id' field.".to_owned(),
+        ));
     }
     wrong
 }
@@ -69,7 +75,13 @@ fn check(schema: &Value, value: &Value, path: &str, wrong: &mut Vec<SchemaError>
 }
 
 fn object(schema: &Value, fields: &Map<String, Value>, path: &str, wrong: &mut Vec<SchemaError>) {
-    for missing in schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str).filter(|key| !fields.contains_key(*key)) {
+    for missing in schema["required"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str)
+        .filter(|key| !fields.contains_key(*key))
+    {
         wrong.push((format!("{path}/{missing}"), "error.path.missing".to_owned()));
     }
     for (key, value) in fields {
@@ -95,18 +107,29 @@ fn bounds(schema: &Value, value: &Value, path: &str, wrong: &mut Vec<SchemaError
     let whole = value.as_i64().is_none_or(|number| i32::try_from(number).is_ok());
     say(schema["type"] != "integer" || whole, "error.expected.int");
     let text = value.as_str();
-    say(schema["minLength"].as_u64().zip(text).is_none_or(|(least, text)| text.len() as u64 >= least), "is too short");
+    say(
+        schema["minLength"].as_u64().zip(text).is_none_or(|(least, text)| text.len() as u64 >= least),
+        "is too short",
+    );
     say(schema["enum"].as_array().is_none_or(|words| words.contains(value)), "is none of the words");
-    say(schema["format"].as_str().zip(text).is_none_or(|(format, text)| fits(format, text)), "must fully match the pattern");
+    say(
+        schema["format"].as_str().zip(text).is_none_or(|(format, text)| fits(format, text)),
+        "must fully match the pattern",
+    );
 }
 
 fn fits(format: &str, text: &str) -> bool {
     let part = |part: &str| {
-        let known = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-' || byte == b'.';
+        let known =
+            |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-' || byte == b'.';
         part.bytes().all(known) && !part.starts_with(['-', '.']) && !part.ends_with(['-', '.'])
     };
     match format {
-        "path" => text.len() > 1 && text.starts_with('/') && text.split('/').skip(1).all(|one| !one.is_empty() && part(one)),
+        "path" => {
+            text.len() > 1
+                && text.starts_with('/')
+                && text.split('/').skip(1).all(|one| !one.is_empty() && part(one))
+        }
         "port-name" => {
             let rest = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
             text.bytes().next().is_some_and(|byte| byte.is_ascii_lowercase()) && text.bytes().all(rest)
@@ -125,13 +148,20 @@ pub(super) fn validate(body: &Value) -> Vec<SchemaError> {
     };
     let has = |key: &str| body.get(key).is_some();
     say(!(has("cmd") && has("args")), "AppDefinition must not contain both 'cmd' and 'args'");
-    say(has("cmd") || has("args") || has("container"), "AppDefinition must either contain one of 'cmd' or 'args', and/or a 'container'.");
+    say(
+        has("cmd") || has("args") || has("container"),
+        "AppDefinition must either contain one of 'cmd' or 'args', and/or a 'container'.",
+    );
     let docker = body["container"]["type"] != "DOCKER" || body["container"]["docker"].is_object();
     say(docker, "a container of the type DOCKER must say which");
     let mappings = body["container"]["portMappings"].as_array().cloned().unwrap_or_default();
-    let modes: Vec<&str> = body["networks"].as_array().into_iter().flatten().filter_map(|one| one["mode"].as_str()).collect();
+    let modes: Vec<&str> =
+        body["networks"].as_array().into_iter().flatten().filter_map(|one| one["mode"].as_str()).collect();
     say(mappings.is_empty() || !modes.contains(&"host"), "portMappings are not allowed with host-networking");
-    say(!has("portDefinitions") || modes.iter().all(|mode| *mode == "host"), "portDefinitions are only allowed with host-networking");
+    say(
+        !has("portDefinitions") || modes.iter().all(|mode| *mode == "host"),
+        "portDefinitions are only allowed with host-networking",
+    );
     let mut names: Vec<&str> = mappings.iter().filter_map(|one| one["name"].as_str()).collect();
     let count = names.len();
     names.sort_unstable();
@@ -142,6 +172,7 @@ pub(super) fn validate(body: &Value) -> Vec<SchemaError> {
 
 /// Renders validation errors as Marathon does.
 pub(super) fn refusal(wrong: &[SchemaError]) -> Value {
-    let details: Vec<Value> = wrong.iter().map(|(path, words)| json!({"path": path, "errors": [words]})).collect();
+    let details: Vec<Value> =
+        wrong.iter().map(|(path, words)| json!({"path": path, "errors": [words]})).collect();
     json!({"message": "Object is not valid", "details": details})
 }

@@ -15,14 +15,21 @@ impl Rig {
     fn ask(&mut self, method: &str, path: &str, body: &Value) -> (u16, Value) {
         self.now += 1;
         self.marathon.pass(Pace { now: self.now, takes: 10, fails: false });
-        let BackendRequest::Marathon(request) = BackendRequest::new(&format!("{method} {path}"), body) else { panic!("{path}") };
+        let BackendRequest::Marathon(request) = BackendRequest::new(&format!("{method} {path}"), body) else {
+            panic!("{path}")
+        };
         let (answer, _) = self.marathon.execute(&request);
         (answer.status, answer.body)
     }
 
     fn make(&mut self, id: &str, args: &[&str]) -> u16 {
         let container = json!({"type": "DOCKER", "docker": {"image": "i"}});
-        self.ask("POST", "/v2/apps", &json!({"id": id, "instances": 0, "args": args, "container": container, "backoffSeconds": 3600})).0
+        self.ask(
+            "POST",
+            "/v2/apps",
+            &json!({"id": id, "instances": 0, "args": args, "container": container, "backoffSeconds": 3600}),
+        )
+        .0
     }
 
     fn show(&mut self, id: &str) -> Value {
@@ -45,7 +52,10 @@ fn deployment_locks_its_app_until_done_or_cancelled() {
     assert_eq!((status, body.get("deployments")), (409, None), "an id that is taken is another 409");
     rig.wait();
     assert_eq!(rig.ask("PUT", "/v2/apps/a", &json!({"instances": 1})).0, 200);
-    assert_eq!((rig.show("/a")["tasksRunning"].clone(), rig.show("/a")["deployments"].as_array().map(Vec::len)), (json!(0), Some(1)));
+    assert_eq!(
+        (rig.show("/a")["tasksRunning"].clone(), rig.show("/a")["deployments"].as_array().map(Vec::len)),
+        (json!(0), Some(1))
+    );
     assert_eq!(rig.ask("PUT", "/v2/apps/a?force=true", &json!({"instances": 2})).0, 200);
     assert_eq!(rig.marathon.forced(), 1);
     rig.wait();
@@ -116,7 +126,11 @@ fn invalid_app_definitions_are_refused() {
         ("labels", json!({"a": 1}), "/labels/a"),
         ("cpus", json!(0), "/cpus"),
         ("args", json!(["x"]), "/"),
-        ("upgradeStrategy", json!({"minimumHealthCapacity": 2, "maximumOverCapacity": 0}), "/upgradeStrategy/minimumHealthCapacity"),
+        (
+            "upgradeStrategy",
+            json!({"minimumHealthCapacity": 2, "maximumOverCapacity": 0}),
+            "/upgradeStrategy/minimumHealthCapacity",
+        ),
         ("container", json!({"type": "DOCKER", "docker": {}}), "/container/docker/image"),
         ("container", json!({"type": "LXC"}), "/container/type"),
     ] {

@@ -1,8 +1,9 @@
 //! A scripted Swarm manager, served under the paths of the Docker API.
 //!
-//! Services follow Docker's rules. Names are unique. An update carries the version that was read and is rejected if a newer one exists
-//! (with status 500, like the real manager). A service has one task per replica; tasks start and stop after a short delay and are replaced
-//! when their spec changes. Exited tasks are not restarted, as the product requests.
+//! Services follow Docker's rules. Names are unique. An update carries the version that was read and is
+//! rejected if a newer one exists (with status 500, like the real manager). A service has one task per
+//! replica; tasks start and stop after a short delay and are replaced when their spec changes. Exited tasks
+//! are not restarted, as the product requests.
 //!
 //! Not implemented: global services, jobs, other restart policies, secrets, logs, and loss of the manager.
 
@@ -83,7 +84,13 @@ impl Swarm {
             "service.list" => {
                 let label = request.filter("label").pop();
                 let fits = |service: &Service| label.as_deref().is_none_or(|label| service.carries(label));
-                looked(self.services.iter().filter(|(_, service)| fits(service)).map(|(id, service)| service.shown(id)).collect())
+                looked(
+                    self.services
+                        .iter()
+                        .filter(|(_, service)| fits(service))
+                        .map(|(id, service)| service.shown(id))
+                        .collect(),
+                )
             }
             "task.list" => {
                 let of = request.filter("service");
@@ -91,7 +98,11 @@ impl Swarm {
                     return missing(unknown);
                 }
                 let asked = |id: &String| of.is_empty() || of.contains(id);
-                let tasks = self.services.iter().filter(|(id, _)| asked(id)).flat_map(|(id, service)| service.shown_tasks(id));
+                let tasks = self
+                    .services
+                    .iter()
+                    .filter(|(id, _)| asked(id))
+                    .flat_map(|(id, service)| service.shown_tasks(id));
                 looked(tasks.collect())
             }
             "service.show" => match self.find(key).and_then(|id| Some(self.services.get(&id)?.shown(&id))) {
@@ -99,9 +110,11 @@ impl Swarm {
                 None => missing(key),
             },
             "service.create" => self.create(&request.body),
-            "service.update" => {
-                self.update(key, request.parameter("version").and_then(|text| text.parse().ok()).unwrap_or(0), &request.body)
-            }
+            "service.update" => self.update(
+                key,
+                request.parameter("version").and_then(|text| text.parse().ok()).unwrap_or(0),
+                &request.body,
+            ),
             "service.remove" => match self.find(key).and_then(|id| self.services.remove(&id)) {
                 Some(gone) => done(200, Value::Null, Outcome::Removed, text(&gone.spec, "/Name").to_owned()),
                 None => missing(key),
@@ -119,21 +132,34 @@ impl Swarm {
     }
 
     fn find(&self, key: &str) -> Option<String> {
-        self.services.iter().find(|(id, service)| *id == key || text(&service.spec, "/Name") == key).map(|(id, _)| id.clone())
+        self.services
+            .iter()
+            .find(|(id, service)| *id == key || text(&service.spec, "/Name") == key)
+            .map(|(id, _)| id.clone())
     }
 
     fn create(&mut self, spec: &Value) -> (Answer, Effect) {
         let name = text(spec, "/Name").to_owned();
         if text(spec, "/TaskTemplate/ContainerSpec/Image").is_empty() {
-            return nothing(400, "rpc error: code = InvalidArgument desc = ContainerSpec: image reference must be provided");
+            return nothing(
+                400,
+                "rpc error: code = InvalidArgument desc = ContainerSpec: image reference must be provided",
+            );
         }
         if self.find(&name).is_some() {
-            return nothing(409, "rpc error: code = AlreadyExists desc = name conflicts with an existing object");
+            return nothing(
+                409,
+                "rpc error: code = AlreadyExists desc = name conflicts with an existing object",
+            );
         }
         self.next += 1;
         let id = format!("{:025}", self.next);
-        let service =
-            Service { spec: spec.clone(), version: self.next, due: self.pace.now.saturating_add(self.pace.takes), tasks: Vec::new() };
+        let service = Service {
+            spec: spec.clone(),
+            version: self.next,
+            due: self.pace.now.saturating_add(self.pace.takes),
+            tasks: Vec::new(),
+        };
         self.services.insert(id.clone(), service);
         done(201, json!({"ID": id}), Outcome::Made, name)
     }
@@ -156,7 +182,10 @@ impl Swarm {
             json!({
                 "ID": format!("n{index}"), "Version": {"Index": 1},
                 "Spec": {"Role": if index == 0 { "manager" } else { "worker" }, "Availability": "active"},
-                "Description": {"Hostname": name, "Resources": {"NanoCPUs": 2_000_000_000_u64, "MemoryBytes": 1_u64 << 33}},
+                "Description": {
+                    "Hostname": name,
+                    "Resources": {"NanoCPUs": 2_000_000_000_u64, "MemoryBytes": 1_u64 << 33},
+                },
                 // All machines share the one scripted engine.
                 "Status": {"State": if *well { "ready" } else { "down" }, "Addr": "127.0.0.1"},
             })
@@ -188,7 +217,11 @@ impl Service {
         }
         let round = self.round();
         let replicas = self.spec.pointer("/Mode/Replicated/Replicas").and_then(Value::as_u64).unwrap_or(1);
-        for task in self.tasks.iter_mut().filter(|task| task.state == "running" && (replicas == 0 || task.round != round)) {
+        for task in self
+            .tasks
+            .iter_mut()
+            .filter(|task| task.state == "running" && (replicas == 0 || task.round != round))
+        {
             task.state = "shutdown";
         }
         if replicas == 0 || self.tasks.iter().any(|task| task.round == round && task.state != "shutdown") {
@@ -198,7 +231,9 @@ impl Service {
         let container = &self.spec["TaskTemplate"]["ContainerSpec"];
         let (state, error, exit, ends) = match Program::of(text(container, "/Image"), container.get("Args")) {
             Program::NotPulled => ("rejected", "No such image: registry.invalid/nowhere:1", None, None),
-            Program::NotFound => ("failed", "starting container failed: no such file or directory", Some(127), None),
+            Program::NotFound => {
+                ("failed", "starting container failed: no such file or directory", Some(127), None)
+            }
             Program::Ends(code) => ("running", "", None, Some((pace.now.saturating_add(SHORT), code))),
             Program::Runs => ("running", "", None, None),
         };
@@ -212,9 +247,17 @@ impl Service {
     fn shown_tasks(&self, id: &str) -> Vec<Value> {
         let shown = |task: &Task| {
             json!({
-                "ID": task.id, "Version": {"Index": task.made}, "ServiceID": id, "NodeID": "n0", "Spec": {"ForceUpdate": task.round},
+                "ID": task.id,
+                "Version": {"Index": task.made},
+                "ServiceID": id,
+                "NodeID": "n0",
+                "Spec": {"ForceUpdate": task.round},
                 "CreatedAt": format!("2026-01-01T00:00:00.{:09}Z", task.made),
-                "Status": {"State": task.state, "Err": task.error, "ContainerStatus": {"ContainerID": task.id, "ExitCode": task.exit}},
+                "Status": {
+                    "State": task.state,
+                    "Err": task.error,
+                    "ContainerStatus": {"ContainerID": task.id, "ExitCode": task.exit},
+                },
             })
         };
         self.tasks.iter().map(shown).collect()

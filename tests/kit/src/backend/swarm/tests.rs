@@ -5,7 +5,9 @@ use crate::backend::BackendRequest;
 
 fn ask(swarm: &mut Swarm, now: u64, method: &str, path: &str, body: &Value) -> (u16, Value) {
     swarm.pass(Pace { now, takes: 10, fails: false });
-    let BackendRequest::Swarm(request) = BackendRequest::new(&format!("{method} {}", path.replace('"', "%22")), body) else {
+    let BackendRequest::Swarm(request) =
+        BackendRequest::new(&format!("{method} {}", path.replace('"', "%22")), body)
+    else {
         panic!("{path}")
     };
     let (answer, _) = swarm.execute(&request);
@@ -14,7 +16,12 @@ fn ask(swarm: &mut Swarm, now: u64, method: &str, path: &str, body: &Value) -> (
 
 fn spec(replicas: u64, round: u64) -> Value {
     let template = json!({"ContainerSpec": {"Image": "i", "Args": ["run"]}, "ForceUpdate": round});
-    json!({"Name": "a", "Labels": {"k": "v"}, "TaskTemplate": template, "Mode": {"Replicated": {"Replicas": replicas}}})
+    json!({
+        "Name": "a",
+        "Labels": {"k": "v"},
+        "TaskTemplate": template,
+        "Mode": {"Replicated": {"Replicas": replicas}},
+    })
 }
 
 #[test]
@@ -29,7 +36,10 @@ fn stale_update_is_refused() {
     let listed = |swarm: &mut Swarm, filters: &str| {
         ask(swarm, 1, "GET", &format!("/services?filters={filters}"), &Value::Null).1.as_array().map(Vec::len)
     };
-    assert_eq!((listed(&mut swarm, "{\"label\":[\"k=v\"]}"), listed(&mut swarm, "{\"label\":[\"k=w\"]}")), (Some(1), Some(0)));
+    assert_eq!(
+        (listed(&mut swarm, "{\"label\":[\"k=v\"]}"), listed(&mut swarm, "{\"label\":[\"k=w\"]}")),
+        (Some(1), Some(0))
+    );
     assert_eq!(ask(&mut swarm, 1, "DELETE", "/services/a", &Value::Null).0, 200);
     assert_eq!(ask(&mut swarm, 1, "DELETE", "/services/a", &Value::Null).0, 404);
 }
@@ -41,7 +51,12 @@ fn tasks_follow_a_moment_later() {
     let states = |swarm: &mut Swarm, now: u64| {
         let path = format!("/tasks?filters={{\"service\":[\"{id}\"]}}");
         let tasks = ask(swarm, now, "GET", &path, &Value::Null).1;
-        tasks.as_array().unwrap().iter().map(|task| task["Status"]["State"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
+        tasks
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|task| task["Status"]["State"].as_str().unwrap().to_owned())
+            .collect::<Vec<_>>()
     };
     assert_eq!(states(&mut swarm, 5), [""; 0]);
     assert_eq!(states(&mut swarm, 20), ["running"]);

@@ -1,7 +1,9 @@
-//! `make bench-backup`: backs up a large state from the leader while clients write and read, then restores it.
+//! `make bench-backup`: backs up a large state from the leader while clients write and read, then restores
+//! it.
 //!
-//! The run fails if a request fails, if the backup lacks a write that was acknowledged before it began, if a digest differs, or if the
-//! restored member takes more than a minute to serve, counted from the start of `jeroboam backup restore` to an acknowledged write.
+//! The run fails if a request fails, if the backup lacks a write that was acknowledged before it began, if a
+//! digest differs, or if the restored member takes more than a minute to serve, counted from the start of
+//! `jeroboam backup restore` to an acknowledged write.
 
 mod seed;
 mod traffic;
@@ -53,7 +55,8 @@ pub(crate) fn run(given: Option<&Path>, objects: u64, members: usize) -> Result<
     runtime.block_on(seed::write(&seed, objects))?;
 
     eprintln!("bench: starting {members} members on them …");
-    // No real backup can be restored as member 1, which would take its membership record for evidence of a rollback.
+    // No real backup can be restored as member 1, which would take its membership record for evidence of a
+    // rollback.
     let mut settings = Settings { backup: Some(seed.clone()), first: 2, ..Settings::default() };
     settings.ports.truncate(members);
     // While these are off, only root may have the peak of its memory counted afresh.
@@ -66,28 +69,46 @@ pub(crate) fn run(given: Option<&Path>, objects: u64, members: usize) -> Result<
     drop(old);
     std::fs::remove_dir_all(directory.path().join(&settings.name))?;
     println!("| Measurement | Result |\n|---|---|");
-    println!("| Load | {objects} templates, {members} members, {} clients that create and list |", traffic::CLIENTS);
+    println!(
+        "| Load | {objects} templates, {members} members, {} clients that create and list |",
+        traffic::CLIENTS
+    );
     println!("| Requests before the backup | {} |", saved.before.describe(BASELINE));
     println!("| Requests during the backup | {} |", saved.during.describe(saved.took));
-    println!("| Backup | {} rows, {} bytes, {:.1?} |", saved.description["rows"], saved.description["bytes"], saved.took);
+    println!(
+        "| Backup | {} rows, {} bytes, {:.1?} |",
+        saved.description["rows"], saved.description["bytes"], saved.took
+    );
     println!("| Growth of the member's memory | {} MiB |", saved.memory_growth >> 20);
 
     eprintln!("bench: restoring it …");
     settings.ports.truncate(1);
     let began = Instant::now();
-    let new = Cluster::start(given, directory.path(), Settings { backup: Some(file.clone()), first: RESTORED, ..settings })?;
+    let new = Cluster::start(
+        given,
+        directory.path(),
+        Settings { backup: Some(file.clone()), first: RESTORED, ..settings },
+    )?;
     let serving = check_restored(&runtime, new, &file, &saved, objects)? - began;
     println!("| From the restore's start to an acknowledged write | {serving:.1?} |");
     println!("| Digest of the backup and of the restored state | {} |", saved.description["digest"]);
-    println!("| Load average | {} |", std::fs::read_to_string("/proc/loadavg")?.split(' ').take(3).collect::<Vec<_>>().join(" "));
+    println!(
+        "| Load average | {} |",
+        std::fs::read_to_string("/proc/loadavg")?.split(' ').take(3).collect::<Vec<_>>().join(" ")
+    );
     if let Some(failure) = saved.before.failures.iter().chain(&saved.during.failures).next() {
         return Err(format!("a request failed: {failure}").into());
     }
-    if serving > RESTORE_GOAL { Err(format!("the restore took longer than {RESTORE_GOAL:?}").into()) } else { Ok(()) }
+    if serving > RESTORE_GOAL {
+        Err(format!("the restore took longer than {RESTORE_GOAL:?}").into())
+    } else {
+        Ok(())
+    }
 }
 
 async fn save_under_load(cluster: &Cluster, file: &Path) -> Result<Saved> {
-    let clients = cluster.endpoints().iter().map(|endpoint| Client::new(endpoint)).collect::<Result<Vec<_>>>()?;
+    let clients =
+        cluster.endpoints().iter().map(|endpoint| Client::new(endpoint)).collect::<Result<Vec<_>>>()?;
     let pid = cluster.pids().first().copied().ok_or("there is no member")?;
     let mut command = cluster.command(&["backup", "save", "--json"]);
     command.arg(file);
@@ -98,9 +119,16 @@ async fn save_under_load(cluster: &Cluster, file: &Path) -> Result<Saved> {
         let before = traffic.take();
         let began = Instant::now();
         let (memory, _) = usage::resident(pid)?;
-        let description = crate::jeroboam::json(&tokio::task::spawn_blocking(move || command.output()).await??)?;
+        let description =
+            crate::jeroboam::json(&tokio::task::spawn_blocking(move || command.output()).await??)?;
         let memory_growth = usage::resident(pid)?.1.saturating_sub(memory);
-        Result::Ok(Saved { description, took: began.elapsed(), memory_growth, before, during: Record::default() })
+        Result::Ok(Saved {
+            description,
+            took: began.elapsed(),
+            memory_growth,
+            before,
+            during: Record::default(),
+        })
     };
     let save_then_stop = async {
         let saved = save.await;
@@ -111,8 +139,15 @@ async fn save_under_load(cluster: &Cluster, file: &Path) -> Result<Saved> {
     Ok(Saved { during: traffic.take(), ..saved? })
 }
 
-/// Checks the restored member against the backup, and returns the moment at which it acknowledged its first write.
-fn check_restored(runtime: &Runtime, cluster: Cluster, file: &Path, saved: &Saved, objects: u64) -> Result<Instant> {
+/// Checks the restored member against the backup, and returns the moment at which it acknowledged its first
+/// write.
+fn check_restored(
+    runtime: &Runtime,
+    cluster: Cluster,
+    file: &Path,
+    saved: &Saved,
+    objects: u64,
+) -> Result<Instant> {
     let client = Client::new(&cluster.endpoint(0))?;
     let serving = runtime.block_on(async {
         client.make(TOKEN, "after-restore").await?;
@@ -123,26 +158,35 @@ fn check_restored(runtime: &Runtime, cluster: Cluster, file: &Path, saved: &Save
         }
         Result::Ok(serving)
     })?;
-    if cluster.restored.as_ref().map(|report| &report["backup"]["digest"]) != Some(&saved.description["digest"]) {
+    if cluster.restored.as_ref().map(|report| &report["backup"]["digest"])
+        != Some(&saved.description["digest"])
+    {
         return Err("the restore reports another digest than the backup".into());
     }
     crate::jeroboam::finish(&mut cluster.command(&["snapshot"]))?;
     let data = cluster.data(RESTORED);
     drop(cluster);
 
-    // Independently of the restore's own check: after serving, the member holds exactly the backup's templates.
+    // Independently of the restore's own check: after serving, the member holds exactly the backup's
+    // templates.
     let mut in_file = Templates::default();
     let mut on_disk = Templates::default();
     Reader::open(std::fs::File::open(file)?)?.rows(|key, value| {
         in_file.add(key, value);
         Ok(())
     })?;
-    Store::open_in(&data, Expect::default())?.state.view()?.scan(KeyRange::prefix(&[table::TEMPLATE]), &mut |key, value| {
-        on_disk.add(key, value);
-        Visit::Continue
-    })?;
+    Store::open_in(&data, Expect::default())?.state.view()?.scan(
+        KeyRange::prefix(&[table::TEMPLATE]),
+        &mut |key, value| {
+            on_disk.add(key, value);
+            Visit::Continue
+        },
+    )?;
     let acknowledged = objects + saved.before.created.len() as u64;
-    println!("| Templates | {acknowledged} acknowledged before the backup, {} in it, {} restored |", in_file.count, on_disk.count);
+    println!(
+        "| Templates | {acknowledged} acknowledged before the backup, {} in it, {} restored |",
+        in_file.count, on_disk.count
+    );
     if in_file.count < acknowledged || in_file.digest.finalize() != on_disk.digest.finalize() {
         return Err("the restored templates are not those that were acknowledged".into());
     }

@@ -1,4 +1,5 @@
-//! Creates a large state without the API and Raft, which would take most of the run, and returns it as a backup.
+//! Creates a large state without the API and Raft, which would take most of the run, and returns it as a
+//! backup.
 
 use std::{fs::File, path::Path};
 
@@ -29,10 +30,19 @@ pub(super) async fn write(file: &Path, templates: u64) -> Result<()> {
     for index in 2..=last {
         apply(&mut transaction, (index, now_ms), template(index))?;
         if index % BATCH == 0 || index == last {
-            store.state.commit(std::mem::replace(&mut transaction, store.state.begin()), Mark::new(index, ""), None)?;
+            store.state.commit(
+                std::mem::replace(&mut transaction, store.state.begin()),
+                Mark::new(index, ""),
+                None,
+            )?;
         }
     }
-    let header = Header { group: Uuid::nil().to_string(), index: last, cluster_version: model::VERSION, ..Header::default() };
+    let header = Header {
+        group: Uuid::nil().to_string(),
+        index: last,
+        cluster_version: model::VERSION,
+        ..Header::default()
+    };
     storage::backup::write(&*store.state.view()?, header, File::create(file)?)?;
     Ok(())
 }
@@ -52,7 +62,11 @@ fn template(number: u64) -> Command {
 
 fn apply(transaction: &mut Transaction, (index, at_ms): (u64, u64), command: Command) -> Result<()> {
     let actor = Actor { project_id: "bench".to_owned(), user_id: "bench".to_owned(), ..Actor::default() };
-    let proposal = Proposal { actor: Some(actor), wall_ms: at_ms, command: Some(command), ..Proposal::default() };
-    let applied = model::apply(transaction, &model::Entry { index, term: 1, at_ms, payload: &proposal.encode_to_vec() })?;
+    let proposal =
+        Proposal { actor: Some(actor), wall_ms: at_ms, command: Some(command), ..Proposal::default() };
+    let applied = model::apply(
+        transaction,
+        &model::Entry { index, term: 1, at_ms, payload: &proposal.encode_to_vec() },
+    )?;
     applied.outcome.into_result().map(drop).map_err(|refusal| refusal.message.into())
 }

@@ -32,7 +32,8 @@ pub(super) struct Traffic {
 impl Traffic {
     /// Runs the clients until [`Self::stop`], and lets their last requests end.
     pub(super) async fn run(&self, members: &[Client]) {
-        futures::future::join_all(members.iter().cycle().take(CLIENTS).map(|member| self.client(member))).await;
+        futures::future::join_all(members.iter().cycle().take(CLIENTS).map(|member| self.client(member)))
+            .await;
     }
 
     pub(super) fn stop(&self) {
@@ -68,7 +69,9 @@ impl Record {
     pub(super) fn describe(&mut self, took: Duration) -> String {
         self.times.sort();
         let count = self.times.len();
-        let percentile = |percent: usize| self.times.get(count.saturating_sub(1) * percent / 100).copied().unwrap_or_default();
+        let percentile = |percent: usize| {
+            self.times.get(count.saturating_sub(1) * percent / 100).copied().unwrap_or_default()
+        };
         let failed = self.failures.len();
         let median = percentile(50);
         let slow = percentile(99);

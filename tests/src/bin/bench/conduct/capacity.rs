@@ -1,11 +1,12 @@
 //! The capacity of Raft groups of several sizes, with the same CPU quota for every member.
 //!
-//! A group's capacity is the largest number of clusters at which 99% of them get every poll on time. Clusters are added, with the quota
-//! lifted, for as long as that holds in one of two attempts.
+//! A group's capacity is the largest number of clusters at which 99% of them get every poll on time. Clusters
+//! are added, with the quota lifted, for as long as that holds in one of two attempts.
 //!
-//! The work that a virtual machine gets done per second of CPU time changes by tens of percent within minutes. Each group therefore runs
-//! at the same time as a group of the base size, and is compared only with that one. A group that has failed keeps trying while the
-//! other still grows. Otherwise only that one would gain when the host becomes faster.
+//! The work that a virtual machine gets done per second of CPU time changes by tens of percent within
+//! minutes. Each group therefore runs at the same time as a group of the base size, and is compared only with
+//! that one. A group that has failed keeps trying while the other still grows. Otherwise only that one would
+//! gain when the host becomes faster.
 
 use std::{io::ErrorKind, time::Duration};
 
@@ -24,8 +25,8 @@ use crate::{
     stall,
 };
 
-/// A short interval, so that a few thousand clusters use up a member. The capacity grows in proportion to it. Changes and heartbeats
-/// are as frequent per poll as with the default interval.
+/// A short interval, so that a few thousand clusters use up a member. The capacity grows in proportion to it.
+/// Changes and heartbeats are as frequent per poll as with the default interval.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// The most steps for one comparison.
 const STEPS_MAX: usize = 100;
@@ -57,29 +58,54 @@ impl Passed {
         let leader = leader * 100.0;
         let others = others * 100.0;
         let moves = window.moves;
-        println!("| {members} | {clusters} | {share:.2} | {polls:.0} | {per_poll:.0} | {leader:.1} | {others:.1} | {moves} |");
+        println!(
+            "| {members} | {clusters} | {share:.2} | {polls:.0} | {per_poll:.0} | {leader:.1} | {others:.1} \
+             | {moves} |"
+        );
     }
 }
 
 /// Prints the table and returns the goals.
 pub(crate) fn run(arguments: &Arguments, plan: &Capacity) -> Result<Vec<Goal>> {
-    let (&base, sizes) = plan.members.split_first().filter(|(_, sizes)| !sizes.is_empty()).ok_or("--members needs at least two sizes")?;
+    let (&base, sizes) = plan
+        .members
+        .split_first()
+        .filter(|(_, sizes)| !sizes.is_empty())
+        .ok_or("--members needs at least two sizes")?;
     let runtime = crate::runtime()?;
     let mut pairs = Vec::new();
     for members in sizes.iter().flat_map(|members| std::iter::repeat_n(*members, plan.runs)) {
-        let start = |slots, set: &[String]| Group::start(&runtime, arguments.jeroboam.as_deref(), plan.backend, slots, INTERVAL, set);
-        let mut groups = [start(0..base, &[])?, start(base..base + members, &[format!("conductor.leader_weight={}", plan.leader_weight)])?];
-        let quotas = match Quotas::new(&groups.iter().flat_map(|group| group.members.pids()).collect::<Vec<_>>()) {
-            Err(error) if matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem) => {
-                println!("SKIPPED: the capacity benchmark needs root and writable cgroups: {error}\n");
-                return Ok(Vec::new());
-            }
-            quotas => quotas?,
+        let start = |slots, set: &[String]| {
+            Group::start(&runtime, arguments.jeroboam.as_deref(), plan.backend, slots, INTERVAL, set)
         };
+        let mut groups = [
+            start(0..base, &[])?,
+            start(base..base + members, &[format!("conductor.leader_weight={}", plan.leader_weight)])?,
+        ];
+        let quotas =
+            match Quotas::new(&groups.iter().flat_map(|group| group.members.pids()).collect::<Vec<_>>()) {
+                Err(error)
+                    if matches!(
+                        error.kind(),
+                        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem
+                    ) =>
+                {
+                    println!("SKIPPED: the capacity benchmark needs root and writable cgroups: {error}\n");
+                    return Ok(Vec::new());
+                }
+                quotas => quotas?,
+            };
         pairs.push(climb(&runtime, &mut groups, &quotas, plan)?);
     }
-    println!("Each member has {}% of a core, and polls its clusters every {INTERVAL:?}. Each two rows ran at the same time.\n", plan.quota);
-    println!("| Members | Clusters | Of linear | Polls/s | CPU µs per poll | Leader's CPU, % | Others' CPU, % | Changes of owner |");
+    println!(
+        "Each member has {}% of a core, and polls its clusters every {INTERVAL:?}. Each two rows ran at the \
+         same time.\n",
+        plan.quota
+    );
+    println!(
+        "| Members | Clusters | Of linear | Polls/s | CPU µs per poll | Leader's CPU, % | Others' CPU, % | \
+         Changes of owner |"
+    );
     println!("|---|---|---|---|---|---|---|---|");
     for [base, other] in &pairs {
         base.print(base);
@@ -87,15 +113,19 @@ pub(crate) fn run(arguments: &Arguments, plan: &Capacity) -> Result<Vec<Goal>> {
     }
     println!();
     let ratio = |[base, other]: &[Passed; 2]| other.of_linear(base);
-    let lowest = pairs.chunks(plan.runs).filter_map(|runs| runs.iter().min_by(|one, other| ratio(one).total_cmp(&ratio(other))));
+    let lowest = pairs
+        .chunks(plan.runs)
+        .filter_map(|runs| runs.iter().min_by(|one, other| ratio(one).total_cmp(&ratio(other))));
     let points = |percent: &dyn Fn(&Passed, &Passed) -> f64| {
         std::iter::once((f64::from(base), 100.0))
             .chain(lowest.clone().map(|[base, other]| (other.members(), percent(base, other))))
             .collect()
     };
     let measured = points(&|base, other| 100.0 * other.clusters as f64 / base.clusters as f64);
-    let series = [("measured", measured), ("linear", points(&|base, other| 100.0 * other.members() / base.members()))];
-    Plot { title: "Clusters polled on time, in percent of the first group's", x_label: "members", series }.save(arguments, "capacity")?;
+    let series =
+        [("measured", measured), ("linear", points(&|base, other| 100.0 * other.members() / base.members()))];
+    Plot { title: "Clusters polled on time, in percent of the first group's", x_label: "members", series }
+        .save(arguments, "capacity")?;
     let goal = |[base, other]: &[Passed; 2]| {
         Goal::at_least(
             format!("capacity of {} members, lowest of {} runs", other.members(), plan.runs),
@@ -108,7 +138,12 @@ pub(crate) fn run(arguments: &Arguments, plan: &Capacity) -> Result<Vec<Goal>> {
 }
 
 /// Adds clusters to each group that keeps up, until neither does in the same step.
-fn climb(runtime: &Runtime, groups: &mut [Group; 2], quotas: &Quotas, plan: &Capacity) -> Result<[Passed; 2]> {
+fn climb(
+    runtime: &Runtime,
+    groups: &mut [Group; 2],
+    quotas: &Quotas,
+    plan: &Capacity,
+) -> Result<[Passed; 2]> {
     let percent = plan.quota;
     let first = if plan.backend == Backend::Docker { 200 } else { 20 };
     let mut each = [first; 2];
@@ -134,7 +169,10 @@ fn climb(runtime: &Runtime, groups: &mut [Group; 2], quotas: &Quotas, plan: &Cap
                 let members = group.members.size();
                 let clusters = group.clusters.len();
                 let on_time = observed.window.on_time;
-                eprintln!("bench: {members} members, {clusters} clusters: {on_time} on time, {:.0}% of the quota", used * 100.0);
+                eprintln!(
+                    "bench: {members} members, {clusters} clusters: {on_time} on time, {:.0}% of the quota",
+                    used * 100.0
+                );
                 if late.contains(&side) && keeps_up(&observed, clusters) {
                     late.retain(|other| *other != side);
                     busiest = busiest.max(used);
@@ -147,7 +185,10 @@ fn climb(runtime: &Runtime, groups: &mut [Group; 2], quotas: &Quotas, plan: &Cap
         }
         if late.len() == groups.len() {
             let [Some(base), Some(other)] = passed else {
-                return Err(format!("a group does not keep up with {first} clusters per member; raise --quota").into());
+                return Err(format!(
+                    "a group does not keep up with {first} clusters per member; raise --quota"
+                )
+                .into());
             };
             return Ok([base, other]);
         }

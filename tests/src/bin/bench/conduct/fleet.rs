@@ -1,4 +1,5 @@
-//! One Raft group without quotas and with very many clusters: what creating, polling and taking them over costs the leader and the others.
+//! One Raft group without quotas and with very many clusters: what creating, polling and taking them over
+//! costs the leader and the others.
 
 use std::{
     path::Path,
@@ -29,7 +30,9 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
     let limit = testkit::process::raise_file_limit()?;
     let files = files_needed(clusters, plan.members);
     if plan.backend == Backend::Kubernetes && limit < files {
-        println!("SKIPPED: {clusters} Kubernetes clusters need a hard limit of {files} open files (ulimit -Hn)\n");
+        println!(
+            "SKIPPED: {clusters} Kubernetes clusters need a hard limit of {files} open files (ulimit -Hn)\n"
+        );
         let goals = [calls_goal(0.0), not_ready_goal(0.0), memory_goal(clusters, 0.0)];
         return Ok(goals
             .into_iter()
@@ -61,9 +64,13 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
         goals.push(change(&runtime, &mut group)?);
     }
     group.require_no_warning(&runtime)?;
-    let peaks = pids.iter().map(|pid| Ok((usage::resident(*pid)?.1 >> 20) as f64)).collect::<Result<Vec<_>>>()?;
+    let peaks =
+        pids.iter().map(|pid| Ok((usage::resident(*pid)?.1 >> 20) as f64)).collect::<Result<Vec<_>>>()?;
     print_members(&group, "Peak memory MiB", peaks.iter().copied())?;
-    println!("| Expired leases so far | {} |", total(&group.members.endpoints(), "jeroboam_ownership_lease_expirations_total")?);
+    println!(
+        "| Expired leases so far | {} |",
+        total(&group.members.endpoints(), "jeroboam_ownership_lease_expirations_total")?
+    );
     goals.extend(takeover::run(&runtime, &mut group)?);
     if plan.backend == Backend::Kubernetes && limit < files_needed(clusters, plan.members.saturating_sub(1)) {
         println!("\nWith {limit} open files, the survivors poll all their clusters but watch only some.");
@@ -75,8 +82,8 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
     Ok(goals)
 }
 
-/// Returns the open files per process with which all Kubernetes clusters are watched. A member sets five aside for each of its own, and
-/// this process has a connection for every cluster.
+/// Returns the open files per process with which all Kubernetes clusters are watched. A member sets five
+/// aside for each of its own, and this process has a connection for every cluster.
 fn files_needed(clusters: usize, members: u16) -> u64 {
     3_000 + clusters.max(5 * clusters.div_ceil(members.max(1).into())) as u64
 }
@@ -104,15 +111,24 @@ fn change(runtime: &Runtime, group: &mut Group) -> Result<Goal> {
     let count = changing.delays.len();
     let delays = &changing.delays;
     let (median, longest) = delays.get(count / 2).zip(delays.last()).ok_or("no node has failed")?;
-    println!("| Until a node that is not ready shows, of {count}: median / longest | {median:.1?} / {longest:.1?} |");
+    println!(
+        "| Until a node that is not ready shows, of {count}: median / longest | {median:.1?} / \
+         {longest:.1?} |"
+    );
     Ok(not_ready_goal(longest.as_secs_f64()))
 }
 
-fn print_polls(group: &Group, activity: &str, Observed { window, seconds, cores, .. }: &Observed) -> Result<()> {
+fn print_polls(
+    group: &Group,
+    activity: &str,
+    Observed { window, seconds, cores, .. }: &Observed,
+) -> Result<()> {
     let on_time = window.on_time;
     let rate = window.polls as f64 / seconds;
     let moves = window.moves;
-    println!("| Polled on time, {activity} | {on_time} clusters, {rate:.0} polls/s, {moves} changes of owner |");
+    println!(
+        "| Polled on time, {activity} | {on_time} clusters, {rate:.0} polls/s, {moves} changes of owner |"
+    );
     print_members(group, "CPU % of a core meanwhile", cores.iter().map(|cores| cores * 100.0))
 }
 

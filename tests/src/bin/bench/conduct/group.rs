@@ -76,21 +76,33 @@ impl Group {
             Backend::Docker => {
                 let engine = Engine::start()?;
                 let set = vec![format!("drivers.docker.endpoint=tcp://{}", engine.address)];
-                (Running::Docker(engine), set, json!({"coe": "swarm", "driver": "local", "tls_disabled": true}), json!({}))
+                (
+                    Running::Docker(engine),
+                    set,
+                    json!({"coe": "swarm", "driver": "local", "tls_disabled": true}),
+                    json!({}),
+                )
             }
             Backend::Kubernetes => {
                 let port = ports.first().ok_or("a group needs a member")? + 2;
                 let cloud = Cloud::start(endpoints.clone(), port, interval * HEARTBEAT_INTERVALS)?;
                 let set = cloud_settings(&cloud, directory.path())?;
-                let template = json!({"coe": "kubernetes", "driver": "openstack", "apiserver_port": port, "master_lb_enabled": true,
-                    "floating_ip_enabled": false, "labels": {"master_lb_floating_ip_enabled": "true"}});
+                let template = json!({
+                    "coe": "kubernetes",
+                    "driver": "openstack",
+                    "apiserver_port": port,
+                    "master_lb_enabled": true,
+                    "floating_ip_enabled": false,
+                    "labels": {"master_lb_floating_ip_enabled": "true"},
+                });
                 (Running::Kubernetes(cloud), set, template, json!({"node_count": WORKERS}))
             }
         };
         set.extend(["poll_min", "poll_max"].map(|key| format!("conductor.{key}={}ms", interval.as_millis())));
         set.extend(["conductor.health_timeout=10m", "api.default_quota=1000000"].map(str::to_owned));
         set.extend_from_slice(further);
-        let settings = jeroboam::Settings { ports, set, tenants: tenants::PROJECTS, ..jeroboam::Settings::default() };
+        let settings =
+            jeroboam::Settings { ports, set, tenants: tenants::PROJECTS, ..jeroboam::Settings::default() };
         let members = jeroboam::Cluster::start(given, directory.path(), settings)?;
         let tenants = Tenants::new(endpoints)?;
         members.wait_for_voters()?;
@@ -98,7 +110,16 @@ impl Group {
         template["image_id"] = "atomic".into();
         template["public"] = true.into();
         request["cluster_template_id"] = runtime.block_on(tenants.create_template(&template))?;
-        Ok(Self { members, clusters: Vec::new(), backend, interval, request, changed: 0, tenants, _directory: directory })
+        Ok(Self {
+            members,
+            clusters: Vec::new(),
+            backend,
+            interval,
+            request,
+            changed: 0,
+            tenants,
+            _directory: directory,
+        })
     }
 
     pub(super) fn polls(&self) -> &Polls {
@@ -121,18 +142,28 @@ impl Group {
             }
             Ok(cluster)
         };
-        let created = stream::iter(self.clusters.len()..clusters).map(create).buffer_unordered(CREATORS).try_collect::<Vec<_>>();
+        let created = stream::iter(self.clusters.len()..clusters)
+            .map(create)
+            .buffer_unordered(CREATORS)
+            .try_collect::<Vec<_>>();
         let created = runtime.block_on(created)?;
         self.clusters.extend(created);
         wait_until("every cluster is polled", GROW_TIMEOUT, || self.polls().polled() >= clusters)
     }
 
-    /// Fails if the oldest Kubernetes cluster has a warning. Owners retry a check that the fakes do not serve, which distorts every figure.
+    /// Fails if the oldest Kubernetes cluster has a warning. Owners retry a check that the fakes do not
+    /// serve, which distorts every figure.
     pub(super) fn require_no_warning(&self, runtime: &Runtime) -> Result<()> {
         let Some(oldest) = self.clusters.first().filter(|_| self.cloud().is_some()) else { return Ok(()) };
         let shown = runtime.block_on(self.tenants.wait_for(oldest, "health_status", "HEALTHY"))?;
-        let warning = shown["health_status_reason"].as_object().into_iter().flatten().find(|(key, _)| key.starts_with("warning."));
-        warning.map_or(Ok(()), |(key, text)| Err(format!("the fake cluster {} has {key}: {text}", oldest.id).into()))
+        let warning = shown["health_status_reason"]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .find(|(key, _)| key.starts_with("warning."));
+        warning.map_or(Ok(()), |(key, text)| {
+            Err(format!("the fake cluster {} has {key}: {text}", oldest.id).into())
+        })
     }
 
     /// Returns the longest time between two polls of a cluster that counts as on time.
@@ -141,7 +172,12 @@ impl Group {
     }
 
     /// Watches the polls of all groups at once, for this many of their longest gaps.
-    pub(super) fn observe(runtime: &Runtime, groups: &mut [Self], gaps: u32, activity: Activity) -> Result<Vec<Observed>> {
+    pub(super) fn observe(
+        runtime: &Runtime,
+        groups: &mut [Self],
+        gaps: u32,
+        activity: Activity,
+    ) -> Result<Vec<Observed>> {
         let length = groups.iter().map(Self::gap_limit).max().unwrap_or_default() * gaps;
         runtime.block_on(try_join_all(groups.iter_mut().map(|group| group.observe_for(length, activity))))
     }
@@ -154,11 +190,16 @@ impl Group {
             self.polls().begin_window();
             let before = usage::cpu_seconds(&pids)?;
             tokio::time::sleep(length).await;
-            let cores = usage::cpu_seconds(&pids)?.into_iter().zip(before).map(|(after, before)| (after - before) / seconds);
+            let cores = usage::cpu_seconds(&pids)?
+                .into_iter()
+                .zip(before)
+                .map(|(after, before)| (after - before) / seconds);
             Result::Ok((self.polls().window(self.gap_limit()), cores.collect()))
         };
         let change = async {
-            let Some(cloud) = self.cloud().filter(|_| activity == Activity::Changing) else { return Ok(Vec::new()) };
+            let Some(cloud) = self.cloud().filter(|_| activity == Activity::Changing) else {
+                return Ok(Vec::new());
+            };
             changes::run((&self.tenants, cloud), (&self.clusters, &mut changed), length, self.interval).await
         };
         let ((window, cores), delays) = tokio::try_join!(measure, change)?;
@@ -182,6 +223,7 @@ fn cloud_settings(cloud: &Cloud, directory: &Path) -> Result<Vec<String>> {
         ("requests_per_second", "10000".to_owned()),
     ];
     // Watches get the file descriptors that the limit of clients' connections leaves.
-    let others = ["drivers.docker.endpoint=", "api.connections=1000", "api.connections_per_source=1000"].map(str::to_owned);
+    let others = ["drivers.docker.endpoint=", "api.connections=1000", "api.connections_per_source=1000"]
+        .map(str::to_owned);
     Ok(keys.iter().map(|(key, value)| format!("drivers.openstack.{key}={value}")).chain(others).collect())
 }

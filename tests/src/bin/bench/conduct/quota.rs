@@ -19,7 +19,8 @@ pub(super) struct Quotas {
 impl Quotas {
     /// Moves each process to a new cgroup without a limit.
     pub(super) fn new(pids: &[u32]) -> io::Result<Self> {
-        let mut quotas = Self { root: Path::new(ROOT).join(if is_version_2() { "" } else { "cpu" }), groups: Vec::new() };
+        let mut quotas =
+            Self { root: Path::new(ROOT).join(if is_version_2() { "" } else { "cpu" }), groups: Vec::new() };
         for &pid in pids {
             let group = quotas.root.join(format!("jeroboam-bench-{pid}"));
             fs::create_dir(&group)?;
@@ -32,7 +33,8 @@ impl Quotas {
     /// Gives each process this percentage of one core, or lifts the limit.
     pub(super) fn set(&self, percent: Option<u32>) -> io::Result<()> {
         let (file, unlimited) = if is_version_2() { ("cpu.max", "max") } else { ("cpu.cfs_quota_us", "-1") };
-        let quota = percent.map_or_else(|| unlimited.to_owned(), |percent| (PERIOD_US / 100 * percent).to_string());
+        let quota =
+            percent.map_or_else(|| unlimited.to_owned(), |percent| (PERIOD_US / 100 * percent).to_string());
         self.groups.iter().try_for_each(|(group, _)| fs::write(group.join(file), &quota))
     }
 }

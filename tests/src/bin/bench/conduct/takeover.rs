@@ -10,7 +10,8 @@ use crate::{Peer as _, Result, goal::Goal, usage};
 
 /// The number of the leader's clusters in which a node fails. As many others are resized.
 const SAMPLE: u32 = 20;
-/// These events are spread over the time without an owner: the defaults of `conductor.lease` and `conductor.margin`.
+/// These events are spread over the time without an owner: the defaults of `conductor.lease` and
+/// `conductor.margin`.
 const GAP: Duration = Duration::from_secs(6);
 const TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -24,25 +25,37 @@ pub(super) fn goal(event: &str, time: Duration) -> Goal {
 pub(super) fn run(runtime: &Runtime, group: &mut Group) -> Result<Vec<Goal>> {
     let leader = group.members.leader()?;
     let number = leader as u64 + 1;
-    let orphaned = Vec::from_iter(group.clusters.iter().filter(|cluster| group.polls().poller(&cluster.id) == Some(number)).cloned());
-    let sample = Vec::from_iter(orphaned.iter().rev().take(2 * SAMPLE as usize).filter(|_| group.cloud().is_some()));
-    runtime.block_on(try_join_all(sample.iter().map(|cluster| group.tenants.wait_for(cluster, "health_status", "HEALTHY"))))?;
+    let orphaned = Vec::from_iter(
+        group.clusters.iter().filter(|cluster| group.polls().poller(&cluster.id) == Some(number)).cloned(),
+    );
+    let sample =
+        Vec::from_iter(orphaned.iter().rev().take(2 * SAMPLE as usize).filter(|_| group.cloud().is_some()));
+    runtime.block_on(try_join_all(
+        sample.iter().map(|cluster| group.tenants.wait_for(cluster, "health_status", "HEALTHY")),
+    ))?;
     group.polls().begin_window();
     let killed = Instant::now();
     group.members.kill(leader)?;
     let polls = group.polls();
-    let all_polled =
-        || wait_until("all clusters are polled again", TIMEOUT, || polls.polled_by(number) == 0).ok().map(|()| killed.elapsed());
+    let all_polled = || {
+        wait_until("all clusters are polled again", TIMEOUT, || polls.polled_by(number) == 0)
+            .ok()
+            .map(|()| killed.elapsed())
+    };
     let (waits, polled) = std::thread::scope(|scope| {
         let polled = scope.spawn(all_polled);
         (runtime.block_on(disturb(group, &sample, killed)), polled.join())
     });
     let polled = polled.ok().flatten().ok_or("the leader's clusters are not polled again")?;
-    println!("| `kill -9` of the leader, until new owners have polled its {} clusters | {polled:.1?} |", orphaned.len());
+    println!(
+        "| `kill -9` of the leader, until new owners have polled its {} clusters | {polled:.1?} |",
+        orphaned.len()
+    );
     let mut goals = Vec::from_iter(group.cloud().is_none().then(|| goal("all clusters are polled", polled)));
     for (event, mut times) in EVENTS.into_iter().zip(waits?) {
         times.sort();
-        let (median, longest) = times.get(times.len() / 2).zip(times.last()).ok_or("the leader had too few clusters")?;
+        let (median, longest) =
+            times.get(times.len() / 2).zip(times.last()).ok_or("the leader had too few clusters")?;
         println!("| Until {event}, of {}: median / longest | {median:.1?} / {longest:.1?} |", times.len());
         goals.push(goal(event, *longest));
     }
@@ -70,6 +83,9 @@ async fn disturb(group: &Group, sample: &[&Cluster], killed: Instant) -> Result<
         Ok(cloud.polls.first_step(&cluster.id).ok_or("a resize has not called the cloud")? - killed)
     };
     let (failing, resized) = sample.split_at(sample.len() / 2);
-    let (shown, started) = tokio::try_join!(try_join_all((0..).zip(failing).map(fail)), try_join_all((0..).zip(resized).map(resize)))?;
+    let (shown, started) = tokio::try_join!(
+        try_join_all((0..).zip(failing).map(fail)),
+        try_join_all((0..).zip(resized).map(resize))
+    )?;
     Ok(vec![shown, started])
 }

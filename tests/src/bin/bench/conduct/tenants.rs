@@ -56,20 +56,34 @@ impl Tenants {
     }
 
     pub(super) async fn resize(&self, Cluster { id, token }: &Cluster, workers: u64) -> Result<()> {
-        self.send(token, &format!("clusters/{id}/actions/resize"), Some(&json!({"node_count": workers}))).await.map(drop)
+        self.send(token, &format!("clusters/{id}/actions/resize"), Some(&json!({"node_count": workers})))
+            .await
+            .map(drop)
     }
 
-    /// Waits until a field of the cluster has this value, and returns the cluster. A failed operation is an error.
-    pub(super) async fn wait_for(&self, Cluster { id, token }: &Cluster, field: &str, value: &str) -> Result<Value> {
+    /// Waits until a field of the cluster has this value, and returns the cluster. A failed operation is an
+    /// error.
+    pub(super) async fn wait_for(
+        &self,
+        Cluster { id, token }: &Cluster,
+        field: &str,
+        value: &str,
+    ) -> Result<Value> {
         let end = Instant::now() + TIMEOUT;
         loop {
             let shown = self.send(token, &format!("clusters/{id}"), None).await?;
             if shown[field] == value {
                 return Ok(shown);
             }
-            if Instant::now() > end || shown["status"].as_str().is_some_and(|status| status.ends_with("_FAILED")) {
-                let [status, reason, health] = ["status", "status_reason", "health_status_reason"].map(|field| &shown[field]);
-                return Err(format!("the cluster {id} does not reach {field} {value}: {status}, {reason}, {health}").into());
+            if Instant::now() > end
+                || shown["status"].as_str().is_some_and(|status| status.ends_with("_FAILED"))
+            {
+                let [status, reason, health] =
+                    ["status", "status_reason", "health_status_reason"].map(|field| &shown[field]);
+                return Err(format!(
+                    "the cluster {id} does not reach {field} {value}: {status}, {reason}, {health}"
+                )
+                .into());
             }
             sleep(PAUSE).await;
         }
@@ -79,9 +93,16 @@ impl Tenants {
     async fn send(&self, token: &str, path: &str, body: Option<&Value>) -> Result<Value> {
         let number = self.sent.fetch_add(1, Ordering::Relaxed);
         for member in self.members.iter().cycle().skip(number % self.members.len()).take(ATTEMPTS) {
-            let request = self.http.request(if body.is_some() { Method::POST } else { Method::GET }, format!("http://{member}/v1/{path}"));
-            let request = request.header("x-auth-token", token).header("openstack-api-version", "container-infra latest");
-            let request = body.into_iter().fold(request, |request, body| request.header("idempotency-key", number).json(body));
+            let request = self.http.request(
+                if body.is_some() { Method::POST } else { Method::GET },
+                format!("http://{member}/v1/{path}"),
+            );
+            let request = request
+                .header("x-auth-token", token)
+                .header("openstack-api-version", "container-infra latest");
+            let request = body
+                .into_iter()
+                .fold(request, |request, body| request.header("idempotency-key", number).json(body));
             // The member may have closed this connection while it was idle.
             let Ok(response) = request.send().await else { continue };
             match response.status().as_u16() {

@@ -44,16 +44,35 @@ impl Client {
 
     /// Creates an object in the token's project.
     pub(crate) async fn make(&self, token: &str, name: &str) -> Result<()> {
-        let body = serde_json::json!({"name": name, "flavor_id": "m1.small", "image_id": "fedora-21-atomic", "keypair_id": "testkey",
-            "external_network_id": "ext-1", "dns_nameserver": "8.8.8.8", "docker_volume_size": 1, "coe": "swarm",
-            "labels": {"tier": "bench", "zone": "az-1"}});
-        self.http.post(&self.base).header("x-auth-token", token).json(&body).send().await?.error_for_status()?;
+        let body = serde_json::json!({
+            "name": name,
+            "flavor_id": "m1.small",
+            "image_id": "fedora-21-atomic",
+            "keypair_id": "testkey",
+            "external_network_id": "ext-1",
+            "dns_nameserver": "8.8.8.8",
+            "docker_volume_size": 1,
+            "coe": "swarm",
+            "labels": {"tier": "bench", "zone": "az-1"},
+        });
+        self.http
+            .post(&self.base)
+            .header("x-auth-token", token)
+            .json(&body)
+            .send()
+            .await?
+            .error_for_status()?;
         Ok(())
     }
 
     /// Sends a request without a body for the object with this name, and fails unless it succeeds.
     pub(crate) async fn request(&self, method: reqwest::Method, name: &str) -> Result<()> {
-        self.http.request(method, format!("{}/{name}", self.base)).header("x-auth-token", TOKEN).send().await?.error_for_status()?;
+        self.http
+            .request(method, format!("{}/{name}", self.base))
+            .header("x-auth-token", TOKEN)
+            .send()
+            .await?
+            .error_for_status()?;
         Ok(())
     }
 
@@ -74,10 +93,19 @@ impl Client {
     }
 
     /// Fetches the names and uuids of a page.
-    pub(crate) async fn rows(&self, order: Order, limit: usize, marker: Option<&str>) -> Result<Vec<(String, String)>> {
+    pub(crate) async fn rows(
+        &self,
+        order: Order,
+        limit: usize,
+        marker: Option<&str>,
+    ) -> Result<Vec<(String, String)>> {
         let body: Value = serde_json::from_slice(&self.page(order, limit, marker).await?)?;
         let text = |row: &Value, key: &str| row.get(key).and_then(Value::as_str).map(str::to_owned);
         let rows = body.get("baymodels").and_then(Value::as_array).ok_or("a page has no rows")?;
-        Ok(rows.iter().map(|row| text(row, "name").zip(text(row, "uuid"))).collect::<Option<_>>().ok_or("a row has no name or uuid")?)
+        Ok(rows
+            .iter()
+            .map(|row| text(row, "name").zip(text(row, "uuid")))
+            .collect::<Option<_>>()
+            .ok_or("a row has no name or uuid")?)
     }
 }

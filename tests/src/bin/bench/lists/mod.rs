@@ -1,10 +1,13 @@
-//! Measures whether list cost is independent of store size: pages of 100 and 1,000, by creation and by name, from 100 to 100,000 objects.
+//! Measures whether list cost is independent of store size: pages of 100 and 1,000, by creation and by name,
+//! from 100 to 100,000 objects.
 //!
-//! Each store is a single member, so no replication is measured. Stores are queried in turn, so that noise on a shared machine affects them
-//! equally. Each also holds as many interleaved objects of another project, which the list must filter out. Pages start throughout the
-//! list. Before measuring, the full list is verified in both orders.
+//! Each store is a single member, so no replication is measured. Stores are queried in turn, so that noise on
+//! a shared machine affects them equally. Each also holds as many interleaved objects of another project,
+//! which the list must filter out. Pages start throughout the list. Before measuring, the full list is
+//! verified in both orders.
 //!
-//! The baseline for a page size is the smallest store that fills it. Memory is the member's growth during 32 concurrent pages.
+//! The baseline for a page size is the smallest store that fills it. Memory is the member's growth during 32
+//! concurrent pages.
 
 pub(crate) mod ask;
 mod store;

@@ -30,7 +30,8 @@ pub(super) struct Store {
 impl Store {
     /// Starts its member.
     pub(super) fn open(given: Option<&Path>, directory: &Path, size: usize, port: u16) -> Result<Self> {
-        let mut settings = Settings { name: format!("store-{size}"), ports: vec![port], ..Settings::default() };
+        let mut settings =
+            Settings { name: format!("store-{size}"), ports: vec![port], ..Settings::default() };
         // While these are off, only root may have the peak of its memory counted afresh.
         settings.set.push("runtime.core_dumps=true".to_owned());
         let cluster = Cluster::start(given, directory, settings)?;
@@ -56,9 +57,16 @@ impl Store {
             return Err("a list sorted by name is out of order".into());
         }
         self.by_name = named.into_iter().map(|(_, uuid)| uuid).collect();
-        let [created, named] = [&self.by_creation, &self.by_name].map(|uuids| uuids.iter().collect::<BTreeSet<_>>());
+        let [created, named] =
+            [&self.by_creation, &self.by_name].map(|uuids| uuids.iter().collect::<BTreeSet<_>>());
         if created != named || created.len() != self.size || self.by_creation.len() != self.size {
-            return Err(format!("the lists have {} and {} objects, expected {}", created.len(), named.len(), self.size).into());
+            return Err(format!(
+                "the lists have {} and {} objects, expected {}",
+                created.len(),
+                named.len(),
+                self.size
+            )
+            .into());
         }
         Ok(())
     }

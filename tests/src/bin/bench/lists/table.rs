@@ -45,8 +45,9 @@ pub(super) fn markdown(rows: &[Row]) -> String {
     sizes.dedup();
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let mut text = format!(
-        "One member per store; the listed objects are interleaved with as many of another project. Pages start throughout the \
-         list; p50 / p99 in ms over {} requests each, all on the same {cores} cores.\n\n| page | sorted by |",
+        "One member per store; the listed objects are interleaved with as many of another project. Pages \
+         start throughout the list; p50 / p99 in ms over {} requests each, all on the same {cores} \
+         cores.\n\n| page | sorted by |",
         rows.iter().map(|row| row.times.len()).max().unwrap_or(0)
     );
     for size in &sizes {
@@ -59,7 +60,9 @@ pub(super) fn markdown(rows: &[Row]) -> String {
             text.push_str(&line(rows, (page, order)));
         }
     }
-    text.push_str("\nAdditional member memory per page, with 32 concurrent pages sorted by name, MiB:\n\n| page |");
+    text.push_str(
+        "\nAdditional member memory per page, with 32 concurrent pages sorted by name, MiB:\n\n| page |",
+    );
     for size in &sizes {
         text.push_str(&format!(" out of {size} |"));
     }
@@ -90,7 +93,8 @@ fn line(rows: &[Row], (page, order): (usize, Order)) -> String {
         let few = if row.size < page { format!(" ({} rows)", row.size) } else { String::new() };
         text.push_str(&format!(" {:.2} / {:.2}{few} |", row.quantile(50), row.quantile(99)));
     }
-    let grown = growth(&found, |row| row.quantile(50)).map_or(f64::INFINITY, |(small, large)| large / small.max(f64::MIN_POSITIVE));
+    let grown = growth(&found, |row| row.quantile(50))
+        .map_or(f64::INFINITY, |(small, large)| large / small.max(f64::MIN_POSITIVE));
     text.push_str(&format!(" {grown:.2} × | at most {GROWTH} × | {} |\n", word(grown <= GROWTH)));
     text
 }
@@ -101,7 +105,8 @@ fn memory(rows: &[Row], page: usize) -> String {
     for row in &found {
         text.push_str(&format!(" {} |", row.mib().map_or("-".to_owned(), |mib| format!("{mib:.2}"))));
     }
-    let met = growth(&found, |row| row.mib().unwrap_or(f64::INFINITY)).is_some_and(|(small, large)| large <= small * GROWTH + NOISE);
+    let met = growth(&found, |row| row.mib().unwrap_or(f64::INFINITY))
+        .is_some_and(|(small, large)| large <= small * GROWTH + NOISE);
     text.push_str(&format!(" at most {GROWTH} × that of the smallest, and {NOISE} | {} |\n", word(met)));
     text
 }

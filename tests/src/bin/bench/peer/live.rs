@@ -1,8 +1,9 @@
-//! Measures Magnum's API on this machine, right after Jeroboam, because CPU time per request varies too much between machines for the
-//! goals.
+//! Measures Magnum's API on this machine, right after Jeroboam, because CPU time per request varies too much
+//! between machines for the goals.
 //!
-//! Only Magnum's API process and its cheapest load are counted, not its database. Both systems validate templates against the same real
-//! Glance, Nova and Neutron, which are not counted either. Cluster creates need a conductor, so they use the recorded figures.
+//! Only Magnum's API process and its cheapest load are counted, not its database. Both systems validate
+//! templates against the same real Glance, Nova and Neutron, which are not counted either. Cluster creates
+//! need a conductor, so they use the recorded figures.
 
 use super::{
     recorded::Recorded,
@@ -30,8 +31,9 @@ pub(super) fn markdown(ours: &[Row], theirs: &[Row]) -> String {
     if theirs.is_empty() {
         return "SKIPPED: no Magnum is running; `cargo xtask bench peer` starts one\n".to_owned();
     }
-    let head = "Magnum 23.0.0 (one API process) in this run; per cell Magnum / Jeroboam. The multiple is of Magnum's cheapest load.\n\n\
-                | request | connections | req/s | p50 ms | CPU ms per request | errors | less CPU | goal | |\n|---|---|---|---|---|---|---|---|---|\n";
+    let head = "Magnum 23.0.0 (one API process) in this run; per cell Magnum / Jeroboam. The multiple is of \
+                Magnum's cheapest load.\n\n| request | connections | req/s | p50 ms | CPU ms per request | \
+                errors | less CPU | goal | |\n|---|---|---|---|---|---|---|---|---|\n";
     [head.to_owned()].into_iter().chain(ours.iter().filter_map(|row| line(row, theirs))).collect()
 }
 
@@ -40,7 +42,9 @@ fn line(row: &Row, theirs: &[Row]) -> Option<String> {
     let other = alike().find(|other| other.connections == row.connections)?;
     let multiple = alike().map(Row::cpu_ms).reduce(f64::min)? / row.cpu_ms();
     let goal = Recorded::of(row.kind)?.goal?;
-    let both = |digits: usize, figure: fn(&Row) -> f64| format!("{:.digits$} / {:.digits$}", figure(other), figure(row));
+    let both = |digits: usize, figure: fn(&Row) -> f64| {
+        format!("{:.digits$} / {:.digits$}", figure(other), figure(row))
+    };
     let cells = [
         both(0, |row| row.measured.rate),
         both(2, |row| row.measured.p50),
@@ -48,5 +52,10 @@ fn line(row: &Row, theirs: &[Row]) -> Option<String> {
         both(0, |row| row.measured.errors as f64),
     ];
     let met = word(multiple >= goal);
-    Some(format!("| {} | {} | {} | {multiple:.0} × | {goal} × | {met} |\n", row.kind.words(), row.connections, cells.join(" | ")))
+    Some(format!(
+        "| {} | {} | {} | {multiple:.0} × | {goal} × | {met} |\n",
+        row.kind.words(),
+        row.connections,
+        cells.join(" | ")
+    ))
 }

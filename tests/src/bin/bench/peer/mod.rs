@@ -1,8 +1,9 @@
 //! Sends the requests recorded for Magnum to three members, with tokens of a real Keystone.
 //!
-//! Magnum's figures (`recorded`) come from another machine with as many cores and are always labelled as recorded; its API is also measured
-//! here (`live`). The comparable figures are memory and CPU time per request, summed over all three members. Each load has its own token,
-//! which every member must validate. Clusters are created on an in-process scripted engine, and their CPU time counts until the last one is
+//! Magnum's figures (`recorded`) come from another machine with as many cores and are always labelled as
+//! recorded; its API is also measured here (`live`). The comparable figures are memory and CPU time per
+//! request, summed over all three members. Each load has its own token, which every member must validate.
+//! Clusters are created on an in-process scripted engine, and their CPU time counts until the last one is
 //! complete.
 
 mod keystone;
@@ -52,7 +53,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let keystone = runtime.block_on(Keystone::prepare())?;
-    let engine = runtime.block_on(Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::of_changes()))?;
+    let engine = runtime.block_on(Backend::start(
+        Clock::start(),
+        RandomSource::seeded(1),
+        Script::default(),
+        Journal::of_changes(),
+    ))?;
     let set = [
         format!("keystone.auth_url={}", keystone.url()),
         "keystone.username=admin".to_owned(),
@@ -65,7 +71,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     ];
     let ports = vec![24711, 24721, 24731];
     eprintln!("bench: starting three members with Keystone at {}", keystone.url());
-    let settings = Settings { name: "peer".to_owned(), ports, tokens: false, set: set.to_vec(), ..Settings::default() };
+    let settings =
+        Settings { name: "peer".to_owned(), ports, tokens: false, set: set.to_vec(), ..Settings::default() };
     let cluster = Cluster::start(arguments.jeroboam.as_deref(), directory.path(), settings)?;
     let fixture = Fixture { cluster, keystone, runtime, seconds: arguments.seconds, engine };
     std::thread::park_timeout(IDLE);
@@ -109,9 +116,16 @@ impl Fixture {
         let seconds = if kind == Kind::MakeCluster { CLUSTER_SECONDS } else { self.seconds };
         stall::repeat(|| {
             let members = work::Members::new(endpoints, &self.runtime.block_on(self.keystone.token())?)?;
-            let load = measure::load(endpoints.to_vec(), self.runtime.block_on(work::call(&members, kind))?, connections, seconds);
+            let load = measure::load(
+                endpoints.to_vec(),
+                self.runtime.block_on(work::call(&members, kind))?,
+                connections,
+                seconds,
+            );
             let finish = || match kind {
-                Kind::MakeCluster => self.runtime.block_on(members.at_rest(|| self.engine.look(|world, _| world.networks().len()))),
+                Kind::MakeCluster => self
+                    .runtime
+                    .block_on(members.at_rest(|| self.engine.look(|world, _| world.networks().len()))),
                 _ => Ok(()),
             };
             Ok(Row { kind, connections, measured: measure::run(&load, pids, finish)? })

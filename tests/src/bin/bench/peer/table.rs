@@ -29,11 +29,12 @@ impl Row {
 pub(super) fn markdown(rows: &[Row], (idle, loaded): (u64, u64)) -> String {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let mut text = format!(
-        "Three members with tokens of a real Keystone, everything on the same {cores} cores. In the columns \"recorded\": Magnum 23.0.0 (two API \
-         workers, one conductor, MariaDB, RabbitMQ, Keystone) on another machine of two cores, 2026-11-20. CPU time covers all three members \
-         (recorded: the API and, for clusters, the conductor), and a cluster counts until it is complete.\n\n\
-         | request | connections | req/s recorded | req/s | p50 ms recorded | p50 ms | p99 ms | CPU ms per request recorded | CPU ms per request \
-         | less CPU | errors |\n|{}\n",
+        "Three members with tokens of a real Keystone, everything on the same {cores} cores. In the columns \
+         \"recorded\": Magnum 23.0.0 (two API workers, one conductor, MariaDB, RabbitMQ, Keystone) on \
+         another machine of two cores, 2026-11-20. CPU time covers all three members (recorded: the API \
+         and, for clusters, the conductor), and a cluster counts until it is complete.\n\n| request | \
+         connections | req/s recorded | req/s | p50 ms recorded | p50 ms | p99 ms | CPU ms per request \
+         recorded | CPU ms per request | less CPU | errors |\n|{}\n",
         "---|".repeat(11)
     );
     for row in rows {
@@ -41,8 +42,8 @@ pub(super) fn markdown(rows: &[Row], (idle, loaded): (u64, u64)) -> String {
     }
     let (recorded_idle, recorded_loaded) = MEMORY;
     text.push_str(&format!(
-        "\nMemory of the three members: {idle} MiB idle, {loaded} MiB after the loads; recorded for Magnum's processes: {recorded_idle} MiB idle, \
-         {recorded_loaded} MiB after load.\n"
+        "\nMemory of the three members: {idle} MiB idle, {loaded} MiB after the loads; recorded for \
+         Magnum's processes: {recorded_idle} MiB idle, {recorded_loaded} MiB after load.\n"
     ));
     text
 }
@@ -74,17 +75,24 @@ fn line(row: &Row) -> String {
 pub(super) fn goals(rows: &[Row], (idle, loaded): (u64, u64)) -> String {
     let mut text = "| measure | connections | goal | reached | |\n|---|---|---|---|---|\n".to_owned();
     for row in rows {
-        if let Some((goal, reached)) = Recorded::of(row.kind).and_then(|recorded| recorded.goal).zip(row.multiple()) {
+        if let Some((goal, reached)) =
+            Recorded::of(row.kind).and_then(|recorded| recorded.goal).zip(row.multiple())
+        {
             let words = row.kind.words();
             let met = word(reached >= goal);
             let connections = row.connections;
-            text.push_str(&format!("| CPU of {words} | {connections} | {goal:.0} × less than recorded | {reached:.0} × | {met} |\n"));
+            text.push_str(&format!(
+                "| CPU of {words} | {connections} | {goal:.0} × less than recorded | {reached:.0} × | {met} \
+                 |\n"
+            ));
         }
     }
     for (when, memory) in [("idle", idle), ("after the loads", loaded)] {
         let most = MEMORY.0;
         let met = word(memory < most);
-        text.push_str(&format!("| memory of three members, {when} | | less than {most} MiB | {memory} MiB | {met} |\n"));
+        text.push_str(&format!(
+            "| memory of three members, {when} | | less than {most} MiB | {memory} MiB | {met} |\n"
+        ));
     }
     text
 }
@@ -98,13 +106,31 @@ mod tests {
     use super::*;
 
     fn row(kind: Kind, connections: u32, cpu_us: f64) -> Row {
-        let measured = Measured { requests: 1, rate: 100.0, errors: 0, p50: 1.0, p99: 2.0, cpu_us, generator_us: 1.0, mib: 1 };
+        let measured = Measured {
+            requests: 1,
+            rate: 100.0,
+            errors: 0,
+            p50: 1.0,
+            p99: 2.0,
+            cpu_us,
+            generator_us: 1.0,
+            mib: 1,
+        };
         Row { kind, connections, measured }
     }
 
     #[test]
     fn goals_use_the_lowest_recorded_figure() {
-        let last = |row: Row| goals(&[row], (1, 1)).lines().nth(2).unwrap_or_default().rsplit("| ").next().unwrap_or_default().to_owned();
+        let last = |row: Row| {
+            goals(&[row], (1, 1))
+                .lines()
+                .nth(2)
+                .unwrap_or_default()
+                .rsplit("| ")
+                .next()
+                .unwrap_or_default()
+                .to_owned()
+        };
         assert_eq!(last(row(Kind::Get, 16, 100.0)), "met |");
         assert_eq!(last(row(Kind::Get, 1, 101.0)), "MISSED |");
         assert_eq!(last(row(Kind::List, 64, 361.0)), "MISSED |");
@@ -116,8 +142,12 @@ mod tests {
 
     #[test]
     fn recorded_figures_appear_at_their_load() {
-        let text = markdown(&[row(Kind::MakeCluster, 16, 1000.0), row(Kind::MakeCluster, 64, 1000.0)], (1, 2));
-        assert!(text.contains("| POST cluster | 16 | 7.4 | 100 | 1330 | 1.00 | 2.0 | 375 | 1.000 | 375 × | 0 |"), "{text}");
+        let text =
+            markdown(&[row(Kind::MakeCluster, 16, 1000.0), row(Kind::MakeCluster, 64, 1000.0)], (1, 2));
+        assert!(
+            text.contains("| POST cluster | 16 | 7.4 | 100 | 1330 | 1.00 | 2.0 | 375 | 1.000 | 375 × | 0 |"),
+            "{text}"
+        );
         assert!(text.contains("| POST cluster | 64 | - | 100 | - |"), "{text}");
     }
 }
