@@ -28,8 +28,8 @@ use crate::{
     tables::{Fault, View},
 };
 
-/// The newest cluster version this build knows.
-pub const VERSION: u32 = 22;
+/// The newest cluster version this build knows. All changes between two releases share one.
+pub const VERSION: u32 = 23;
 
 /// The cluster version from which clusters of Magnum are adopted.
 pub const ADOPTION: u32 = 22;
@@ -117,6 +117,8 @@ pub enum Gate {
     ObservedReasons,
     /// An open execute does not count as a pending change of its container.
     ConcurrentExecutes,
+    /// A dead master can be replaced while others are dead too, as long as etcd has its quorum.
+    SeveralDeadMasters,
 }
 
 impl Gate {
@@ -139,6 +141,7 @@ impl Gate {
             Self::TimeoutsKeepTheirCause | Self::TenantIsolation => 16,
             Self::Bundles | Self::KeyQueues => crate::bundle::SINCE,
             Self::PausedUpdates | Self::HeldPorts | Self::ObservedReasons | Self::ConcurrentExecutes => 21,
+            Self::SeveralDeadMasters => 23,
         };
         cluster_version >= since
     }
