@@ -96,8 +96,8 @@ fn bed() -> Bed {
 }
 
 fn bed_with(settings: Settings) -> Bed {
-    let (mut cloud, mut alice) =
-        (Cloud::default(), cloud::describe_token("alice", cloud::Scope::Project("p"), &["member"]));
+    let mut cloud = Cloud::default();
+    let mut alice = cloud::describe_token("alice", cloud::Scope::Project("p"), &["member"]);
     alice["issued_at"] = "1970-01-01T00:00:00.000000Z".into();
     alice["expires_at"] = "1970-01-01T01:00:00.000000Z".into();
     cloud.identity.add_token("alice", alice);

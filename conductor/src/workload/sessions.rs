@@ -108,7 +108,7 @@ impl Input {
         while !rest.is_empty() {
             let count = Some(self.writer.write(rest).await?).filter(|count| *count > 0);
             let count = count.ok_or_else(|| Error::Gone("the command takes no more input".to_owned()))?;
-            self.offset = self.offset + count as u64;
+            self.offset += count as u64;
             rest = rest.get(count..).unwrap_or_default();
         }
         self.writer.flush(request.close).await?;

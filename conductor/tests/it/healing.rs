@@ -365,8 +365,8 @@ fn random_failures_cost_at_most_one_working_node_each_and_the_cluster_always_rec
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
         let counts = runtime.block_on(random_failures(seed));
-        replaced = replaced + counts.0;
-        braked = braked + counts.1;
+        replaced += counts.0;
+        braked += counts.1;
     }
     assert!(replaced >= 16 && braked >= 16, "the histories are too tame: {replaced} {braked}");
 }

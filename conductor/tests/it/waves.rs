@@ -159,7 +159,7 @@ async fn a_fleet_is_upgraded_in_waves_inside_its_windows_and_a_broken_image_stop
         assert!(
             wave.len() <= succeeded.clamp(2, limits.max_wave as usize) && wave[0].accepted_ms >= ended_ms
         );
-        succeeded = succeeded + wave.len();
+        succeeded += wave.len();
         ended_ms = wave.iter().filter_map(|upgrade| upgrade.ended_ms).max().unwrap();
     }
     println!("{size} clusters, waves of {:?}", Vec::from_iter(waves.values().map(Vec::len)));

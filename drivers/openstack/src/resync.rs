@@ -136,8 +136,8 @@ impl Resync<'_> {
                 Some(other.kube_tag.clone()).filter(|_| id.group == MASTERS).unwrap_or_default(),
             )
         });
-        (machine.node.name, machine.node.flavor) =
-            (format!("jeroboam-{}-{id}", self.desired.id), flavor.unwrap_or(machine.node.flavor));
+        machine.node.name = format!("jeroboam-{}-{id}", self.desired.id);
+        machine.node.flavor = flavor.unwrap_or(machine.node.flavor);
         for (volume, exists) in
             [&mut machine.node.boot_volume, &mut machine.node.data_volume].into_iter().zip(server.volumes)
         {

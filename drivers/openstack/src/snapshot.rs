@@ -91,8 +91,8 @@ impl Writer<'_> {
         }
         let plain = std::mem::take(&mut self.pending);
         let name = format!("{}{}", self.prefix, self.contents.parts);
-        (self.contents.parts, self.contents.bytes) =
-            (self.contents.parts + 1, self.contents.bytes + plain.len() as u64);
+        self.contents.parts += 1;
+        self.contents.bytes += plain.len() as u64;
         let compress = move || {
             let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
             encoder.write_all(Secret::new(plain).bytes()).and_then(|()| encoder.finish()).map(Secret::new)

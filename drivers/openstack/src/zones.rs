@@ -69,7 +69,7 @@ impl Spread {
     pub(super) fn vacate(&mut self, node: &Machine) {
         if let Some((_, staying, leaving)) = self.0.iter_mut().find(|(zone, ..)| node.zone() == Some(zone)) {
             *staying = staying.saturating_sub(1);
-            *leaving = *leaving + 1;
+            *leaving += 1;
         }
     }
 
@@ -91,7 +91,7 @@ impl Spread {
         else {
             return machine;
         };
-        *staying = *staying + 1;
+        *staying += 1;
         *leaving = leaving.saturating_sub(1);
         machine.in_zone(zone, volume_zones)
     }

@@ -34,7 +34,8 @@ impl Member {
         let [pem, key] = CERTIFICATE_FILES
             .map(|file| directory.join(file))
             .map(|path| fs::read(&path).map_err(Error::file("read", &path)));
-        (self.tls, self.certificate) = (Some(directory), Certificate([pem?, key?]));
+        self.certificate = Certificate([pem?, key?]);
+        self.tls = Some(directory);
         Ok(())
     }
 

@@ -319,7 +319,7 @@ impl Injector {
             // A victim may have been removed from the group meanwhile.
             for member in cluster.members().iter_mut().filter(|member| fault.hits(&member.endpoint.name)) {
                 if let Some((calls, name)) = self.heal(id, fault.spec, member)? {
-                    count = count + calls;
+                    count += calls;
                     counted = name;
                 }
             }

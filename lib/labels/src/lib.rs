@@ -37,7 +37,8 @@ pub fn near_miss(name: &str) -> Option<&'static str> {
         return None;
     }
     // Two edits turn a short name into another word.
-    let (name, limit) = (name.to_ascii_lowercase().replace('-', "_"), if name.len() < 16 { 1 } else { 2 });
+    let limit = if name.len() < 16 { 1 } else { 2 };
+    let name = name.to_ascii_lowercase().replace('-', "_");
     let similar = known().filter(|known| known.len().abs_diff(name.len()) <= limit);
     let (distance, nearest) = similar.map(|known| (strsim::osa_distance(&name, known), known)).min()?;
     (distance <= limit).then_some(nearest)

@@ -130,7 +130,7 @@ pub(super) fn push(tables: &mut dyn Tables, mut key: IdempotencyRecord) -> Resul
     page.list(&row);
     key.page = page.number;
     page.expires_ms = key.expires_ms;
-    page.added = page.added + 1;
+    page.added += 1;
     tables.put(row, record::encode(&key));
     record::overwrite(tables, &queue);
     Ok(())

@@ -26,7 +26,9 @@ const POOL: u128 = 72;
 
 fn adopt(source: &str, workers: u32) -> ClusterAdopt {
     let group = |number, name: &str, role: &str, node_count| {
-        let (name, role, is_default) = (name.to_owned(), role.to_owned(), name != "pool");
+        let is_default = name != "pool";
+        let name = name.to_owned();
+        let role = role.to_owned();
         NodeGroup { id: id(number), name, role, node_count, is_default, ..NodeGroup::default() }
     };
     let implied_labels = [("auto_healing_enabled".to_owned(), "true".to_owned())].into();

@@ -238,7 +238,8 @@ fn a_cluster_has_no_more_containers_than_one_entry_can_delete() {
         ..ContainerSpec::default()
     };
     let create = |number: u128| {
-        let (id, operation) = (id(number), id(1_000_000 + number));
+        let operation = id(1_000_000 + number);
+        let id = id(number);
         Command::ContainerCreate(ContainerCreate {
             id,
             cluster,

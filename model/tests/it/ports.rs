@@ -16,7 +16,9 @@ fn create(
     host_ports: &[u32],
     change: impl FnOnce(&mut ContainerCreate),
 ) -> Command {
-    let (id, cluster, operation) = (id(number), id(cluster), id(1_000_000 + number));
+    let cluster = id(cluster);
+    let operation = id(1_000_000 + number);
+    let id = id(number);
     let mut create =
         ContainerCreate { id, cluster, operation, timeout_ms: 60_000, ..ContainerCreate::default() };
     create.spec.ports = host_ports

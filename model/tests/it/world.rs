@@ -134,8 +134,8 @@ impl World {
 
     /// Applies proposals as one entry, in place.
     pub(crate) fn bundle(&mut self, proposals: &[Proposal]) -> Vec<Applied> {
-        self.index = self.index + 1;
-        self.at_ms = self.at_ms + 1;
+        self.index += 1;
+        self.at_ms += 1;
         let encoded = Vec::from_iter(proposals.iter().map(Proposal::encode_to_vec));
         let payload = model::bundle::pack(encoded.iter().map(Vec::as_slice));
         let entry = Entry { index: self.index, term: 1, at_ms: self.at_ms, payload: &payload };

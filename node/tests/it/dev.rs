@@ -81,7 +81,9 @@ fn a_missing_docker_is_reported_at_the_start_and_refuses_a_creation() {
 #[test]
 fn a_named_data_directory_keeps_objects_and_token() {
     let home = tempfile::tempdir().unwrap();
-    let (home, data, engine) = (home.path(), home.path().join("my data"), "tcp://127.0.0.1:1");
+    let home = home.path();
+    let data = home.join("my data");
+    let engine = "tcp://127.0.0.1:1";
     let arguments = ["--data-dir", data.to_str().unwrap()];
     let (mut server, first) = start(home, home, engine, &arguments);
     said(&shell(home, "jeroboam template update local-docker name=renamed"));
@@ -98,7 +100,9 @@ fn a_named_data_directory_keeps_objects_and_token() {
 #[test]
 fn commands_never_guess_among_servers_and_send_no_token_to_the_port_of_a_killed_one() {
     let home = tempfile::tempdir().unwrap();
-    let (home, data, engine) = (home.path(), home.path().join("first"), "tcp://127.0.0.1:1");
+    let home = home.path();
+    let data = home.join("first");
+    let engine = "tcp://127.0.0.1:1";
     let (mut first, _) = start(home, home, engine, &["--data-dir", data.to_str().unwrap()]);
     let (mut second, _) = start(home, home, engine, &[]);
     let refusal = |script: &str| complaint(&shell(home, script));

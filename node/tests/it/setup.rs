@@ -85,10 +85,8 @@ impl Site {
             .replace("/etc/jeroboam/tls", "/etc/jeroboam/../pki/member-1")
             .replace("/etc/jeroboam", self.path("site/etc").to_str().unwrap());
         fs::write(self.path("member.toml"), config).unwrap();
-        (self.member.config, self.member.tls) = (
-            testkit::member::Config::FlagsOver(self.path("member.toml")),
-            Some(self.path("site/pki/member-1")),
-        );
+        self.member.config = testkit::member::Config::FlagsOver(self.path("member.toml"));
+        self.member.tls = Some(self.path("site/pki/member-1"));
         self.member.set("autoscaler.listen", &format!("127.0.0.1:{}", crate::free_port()));
         self.member.start(&["--bootstrap"]);
         self.member.status();

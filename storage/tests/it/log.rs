@@ -263,9 +263,7 @@ async fn follow(acts: Vec<Act>) {
     let mut list: Vec<(u64, Bytes)> = Vec::new();
     let mut purged = None;
     let mut next = 1_u64;
-    let mut turn = 0;
-    for act in acts {
-        turn += 1;
+    for (turn, act) in (1..).zip(acts) {
         match act {
             Act::Append(count) => {
                 let fresh: Vec<(u64, Bytes)> = (next..next + count)

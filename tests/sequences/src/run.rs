@@ -238,7 +238,7 @@ impl Run {
         if response.status < 300 && action.starts_operation() {
             self.has_failed |= !text(&self.cluster["status"]).ends_with("COMPLETE");
             self.permit(if action == Action::Retry { self.permissions } else { (pauses, restores) });
-            self.accepted = self.accepted + 1;
+            self.accepted += 1;
             self.is_disturbed = self.is_disturbed && self.site.lock().is_paused;
         }
         if action == Action::Pause {

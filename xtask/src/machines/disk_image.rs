@@ -13,8 +13,9 @@ use crate::{
 /// Runs `deploy/node-image/build.sh`. The extension of `output` chooses the format.
 pub(crate) fn build(output: &str) -> Result<()> {
     install::debian(&["mmdebstrap", "qemu-utils", "fdisk", "e2fsprogs", "systemd"])?;
-    let ((_directory, programs), node, containerd) =
-        (files::temporary()?, programs::node(CURRENT)?, containerd()?);
+    let (_directory, programs) = files::temporary()?;
+    let node = programs::node(CURRENT)?;
+    let containerd = containerd()?;
     ["bin", "cni"]
         .iter()
         .try_for_each(|name| files::link(&format!("{node}/{name}"), &format!("{programs}/{name}")))?;

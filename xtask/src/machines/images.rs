@@ -42,8 +42,8 @@ pub(super) fn build_all() -> Result<()> {
         if !base.is_empty() {
             // The variants of `kubernetes` share its files through hard links, so they replace files and
             // never write into one.
-            let (base, mode) =
-                (cache(&format!("machines/images/{base}")), if base == "debian" { "-a" } else { "-al" });
+            let mode = if base == "debian" { "-a" } else { "-al" };
+            let base = cache(&format!("machines/images/{base}"));
             cmd!("cp {mode} {base} {root}").quietly()?;
         }
         build(name, &root)?;

@@ -26,8 +26,8 @@ pub(super) fn check(
     else {
         return Ok(());
     };
-    let (labels, refuse) =
-        (&subject.cluster.labels, |invalid: labels::Invalid| Error::invalid(invalid.to_string()));
+    let labels = &subject.cluster.labels;
+    let refuse = |invalid: labels::Invalid| Error::invalid(invalid.to_string());
     let is_on = CONTAINER_NETWORK.boolean(labels).map_err(refuse)?;
     let range = CONTAINER_NETWORK_CIDR.cidr(labels).map_err(refuse)?;
     let servers = subject.template.dns_nameserver.iter().flat_map(|list| list.split(','));

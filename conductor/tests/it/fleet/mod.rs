@@ -229,7 +229,7 @@ impl Fleet {
 
     fn boot(&mut self, index: usize, image: &str) {
         let server = &mut self.servers[index];
-        server.boot = server.boot + 1;
+        server.boot += 1;
         server.node.image = Some(image.to_owned());
         server.node.ready = true;
         let broken = image == BROKEN

@@ -49,8 +49,8 @@ impl Usage {
             self.check(path)?;
             let mut input = &chunk[..];
             while let Some((item, size)) = selector.next_item(&mut input)? {
-                self.items = self.items + 1;
-                self.selected = self.selected + size;
+                self.items += 1;
+                self.selected += size;
                 self.check(path)?;
                 visit(&item);
             }
@@ -122,7 +122,7 @@ pub async fn list_all<T>(
                 items = Vec::new();
                 usage = Usage::default();
                 next = String::new();
-                attempt = attempt + 1;
+                attempt += 1;
             }
             page => match text(&page?, "/metadata/continue") {
                 Some(more) => next = format!("&continue={}", encoded(more)),

@@ -588,7 +588,7 @@ fn late_bind_workloads(tables: &MemoryTables, command: &mut Command) {
         Command::ContainerRollout(ContainerRollout { expected_revision, target }) => {
             let present = model::container::query::by_id(tables, target.id).unwrap().unwrap_or_default();
             target.cluster = present.cluster;
-            *expected_revision = *expected_revision + present.revision;
+            *expected_revision += present.revision;
         }
         Command::ContainerHeal(heal) if heal.epoch == 0 => {
             let cluster =

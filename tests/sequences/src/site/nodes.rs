@@ -165,8 +165,8 @@ impl Guest {
             "" => format!("{}-{:0>6}", self.setting("PREFIX"), self.setting("NUMBER")),
             name => name.to_owned(),
         };
-        (self.address, self.is_master) =
-            (self.setting("ADDRESS").to_owned(), self.setting("PREFIX") == "master");
+        self.address = self.setting("ADDRESS").to_owned();
+        self.is_master = self.setting("PREFIX") == "master";
     }
 
     async fn send(&self, member: &Member, mut body: Value) -> Result<Response> {

@@ -169,7 +169,9 @@ impl Kubernetes {
 
     /// Starts `api` or `node-NUMBER`, unless it runs.
     pub(crate) fn start_part(&self, part: &str) -> Result<()> {
-        let (run, programs, pki) = (&self.run, &self.programs, format!("{}/pki", self.run));
+        let run = &self.run;
+        let programs = &self.programs;
+        let pki = format!("{run}/pki");
         let port = self.offset(0);
         let store = self.offset(1000);
         let kubelet = self.offset(1012);

@@ -47,8 +47,9 @@ impl Client<'_> {
             Role::Network | Role::SecurityGroup(_) => json!({"name": name, "description": mark}),
             Role::Subnet | Role::Ipv6Subnet => {
                 let mut subnet = subnet(spec, role)?;
-                (subnet["name"], subnet["description"], subnet["network_id"]) =
-                    (name.into(), mark.into(), id(&Role::Network)?.into());
+                subnet["name"] = name.into();
+                subnet["description"] = mark.into();
+                subnet["network_id"] = id(&Role::Network)?.into();
                 subnet
             }
             Role::VirtualIp => {

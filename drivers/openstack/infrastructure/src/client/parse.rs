@@ -191,7 +191,8 @@ mod tests {
     #[test]
     fn rules_that_neutron_calls_duplicates_are_equal() {
         let read = |mut json: Value| {
-            (json["id"], json["direction"]) = (json!("r"), json!("ingress"));
+            json["id"] = json!("r");
+            json["direction"] = json!("ingress");
             rule(&json, "").map(|rule| rule.permission)
         };
         let all_tcp = Some(Permission::new("tcp", Some((1, 65535)), Remote::Cidr("0.0.0.0/0".to_owned())));

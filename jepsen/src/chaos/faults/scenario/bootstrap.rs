@@ -15,9 +15,11 @@ pub(super) async fn after_wipe(run: &mut FaultRun, scenario: Scenario) -> Result
     let victim = if scenario == Scenario::SecondHostBootstrap { "n2" } else { "n1" };
     run.create_through(&[victim], "before", 30).await?;
     match scenario {
-        Scenario::WipedBootstrapIsolated => drop(run.begin_on(FaultSpec::Partition, victim).await?),
+        Scenario::WipedBootstrapIsolated => {
+            run.begin_on(FaultSpec::Partition, victim).await?;
+        }
         Scenario::WipedBootstrapAlone => {
-            drop(run.begin(FaultSpec::Kill, &["n2", "n3"].map(str::to_owned)).await?)
+            run.begin(FaultSpec::Kill, &["n2", "n3"].map(str::to_owned)).await?;
         }
         // No peer calls a removed member.
         Scenario::RemovedBootstrap => drop(run.harness.cluster.tell("n2", &["member", "remove", "1"]).await?),

@@ -112,8 +112,8 @@ impl Resources {
             ("GET", []) if service == Glance => looked(resource.clone()),
             ("GET", []) => looked(json!({key: resource})),
             ("PUT", ["file"]) if resource["status"] == "queued" => {
-                (resource["status"], resource["size"]) =
-                    ("active".into(), request.header("content-length").parse::<u64>().ok()?.into());
+                resource["size"] = request.header("content-length").parse::<u64>().ok()?.into();
+                resource["status"] = "active".into();
                 done(204, Value::Null, Outcome::Changed, id.to_owned())
             }
             ("GET", ["payload"]) if request.header("accept") == "text/plain" => {

@@ -34,7 +34,8 @@ pub struct App {
 
 impl App {
     pub(super) fn new(definition: Map<String, Value>, version: &str) -> Self {
-        let (version, config) = (version.to_owned(), version.to_owned());
+        let version = version.to_owned();
+        let config = version.clone();
         Self { definition, version, config, tasks: Vec::new(), failure: None, rests: None }
     }
 
