@@ -7,5 +7,5 @@ use mimalloc::MiMalloc;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() {
-    node::cli::main(std::env::args_os())
+    node::tools::cli::main(std::env::args_os())
 }

@@ -12,5 +12,5 @@ fn main() -> ExitCode {
         jeroboam_client::note!("jeroboam: {error}");
         return ExitCode::from(2);
     }
-    node::cli::main(std::env::args_os())
+    node::tools::cli::main(std::env::args_os())
 }

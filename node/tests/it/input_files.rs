@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use node::config::{Config, Sources};
+use node::base::config::{Config, Sources};
 use openstack_client::Credentials;
 
 use crate::{Member, complaint, run, said};

@@ -26,7 +26,7 @@ pub(crate) fn check(arguments: &[&str]) -> Result<()> {
 }
 
 fn reference() -> Result<String> {
-    cmd!("awk -f tests/docs/config-reference.awk node/src/config/default.toml").read_verbosely()
+    cmd!("awk -f tests/docs/config-reference.awk node/src/base/config/default.toml").read_verbosely()
 }
 
 pub(crate) fn write_reference() -> Result<()> {

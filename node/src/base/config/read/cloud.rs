@@ -1,0 +1,254 @@
+//! `[drivers.openstack]` and `[drivers.heat]`
+
+use std::num::NonZeroU32;
+
+use drivers_cloud::{addons::Catalog, settings::Settings};
+use drivers_core::trust::Recipients;
+use openstack_client::{Credentials, DomainRef, Scope, Secret, User};
+
+use super::{Error, Reader};
+
+impl Reader<'_> {
+    pub(super) fn openstack(&self, _auth_url: &str) -> Result<drivers_openstack::Settings, Error> {
+        let section = "drivers.openstack";
+        let key = "drivers.openstack.api_url";
+        let cloud = self.cloud(section, self.cloud_user(section, "")?)?;
+        let url = self.text(key)?.trim().trim_end_matches('/').trim_end_matches("/v1");
+        let is_valid = |uri: http::Uri| {
+            uri.scheme_str() == Some("https")
+                && uri.query().is_none()
+                && uri.host().is_some_and(|host| !host.is_empty())
+        };
+        if !url.parse().is_ok_and(is_valid) || url.contains(['#', '@']) {
+            return Err(self.invalid(
+                key,
+                "must be the https URL at which nodes reach this API, such as https://cloud.example:9511/v1",
+            ));
+        }
+        let limit = |key| {
+            self.number::<u32>(key, 1, 10_000).map(|limit| NonZeroU32::new(limit).unwrap_or(NonZeroU32::MIN))
+        };
+        Ok(drivers_openstack::Settings {
+            cloud,
+            join_url: format!("{url}/v1/join"),
+            autoscaler_address: self.optional("autoscaler.advertise", Self::autoscaler_address)?,
+            snapshots: self.optional("drivers.openstack.snapshot_store", Self::snapshot_store)?,
+            tunnels: self.flag("drivers.openstack.tunnels")?,
+            exempts_new_nodes: self.flag("drivers.openstack.exempt_new_nodes")?,
+            boot_timeout: self.duration("drivers.openstack.boot_timeout")?,
+            requests_per_second: limit("drivers.openstack.requests_per_second")?,
+            concurrent_requests: limit("drivers.openstack.concurrent_requests")?,
+        })
+    }
+
+    fn snapshot_store(&self, key: &str) -> Result<drivers_openstack::Store, Error> {
+        let text = self.text(key)?.trim();
+        let access = "drivers.openstack.s3_access_key";
+        let access_key = self.text(access)?.trim().to_owned();
+        let secret = "drivers.openstack.s3_secret_key_file";
+        if text.starts_with('/') {
+            let unused = || self.invalid(access, "must be empty if snapshot_store is a directory");
+            return if access_key.is_empty() {
+                Ok(drivers_openstack::Store::Directory(text.into()))
+            } else {
+                Err(unused())
+            };
+        }
+        let is_url = |uri: http::Uri| {
+            matches!(uri.scheme_str(), Some("http" | "https"))
+                && uri.host().is_some_and(|host| !host.is_empty())
+        };
+        let url = text
+            .trim_end_matches('/')
+            .rsplit_once('/')
+            .filter(|(endpoint, _)| endpoint.parse().is_ok_and(is_url) && !text.contains(['?', '#', '@']));
+        let (endpoint, bucket) = url.ok_or_else(|| {
+            self.invalid(key, "must be an absolute path, or a URL that ends with a bucket's name")
+        })?;
+        let missing = |key| self.invalid(key, "must be set if snapshot_store is a bucket");
+        Ok(drivers_openstack::Store::S3 {
+            endpoint: format!("{endpoint}/"),
+            bucket: bucket.to_owned(),
+            region: self.text("drivers.openstack.s3_region")?.trim().to_owned(),
+            access_key: Some(access_key).filter(|key| !key.is_empty()).ok_or_else(|| missing(access))?,
+            secret_key: Secret::new(
+                self.optional(secret, Self::password_file)?.ok_or_else(|| missing(secret))?,
+            ),
+        })
+    }
+
+    pub(super) fn heat(&self, _auth_url: &str) -> Result<Settings, Error> {
+        let trust_nodes = self.text("drivers.heat.trust_nodes")?.parse();
+        Ok(Settings {
+            tenant_projects: self.flag("drivers.heat.tenant_projects")?,
+            trust_nodes: trust_nodes
+                .map_err(|error: String| self.invalid("drivers.heat.trust_nodes", &error))?,
+            ..self.cloud("drivers.heat", self.heat_credentials()?)?
+        })
+    }
+
+    /// Reads the keys that both sections have.
+    fn cloud(&self, section: &str, credentials: Credentials) -> Result<Settings, Error> {
+        let key = |name: &str| format!("{section}.{name}");
+        let auth_url = self.text(&key("auth_url"))?.trim();
+        if !["http://", "https://"].iter().any(|scheme| auth_url.starts_with(scheme))
+            || !auth_url.trim_end_matches('/').ends_with("/v3")
+        {
+            return Err(self.invalid(
+                &key("auth_url"),
+                "must be a Keystone URL including the version, such as https://cloud.example:5000/v3",
+            ));
+        }
+        let api_cidr = self.optional(&key("api_cidr"), |read, key| Ok(read.text(key)?.trim().to_owned()))?;
+        let missing = "must name the members' network, such as 10.1.0.0/24; a restricted API of a cluster \
+                       stays reachable from there";
+        let certificates = |name| self.optional(&key(name), |read, key| Ok(read.ca_file(key)?.into_bytes()));
+        let authorities = certificates("ca_file")?;
+        let interface = self.text(&key("interface"))?.parse();
+        Ok(Settings {
+            auth_url: auth_url.to_owned(),
+            region: self.optional(&key("region"), |read, key| Ok(read.text(key)?.to_owned()))?,
+            interface: interface.map_err(|error: String| self.invalid(&key("interface"), &error))?,
+            credentials,
+            tenant_projects: true,
+            trust_nodes: Recipients::AsNeeded,
+            node_authorities: certificates("node_ca_file")?.or_else(|| authorities.clone()),
+            authorities,
+            poll: self.duration(&key("poll"))?,
+            api_cidr: api_cidr.ok_or_else(|| self.invalid(&key("api_cidr"), missing))?,
+            addons: self.optional(&key("addon_catalog"), Self::addon_catalog)?.unwrap_or_default(),
+        })
+    }
+
+    fn addon_catalog(&self, key: &str) -> Result<Catalog, Error> {
+        let path = self.text(key)?;
+        let text = self.file(key, input::read)?;
+        Catalog::with_overrides(&text).map_err(|reason| self.invalid(key, &format!("{path}: {reason}")))
+    }
+
+    /// Reads an application credential, or else a user with a project.
+    fn heat_credentials(&self) -> Result<Credentials, Error> {
+        let Some(id) =
+            self.optional("drivers.heat.application_credential", |read, key| Ok(read.text(key)?.to_owned()))?
+        else {
+            return self.cloud_user("drivers.heat", ", unless an application credential is used");
+        };
+        let key = "drivers.heat.application_credential_secret_file";
+        let secret = self
+            .optional(key, Self::password_file)?
+            .ok_or_else(|| self.invalid(key, "must be set when drivers.heat.application_credential is"))?;
+        Ok(Credentials::Application { id, secret: Secret::new(secret) })
+    }
+
+    /// `exception` ends the message for a missing key.
+    fn cloud_user(&self, section: &str, exception: &str) -> Result<Credentials, Error> {
+        let text = |name: &str| {
+            let key = format!("{section}.{name}");
+            let given = self.optional(&key, |read, key| Ok(read.text(key)?.to_owned()))?;
+            given.ok_or_else(|| {
+                self.invalid(&key, &format!("must be set when {section}.auth_url is{exception}"))
+            })
+        };
+        text("password_file")?;
+        Ok(Credentials::Password {
+            user: User::Name { name: text("user")?, domain: DomainRef::Name(text("user_domain")?) },
+            password: Secret::new(self.password_file(&format!("{section}.password_file"))?),
+            scope: Scope::ProjectNamed {
+                name: text("project")?,
+                domain: DomainRef::Name(text("project_domain")?),
+            },
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::config::{Config, Sources};
+
+    fn load(flags: &[(&str, &str)]) -> Result<Settings, String> {
+        let common = [
+            ("peer.insecure", "true"),
+            ("drivers.heat.auth_url", "http://k:5000/v3"),
+            ("drivers.heat.user", "jeroboam"),
+            ("drivers.heat.password_file", "Cargo.toml"),
+            ("drivers.heat.project", "service"),
+            ("drivers.heat.api_cidr", "10.1.0.0/24"),
+        ];
+        let flags =
+            common.iter().chain(flags).map(|(key, value)| ((*key).into(), (*value).into(), "--set".into()));
+        let config = Config::load(&Sources { flags: flags.collect(), ..Sources::default() });
+        config.map(|config| config.drivers.heat.unwrap()).map_err(|error| error.0)
+    }
+
+    #[test]
+    fn nodes_get_their_keys_only_over_tls() {
+        let join_url = |url: &str| {
+            let own = [
+                ("auth_url", "http://k:5000/v3"),
+                ("user", "u"),
+                ("password_file", "Cargo.toml"),
+                ("project", "p"),
+                ("api_cidr", "10.1.0.0/24"),
+                ("api_url", url),
+            ];
+            let flags = own
+                .map(|(key, value)| (format!("drivers.openstack.{key}"), value))
+                .into_iter()
+                .chain([("peer.insecure".to_owned(), "true")]);
+            let config = Config::load(&Sources {
+                flags: flags.map(|(key, value)| (key, value.into(), "--set".into())).collect(),
+                ..Sources::default()
+            });
+            config.map(|config| config.drivers.openstack.unwrap().join_url).map_err(|error| error.0)
+        };
+        for url in
+            ["https://api.example/magnum", "https://api.example/magnum/v1", " https://api.example/magnum/v1/"]
+        {
+            assert_eq!(join_url(url).unwrap(), "https://api.example/magnum/v1/join");
+        }
+        for url in [
+            "",
+            "http://api.example/v1",
+            "api.example",
+            "https://",
+            "https://api.example/?a",
+            "https://u:p@api.example",
+            "https://a b",
+        ] {
+            assert!(join_url(url).unwrap_err().contains("drivers.openstack.api_url"), "{url}");
+        }
+    }
+
+    #[test]
+    fn the_interface_is_public_unless_another_is_named() {
+        assert_eq!(load(&[]).unwrap().interface, openstack_client::Interface::Public);
+        assert_eq!(
+            load(&[("drivers.heat.interface", "internal")]).unwrap().interface,
+            openstack_client::Interface::Internal
+        );
+        assert!(
+            load(&[("drivers.heat.interface", "private")])
+                .unwrap_err()
+                .contains("drivers.heat.interface private is not a valid")
+        );
+    }
+
+    #[test]
+    fn the_add_on_catalog_is_validated_at_start() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let flags = [("drivers.heat.addon_catalog", file.path().to_str().unwrap())];
+        std::fs::write(&file, "\u{feff}mirror: http://mirror.example\r\n").unwrap();
+        assert_eq!(
+            Ok(load(&flags).unwrap().addons),
+            Catalog::with_overrides("mirror: http://mirror.example")
+        );
+        assert_ne!(load(&flags).unwrap().addons, load(&[]).unwrap().addons);
+        std::fs::write(&file, "mirrors: []").unwrap();
+        let error = load(&flags).unwrap_err();
+        assert!(
+            error.contains(&format!("drivers.heat.addon_catalog {}: unknown field `mirrors`", flags[0].1)),
+            "{error}"
+        );
+    }
+}

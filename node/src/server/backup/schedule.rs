@@ -1,0 +1,207 @@
+//! Scheduled backups and their retention.
+//!
+//! Every member with a schedule writes its own files, so there is no leader to lose. The file names are the
+//! only record: a restart neither repeats nor postpones a backup, and members can share a directory, because
+//! each removes only files with its own group and number.
+
+use std::{
+    fs,
+    io::{self, ErrorKind},
+    os::unix::fs::DirBuilderExt as _,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use jiff::{Timestamp, civil::DateTime, tz::Offset};
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::{Backups, Target, blocking, file::PARTIAL, metrics::Metrics};
+use crate::base::config::Schedule;
+
+/// The delay after a failure, unless the interval is shorter.
+const RETRY_DELAY: Duration = Duration::from_secs(300);
+
+/// The shortest pause between two backups, which also keeps their names apart.
+const MIN_PAUSE: Duration = Duration::from_secs(1);
+
+/// A backup waits this many seconds for a starting member to become ready.
+const READY_SECONDS: u32 = 60;
+
+const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
+const SUFFIX: &str = ".backup";
+
+/// Runs a member's schedule.
+pub(crate) struct Scheduler {
+    backups: Backups,
+    files: Files,
+    interval: Duration,
+    metrics: Metrics,
+}
+
+impl Scheduler {
+    /// Creates the scheduler, and adds its metrics to the member's.
+    pub(crate) fn new(backups: Backups, schedule: &Schedule, app: &api::App) -> Self {
+        let prefix = format!("jeroboam-{}-{}-", backups.handle.cluster(), backups.handle.member());
+        let metrics = Metrics::default();
+        app.add_metrics(metrics.encoder(schedule.interval));
+        let files = Files { directory: schedule.directory.clone(), prefix, keep: schedule.keep };
+        Self { backups, files, interval: schedule.interval, metrics }
+    }
+
+    /// Runs `scheduler`, if there is one, until `stop`.
+    pub(crate) async fn run(scheduler: Option<Self>, stop: CancellationToken) {
+        if let Some(scheduler) = scheduler {
+            stop.run_until_cancelled(scheduler.repeat()).await;
+        }
+    }
+
+    async fn repeat(&self) {
+        sleep(self.first_delay().await).await;
+        loop {
+            self.wait_until_ready().await;
+            let began = Instant::now();
+            let delay = match self.save().await {
+                Ok(()) => self.interval.saturating_sub(began.elapsed()),
+                Err(reason) => {
+                    self.metrics.failures.inc();
+                    tracing::error!(directory = %self.files.directory.display(), reason, "the scheduled backup failed");
+                    self.interval.min(RETRY_DELAY)
+                }
+            };
+            sleep(delay.max(MIN_PAUSE)).await;
+        }
+    }
+
+    /// Returns the time until the newest file is one interval old. An unreadable directory is reported by the
+    /// backup that follows.
+    async fn first_delay(&self) -> Duration {
+        let files = self.files.clone();
+        let Some((newest, _)) = blocking(move || files.list()).await.unwrap_or_default().pop() else {
+            return Duration::ZERO;
+        };
+        self.metrics.last_success.set(newest.as_second());
+        let now = timestamp(self.backups.handle.platform().wall.now_ms());
+        self.interval.saturating_sub(now.duration_since(newest).try_into().unwrap_or_default())
+    }
+
+    async fn wait_until_ready(&self) {
+        for _ in (0..READY_SECONDS).take_while(|_| self.backups.handle.unready().is_some()) {
+            sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    async fn save(&self) -> Result<(), String> {
+        let began = Instant::now();
+        let started = self.backups.start().await?;
+        let created = timestamp(started.backup.header().created_ms);
+        let path = self.files.path(created);
+        let files = self.files.clone();
+        let reserve = self.backups.reserve.clone();
+        let target = blocking(move || {
+            files.create(created).and_then(|mut target| target.respect(&reserve).map(|()| target))
+        })
+        .await?;
+        let (summary, target) = started.write(target).await?;
+        blocking(move || target.finish()).await?;
+        self.metrics.last_success.set(created.as_second());
+        self.metrics.last_duration.set(began.elapsed().as_secs_f64());
+        self.metrics.last_size.set(summary.bytes);
+        tracing::info!(file = %path.display(), index = summary.header.index, bytes = summary.bytes, "saved a scheduled backup");
+        let files = self.files.clone();
+        if let Err(reason) = blocking(move || files.prune(&path)).await {
+            self.metrics.failures.inc();
+            tracing::error!(reason, "failed to remove old backups");
+        }
+        Ok(())
+    }
+}
+
+fn timestamp(unix_ms: u64) -> Timestamp {
+    i64::try_from(unix_ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok()).unwrap_or_default()
+}
+
+/// One member's files in the backup directory.
+#[derive(Clone)]
+struct Files {
+    directory: PathBuf,
+    prefix: String,
+    keep: usize,
+}
+
+impl Files {
+    fn path(&self, created: Timestamp) -> PathBuf {
+        self.directory.join(format!("{}{}{SUFFIX}", self.prefix, created.strftime(TIME_FORMAT)))
+    }
+
+    fn names(&self) -> io::Result<Vec<String>> {
+        fs::read_dir(&self.directory)?
+            .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
+            .collect()
+    }
+
+    /// Lists the finished backups, oldest first.
+    fn list(&self) -> io::Result<Vec<(Timestamp, PathBuf)>> {
+        let created = |name: &str| {
+            let time =
+                DateTime::strptime(TIME_FORMAT, name.strip_prefix(&self.prefix)?.strip_suffix(SUFFIX)?)
+                    .ok()?;
+            Offset::UTC.to_timestamp(time).ok()
+        };
+        let mut found: Vec<_> = self
+            .names()?
+            .iter()
+            .filter_map(|name| Some((created(name)?, self.directory.join(name))))
+            .collect();
+        found.sort();
+        Ok(found)
+    }
+
+    /// Starts a new file, after removing those that a crash left unfinished.
+    fn create(&self, created: Timestamp) -> io::Result<Target> {
+        // Not recursive: a missing parent is likely a file system that is not mounted.
+        match fs::DirBuilder::new().mode(0o700).create(&self.directory) {
+            Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
+            _ => {}
+        }
+        let own = format!(".{}", self.prefix);
+        for name in self.names()?.iter().filter(|name| name.starts_with(&own) && name.ends_with(PARTIAL)) {
+            fs::remove_file(self.directory.join(name))?;
+        }
+        Target::create(&self.path(created), false)
+    }
+
+    /// Removes the oldest backups, but never `newest`: after the clock has gone back, its name is not the
+    /// last.
+    fn prune(&self, newest: &Path) -> io::Result<()> {
+        let others = self.list()?.into_iter().rev().filter(|(_, path)| path != newest);
+        others.skip(self.keep.saturating_sub(1)).try_for_each(|(_, path)| fs::remove_file(path))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retention_removes_only_own_old_files() {
+        let directory = tempfile::tempdir().unwrap();
+        let files =
+            Files { directory: directory.path().to_owned(), prefix: "jeroboam-g-1-".to_owned(), keep: 2 };
+        let foreign =
+            [".jeroboam-g-2-x.partial", "jeroboam-g-1-mine.backup", "jeroboam-g-11-19700101T000001Z.backup"];
+        for name in foreign.iter().chain(&[".jeroboam-g-1-x.partial"]) {
+            fs::write(directory.path().join(name), "").unwrap();
+        }
+        // The clock has gone back before the last backup.
+        for second in [7, 8, 9, 1] {
+            files.create(timestamp(second * 1000)).unwrap().finish().unwrap();
+        }
+        files.prune(&files.path(timestamp(1000))).unwrap();
+        let mut names = files.names().unwrap();
+        names.retain(|name| !foreign.contains(&name.as_str()));
+        names.sort();
+        assert_eq!(names, ["jeroboam-g-1-19700101T000001Z.backup", "jeroboam-g-1-19700101T000009Z.backup"]);
+        assert_eq!(files.names().unwrap().len(), foreign.len() + 2);
+    }
+}

@@ -1,0 +1,356 @@
+//! Starts a member's components in order: listeners and data directory, Raft, drivers, conductor, REST API,
+//! control socket, registration.
+//!
+//! Steps that can fail on an operator's mistake (a port, the directory, certificates, tokens) run first,
+//! before anything is changed. [`Running`] owns every task.
+
+use std::{future::Future, panic::AssertUnwindSafe, sync::Arc, time::Duration};
+
+use api::App;
+use conductor::Conductor;
+use futures::FutureExt as _;
+use raft::{Handle, Member, platform::Platform};
+use secrets::Keyring;
+use tokio::{sync::watch, task::JoinHandle, time::timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    Error,
+    base::{
+        config::{self, Config},
+        error::address_error,
+        reload,
+    },
+    listeners::{autoscaler::AutoscalerServer, serve::RestServer},
+    server::{
+        alarms::Alarms,
+        audit,
+        backup::{Backups, Scheduler},
+        components::Components,
+        control::{ControlHandler, ControlSocket},
+        development,
+        diagnostics::{self, Diagnostics},
+        discovery, encryption, identity, membership, metrics,
+        peer_router::PeerRouter,
+        registration,
+        telemetry::otlp,
+    },
+};
+
+/// A running member.
+#[derive(Debug)]
+pub struct Running {
+    pub(crate) member: Member,
+    pub(crate) app: App,
+    pub(crate) conductor: Task,
+    fatal_reason: watch::Receiver<Option<String>>,
+    pub(crate) serve: Task,
+    pub(crate) autoscaler: Task,
+    pub(crate) control_socket: Task,
+    pub(crate) backups: Task,
+    pub(crate) registration: Task,
+    pub(crate) discovery: Task,
+    pub(crate) traces: Task,
+    pub(crate) reload: Task,
+    pub(crate) record_keeper: Task,
+}
+
+impl Running {
+    /// Resolves with the reason when the member hits a fatal error.
+    pub async fn fatal(&self) -> String {
+        let mut fatal_reason = self.fatal_reason.clone();
+        let conductor = async {
+            while fatal_reason.changed().await.is_ok() {
+                if let Some(reason) = fatal_reason.borrow_and_update().clone() {
+                    return reason;
+                }
+            }
+            // This future is not polled during shutdown, so the conductor must have panicked.
+            "the conductor stopped unexpectedly".to_owned()
+        };
+        tokio::select! {
+            reason = self.member.fatal() => reason,
+            reason = conductor => reason,
+        }
+    }
+
+    /// Returns the Raft handle.
+    pub fn handle(&self) -> Handle {
+        self.member.handle()
+    }
+}
+
+/// Reports a component's fatal error.
+type FatalSender = watch::Sender<Option<String>>;
+
+/// A background task with its cancellation token.
+#[derive(Debug)]
+pub(crate) struct Task {
+    stop: CancellationToken,
+    task: JoinHandle<()>,
+}
+
+impl Task {
+    /// Spawns the task. A panic is reported as fatal, because the member cannot work with a component
+    /// missing.
+    fn start<F: Future<Output = ()> + Send + 'static>(
+        platform: &Platform,
+        (name, fatal): (&'static str, &FatalSender),
+        run: impl FnOnce(CancellationToken) -> F,
+    ) -> Self {
+        let stop = CancellationToken::new();
+        let part = run(stop.clone());
+        let fatal = fatal.clone();
+        let task = platform.rest.spawn(async move {
+            if AssertUnwindSafe(part).catch_unwind().await.is_err() {
+                fatal.send_replace(Some(format!("the {name} task panicked")));
+            }
+        });
+        Self { task, stop }
+    }
+
+    /// Cancels the task and waits for it, aborting it after `limit`.
+    pub(crate) async fn stop(mut self, limit: Duration) {
+        self.stop.cancel();
+        if timeout(limit, &mut self.task).await.is_err() {
+            self.task.abort();
+            // Later shutdown steps rely on the task being gone. The error only reports the abort.
+            drop(self.task.await);
+        }
+    }
+}
+
+/// Builds and starts all components.
+///
+/// # Errors
+/// Fails if the configuration, keys, addresses or data directory cannot be used, or joining fails.
+pub(crate) async fn boot(
+    config: Config,
+    platform: Platform,
+    diagnostics: &Arc<Diagnostics>,
+) -> Result<Running, Error> {
+    let identity = identity::identity(&config, &platform)?;
+    let policy = identity::rules(config.api.policy.as_deref())?;
+    policy.warnings().iter().for_each(|warning| tracing::warn!("api.policy: {warning}"));
+    let Components { lookups, registry, key_store, tls, autoscaler_tls, tracer, exporter } =
+        Components::load(&config, &platform)?;
+    let (keyring, keys) = encryption::keys(&config).await?;
+    require_key_for_trusts(&config, keyring.as_ref())?;
+    let listen = platform.network.listen(&config.api.listen).await;
+    let listener = listen.map_err(address_error(&config.api.listen, "api.listen"))?;
+    let autoscaler = AutoscalerServer::bind(&config, &platform, autoscaler_tls).await?;
+    let started = membership::start(&config, &platform).await?;
+    model::fault_point!("node::boot::entered");
+    let handle = started.member.handle();
+    if started.join.as_ref().is_none_or(|join| !join.is_new) {
+        encryption::check_at_start(keyring.as_ref(), &handle).await?;
+    }
+    let opens_secrets = keyring.is_some();
+    let settings = conductor::Settings {
+        keyring: keyring.clone(),
+        key_store: key_store.clone(),
+        tracer: tracer.clone(),
+        ..conductor_settings(&config)
+    };
+    let conductor = Conductor::new(handle.clone(), registry.clone(), settings, platform.rng.clone());
+    let conductor = conductor.with_sinks(audit::sinks(&config.audit, &config.member.name, handle.cluster())?);
+    let local_peer = started.discovery.as_ref().map(discovery::Discovery::local).unwrap_or_default();
+    let alarms = Alarms { keyring: keyring.clone(), discovery: local_peer };
+    let router =
+        PeerRouter::new(handle.clone(), conductor.answers(), Arc::downgrade(diagnostics), alarms.clone());
+    handle.serve(Arc::new(router));
+    let (fatal, fatal_reason) = watch::channel(None);
+    let backups = Backups::new(handle.clone(), &config);
+    let insecure = config.peer.tls_dir.is_none();
+    let handler = Arc::new(ControlHandler::new(
+        handle.clone(),
+        insecure,
+        keyring.clone(),
+        Arc::downgrade(diagnostics),
+        backups.clone(),
+    ));
+    let settings = api::Settings {
+        keyring: keyring.clone(),
+        key_store,
+        lookups,
+        own_drivers: registry.names(),
+        control: Some(handler.clone()),
+        tracer: tracer.clone(),
+        ..api_settings(&config)
+    };
+    let app = App::new(handle.clone(), identity, policy, settings);
+    metrics::register(&app, &handle, conductor.metrics(), alarms);
+    let export = |stop| otlp::task(exporter, (tracer, &app), (&handle, &config.member.name), stop);
+    let traces = Task::start(&platform, ("trace exporter", &fatal), export);
+    let reload_jobs = [
+        config.api.tls.as_ref().zip(tls.clone()).map(|(settings, tls)| tls.reload_job(settings.reload)),
+        autoscaler.as_ref().map(AutoscalerServer::reload_job),
+        started.certificate.map(|certificate| {
+            certificate.into_reload_job(handle.cluster(), handle.member(), config.peer.tls_reload)
+        }),
+        started.discovery.as_ref().map(|discovery| discovery.reload_job(config.peer.tls_reload)),
+        keyring.and_then(|keyring| encryption::reload_job(&config, keyring, handle.clone())),
+    ];
+    let reload_jobs: Vec<_> = reload_jobs.into_iter().flatten().collect();
+    let keys = keys.map(|keys| (keys, handle.clone()));
+    diagnostics.attach(handle.clone(), app.clone(), reload_jobs.clone());
+    let serve = RestServer::new(
+        listener,
+        api::service(app.clone()),
+        config.api.clone(),
+        tls,
+        Some(conductor.tunnels()),
+    );
+    app.add_metrics(serve.metrics());
+    let limit = config.stop.requests;
+    let scheduler = config.backup.as_ref().map(|schedule| Scheduler::new(backups.clone(), schedule, &app));
+    let control_socket = ControlSocket::open(&config.member.data_dir)?;
+    let record = registration::record(&config, &handle, &platform, opens_secrets);
+    let join = started.join;
+    tracing::info!(member = %handle.member(), api = config.api.listen, peer = config.peer.listen, "serving");
+    Ok(Running {
+        member: started.member,
+        app,
+        conductor: Task::start(&platform, ("conductor", &fatal), |stop| {
+            run_conductor(conductor, stop, fatal.clone())
+        }),
+        fatal_reason,
+        traces,
+        serve: Task::start(&platform, ("REST listener", &fatal), |stop| serve.run(stop, limit)),
+        autoscaler: Task::start(&platform, ("autoscaler listener", &fatal), |stop| {
+            AutoscalerServer::run(autoscaler, handle.clone(), stop)
+        }),
+        control_socket: Task::start(&platform, ("control socket", &fatal), |stop| {
+            control_socket.run(handler, backups, stop)
+        }),
+        backups: Task::start(&platform, ("backup schedule", &fatal), |stop| Scheduler::run(scheduler, stop)),
+        discovery: Task::start(&platform, ("discovery", &fatal), |stop| {
+            discovery::run(started.discovery, stop, fatal.clone())
+        }),
+        record_keeper: Task::start(&platform, ("membership record", &fatal), |stop| {
+            started.record_keeper.run(handle.clone(), stop)
+        }),
+        registration: Task::start(&platform, ("registration", &fatal), |stop| {
+            registration::run(handle, record, registry, join, stop)
+        }),
+        reload: Task::start(&platform, ("reload", &fatal), |stop| {
+            let poll_keys =
+                futures::future::OptionFuture::from(keys.map(|(poller, handle)| poller.run(handle)));
+            reload::run(reload_jobs, poll_keys, stop)
+        }),
+    })
+}
+
+/// # Errors
+/// Fails if trusts are enabled without a master key: the trustor's token is only ever stored encrypted.
+fn require_key_for_trusts(config: &Config, keyring: Option<&Keyring>) -> Result<(), config::Error> {
+    if config.drivers.trusts.is_some() && keyring.is_none() {
+        let reason = "trusts need a master key to encrypt the trustor's token, and this member has none; \
+                      set secrets.key_file";
+        return Err(config::Error(format!("keystone.trustee_domain_name: {reason}")));
+    }
+    Ok(())
+}
+
+async fn run_conductor(conductor: Conductor, stop: CancellationToken, fatal: FatalSender) {
+    if let Err(error) = conductor.run(stop).await {
+        fatal.send_replace(Some(format!("the conductor: {error}")));
+    }
+}
+
+fn conductor_settings(config: &Config) -> conductor::Settings {
+    conductor::Settings {
+        lease: config.conductor.lease,
+        margin: config.conductor.margin,
+        leader_weight: config.conductor.leader_weight,
+        looks: config.conductor.poll_interval,
+        watches: config.conductor.watches,
+        unseen: config.conductor.health_timeout,
+        auto_finalize: config.cluster.auto_finalize,
+        events: Some((config.events.keep, config.events.backlog)),
+        stop: config.stop.conductor,
+        snapshot_quota: config.snapshot_quota,
+        publish_address: config.publish_address(),
+        ..conductor::Settings::default()
+    }
+}
+
+fn api_settings(config: &Config) -> api::Settings {
+    let defaults = api::Settings::default();
+    api::Settings {
+        name: config.member.name.clone(),
+        scheme: if config.api.tls.is_some() { "https".to_owned() } else { defaults.scheme },
+        cors_origins: config.api.cors_origins.clone(),
+        advertised: config.api.advertise.clone(),
+        trust_forwarded: config.api.trust_forwarded,
+        drivers: config.api.drivers.clone(),
+        confine_trusts: config.confine_trusts,
+        tenant_machines: config.tenant_machines,
+        own_ports: config.own_ports(),
+        certificate_lifetime: config.api.certificate_lifetime,
+        credential_lifetime: config.api.credential_lifetime,
+        snapshots: config.drivers.openstack.as_ref().is_some_and(|settings| settings.snapshots.is_some()),
+        development: config
+            .cluster
+            .is_development
+            .then(|| Arc::new(development::Docker(config.drivers.local.clone())) as _),
+        network_drivers: config.api.network_drivers.clone(),
+        one_service: config.api.one_service,
+        console: config.api.console,
+        reach: config.api.reach.clone(),
+        trusts: config.drivers.trusts.is_some(),
+        catalog: drivers::CATALOG,
+        auth_uri: config.keystone.as_ref().map_or(defaults.auth_uri, |keystone| keystone.advertised.clone()),
+        ..defaults
+    }
+    .with_limits(diagnostics::limits(config))
+}
+
+#[cfg(test)]
+mod tests {
+    use raft::platform::{Executor, OsRandom, OsWallClock, Tcp};
+
+    use super::*;
+
+    fn config(flags: &[(&str, &str)]) -> Config {
+        let flags = [("peer.insecure", "true")]
+            .iter()
+            .chain(flags)
+            .map(|(key, value)| ((*key).into(), (*value).into(), "--set".into()));
+        Config::load(&config::Sources { flags: flags.collect(), ..config::Sources::default() }).unwrap()
+    }
+
+    #[test]
+    fn privileged_nodes_for_tenants_are_opt_in() {
+        assert!(!api_settings(&config(&[])).tenant_machines);
+        assert!(api_settings(&config(&[("drivers.docker.tenant_machines", "true")])).tenant_machines);
+    }
+
+    #[test]
+    fn running_steps_get_the_configured_time_at_a_shutdown() {
+        assert_eq!(conductor_settings(&config(&[("stop.conductor", "45s")])).stop, Duration::from_secs(45));
+    }
+
+    #[test]
+    fn only_the_cloud_drivers_ask_for_trusts_even_on_a_member_without_them() {
+        let with_trust = api_settings(&config(&[])).catalog.iter().filter(|driver| driver.uses_trust());
+        assert_eq!(with_trust.map(|driver| driver.name()).collect::<Vec<_>>(), ["openstack", "heat"]);
+    }
+
+    #[tokio::test]
+    async fn component_panic_is_reported() {
+        let own = Executor::new(tokio::runtime::Handle::current());
+        let platform = Platform {
+            rng: Arc::new(OsRandom),
+            wall: Arc::new(OsWallClock),
+            network: Arc::new(Tcp),
+            raft: own.clone(),
+            rest: own,
+        };
+        let (fatal, mut fatal_reason) = watch::channel(None);
+        let part = Task::start(&platform, ("registration", &fatal), |_| async { panic!("it breaks") });
+        fatal_reason.changed().await.unwrap();
+        assert_eq!(fatal_reason.borrow_and_update().as_deref(), Some("the registration task panicked"));
+        part.stop(Duration::from_secs(5)).await;
+    }
+}

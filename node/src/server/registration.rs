@@ -1,0 +1,149 @@
+//! Registers a started member in the Raft log: its incarnation, addresses, drivers and version.
+//!
+//! From then on the leader assigns it clusters, and assignments to its earlier incarnations are void. A
+//! member that is joining also requests promotion to voter once it has caught up.
+//!
+//! The drivers include the ID of the member's Docker Engine. The engine can start late or be replaced, so the
+//! member registers again when that ID changes.
+
+use std::time::Duration;
+
+use drivers_core::{Caller, Registry};
+use model::{Command, command::MemberStarted, id::ClusterId, member::Member};
+use raft::{Handle, handle::Write, platform::Platform};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::{base::config::Config, server::membership::Join};
+
+/// The timeout of one attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The delay between attempts.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// A new leader refuses a promotion until it has heard from enough voters, so this many refusals pass without
+/// a warning.
+const QUIET_REFUSALS: u32 = 25;
+/// The delay after each further one.
+const REFUSAL_DELAY: Duration = Duration::from_secs(10);
+
+/// The first registration waits this long for the Docker Engine's ID.
+const ENGINE_WAIT: Duration = Duration::from_secs(2);
+/// The poll interval for that ID.
+const ENGINE_POLL: Duration = Duration::from_secs(10);
+
+/// Builds the member's record, without the drivers, which [`run`] adds.
+pub(crate) fn record(config: &Config, handle: &Handle, platform: &Platform, opens_secrets: bool) -> Member {
+    Member {
+        number: handle.member().0,
+        name: config.member.name.clone(),
+        peer_address: config.peer.advertise.clone(),
+        api_address: config.api.advertise.clone(),
+        incarnation: handle.incarnation(),
+        opens_secrets,
+        version_max: model::version::VERSION,
+        zone: config.member.zone.clone(),
+        weight: config.member.weight,
+        program: env!("CARGO_PKG_VERSION").to_owned(),
+        started_ms: platform.wall.now_ms(),
+        ..Member::default()
+    }
+}
+
+/// Registers the member, finishes its `join`, and keeps the registered drivers current until `stop`.
+pub(crate) async fn run(
+    handle: Handle,
+    record: Member,
+    registry: Registry,
+    join: Option<Join>,
+    stop: CancellationToken,
+) {
+    let work = async {
+        if timeout(ENGINE_WAIT, query_engines(&handle, &registry)).await.is_err() {
+            tracing::warn!("the Docker Engine does not respond; its ID will be registered later");
+        }
+        let record = Member { drivers: registry.names(), ..record };
+        register(&handle, record.clone()).await;
+        let promotion = async {
+            let Some(join) = join else { return };
+            if join.promote {
+                request_promotion(&handle).await;
+            }
+            join.finish();
+        };
+        tokio::join!(promotion, follow_engine(&handle, &registry, record));
+    };
+    tokio::select! {
+        () = work => {}
+        () = stop.cancelled() => {}
+    }
+}
+
+/// The query concerns no cluster, so its caller has the nil ID and no epoch.
+async fn query_engines(handle: &Handle, registry: &Registry) {
+    let member = handle.member();
+    let incarnation = handle.incarnation();
+    let caller = Caller {
+        member,
+        incarnation,
+        cluster: ClusterId::default(),
+        epoch: 0,
+        operation: None,
+        step: "engine-id",
+    };
+    caller.makes(registry.refresh_engine_ids()).await;
+}
+
+async fn follow_engine(handle: &Handle, registry: &Registry, mut record: Member) {
+    loop {
+        sleep(ENGINE_POLL).await;
+        query_engines(handle, registry).await;
+        let drivers = registry.names();
+        if drivers != record.drivers {
+            tracing::info!(?drivers, "the Docker Engine's ID has changed");
+            record.drivers = drivers;
+            register(handle, record.clone()).await;
+        }
+    }
+}
+
+async fn register(handle: &Handle, record: Member) {
+    let command = Command::MemberStarted(MemberStarted { member: record });
+    loop {
+        let result = handle.write(Write::system(command.clone()), Instant::now() + ATTEMPT_TIMEOUT).await;
+        model::fault_point!("node::start::announced");
+        match result {
+            Ok(written) => match written.outcome.into_result() {
+                Ok(_) => return tracing::info!(index = written.index, "member registered"),
+                // A bootstrapping member is recorded shortly after it becomes leader; a removed member never
+                // is.
+                Err(refusal) => tracing::info!(reason = refusal.message, "registration rejected; retrying"),
+            },
+            Err(error) if error.retryable() => tracing::debug!(%error, "registration failed; retrying"),
+            Err(error) => {
+                return tracing::error!(%error, "failed to register; this member will be assigned no clusters");
+            }
+        }
+        sleep(RETRY_DELAY).await;
+    }
+}
+
+async fn request_promotion(handle: &Handle) {
+    let was_voter = handle.status().voters.contains_key(&handle.member());
+    let mut refusals = 0;
+    while !handle.removed() {
+        match handle.promote(handle.member(), Instant::now() + CATCH_UP_TIMEOUT).await {
+            Ok(()) if was_voter => return,
+            Ok(()) => return tracing::info!("promoted to voter"),
+            Err(raft::Error::Refused(_)) if refusals < QUIET_REFUSALS => refusals += 1,
+            Err(raft::Error::Refused(reason)) => {
+                tracing::warn!(reason, "promotion to voter was refused; retrying");
+                sleep(REFUSAL_DELAY).await;
+            }
+            Err(error) => tracing::info!(%error, "promotion to voter failed; retrying"),
+        }
+        sleep(RETRY_DELAY).await;
+    }
+}

@@ -1,0 +1,76 @@
+//! `commit`, which takes the cluster from the old controllers for good.
+
+use model::cluster::adoption::Stage;
+
+use super::{Applied, Position};
+use crate::tools::adopt::procedure::Run;
+
+impl Run<'_> {
+    pub(super) async fn commit(&self, position: &Position) -> Applied {
+        match position.stage() {
+            Some(Stage::Managed | Stage::Committing | Stage::Committed) => {
+                self.remove_controllers(position).await?
+            }
+            Some(Stage::Deletable) => {}
+            None if position.is_withdrawn() && self.is_deleted(position).await? => {}
+            _ => return Ok(Some("it is not managed; run `jeroboam adopt manage` first")),
+        }
+        if position.rows.is_some() {
+            let discard = async {
+                // A restored database of Magnum may have it again.
+                self.procedure.magnum.withdraw(self.uuid).await?;
+                self.procedure.magnum.discard(self.uuid).await
+            };
+            self.act("discard Magnum's rows and keys", discard).await?;
+        }
+        Ok(None)
+    }
+
+    /// Whether a cluster that the members lack has been deleted by its tenant since.
+    async fn is_deleted(&self, position: &Position) -> Result<bool, String> {
+        if position.is_stack() {
+            Ok(!self.has_stack(position).await?)
+        } else {
+            Ok(self.controllers(position).await?.is_none())
+        }
+    }
+
+    async fn remove_controllers(&self, position: &Position) -> Result<(), String> {
+        let controllers = self.controllers(position).await?;
+        let stage = position.stage();
+        if stage == Some(Stage::Managed) {
+            match &controllers {
+                Some(controllers) => {
+                    if let Some(reason) = self.disturbance(position, controllers).await? {
+                        return Err(format!("{reason}; run `jeroboam adopt manage` again"));
+                    }
+                }
+                // Only members that were restored from before a commit find neither.
+                None if position.rows.is_some() => {
+                    return Err(format!("the management cluster has no Cluster {}", position.backend_name));
+                }
+                None => {}
+            }
+            self.advance("give up the way back", Stage::Committing).await?;
+        }
+        if let Some(controllers) = &controllers {
+            let revoke = async {
+                if !controllers.is_paused() {
+                    controllers.pause().await?;
+                }
+                controllers.revoke_access().await
+            };
+            self.act("delete the old controllers' credentials for the cloud and the cluster", revoke).await?;
+            self.clear_removed_workers(controllers).await?;
+        }
+        if stage != Some(Stage::Committed) {
+            self.advance("let the members manage all of it", Stage::Committed).await?;
+        }
+        match &controllers {
+            Some(controllers) => {
+                self.act("delete its objects in the management cluster", controllers.remove_all()).await
+            }
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! `jeroboam upgrade`
+
+use clap::Subcommand;
+use jeroboam_client::{
+    output::Output,
+    table::{coloured, table, text},
+};
+
+use super::Common;
+use crate::{
+    Error,
+    server::control::{Finalized, Report, Request, UpgradeStatus},
+};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Upgrade {
+    /// Show the cluster version, each member's program, and whether an upgrade can be finalized
+    Status,
+    /// Raise the cluster version once all members run the new program; a rollback is impossible afterwards
+    Finalize,
+}
+
+impl Upgrade {
+    pub(super) fn run(&self, common: &Common, output: Output) -> Result<(), Error> {
+        match *self {
+            Self::Status => status(common, output),
+            Self::Finalize => finalize(common, output),
+        }
+    }
+}
+
+fn status(common: &Common, output: Output) -> Result<(), Error> {
+    let report: Report = common.call(&Request::Status { bays: 0 })?;
+    let Some(upgrade) = &report.upgrade else {
+        let member = report.asked;
+        let program = &report.program;
+        return Err(Error::Refused(format!(
+            "member {member} runs version {program}, which cannot report on upgrades; ask an upgraded member"
+        )));
+    };
+    let mut rows = table(&["MEMBER", "NAME", "PROGRAM", "STATE"]);
+    for member in report.members.iter().filter(|member| member.role != "invited") {
+        let current = !upgrade.outdated_members.contains(&member.number);
+        let state = coloured(if current { "up to date" } else { "needs upgrade" }, current);
+        rows.add_row(vec![
+            member.number.to_string().into(),
+            member.name.clone().into(),
+            member.program.clone().into(),
+            state,
+        ]);
+    }
+    let headline = pending(upgrade)
+        .unwrap_or_else(|| format!("cluster version {}; no upgrade is pending\n", upgrade.cluster_version));
+    Ok(output.print(upgrade, &format!("{headline}\n{}", text(&rows)))?)
+}
+
+fn finalize(common: &Common, output: Output) -> Result<(), Error> {
+    let finalized: Finalized = common.call(&Request::FinalizeUpgrade)?;
+    let Finalized { previous_version, cluster_version } = finalized;
+    let text = if previous_version == cluster_version {
+        format!("the cluster version is already {cluster_version}\n")
+    } else {
+        format!("raised the cluster version from {previous_version} to {cluster_version}\n")
+    };
+    Ok(output.print(&finalized, &text)?)
+}
+
+/// Describes the next step of an unfinished upgrade, if any.
+pub(super) fn pending(upgrade: &UpgradeStatus) -> Option<String> {
+    let UpgradeStatus { cluster_version, supported_version, outdated_members } = upgrade;
+    let next = if outdated_members.is_empty() {
+        "all members are upgraded, run `jeroboam upgrade finalize`".to_owned()
+    } else {
+        format!(
+            "members still to upgrade: {}",
+            outdated_members.iter().map(u64::to_string).collect::<Vec<_>>().join(", ")
+        )
+    };
+    (cluster_version < supported_version).then(|| {
+        format!(
+            "upgrade from cluster version {cluster_version} to {supported_version} is not finalized; {next}\n"
+        )
+    })
+}
