@@ -43,7 +43,7 @@ mod router;
 mod settings;
 mod watch;
 
-pub use admin::{map, orphans, ownership, plan};
+pub use admin::{map, members, operations, orphans, ownership, plan};
 pub use app::App;
 pub use auth::{Caller, Error as TokenError, Identity, Keystone, KeystoneSettings, Policy, Tokens, policy};
 pub use control::{Control, Operator};

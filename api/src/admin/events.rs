@@ -1,7 +1,7 @@
 //! Pages of the event log that [`crate::watch`] streams.
 
 use model::{
-    Scope, cluster,
+    Scope,
     event::{Event, query},
 };
 use schemars::JsonSchema;
@@ -10,11 +10,7 @@ use serde::Serialize;
 use super::RULE;
 use crate::{
     error::Error,
-    rest::{
-        call::{Call, ident, require_one},
-        reply::Reply,
-        time::Timestamp,
-    },
+    rest::{call::Call, reply::Reply, time::Timestamp},
 };
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -72,12 +68,7 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Events<'static>>, Erro
     let events = match call.query.get("cluster") {
         None => query::after(view, after, limit, Scope::All)?.0,
         Some(name) => {
-            let cluster = match ident(name) {
-                model::Ident::Id(uuid) => model::id::ClusterId::new(uuid),
-                by_name @ model::Ident::Name(_) => {
-                    require_one(cluster::query::find(view, by_name, Scope::All)?, "cluster", name)?.id
-                }
-            };
+            let cluster = super::require_cluster_id(view, name)?;
             query::of_cluster(view, cluster, after, limit)?
         }
     };

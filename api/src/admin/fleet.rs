@@ -61,15 +61,12 @@ struct FleetMember {
 
 /// Returns the entry of the template in the path, and the spec of its successor.
 fn entry(call: &Call<'_>, view: &dyn View) -> Result<(CatalogEntry, TemplateSpec), Error> {
-    let entry = catalog::entry(view, find(call, view, call.param(0))?.id)?;
-    let successor = entry
-        .as_ref()
-        .and_then(|entry| entry.successor)
-        .map(|id| template::query::by_id(view, id))
-        .transpose()?
-        .flatten();
+    let template = find(call, view, call.param(0))?;
     let missing = || Error::class(Class::Conflict, "the version catalog names no successor of this template");
-    entry.zip(successor.map(|successor| successor.spec)).ok_or_else(missing)
+    let entry = catalog::entry(view, template.id)?.ok_or_else(missing)?;
+    let successor_id = entry.successor.ok_or_else(missing)?;
+    let successor = template::query::by_id(view, successor_id)?.ok_or_else(missing)?;
+    Ok((entry, successor.spec))
 }
 
 /// Whether the cluster's driver could upgrade it to `to`.
@@ -93,10 +90,10 @@ async fn response(call: &Call<'_>, view: &(dyn View + Sync)) -> Result<FleetResp
     let fleet = entry.fleet.as_ref().ok_or_else(|| Error::missing("this template has no fleet upgrade"))?;
     let mut waiting = BTreeMap::new();
     let wall_ms = call.app.handle.platform().wall.now_ms();
-    for id in fleet::clusters(view, &entry)?
-        .into_iter()
-        .filter(|id| fleet.running().all(|member| member.cluster != *id))
-    {
+    for id in fleet::clusters(view, &entry)? {
+        if fleet.running().any(|member| member.cluster == id) {
+            continue;
+        }
         let Some(cluster) = cluster::query::by_id(view, id)? else { continue };
         let reason = match fleet::eligibility(view, &entry, &cluster, wall_ms)? {
             Eligibility::Done => continue,
@@ -159,11 +156,8 @@ pub(crate) async fn start(call: &Call<'_>) -> Result<Reply<FleetResponse>, Error
     fields.finish()?;
     let (entry, to) = entry(call, &*call.read_newest().await?.view)?;
     let facts = lookup::machines(call, None, Some(&to.image_id), &to.labels).await?;
-    let version = skew::control_plane(
-        facts.kube_version,
-        to.labels.get(KUBE_TAG).and_then(|tag| KubeVersion::parse(tag)),
-    )
-    .map_err(Error::invalid)?;
+    let tagged = to.labels.get(KUBE_TAG).and_then(|tag| KubeVersion::parse(tag));
+    let version = skew::control_plane(facts.kube_version, tagged).map_err(Error::invalid)?;
     let unknown = || {
         Error::invalid(format!(
             "the successor's version is unknown; give its image the property kube_version, or it the label \
@@ -180,15 +174,16 @@ pub(crate) async fn start(call: &Call<'_>) -> Result<Reply<FleetResponse>, Error
         kube_version,
     };
     let applied = call.write(Command::FleetSet(command)).await?;
-    Ok(Reply::json(&response(call, &*call.read_after(applied.index).await?.view).await?)?
-        .replayed(applied.replayed))
+    let reading = call.read_after(applied.index).await?;
+    let fleet = response(call, &*reading.view).await?;
+    Ok(Reply::json(&fleet)?.replayed(applied.replayed))
 }
 
 /// `DELETE`: starts no further wave.
 pub(crate) async fn stop(call: &Call<'_>) -> Result<NoContent, Error> {
     call.allow(RULE)?;
     let template = find(call, &*call.read_newest().await?.view, call.param(0))?.id;
-    Ok(Reply::nothing().replayed(
-        call.write(Command::FleetSet(FleetSet { template, ..FleetSet::default() })).await?.replayed,
-    ))
+    let command = FleetSet { template, ..FleetSet::default() };
+    let applied = call.write(Command::FleetSet(command)).await?;
+    Ok(Reply::nothing().replayed(applied.replayed))
 }

@@ -112,7 +112,8 @@ pub fn map(
         Visit::Continue
     })?;
     let mut map = Map { leader, ..Map::default() };
-    let (mut owned, mut pinned): (BTreeMap<u64, u64>, BTreeMap<u64, u64>) = Default::default();
+    let mut owned: BTreeMap<u64, u64> = BTreeMap::new();
+    let mut pinned: BTreeMap<u64, u64> = BTreeMap::new();
     record::each(view, &mut |row: Ownership| {
         *owned.entry(row.member).or_default() += 1;
         *pinned.entry(row.pin).or_default() += 1;

@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use http::header;
-use model::{Command, MemberId, command::MemberDrain};
-use raft::Write;
+use model::{Command, MemberId, Outcome, command::MemberDrain};
+use raft::{Handle, Write};
 use schemars::JsonSchema;
 use serde::Serialize;
 use tokio::time::Instant;
 
 use super::RULE;
 use crate::{
+    control::Operator,
     error::Error,
     resource::mservice,
     rest::{
@@ -24,8 +25,27 @@ use crate::{
 /// The time limit of a membership change. It is long because a learner must catch up first.
 const CHANGE: Duration = Duration::from_secs(60);
 
-fn change_deadline() -> Instant {
+/// Returns the deadline of a membership change that begins now.
+pub fn change_deadline() -> Instant {
     Instant::now() + CHANGE
+}
+
+/// Starts or ends the draining of a member. Without an `operator`, the write is the system's.
+///
+/// # Errors
+/// Fails if the write is not known to be applied. A refusal is in the outcome.
+pub async fn set_draining(
+    handle: &Handle,
+    operator: Option<&Operator>,
+    drain: MemberDrain,
+    deadline: Instant,
+) -> Result<Outcome, raft::Error> {
+    let command = Command::MemberDrain(drain);
+    let write = match operator {
+        Some(operator) => operator.write(command),
+        None => Write::system(command),
+    };
+    Ok(handle.write(write, deadline).await?.outcome)
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -66,10 +86,12 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Members>, Error> {
     let rows = members.into_iter().map(|(member, up)| {
         let id = member.id();
         let peer = status.peers.get(&id);
-        let role = match (status.voters.contains_key(&id), status.learners.contains_key(&id)) {
-            (true, _) => "voter",
-            (false, true) => "learner",
-            (false, false) => "none",
+        let role = if status.voters.contains_key(&id) {
+            "voter"
+        } else if status.learners.contains_key(&id) {
+            "learner"
+        } else {
+            "none"
         };
         MemberResponse {
             member: member.number,
@@ -168,23 +190,23 @@ fn known(call: &Call<'_>) -> Result<MemberId, Error> {
     }
 }
 
-async fn set_draining(call: &Call<'_>, draining: bool) -> Result<Reply<Done>, Error> {
+async fn reply_to_drain(call: &Call<'_>, draining: bool) -> Result<Reply<Done>, Error> {
     call.allow(RULE)?;
     let member = member(call)?;
-    let write = Write::system(Command::MemberDrain(MemberDrain { member: member.0, draining }));
-    let written = call.app.handle.write(write, call.deadline).await?;
-    written.outcome.into_result()?;
+    let drain = MemberDrain { member: member.0, draining };
+    let outcome = set_draining(&call.app.handle, None, drain, call.deadline).await?;
+    outcome.into_result()?;
     done(member)
 }
 
 /// `POST /v1/jeroboam/members/{member}/drain`
 pub(crate) async fn drain(call: &Call<'_>) -> Result<Reply<Done>, Error> {
-    set_draining(call, true).await
+    reply_to_drain(call, true).await
 }
 
 /// `POST /v1/jeroboam/members/{member}/undrain`
 pub(crate) async fn undrain(call: &Call<'_>) -> Result<Reply<Done>, Error> {
-    set_draining(call, false).await
+    reply_to_drain(call, false).await
 }
 
 fn read_transfer(fields: &mut Fields) -> Option<u32> {

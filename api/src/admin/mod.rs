@@ -1,11 +1,13 @@
 //! The operator API under `/v1/jeroboam/`. Administrators only.
+//!
+//! The public items are the logic that it shares with the requests of the command line.
 
 pub(crate) mod control;
 pub(crate) mod events;
 pub(crate) mod fleet;
 pub mod map;
-pub(crate) mod members;
-pub(crate) mod operations;
+pub mod members;
+pub mod operations;
 pub mod orphans;
 pub mod ownership;
 pub(crate) mod ownership_summary;
@@ -13,9 +15,14 @@ pub mod plan;
 pub(crate) mod sinks;
 pub(crate) mod status;
 
+use model::{View, id::ClusterId};
+
 use crate::{
     error::Error,
-    rest::{call::Call, decode::scalar},
+    rest::{
+        call::{Call, require_one},
+        decode::scalar,
+    },
 };
 
 /// The policy rule of every operator route.
@@ -34,7 +41,14 @@ pub(crate) fn limit(call: &Call<'_>) -> Result<usize, Error> {
 }
 
 /// Parses a member number from a query parameter.
-fn number(name: &str, text: &str) -> Result<u64, Error> {
+fn optional_number(call: &Call<'_>, name: &str) -> Result<Option<u64>, Error> {
+    let Some(text) = call.query.get(name) else { return Ok(None) };
     let number = scalar::digits(text).and_then(|number| u64::try_from(number).ok());
-    number.ok_or_else(|| Error::invalid(format!("{name} must be the number of a member")))
+    let number = number.ok_or_else(|| Error::invalid(format!("{name} must be the number of a member")))?;
+    Ok(Some(number))
+}
+
+/// Resolves the cluster in a request. An ID may belong to a deleted cluster.
+fn require_cluster_id(view: &dyn View, name: &str) -> Result<ClusterId, Error> {
+    require_one(operations::find_cluster_id(view, name)?, "cluster", name)
 }

@@ -1,9 +1,11 @@
 //! Lists open and stuck operations, and resets a cluster's status.
 
 use model::{
-    Command, Scope,
+    Command, Fault, Ident, Scope, View,
     cluster::{self, Status},
     command::ClusterReset,
+    id::ClusterId,
+    lookup::Found,
     operation::{Operation, query, stuck::stuck},
 };
 use schemars::JsonSchema;
@@ -12,10 +14,12 @@ use serde::Serialize;
 use super::RULE;
 use crate::{
     error::Error,
-    resource::operation::current::{LeftoverResponse, Operations, left, to_response},
-    resource::operation::times::{self, Moment},
+    resource::operation::{
+        current::{LeftoverResponse, Operations, left, to_response},
+        times::{self, Moment},
+    },
     rest::{
-        call::{Call, ident, require_one},
+        call::{Call, require_one},
         decode::Fields,
         reply::Reply,
         time::Timestamp,
@@ -25,6 +29,87 @@ use crate::{
 /// The most open operations scanned for stuck ones.
 const SCAN_MAX: usize = 100_000;
 
+/// The operations to list.
+#[derive(Clone, Copy, Debug)]
+pub struct Selection {
+    /// The cluster whose latest operations are wanted; `None` for the open operations of all clusters.
+    pub cluster: Option<ClusterId>,
+    /// Whether to leave out those that are not stuck.
+    pub only_stuck: bool,
+    /// The most operations to return.
+    pub limit: usize,
+}
+
+/// Returns the selected operations. `now_ms` is the time of the log.
+///
+/// # Errors
+/// Fails if the state cannot be read.
+pub fn select(view: &dyn View, selection: Selection, now_ms: u64) -> Result<Vec<Operation>, Fault> {
+    let Selection { cluster, only_stuck, limit } = selection;
+    let mut operations = match cluster {
+        Some(cluster) => query::of_cluster(view, cluster, usize::MAX)?,
+        None if only_stuck => query::all_open(view, SCAN_MAX)?,
+        None => query::all_open(view, limit)?,
+    };
+    if !only_stuck {
+        let surplus = operations.len().saturating_sub(limit);
+        operations.drain(..surplus);
+        return Ok(operations);
+    }
+    // The limit applies after the filter: a stuck operation may be older than the newest `limit`.
+    let mut kept = Vec::new();
+    for operation in operations {
+        if kept.len() < limit && stuck(view, &operation, now_ms)?.is_some() {
+            kept.push(operation);
+        }
+    }
+    Ok(kept)
+}
+
+/// Resolves a cluster's name or ID. An ID is not looked up, because a history outlives its cluster.
+///
+/// # Errors
+/// Fails if the state cannot be read.
+pub fn find_cluster_id(view: &dyn View, name: &str) -> Result<Found<ClusterId>, Fault> {
+    match Ident::parse(name) {
+        Ident::Id(uuid) => Ok(Found::One(ClusterId::new(uuid))),
+        Ident::Name(_) => with_cluster_id(view, name, |id| id),
+    }
+}
+
+/// Returns the status that `word` names, in any case, if a cluster can be reset to it.
+pub fn final_status(word: &str) -> Option<Status> {
+    cluster::reset::ENDS.into_iter().find(|status| status.word().eq_ignore_ascii_case(word))
+}
+
+/// Returns the command that resets the status of the cluster with this name or ID.
+///
+/// # Errors
+/// Fails if the state cannot be read.
+pub fn reset_command(
+    view: &dyn View,
+    name: &str,
+    status: Status,
+    reason: String,
+) -> Result<Found<Command>, Fault> {
+    with_cluster_id(view, name, |id| {
+        Command::ClusterReset(ClusterReset { id, status: status.into(), reason })
+    })
+}
+
+/// Looks for a cluster in all projects, and passes its ID to `build`.
+fn with_cluster_id<T>(
+    view: &dyn View,
+    name: &str,
+    build: impl FnOnce(ClusterId) -> T,
+) -> Result<Found<T>, Fault> {
+    Ok(match cluster::query::find(view, Ident::parse(name), Scope::All)? {
+        Found::One(cluster) => Found::One(build(cluster.id)),
+        Found::Missing => Found::Missing,
+        Found::Several(ids) => Found::Several(ids),
+    })
+}
+
 /// `GET /v1/jeroboam/operations?cluster=&stuck=`: a cluster's latest operations in order of acceptance, or
 /// all open ones. A deleted cluster is found by id.
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Operations<'static>>, Error> {
@@ -32,44 +117,21 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Operations<'static>>, 
     let limit = super::limit(call)?;
     let only_stuck = call.query.flag("stuck")?.unwrap_or(false);
     let reading = call.read().await?;
-    let select = || select(call, &*reading.view, limit, only_stuck);
-    if only_stuck { call.scanner().whole(select).await? } else { select() }
-}
-
-fn select(
-    call: &Call<'_>,
-    view: &dyn model::View,
-    limit: usize,
-    only_stuck: bool,
-) -> Result<Reply<Operations<'static>>, Error> {
-    let now = Moment::now(&call.app.handle);
-    let mut operations: Vec<Operation> = match call.query.get("cluster") {
-        None => query::all_open(view, if only_stuck { SCAN_MAX } else { limit })?,
-        Some(name) => {
-            let cluster = match ident(name) {
-                model::Ident::Id(uuid) => model::id::ClusterId::new(uuid),
-                by_name @ model::Ident::Name(_) => {
-                    require_one(cluster::query::find(view, by_name, Scope::All)?, "cluster", name)?.id
-                }
-            };
-            query::of_cluster(view, cluster, usize::MAX)?
+    let reply = || {
+        let view: &dyn View = &*reading.view;
+        let now = Moment::now(&call.app.handle);
+        let cluster = match call.query.get("cluster") {
+            Some(name) => Some(super::require_cluster_id(view, name)?),
+            None => None,
+        };
+        let mut rows = Vec::new();
+        let operations = select(view, Selection { cluster, only_stuck, limit }, now.log_ms)?;
+        for operation in &operations {
+            rows.push(to_response(view, operation, now)?);
         }
+        Reply::json(&Operations { operations: rows })
     };
-    if only_stuck {
-        let mut kept = Vec::new();
-        for operation in operations {
-            if kept.len() < limit && stuck(view, &operation, now.log_ms)?.is_some() {
-                kept.push(operation);
-            }
-        }
-        operations = kept;
-    } else {
-        let surplus = operations.len().saturating_sub(limit);
-        operations.drain(..surplus);
-    }
-    let rows =
-        operations.iter().map(|operation| to_response(view, operation, now)).collect::<Result<_, _>>()?;
-    Reply::json(&Operations { operations: rows })
+    if only_stuck { call.scanner().whole(reply).await? } else { reply() }
 }
 
 /// The resources that a forced deletion left behind.
@@ -123,17 +185,16 @@ pub(crate) async fn reset(call: &Call<'_>) -> Result<Reply<Reset>, Error> {
     let mut fields = call.fields()?;
     let (word, reason) = read_reset(&mut fields);
     fields.finish()?;
-    let status = cluster::reset::ENDS.into_iter().find(|status: &Status| status.word() == word);
-    let status = status.ok_or_else(|| Error::invalid("status must be a final cluster status"))?;
+    let status =
+        final_status(&word).ok_or_else(|| Error::invalid("status must be a final cluster status"))?;
     let name = call.param(0);
     let reading = call.read_newest().await?;
     if let Some(applied) = call.prior_outcome(&reading)? {
         return Ok(Reply::json(&Reset { cluster: applied.object(), status: status.word() })?.replayed(true));
     }
-    let cluster =
-        require_one(cluster::query::find(&*reading.view, ident(name), Scope::All)?, "cluster", name)?;
+    let found = reset_command(&*reading.view, name, status, reason)?;
     drop(reading);
-    let command = ClusterReset { id: cluster.id, status: status.into(), reason };
-    let applied = call.write(Command::ClusterReset(command)).await?;
+    let command = require_one(found, "cluster", name)?;
+    let applied = call.write(command).await?;
     Ok(Reply::json(&Reset { cluster: applied.object(), status: status.word() })?.replayed(applied.replayed))
 }

@@ -93,14 +93,7 @@ fn merge(answers: Vec<(u64, Result<OrphanReport, String>)>) -> Outside {
             Err(reason) => outside.unseen.push(format!("member {member}: {reason}")),
         }
     }
-    outside.strays.sort_by(|one, other| {
-        (one.cluster, &one.what, &one.id, one.member).cmp(&(
-            other.cluster,
-            &other.what,
-            &other.id,
-            other.member,
-        ))
-    });
+    outside.strays.sort_by_cached_key(|row| (row.cluster, row.what.clone(), row.id.clone(), row.member));
     outside.strays.dedup_by(|one, other| {
         (one.cluster, &one.driver, &one.id) == (other.cluster, &other.driver, &other.id)
     });

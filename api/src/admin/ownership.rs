@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use model::{
-    Command, Ident, Scope, View, cluster,
+    Command,
     command::Pin,
     id::ClusterId,
     peer::plan::{PlanRequest, Question},
@@ -20,11 +20,7 @@ use super::{
 };
 use crate::{
     error::Error,
-    rest::{
-        call::{Call, ident, require_one},
-        decode::Fields,
-        reply::Reply,
-    },
+    rest::{call::Call, decode::Fields, reply::Reply},
 };
 
 /// The time limit for checking with the leader whether a pin can be satisfied.
@@ -33,7 +29,7 @@ const REMARK: Duration = Duration::from_secs(1);
 /// `GET /v1/jeroboam/ownership?member=`: the ownership map, optionally for one member (0: unowned clusters).
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Map>, Error> {
     call.allow(RULE)?;
-    let member = call.query.get("member").map(|text| super::number("member", text)).transpose()?;
+    let member = super::optional_number(call, "member")?;
     let leases = leases(&call.app.handle, call.deadline).await;
     let reading = call.read().await?;
     let leader = call.app.handle.leadership().borrow().leader.map(|leader| leader.0);
@@ -45,15 +41,6 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Map>, Error> {
         Reply::json(&map)
     };
     call.scanner().whole(reply).await?
-}
-
-fn found(view: &(impl View + ?Sized), name: &str) -> Result<ClusterId, Error> {
-    Ok(match ident(name) {
-        Ident::Id(uuid) => ClusterId::new(uuid),
-        by_name @ Ident::Name(_) => {
-            require_one(cluster::query::find(view, by_name, Scope::All)?, "cluster", name)?.id
-        }
-    })
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -74,7 +61,7 @@ pub async fn remark(handle: &Handle, cluster: ClusterId, deadline: Instant) -> O
 
 async fn set(call: &Call<'_>, member: u64) -> Result<Reply<Pinned>, Error> {
     let reading = call.read_newest().await?;
-    let cluster = found(&*reading.view, call.param(0))?;
+    let cluster = super::require_cluster_id(&*reading.view, call.param(0))?;
     drop(reading);
     call.write(Command::Pin(Pin { cluster, member })).await?;
     let remark = if member == 0 { None } else { remark(&call.app.handle, cluster, call.deadline).await };

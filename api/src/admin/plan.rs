@@ -175,12 +175,8 @@ async fn ask(handle: &Handle, method: &str, body: Bytes, deadline: Instant) -> R
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Planned>, Error> {
     call.allow(RULE)?;
     let limit = u32::try_from(super::limit(call)?).unwrap_or(u32::MAX);
-    let number = |name: &str| {
-        let text = call.query.get(name);
-        text.map(|text| super::number(name, text)).transpose()
-    };
-    let without = number("without")?;
-    let drain = number("drain")?;
+    let without = super::optional_number(call, "without")?;
+    let drain = super::optional_number(call, "drain")?;
     let (question, member) = match (call.query.get("goal"), without, drain) {
         (None | Some("now"), None, None) => (Question::Now, 0),
         (Some("even"), None, None) => (Question::Even, 0),
@@ -196,10 +192,8 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Planned>, Error> {
     if !known {
         return Err(Error::missing(format!("there is no member {member}")));
     }
-    Reply::json(
-        &plan(&call.app.handle, PlanRequest { question: question.into(), member, limit }, call.deadline)
-            .await?,
-    )
+    let request = PlanRequest { question: question.into(), member, limit };
+    Reply::json(&plan(&call.app.handle, request, call.deadline).await?)
 }
 
 /// `POST /v1/jeroboam/rebalance`: starts a rebalance and returns its plan.

@@ -1,8 +1,10 @@
 //! The peer PKI on disk: the CA's directory, and one directory per member, which is copied to its host.
 //!
 //! ```text
-//! PKI/ca.pem  ca.key  cluster.id  secrets.key            from `jeroboam pki init`; only discovery needs ca.key on members
-//! PKI/member-N/ca.pem  member.pem  member.key  cluster.id  secrets.key    from `jeroboam pki member N`; this is `peer.tls_dir`
+//! PKI/            from `jeroboam pki init`; only discovery needs ca.key on members
+//!     ca.pem  ca.key  cluster.id  secrets.key
+//! PKI/member-N/   from `jeroboam pki member N`; this is `peer.tls_dir`
+//!     ca.pem  member.pem  member.key  cluster.id  secrets.key
 //! ```
 //! `secrets.key` is not a TLS key but the master key that all members share (see `encryption`). The Raft
 //! group's ID is chosen with the CA because it is part of every certificate's name; the first member reads it
@@ -224,17 +226,17 @@ fn missing(directory: &Path) -> Error {
 }
 
 fn read(path: &Path) -> Result<input::Text, Error> {
-    input::read(path).map_err(|error| Error::Certificates(error.to_string()))
+    input::read(path).map_err(Error::failed)
 }
 
 /// Reads the certificates of a PEM file.
 pub(crate) fn read_certificates(path: &Path) -> Result<String, Error> {
-    input::read_with(path, input::pem::certificates).map_err(|error| Error::Certificates(error.to_string()))
+    input::read_with(path, input::pem::certificates).map_err(Error::failed)
 }
 
 /// Reads the private key of a PEM file.
 pub(crate) fn read_key(path: &Path) -> Result<input::Text, Error> {
-    input::read_with(path, input::pem::private_key).map_err(|error| Error::Certificates(error.to_string()))
+    input::read_with(path, input::pem::private_key).map_err(Error::failed)
 }
 
 fn write(path: &Path, text: &str, mode: u32) -> Result<(), Error> {

@@ -47,6 +47,12 @@ pub enum Error {
     /// This many `doctor` checks failed.
     #[error("{0} of the checks failed")]
     ChecksFailed(usize),
+    /// The data directory cannot be used, because of this error.
+    #[error("{}", one_line(.0))]
+    Storage(#[source] anyhow::Error),
+    /// Another failure, which is only shown.
+    #[error("{}", one_line(.0))]
+    Failed(#[source] anyhow::Error),
     /// A system call failed.
     #[error("{what}: {source}")]
     System {
@@ -64,13 +70,23 @@ impl Error {
         move |source| Self::System { what, source }
     }
 
+    /// Wraps an error of the data directory.
+    pub(crate) fn storage(error: impl Into<anyhow::Error>) -> Self {
+        Self::Storage(error.into())
+    }
+
+    /// Wraps an error that is only shown.
+    pub(crate) fn failed(error: impl Into<anyhow::Error>) -> Self {
+        Self::Failed(error.into())
+    }
+
     /// Returns the exit status: 1 general failure, 2 configuration or usage, 3 data directory, 4 listen
     /// address, 5 fatal error.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Config(_) | Self::Cloud(openstack_client::Error::Settings(_)) => 2,
             Self::Client(error) => error.exit_code(),
-            Self::Directory(_) => 3,
+            Self::Directory(_) | Self::Storage(_) => 3,
             Self::Address { .. } => 4,
             Self::Fatal(_) => 5,
             _ => 1,
@@ -88,5 +104,32 @@ pub(crate) fn address_error(address: &str, key: &'static str) -> impl FnOnce(std
             _ => error.to_string(),
         };
         Error::Address { address, key, reason }
+    }
+}
+
+/// Returns an error and its causes as one line. Unlike `{:#}`, it does not repeat a cause that an error has in
+/// its own message.
+pub(crate) fn one_line(error: &anyhow::Error) -> String {
+    let mut line = error.to_string();
+    for cause in error.chain().skip(1) {
+        let message = cause.to_string();
+        if !line.contains(&message) {
+            line = format!("{line}: {message}");
+        }
+    }
+    line
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_cause_is_shown_once() {
+        let system = Error::system("a.pem")(std::io::Error::other("no space"));
+        let error = Error::failed(anyhow::Error::new(system).context("failed to save"));
+        assert_eq!(error.to_string(), "failed to save: a.pem: no space");
+        assert_eq!(error.exit_code(), 1);
+        assert_eq!(Error::storage(std::io::Error::other("damaged")).exit_code(), 3);
     }
 }

@@ -11,7 +11,7 @@ use futures::future::{join, join_all};
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
-use crate::Error;
+use crate::{Error, base::error::one_line};
 
 /// Puts checked files into use. It cannot fail, so several jobs can take effect together or not at all.
 pub(crate) type Apply = Box<dyn FnOnce() + Send>;
@@ -52,10 +52,11 @@ impl ReloadJob {
         (self.prepare)()
     }
 
-    async fn load(&self) -> Result<(), String> {
+    async fn load(&self) -> anyhow::Result<()> {
         let job = self.clone();
-        let prepared = spawn_blocking(move || job.prepare()).await.map_err(|panic| panic.to_string())?;
-        prepared.map(|apply| apply()).map_err(|error| error.to_string())
+        let apply = spawn_blocking(move || job.prepare()).await??;
+        apply();
+        Ok(())
     }
 }
 
@@ -76,7 +77,7 @@ async fn poll(job: &ReloadJob) {
     loop {
         let now = Some(read(&job.files).await);
         if now != seen || failure.is_some() {
-            let result = job.load().await.err();
+            let result = job.load().await.err().map(|error| one_line(&error));
             match &result {
                 None if seen.is_some() => tracing::info!(what = job.what, "reloaded changed files"),
                 Some(error) if now != seen || result != failure => {

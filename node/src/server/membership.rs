@@ -95,7 +95,10 @@ async fn start_with_discovery(
     platform: &Platform,
 ) -> Result<Started, Error> {
     let (store, joined) = plan::open_for_discovery(config, settings, disk.clone())?;
-    let group = store.as_ref().filter(|_| joined).map(|store| store.identity().cluster);
+    let group = match &store {
+        Some(store) if joined => Some(store.identity().cluster),
+        _ => None,
+    };
     let listener = platform
         .network
         .listen(&settings.listen)
@@ -109,7 +112,8 @@ async fn start_with_discovery(
         };
         let tls = local.member_tls(store.identity().cluster, MemberId(store.identity().member))?;
         let started = start_raft(config, boot(config, platform, store, Some(tls)), mode).await?;
-        local.attach(started.member.handle()).await.map(|()| started)
+        local.attach(started.member.handle()).await?;
+        Ok::<_, Error>(started)
     };
     let started = discovery.serve_during(|local| Box::pin(start(local))).await?;
     Ok(Started { discovery: Some(discovery), ..started })
@@ -128,10 +132,13 @@ async fn discover(
         Found::Group(token) => (token.cluster, token.member.0, StartMode::Join(token)),
     };
     let store = match unused {
-        Some(mut store) => store.directory.adopt(cluster, member).map(|()| store),
-        None => Store::create(disk, cluster, member).await,
+        Some(mut store) => {
+            store.directory.adopt(cluster, member).map_err(directory_error)?;
+            store
+        }
+        None => Store::create(disk, cluster, member).await.map_err(directory_error)?,
     };
-    Ok((store.map_err(directory_error)?, mode))
+    Ok((store, mode))
 }
 
 async fn start_raft(config: &Config, mut boot: Boot, mode: StartMode) -> Result<Started, Error> {
@@ -139,16 +146,12 @@ async fn start_raft(config: &Config, mut boot: Boot, mode: StartMode) -> Result<
     let join = Join::begin(config, &boot.store, &mode)?;
     let group = boot.store.identity().cluster;
     let number = MemberId(boot.store.identity().member);
-    let keeper =
-        RecordKeeper::new((!config.cluster.is_development).then(|| Records::of(config)), group, number);
+    let records = if config.cluster.is_development { None } else { Some(Records::of(config)) };
+    let keeper = RecordKeeper::new(records, group, number);
     boot.platform.network = keeper.guard(boot.platform.network.clone());
     if let StartMode::Join(token) = &mode {
-        keeper
-            .write(
-                Some(token.contacts.iter().map(|(member, address)| (member.0, address.clone())).collect()),
-                0,
-            )
-            .await;
+        let contacts = token.contacts.iter().map(|(member, address)| (member.0, address.clone()));
+        keeper.write(Some(contacts.collect()), 0).await;
     } else if has_had_peers(&*boot.store.state.view().map_err(directory_error)?) {
         keeper.write(None, 0).await;
     }
@@ -162,7 +165,7 @@ async fn start_raft(config: &Config, mut boot: Boot, mode: StartMode) -> Result<
     };
     let member = member.map_err(|error| match error {
         raft::Error::Storage(reason) => Error::Directory(reason),
-        other => Error::Membership(other.to_string()),
+        other => Error::failed(other),
     })?;
     if let Err(error) = require_recorded_peers(config, &member).await {
         member.stop().await;
@@ -215,6 +218,6 @@ pub(crate) fn directory_error(error: storage::Error) -> Error {
         // Space can be freed, so a supervisor should try again; the status of a bad directory tells it not
         // to.
         storage::Error::NoSpace { .. } => Error::Fatal(error.to_string()),
-        _ => Error::Directory(error.to_string()),
+        _ => Error::storage(error),
     }
 }

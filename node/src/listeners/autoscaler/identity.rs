@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use anyhow::{Context as _, Result, ensure};
 use drivers_core::CertificateAuthorities;
 use model::{cluster, cluster_secrets, id::ClusterId};
 use raft::{Consistency, Handle};
@@ -76,35 +77,27 @@ impl ClientCertVerifier for KeyHolder {
 
 /// Returns the cluster whose autoscaler has this certificate. It reads only the local state, so a stranger
 /// causes no call to a member.
-pub(super) async fn authenticate(
-    handle: &Handle,
-    certificate: &CertificateDer<'_>,
-) -> Result<ClusterId, String> {
-    let id = named_cluster(certificate).ok_or("the client certificate names no cluster")?;
-    let view = handle
-        .read(Consistency::Stale, Instant::now() + READ_TIMEOUT)
-        .await
-        .map_err(|error| error.to_string())?
-        .view;
-    let cluster = cluster::query::by_id(&*view, id).map_err(|fault| fault.to_string())?;
-    if !cluster.is_some_and(|cluster| {
+pub(super) async fn authenticate(handle: &Handle, certificate: &CertificateDer<'_>) -> Result<ClusterId> {
+    let id = named_cluster(certificate).context("the client certificate names no cluster")?;
+    let view = handle.read(Consistency::Stale, Instant::now() + READ_TIMEOUT).await?.view;
+    let is_autoscaled = cluster::query::by_id(&*view, id)?.is_some_and(|cluster| {
         cluster.driver == drivers_openstack::NAME && drivers_openstack::scaling::is_enabled(&cluster.wanted)
-    }) {
-        return Err(format!(
-            "there is no cluster {id} of the driver openstack with the label auto_scaling_enabled"
-        ));
-    }
-    let secrets = cluster_secrets::query::of(&*view, id).map_err(|fault| fault.to_string())?;
+    });
+    ensure!(
+        is_autoscaled,
+        "there is no cluster {id} of the driver openstack with the label auto_scaling_enabled"
+    );
+    let secrets = cluster_secrets::query::of(&*view, id)?;
     let trusted =
         CertificateAuthorities::new(secrets, None, false).trusted(cluster_secrets::Purpose::Cluster);
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(CertificateDer::pem_slice_iter(trusted.as_bytes()).flatten());
     let verifier =
         WebPkiClientVerifier::builder_with_provider(roots.into(), aws_lc_rs::default_provider().into())
-            .build();
+            .build()?;
     let now = UnixTime::since_unix_epoch(Duration::from_millis(handle.platform().wall.now_ms()));
-    let verified = verifier.map_err(|error| error.to_string())?.verify_client_cert(certificate, &[], now);
-    verified.map(|_| id).map_err(|error| format!("cluster {id}: {error}"))
+    verifier.verify_client_cert(certificate, &[], now).with_context(|| format!("cluster {id}"))?;
+    Ok(id)
 }
 
 fn named_cluster(certificate: &[u8]) -> Option<ClusterId> {

@@ -15,6 +15,7 @@ use std::{
     time::Duration,
 };
 
+use anyhow::{Context as _, anyhow, bail};
 use hyper::{server::conn::http2, service::service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use model::id::ClusterId;
@@ -34,7 +35,7 @@ use crate::{
     Error,
     base::{
         config::{self, Config},
-        error::address_error,
+        error::{address_error, one_line},
         reload::ReloadJob,
     },
     listeners::{
@@ -110,15 +111,19 @@ impl AutoscalerServer {
         let mut tasks = JoinSet::new();
         while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
             while tasks.try_join_next().is_some() {}
-            let Ok((io, from)) = accepted
-                .inspect_err(|error| tracing::warn!(%error, "failed to accept an autoscaler's connection"))
-            else {
-                sleep(ACCEPT_RETRY_DELAY).await;
-                continue;
+            let (io, from) = match accepted {
+                Ok(connection) => connection,
+                Err(error) => {
+                    tracing::warn!(%error, "failed to accept an autoscaler's connection");
+                    sleep(ACCEPT_RETRY_DELAY).await;
+                    continue;
+                }
             };
-            let permit = sources
-                .try_acquire(source_limit::address(&from), per_source)
-                .filter(|_| tasks.len() < settings.connections);
+            let permit = if tasks.len() < settings.connections {
+                sources.try_acquire(source_limit::address(&from), per_source)
+            } else {
+                None
+            };
             let Some(permit) = permit else {
                 tracing::debug!(
                     from,
@@ -128,8 +133,8 @@ impl AutoscalerServer {
             };
             let shared = Arc::clone(&shared);
             tasks.spawn(async move {
-                if let Err(reason) = Box::pin(shared.serve(io)).await {
-                    tracing::debug!(from, reason, "an autoscaler's connection has ended");
+                if let Err(error) = Box::pin(shared.serve(io)).await {
+                    tracing::debug!(from, reason = one_line(&error), "an autoscaler's connection has ended");
                 }
                 drop(permit);
             });
@@ -139,24 +144,20 @@ impl AutoscalerServer {
 }
 
 impl Shared {
-    async fn serve(&self, io: BoxedIo) -> Result<(), String> {
-        let io = timeout(HANDSHAKE_TIMEOUT, self.tls.acceptor().accept(io))
-            .await
-            .map_err(|_| "TLS handshake timed out".to_owned())?;
-        let io = io.map_err(|error| format!("TLS handshake failed: {error}"))?;
-        let certificate = io
-            .get_ref()
-            .1
-            .peer_certificates()
-            .and_then(<[_]>::first)
-            .cloned()
-            .ok_or("there is no client certificate")?;
+    async fn serve(&self, io: BoxedIo) -> anyhow::Result<()> {
+        let Ok(handshake) = timeout(HANDSHAKE_TIMEOUT, self.tls.acceptor().accept(io)).await else {
+            bail!("TLS handshake timed out");
+        };
+        let io = handshake.context("TLS handshake failed")?;
+        let (_, session) = io.get_ref();
+        let chain = session.peer_certificates().unwrap_or_default();
+        let certificate = chain.first().context("there is no client certificate")?.clone();
         let id = identity::authenticate(&self.handle, &certificate).await?;
         let cluster = self.connect(id);
         let _permit = cluster
             .connections
             .try_acquire()
-            .map_err(|_| format!("cluster {id} has too many connections"))?;
+            .map_err(|_| anyhow!("cluster {id} has too many connections"))?;
         let service = service_fn(|request| {
             let cluster = Arc::clone(&cluster);
             async move {
@@ -177,7 +178,7 @@ impl Shared {
             }
         };
         tokio::select! {
-            ended = builder.serve_connection(TokioIo::new(io), service) => ended.map_err(|error| error.to_string()),
+            ended = builder.serve_connection(TokioIo::new(io), service) => Ok(ended?),
             revoked = revoked => revoked,
         }
     }

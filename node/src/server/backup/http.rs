@@ -22,18 +22,24 @@ use super::{
     progress::Progress,
     stream::{BUFFER_BYTES, READ_POLL, WRITE_TIMEOUT, copy_verified},
 };
-use crate::Error;
+use crate::{Error, base::error::one_line};
 
 /// Longer than a member waits for a previous backup and for a quorum.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Hands the bytes of a blocking thread to the response.
-struct ChannelWriter(mpsc::Sender<Bytes>, Handle);
+struct ChannelWriter {
+    sender: mpsc::Sender<Bytes>,
+    runtime: Handle,
+}
 
 impl Write for ChannelWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let sent = self.1.block_on(self.0.send_timeout(Bytes::copy_from_slice(bytes), WRITE_TIMEOUT));
-        sent.map(|()| bytes.len()).map_err(|_| io::Error::other("the client is gone, or reads nothing"))
+        let send = self.sender.send_timeout(Bytes::copy_from_slice(bytes), WRITE_TIMEOUT);
+        match self.runtime.block_on(send) {
+            Ok(()) => Ok(bytes.len()),
+            Err(_) => Err(io::Error::other("the client is gone, or reads nothing")),
+        }
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -45,14 +51,14 @@ impl Write for ChannelWriter {
 pub(crate) async fn send(
     backups: &Backups,
     user: String,
-) -> Result<BoxStream<'static, io::Result<Bytes>>, String> {
+) -> anyhow::Result<BoxStream<'static, io::Result<Bytes>>> {
     let started = backups.start().await?;
     let (sender, mut receiver) = mpsc::channel(1);
     tracing::info!(user, "sending a backup through the API");
-    let written =
-        started.write(BufWriter::with_capacity(BUFFER_BYTES, ChannelWriter(sender, Handle::current())));
+    let output = ChannelWriter { sender, runtime: Handle::current() };
+    let written = started.write(BufWriter::with_capacity(BUFFER_BYTES, output));
     let failure = written.map(move |result| {
-        let reason = result.err()?;
+        let reason = one_line(&result.err()?);
         tracing::warn!(user, reason, "failed to send a backup through the API");
         Some(Err(io::Error::other(reason)))
     });
@@ -85,9 +91,8 @@ impl Read for BodyReader<'_> {
 /// # Errors
 /// Fails if the API refuses, or the backup does not arrive intact.
 pub(crate) fn receive(api: &Api, target: &mut impl Write, stop: CancellationToken) -> Result<Summary, Error> {
-    let opened = api.block_on(
-        stop.run_until_cancelled(api.open(&Request::get(&["jeroboam", "backup"])?.timeout(START_TIMEOUT))),
-    );
+    let request = Request::get(&["jeroboam", "backup"])?.timeout(START_TIMEOUT);
+    let opened = api.block_on(stop.run_until_cancelled(api.open(&request)));
     let body =
         opened.ok_or_else(|| Error::Refused("no backup was saved: interrupted by a signal".to_owned()))??;
     let input = Progress::new(BodyReader { api, body, chunk: Bytes::new() }, "saving", None, stop);

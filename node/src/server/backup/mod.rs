@@ -17,6 +17,7 @@ use std::{
     time::Duration,
 };
 
+use anyhow::{Result, anyhow, bail};
 use raft::{Handle, backup::Backup};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
@@ -55,18 +56,17 @@ impl Backups {
         Self { handle, reserve, turn: Arc::new(Semaphore::new(1)) }
     }
 
-    async fn start(&self) -> Result<Started, String> {
+    async fn start(&self) -> Result<Started> {
         let Ok(Ok(turn)) = timeout(QUEUE_TIMEOUT, self.turn.clone().acquire_owned()).await else {
-            return Err("this member is still writing another backup; try again later, or on another member"
-                .to_owned());
+            bail!("this member is still writing another backup; try again later, or on another member");
         };
         let backup =
             Backup::begin(&self.handle, Instant::now() + READ_TIMEOUT).await.map_err(
                 |error| match error {
                     raft::Error::Timeout | raft::Error::NoLeader { .. } => {
-                        "no quorum confirms that this member's state is current".to_owned()
+                        anyhow!("no quorum confirms that this member's state is current")
                     }
-                    other => other.to_string(),
+                    other => other.into(),
                 },
             )?;
         Ok(Started { backup, turn })
@@ -76,20 +76,16 @@ impl Backups {
 impl Started {
     /// Writes the backup on a blocking thread, and returns the output. Dropping the future ends the thread at
     /// its next write.
-    async fn write<W: Write + Send + 'static>(
-        self,
-        output: W,
-    ) -> Result<(storage::backup::Summary, W), String> {
+    async fn write<W: Write + Send + 'static>(self, output: W) -> Result<(storage::backup::Summary, W)> {
         let Self { backup, turn } = self;
         let stop = CancellationToken::new();
         let _stop_on_drop = stop.clone().drop_guard();
         blocking(move || {
             let mut output = Stoppable { output, stop };
-            let summary = backup.write(&mut output).map_err(|error| error.to_string());
-            let summary = summary
-                .and_then(|summary| output.flush().map(|()| summary).map_err(|error| error.to_string()));
+            let summary = backup.write(&mut output)?;
+            output.flush()?;
             drop(turn);
-            summary.map(|summary| (summary, output.output))
+            anyhow::Ok((summary, output.output))
         })
         .await
     }
@@ -97,12 +93,10 @@ impl Started {
 
 /// Runs file operations off the runtime's workers; a backup directory may be on a network file system that
 /// hangs.
-async fn blocking<T: Send + 'static, E: ToString>(
+async fn blocking<T: Send + 'static, E: Into<anyhow::Error>>(
     work: impl FnOnce() -> Result<T, E> + Send + 'static,
-) -> Result<T, String> {
-    tokio::task::spawn_blocking(move || work().map_err(|error| error.to_string()))
-        .await
-        .map_err(|error| error.to_string())?
+) -> Result<T> {
+    tokio::task::spawn_blocking(move || work().map_err(Into::into)).await?
 }
 
 struct Stoppable<W> {

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::{Backups, Target, blocking, file::PARTIAL, metrics::Metrics};
-use crate::base::config::Schedule;
+use crate::base::{config::Schedule, error::one_line};
 
 /// The delay after a failure, unless the interval is shorter.
 const RETRY_DELAY: Duration = Duration::from_secs(300);
@@ -63,7 +63,8 @@ impl Scheduler {
             let began = Instant::now();
             let delay = match self.save().await {
                 Ok(()) => self.interval.saturating_sub(began.elapsed()),
-                Err(reason) => {
+                Err(error) => {
+                    let reason = one_line(&error);
                     self.metrics.failures.inc();
                     tracing::error!(directory = %self.files.directory.display(), reason, "the scheduled backup failed");
                     self.interval.min(RETRY_DELAY)
@@ -86,12 +87,15 @@ impl Scheduler {
     }
 
     async fn wait_until_ready(&self) {
-        for _ in (0..READY_SECONDS).take_while(|_| self.backups.handle.unready().is_some()) {
+        for _ in 0..READY_SECONDS {
+            if self.backups.handle.unready().is_none() {
+                return;
+            }
             sleep(Duration::from_secs(1)).await;
         }
     }
 
-    async fn save(&self) -> Result<(), String> {
+    async fn save(&self) -> anyhow::Result<()> {
         let began = Instant::now();
         let started = self.backups.start().await?;
         let created = timestamp(started.backup.header().created_ms);
@@ -99,7 +103,9 @@ impl Scheduler {
         let files = self.files.clone();
         let reserve = self.backups.reserve.clone();
         let target = blocking(move || {
-            files.create(created).and_then(|mut target| target.respect(&reserve).map(|()| target))
+            let mut target = files.create(created)?;
+            target.respect(&reserve)?;
+            io::Result::Ok(target)
         })
         .await?;
         let (summary, target) = started.write(target).await?;
@@ -109,9 +115,9 @@ impl Scheduler {
         self.metrics.last_size.set(summary.bytes);
         tracing::info!(file = %path.display(), index = summary.header.index, bytes = summary.bytes, "saved a scheduled backup");
         let files = self.files.clone();
-        if let Err(reason) = blocking(move || files.prune(&path)).await {
+        if let Err(error) = blocking(move || files.prune(&path)).await {
             self.metrics.failures.inc();
-            tracing::error!(reason, "failed to remove old backups");
+            tracing::error!(reason = one_line(&error), "failed to remove old backups");
         }
         Ok(())
     }
@@ -175,7 +181,10 @@ impl Files {
     /// last.
     fn prune(&self, newest: &Path) -> io::Result<()> {
         let others = self.list()?.into_iter().rev().filter(|(_, path)| path != newest);
-        others.skip(self.keep.saturating_sub(1)).try_for_each(|(_, path)| fs::remove_file(path))
+        for (_, path) in others.skip(self.keep.saturating_sub(1)) {
+            fs::remove_file(path)?;
+        }
+        Ok(())
     }
 }
 

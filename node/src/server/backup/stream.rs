@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use anyhow::anyhow;
 use serde::{Deserialize, Serialize};
 use storage::backup::{Reader, Summary};
 use tokio::{io::AsyncWriteExt as _, net::UnixStream, time::timeout};
@@ -18,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Backups, Reserve, Started, progress::Progress};
 use crate::{
     Error,
+    base::error::one_line,
     server::control::{self, Reply, Request},
 };
 
@@ -40,12 +42,12 @@ pub(crate) async fn send(backups: &Backups, mut stream: UnixStream) {
     let started = backups.start().await;
     let reply = match &started {
         Ok(_) => Reply::Done(serde_json::json!(Accepted { space_reserve_bytes: backups.reserve.bytes })),
-        Err(reason) => Reply::Refused(reason.clone()),
+        Err(error) => Reply::Refused(one_line(error)),
     };
     let line = serde_json::json!(reply).to_string() + "\n";
     let sent = match timeout(WRITE_TIMEOUT, stream.write_all(line.as_bytes())).await {
         Ok(Ok(())) => async { send_rows(started?, stream).await }.await,
-        _ => Err("the client is gone".to_owned()),
+        _ => Err(anyhow!("the client is gone")),
     };
     match sent {
         Ok(summary) => tracing::info!(
@@ -53,17 +55,17 @@ pub(crate) async fn send(backups: &Backups, mut stream: UnixStream) {
             bytes = summary.bytes,
             "sent a backup to the command line"
         ),
-        Err(reason) => tracing::warn!(reason, "failed to send a backup to the command line"),
+        Err(error) => {
+            tracing::warn!(reason = one_line(&error), "failed to send a backup to the command line")
+        }
     }
 }
 
-async fn send_rows(started: Started, stream: UnixStream) -> Result<Summary, String> {
-    let blocking = stream.into_std().and_then(|stream| {
-        stream.set_nonblocking(false)?;
-        stream.set_write_timeout(Some(WRITE_TIMEOUT))?;
-        Ok(stream)
-    });
-    let (summary, _) = started.write(blocking.map_err(|error| error.to_string())?).await?;
+async fn send_rows(started: Started, stream: UnixStream) -> anyhow::Result<Summary> {
+    let stream = stream.into_std()?;
+    stream.set_nonblocking(false)?;
+    stream.set_write_timeout(Some(WRITE_TIMEOUT))?;
+    let (summary, _) = started.write(stream).await?;
     Ok(summary)
 }
 
@@ -83,7 +85,8 @@ pub(crate) fn receive<W: Write>(
     stream.set_read_timeout(Some(READ_POLL)).map_err(failed())?;
     let mut input = BufReader::with_capacity(BUFFER_BYTES, Progress::new(stream, "saving", None, stop));
     let mut line = Vec::new();
-    if input.by_ref().take(MAX_REPLY_BYTES).read_until(b'\n', &mut line).map_err(failed())? == 0 {
+    let length = input.by_ref().take(MAX_REPLY_BYTES).read_until(b'\n', &mut line).map_err(failed())?;
+    if length == 0 {
         return Err(Error::Unreachable("the member stopped before it responded".to_owned()));
     }
     let accepted: Accepted = control::decode_reply(&line)?;

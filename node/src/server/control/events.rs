@@ -1,5 +1,6 @@
 //! A cluster's event history, for `jeroboam events`.
 
+use anyhow::{Context as _, Result, bail};
 use model::{
     Ident, Scope, View, cluster,
     event::{
@@ -8,28 +9,25 @@ use model::{
     },
     id::ClusterId,
 };
-use raft::{Consistency, Handle};
-use tokio::time::Instant;
+use raft::Handle;
 
-use super::wire::{EventPage, EventQuery, EventRow};
+use super::{
+    handler::{read, refused},
+    wire::{EventPage, EventQuery, EventRow},
+};
 
 /// The maximum number of events in one response.
 const PAGE: usize = 500;
 
 /// Returns one page of a cluster's events.
-pub(super) async fn page(
-    handle: &Handle,
-    request: &EventQuery,
-    deadline: Instant,
-) -> Result<EventPage, String> {
-    let reading =
-        handle.read(Consistency::Linearizable, deadline).await.map_err(|error| error.to_string())?;
+pub(super) async fn page(handle: &Handle, request: &EventQuery) -> Result<EventPage> {
+    let reading = read(handle).await?;
     let view = &*reading.view;
     let (id, name) = find(view, &request.bay)?;
     let after = match &request.after {
         None => (0, 0),
         Some(text) => parse_cursor(text)
-            .ok_or_else(|| format!("{text} is neither an event ID (such as 120:0) nor a log index"))?,
+            .with_context(|| format!("{text} is neither an event ID (such as 120:0) nor a log index"))?,
     };
     let wanted = EventFilter {
         after,
@@ -39,14 +37,10 @@ pub(super) async fn page(
         limit: PAGE.min(usize::try_from(request.limit).unwrap_or(PAGE)),
         scope: Scope::All,
     };
-    let story = query::story(view, id, &wanted).map_err(|fault| fault.to_string())?;
-    if name.is_none()
-        && story.events.is_empty()
-        && request.after.is_none()
-        && request.kind.is_empty()
-        && request.since_ms == 0
-    {
-        return Err(format!("cluster {} does not exist and has no retained events", request.bay));
+    let story = query::story(view, id, &wanted)?;
+    let is_filtered = request.after.is_some() || !request.kind.is_empty() || request.since_ms != 0;
+    if name.is_none() && story.events.is_empty() && !is_filtered {
+        bail!("cluster {} does not exist and has no retained events", request.bay);
     }
     let last_name =
         story.events.iter().find(|event| event.object == "cluster").map(|event| event.name.clone());
@@ -59,13 +53,13 @@ pub(super) async fn page(
 }
 
 /// Returns the cluster's ID, and its name unless it has been deleted.
-fn find(view: &dyn View, text: &str) -> Result<(ClusterId, Option<String>), String> {
+fn find(view: &dyn View, text: &str) -> Result<(ClusterId, Option<String>)> {
     let ident = Ident::parse(text);
-    let found = cluster::query::find(view, ident, Scope::All).map_err(|fault| fault.to_string())?;
+    let found = cluster::query::find(view, ident, Scope::All)?;
     match (found.required("cluster", text), ident) {
         (Ok(cluster), _) => Ok((cluster.id, Some(cluster.wanted.name))),
         (Err(_), Ident::Id(uuid)) => Ok((ClusterId::new(uuid), None)),
-        (Err(refusal), Ident::Name(_)) => Err(refusal.message),
+        (Err(refusal), Ident::Name(_)) => Err(refused(refusal)),
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::{sync::Weak, time::Duration};
 
-use api::{Control, Operator};
+use anyhow::{Context as _, Result, bail, ensure};
+use api::{Control, Operator, members};
 use async_trait::async_trait;
-use model::{Actor, Command, MemberId, command::MemberDrain};
-use raft::Handle;
+use model::{Actor, Command, MemberId, Refusal, command::MemberDrain};
+use raft::{Consistency, Handle, Reading};
 use secrets::Keyring;
 use serde::Serialize;
 use serde_json::Value;
@@ -17,16 +18,16 @@ use super::{
     report, template,
     wire::{Digest, Empty},
 };
-use crate::server::{
-    backup::{self, Backups},
-    diagnostics::{self, Diagnostics},
+use crate::{
+    base::{config::is_dialable, error::one_line},
+    server::{
+        backup::{self, Backups},
+        diagnostics::{self, Diagnostics},
+    },
 };
 
-/// A change of the membership waits for a learner to catch up at most this long.
-const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// The timeout of all other requests.
-pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout of all requests but changes of the membership.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The handler of control requests.
 #[derive(Debug)]
@@ -57,137 +58,129 @@ impl ControlHandler {
             all_projects: true,
             ..Actor::default()
         };
-        self.dispatch(request, &Operator { actor, key: None }).await.unwrap_or_else(Reply::Refused)
+        self.answer(request, &Operator { actor, key: None }).await
     }
 
-    async fn dispatch(&self, request: Request, operator: &Operator) -> Result<Reply, String> {
+    async fn answer(&self, request: Request, operator: &Operator) -> Reply {
+        match self.dispatch(request, operator).await {
+            Ok(reply) => reply,
+            Err(error) => Reply::Refused(one_line(&error)),
+        }
+    }
+
+    async fn dispatch(&self, request: Request, operator: &Operator) -> Result<Reply> {
         tracing::debug!(?request, user = operator.actor.user_id, "control request");
         let handle = &self.handle;
-        let change = Instant::now() + MEMBERSHIP_TIMEOUT;
-        let changed = match request {
-            Request::Status { bays } => return done(report::report(handle, bays).await?),
-            Request::Token { valid_ms } => return self.invite(Duration::from_millis(valid_ms)).await,
-            Request::Template { template } => {
-                return done(template::spec(handle, template.as_deref()).await?);
-            }
-            Request::Events(asked) => {
-                return done(events::page(handle, &asked, Instant::now() + REQUEST_TIMEOUT).await?);
-            }
-            Request::Backup => {
-                return Err("a backup has a route of its own; use jeroboam backup save".to_owned());
-            }
-            Request::Snapshot => return self.snapshot().await,
-            Request::FinalizeUpgrade => return self.finalize_upgrade(operator).await,
+        let change = members::change_deadline();
+        match request {
+            Request::Status { bays } => done(report::report(handle, bays).await?),
+            Request::Token { valid_ms } => self.invite(Duration::from_millis(valid_ms)).await,
+            Request::Template { template } => done(template::spec(handle, template.as_deref()).await?),
+            Request::Events(asked) => done(events::page(handle, &asked).await?),
+            Request::Backup => bail!("a backup has a route of its own; use jeroboam backup save"),
+            Request::Snapshot => self.snapshot().await,
+            Request::FinalizeUpgrade => self.finalize_upgrade(operator).await,
             Request::Digest => {
-                let (index, digest) = raft::platform::blocking(|| handle.digest()).map_err(error_message)?;
-                return done(Digest { index, digest });
+                let (index, digest) = raft::platform::blocking(|| handle.digest())?;
+                done(Digest { index, digest })
             }
             Request::Operations { cluster, stuck, limit } => {
-                return done(operations::list(handle, cluster.as_deref(), stuck, limit).await?);
+                done(operations::list(handle, cluster.as_deref(), stuck, limit).await?)
             }
-            Request::Operation { id } => return done(operations::show(handle, &id).await?),
-            Request::Pause { id, paused } => {
-                return done(operations::pause(handle, operator, &id, paused).await?);
-            }
-            Request::Cancel { id } => return done(operations::cancel(handle, operator, &id).await?),
-            Request::Retry { id } => return done(operations::retry(handle, operator, &id).await?),
-            Request::Supersede { id, by } => {
-                return done(operations::supersede(handle, operator, &id, by).await?);
-            }
+            Request::Operation { id } => done(operations::show(handle, &id).await?),
+            Request::Pause { id, paused } => done(operations::pause(handle, operator, &id, paused).await?),
+            Request::Cancel { id } => done(operations::cancel(handle, operator, &id).await?),
+            Request::Retry { id } => done(operations::retry(handle, operator, &id).await?),
+            Request::Supersede { id, by } => done(operations::supersede(handle, operator, &id, by).await?),
             Request::ForceDelete { cluster } => {
-                return done(operations::force_delete(handle, operator, &cluster).await?);
+                done(operations::force_delete(handle, operator, &cluster).await?)
             }
-            Request::Orphans { limit } => return done(operations::orphans(handle, limit).await?),
+            Request::Orphans { limit } => done(operations::orphans(handle, limit).await?),
             Request::ResetStatus { cluster, status, reason } => {
-                operations::reset_status(handle, operator, &cluster, &status, reason).await?;
-                return done(Empty {});
+                empty(operations::reset_status(handle, operator, &cluster, &status, reason).await)
             }
-            Request::Secrets => return done(keys::encryption(handle).await?),
+            Request::Secrets => done(keys::encryption(handle).await?),
             Request::SecretsRotate { unasked } => {
-                return done(keys::rotate(handle, operator, self.keyring()?, unasked).await?);
+                done(keys::rotate(handle, operator, self.keyring()?, unasked).await?)
             }
             Request::SecretsReseal { bay } => {
-                return done(reencrypt(handle, operator, self.keyring()?, bay.as_deref()).await?);
+                done(reencrypt(handle, operator, self.keyring()?, bay.as_deref()).await?)
             }
-            Request::Drain { member, draining } => return self.drain(operator, member, draining).await,
+            Request::Drain { member, draining } => self.drain(operator, member, draining).await,
             Request::Diagnostics { member } => {
-                return done(diagnostics::collect(handle, member.map_or(handle.member(), MemberId)).await?);
+                let member = member.map_or(handle.member(), MemberId);
+                done(diagnostics::collect(handle, member).await?)
             }
-            Request::Reload => return self.reload().await,
-            Request::Map => return done(ownership::map(handle).await?),
-            Request::Plan { question, limit } => {
-                return done(ownership::plan(handle, question, limit).await?);
+            Request::Reload => self.reload().await,
+            Request::Map => done(ownership::map(handle).await?),
+            Request::Plan { question, limit } => done(ownership::plan(handle, question, limit).await?),
+            Request::Rebalance => done(api::plan::rebalance(handle, deadline()).await?),
+            Request::Pin { bay, member } => done(ownership::pin(handle, operator, &bay, member).await?),
+            Request::Promote { member } => empty(handle.promote(MemberId(member), change).await),
+            Request::Demote { member } => empty(handle.demote(MemberId(member), change).await),
+            Request::Replace { old, new } => {
+                empty(handle.replace(MemberId(old), MemberId(new), change).await)
             }
-            Request::Rebalance => return done(ownership::rebalance(handle).await?),
-            Request::Pin { bay, member } => {
-                return done(ownership::pin(handle, operator, &bay, member).await?);
-            }
-            Request::Promote { member } => handle.promote(MemberId(member), change).await,
-            Request::Demote { member } => handle.demote(MemberId(member), change).await,
-            Request::Replace { old, new } => handle.replace(MemberId(old), MemberId(new), change).await,
             Request::SetAddress { member, peer } => {
-                handle.set_address(MemberId(member), peer_address(peer)?, change).await
+                ensure!(is_dialable(&peer), "{peer:?} is not a peer address; write HOST:PORT");
+                empty(handle.set_address(MemberId(member), peer, change).await)
             }
-            Request::Remove { member } => handle.remove(MemberId(member), change).await,
+            Request::Remove { member } => empty(handle.remove(MemberId(member), change).await),
             #[cfg(feature = "faults")]
-            Request::Fault { orders } => {
-                crate::faults::arm(&orders)?;
-                return done(Empty {});
-            }
+            Request::Fault { orders } => empty(crate::faults::arm(&orders).map_err(anyhow::Error::msg)),
             #[cfg(feature = "faults")]
             Request::FaultClear => {
                 crate::faults::disarm();
-                return done(Empty {});
+                done(Empty {})
             }
             #[cfg(feature = "faults")]
-            Request::Faults => return done(crate::faults::armed()),
-            Request::Transfer { to } => {
-                match (handle.transfer_leader(to.map(MemberId), Instant::now() + REQUEST_TIMEOUT).await, to) {
-                    (Err(raft::Error::Timeout), Some(to)) => {
-                        return Err(format!(
-                            "timed out waiting for member {to} to lead; `jeroboam status` shows the leader"
-                        ));
-                    }
-                    (transferred, _) => transferred,
-                }
-            }
-        };
-        changed.map_err(error_message)?;
-        done(Empty {})
+            Request::Faults => done(crate::faults::armed()),
+            Request::Transfer { to } => self.transfer_leader(to).await,
+        }
     }
 
-    fn keyring(&self) -> Result<&Keyring, &'static str> {
-        self.keyring.as_ref().ok_or("this member has no master key; set secrets.key_file")
+    async fn transfer_leader(&self, to: Option<u64>) -> Result<Reply> {
+        let transferred = self.handle.transfer_leader(to.map(MemberId), deadline()).await;
+        if let Some(to) = to
+            && matches!(transferred, Err(raft::Error::Timeout))
+        {
+            bail!("timed out waiting for member {to} to lead; `jeroboam status` shows the leader");
+        }
+        empty(transferred)
     }
 
-    async fn invite(&self, valid: Duration) -> Result<Reply, String> {
-        let token =
-            self.handle.create_token(valid, Instant::now() + REQUEST_TIMEOUT).await.map_err(error_message)?;
+    fn keyring(&self) -> Result<&Keyring> {
+        self.keyring.as_ref().context("this member has no master key; set secrets.key_file")
+    }
+
+    async fn invite(&self, valid: Duration) -> Result<Reply> {
+        let token = self.handle.create_token(valid, deadline()).await?;
         done(Invitation { member: token.member.0, token: token.to_string(), insecure: self.insecure })
     }
 
-    async fn reload(&self) -> Result<Reply, String> {
-        let reloaded = diagnostics::upgrade(&self.diagnostics)?.reload().await;
-        done(reloaded.map_err(|error| format!("{error}; nothing was reloaded"))?)
+    async fn reload(&self) -> Result<Reply> {
+        let diagnostics = diagnostics::upgrade(&self.diagnostics).map_err(anyhow::Error::msg)?;
+        match diagnostics.reload().await {
+            Ok(reloaded) => done(reloaded),
+            Err(error) => bail!("{error}; nothing was reloaded"),
+        }
     }
 
-    async fn snapshot(&self) -> Result<Reply, String> {
-        self.handle.compact().await.map_err(error_message)?;
+    async fn snapshot(&self) -> Result<Reply> {
+        self.handle.compact().await?;
         let status = self.handle.status();
         done(SnapshotTaken { snapshot: status.snapshot, purged: status.purged })
     }
 
-    async fn finalize_upgrade(&self, operator: &Operator) -> Result<Reply, String> {
-        let previous_version = self
-            .handle
-            .finalize_upgrade(Some(operator.actor.clone()), Instant::now() + REQUEST_TIMEOUT)
-            .await
-            .map_err(error_message)?;
+    async fn finalize_upgrade(&self, operator: &Operator) -> Result<Reply> {
+        let previous_version = self.handle.finalize_upgrade(Some(operator.actor.clone()), deadline()).await?;
         done(Finalized { previous_version, cluster_version: model::VERSION })
     }
 
-    async fn drain(&self, operator: &Operator, member: u64, draining: bool) -> Result<Reply, String> {
-        write(&self.handle, operator, Command::MemberDrain(MemberDrain { member, draining })).await?;
+    async fn drain(&self, operator: &Operator, member: u64, draining: bool) -> Result<Reply> {
+        let drain = MemberDrain { member, draining };
+        let outcome = members::set_draining(&self.handle, Some(operator), drain, deadline()).await?;
+        outcome.into_result().map_err(refused)?;
         done(Empty {})
     }
 }
@@ -201,7 +194,7 @@ impl Control for ControlHandler {
                 "this command concerns one member: run it on that member's host, with --data-dir".to_owned(),
             )
         } else {
-            self.dispatch(request, operator).await.unwrap_or_else(Reply::Refused)
+            self.answer(request, operator).await
         };
         serde_json::to_value(reply)
     }
@@ -210,35 +203,37 @@ impl Control for ControlHandler {
         &self,
         operator: &Operator,
     ) -> Result<futures::stream::BoxStream<'static, std::io::Result<bytes::Bytes>>, String> {
-        backup::http::send(&self.backups, operator.actor.user_id.clone()).await
+        let sending = backup::http::send(&self.backups, operator.actor.user_id.clone()).await;
+        sending.map_err(|error| one_line(&error))
     }
 }
 
 /// Proposes a command on behalf of an operator.
-pub(super) async fn write(
-    handle: &Handle,
-    operator: &Operator,
-    command: Command,
-) -> Result<model::Done, String> {
-    let written = handle
-        .write(operator.write(command), Instant::now() + REQUEST_TIMEOUT)
-        .await
-        .map_err(error_message)?;
-    written.outcome.into_result().map_err(|refusal| refusal.message)
+pub(super) async fn write(handle: &Handle, operator: &Operator, command: Command) -> Result<model::Done> {
+    let written = handle.write(operator.write(command), deadline()).await?;
+    written.outcome.into_result().map_err(refused)
 }
 
-fn peer_address(text: String) -> Result<String, String> {
-    if crate::base::config::is_dialable(&text) {
-        Ok(text)
-    } else {
-        Err(format!("{text:?} is not a peer address; write HOST:PORT"))
-    }
+/// Reads the state with every write that was acknowledged before.
+pub(super) async fn read(handle: &Handle) -> Result<Reading, raft::Error> {
+    handle.read(Consistency::Linearizable, deadline()).await
 }
 
-pub(super) fn error_message(error: raft::Error) -> String {
-    error.to_string()
+/// Returns the deadline of a read or a write that begins now.
+pub(super) fn deadline() -> Instant {
+    Instant::now() + REQUEST_TIMEOUT
 }
 
-fn done(result: impl Serialize) -> Result<Reply, String> {
-    serde_json::to_value(result).map(Reply::Done).map_err(|error| error.to_string())
+pub(super) fn refused(refusal: Refusal) -> anyhow::Error {
+    anyhow::Error::msg(refusal.message)
+}
+
+fn done(result: impl Serialize) -> Result<Reply> {
+    Ok(Reply::Done(serde_json::to_value(result)?))
+}
+
+/// Replies to a change that has no result.
+fn empty(changed: Result<(), impl Into<anyhow::Error>>) -> Result<Reply> {
+    changed.map_err(Into::into)?;
+    done(Empty {})
 }

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::{Context as _, Result, bail};
 use api::Operator;
 use model::{
     Command,
@@ -13,18 +14,17 @@ use model::{
     command::{Rewrapped, SecretsRotate},
     id::ClusterId,
 };
-use raft::{Consistency, Handle};
+use raft::Handle;
 use secrets::{Keyring, Wrapped};
-use tokio::time::Instant;
 
 use super::{
     EncryptionStatus, KeyRow, Rotated,
-    handler::{REQUEST_TIMEOUT, error_message, write},
+    handler::{read, write},
     report::query_members,
 };
 
 /// Reports how many data keys each master key wraps, and which members have it.
-pub(super) async fn encryption(handle: &Handle) -> Result<EncryptionStatus, String> {
+pub(super) async fn encryption(handle: &Handle) -> Result<EncryptionStatus> {
     let active_key = active_key(handle).await?;
     let mut rows: BTreeMap<String, KeyRow> = BTreeMap::new();
     let mut last = None;
@@ -43,7 +43,9 @@ pub(super) async fn encryption(handle: &Handle) -> Result<EncryptionStatus, Stri
             None => silent.push(member.0),
             Some(own) if own.keys.is_empty() => keyless.push(member.0),
             Some(own) => {
-                own.keys.into_iter().for_each(|key| rows.entry(key).or_default().members.push(member.0))
+                for key in own.keys {
+                    rows.entry(key).or_default().members.push(member.0);
+                }
             }
         }
     }
@@ -60,7 +62,7 @@ pub(super) async fn rotate(
     operator: &Operator,
     keyring: &Keyring,
     unasked: bool,
-) -> Result<Rotated, String> {
+) -> Result<Rotated> {
     let to = keyring.name();
     if !unasked {
         require_key_on_all_members(handle, &to).await?;
@@ -87,26 +89,20 @@ pub(super) async fn rotate(
 }
 
 /// Reads the next batch of cluster secrets.
-async fn page(handle: &Handle, after: Option<ClusterId>) -> Result<Vec<ClusterSecrets>, String> {
-    let reading = handle
-        .read(Consistency::Linearizable, Instant::now() + REQUEST_TIMEOUT)
-        .await
-        .map_err(error_message)?;
-    cluster_secrets::query::after(&*reading.view, after, BATCH).map_err(|fault| fault.to_string())
+async fn page(handle: &Handle, after: Option<ClusterId>) -> Result<Vec<ClusterSecrets>> {
+    let reading = read(handle).await?;
+    Ok(cluster_secrets::query::after(&*reading.view, after, BATCH)?)
 }
 
 /// Returns the name of the master key that wraps new data keys.
-async fn active_key(handle: &Handle) -> Result<String, String> {
-    let reading = handle
-        .read(Consistency::Linearizable, Instant::now() + REQUEST_TIMEOUT)
-        .await
-        .map_err(error_message)?;
-    cluster_secrets::query::wrapped_by(&*reading.view).map_err(|fault| fault.to_string())
+async fn active_key(handle: &Handle) -> Result<String> {
+    let reading = read(handle).await?;
+    Ok(cluster_secrets::query::wrapped_by(&*reading.view)?)
 }
 
 /// Fails if a member may lack `key`. Members without any key are ignored, because they decrypt nothing
 /// anyway.
-async fn require_key_on_all_members(handle: &Handle, key: &str) -> Result<(), String> {
+async fn require_key_on_all_members(handle: &Handle, key: &str) -> Result<()> {
     for (member, own) in query_members(handle, &handle.status()).await {
         let reason = match own {
             Some(own) if own.keys.is_empty() || own.keys.iter().any(|other| other == key) => continue,
@@ -116,19 +112,19 @@ async fn require_key_on_all_members(handle: &Handle, key: &str) -> Result<(), St
             }
             None => "does not respond: retry when it does, or pass --force if it has the key",
         };
-        return Err(format!("all members must have the key {key}, and member {member} {reason}"));
+        bail!("all members must have the key {key}, and member {member} {reason}");
     }
     Ok(())
 }
 
-fn rewrap(keyring: &Keyring, to: &str, cluster_secrets: &ClusterSecrets) -> Result<Rewrapped, String> {
+fn rewrap(keyring: &Keyring, to: &str, cluster_secrets: &ClusterSecrets) -> Result<Rewrapped> {
     let wrapped = Wrapped {
         by: cluster_secrets.data_key.wrapped_by.clone(),
         bytes: cluster_secrets.data_key.key.bytes.clone(),
     };
     let wrapped = keyring
         .rewrap(to, *cluster_secrets.cluster.bytes(), &wrapped)
-        .map_err(|error| format!("cluster {}: {error}", cluster_secrets.cluster))?;
+        .with_context(|| format!("cluster {}", cluster_secrets.cluster))?;
     let data_key = DataKey { wrapped_by: wrapped.by, key: Encrypted { bytes: wrapped.bytes } };
     Ok(Rewrapped { cluster: cluster_secrets.cluster, data_key, generation: cluster_secrets.generation })
 }
@@ -140,7 +136,7 @@ async fn wrap(
     from: &str,
     to: &str,
     data_keys: Vec<Rewrapped>,
-) -> Result<u64, String> {
+) -> Result<u64> {
     let command = SecretsRotate { from: from.to_owned(), to: to.to_owned(), data_keys };
     Ok(write(handle, operator, Command::SecretsRotate(command)).await?.number)
 }

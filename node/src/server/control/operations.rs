@@ -2,37 +2,30 @@
 
 use std::time::Duration;
 
-use api::{NODES_MAX, Operator, held, orphans};
+use anyhow::{Context as _, Result, bail};
+use api::{
+    NODES_MAX, Operator, held,
+    operations::{self, Selection},
+    orphans,
+};
 use model::{
     Command, Ident, Scope, View,
     cluster::{self, Cluster, Status},
-    command::{ClusterDelete, ClusterReset, ClusterResize, OperationCancel, OperationPause, OperationRetry},
+    command::{ClusterDelete, ClusterResize, OperationCancel, OperationPause, OperationRetry},
     id::{ClusterId, OperationId},
-    lookup::Found,
     member,
     operation::{FailedAttempt, Kind, Leftover, Operation, Rollout, Step, query, stuck::stuck},
 };
-use raft::{Consistency, Handle};
+use raft::Handle;
 use tokio::time::Instant;
 
 use super::{
     FailedAttemptRow, LeftoverRow, OperationRow, Orphans, RolloutRow, StepRow, Successor,
-    handler::{REQUEST_TIMEOUT, write},
+    handler::{read, refused, write},
 };
 
 /// The time that members get to list their backends' resources.
 const LIST_TIMEOUT: Duration = Duration::from_secs(15);
-
-/// The maximum number of open operations scanned for stuck ones.
-const STUCK_SCAN_LIMIT: usize = 100_000;
-
-fn deadline() -> Instant {
-    Instant::now() + REQUEST_TIMEOUT
-}
-
-fn error_message(error: impl std::fmt::Display) -> String {
-    error.to_string()
-}
 
 /// Lists the operations of one cluster, or the open operations of all.
 pub(super) async fn list(
@@ -40,71 +33,50 @@ pub(super) async fn list(
     cluster: Option<&str>,
     only_stuck: bool,
     limit: u32,
-) -> Result<Vec<OperationRow>, String> {
-    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(error_message)?;
-    raft::platform::blocking(|| select(handle, &*reading.view, cluster, only_stuck, limit as usize))
-}
-
-fn select(
-    handle: &Handle,
-    view: &dyn View,
-    cluster: Option<&str>,
-    only_stuck: bool,
-    limit: usize,
-) -> Result<Vec<OperationRow>, String> {
-    let mut operations = match cluster {
-        None => {
-            query::all_open(view, if only_stuck { STUCK_SCAN_LIMIT } else { limit }).map_err(error_message)?
-        }
-        Some(name) => query::of_cluster(view, id_of(view, name)?, usize::MAX).map_err(error_message)?,
-    };
-    // Do not truncate before filtering: a stuck operation may be older than the newest `limit`.
-    if cluster.is_some() && !only_stuck {
-        let surplus = operations.len().saturating_sub(limit);
-        operations.drain(..surplus);
-    }
-    let now_ms = handle.now_ms();
-    let mut rows = Vec::new();
-    for operation in &operations {
-        let row = row(view, operation, now_ms)?;
-        if rows.len() < limit && (!only_stuck || row.stuck.is_some()) {
-            rows.push(row);
-        }
-    }
-    Ok(rows)
+) -> Result<Vec<OperationRow>> {
+    let reading = read(handle).await?;
+    let view: &dyn View = &*reading.view;
+    raft::platform::blocking(|| {
+        let cluster = match cluster {
+            Some(name) => Some(cluster_id(view, name)?),
+            None => None,
+        };
+        let now_ms = handle.now_ms();
+        let selected =
+            operations::select(view, Selection { cluster, only_stuck, limit: limit as usize }, now_ms)?;
+        selected.iter().map(|operation| row(view, operation, now_ms)).collect()
+    })
 }
 
 /// Lists the leftovers of forced deletions, and the resources tagged with unknown clusters.
-pub(super) async fn orphans(handle: &Handle, limit: u32) -> Result<Orphans, String> {
-    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(error_message)?;
-    let operations = query::with_leftovers(&*reading.view, limit as usize).map_err(error_message)?;
+pub(super) async fn orphans(handle: &Handle, limit: u32) -> Result<Orphans> {
+    let reading = read(handle).await?;
+    let operations = query::with_leftovers(&*reading.view, limit as usize)?;
     let left = operations
         .iter()
         .map(|operation| row(&*reading.view, operation, handle.now_ms()))
         .collect::<Result<_, _>>()?;
-    let members = member::query::all(&*reading.view).map_err(error_message)?;
+    let members = member::query::all(&*reading.view)?;
     drop(reading);
     Ok(Orphans { left, outside: orphans::outside(handle, &members, Instant::now() + LIST_TIMEOUT).await })
 }
 
 /// Returns one operation.
-pub(super) async fn show(handle: &Handle, id: &str) -> Result<OperationRow, String> {
+pub(super) async fn show(handle: &Handle, id: &str) -> Result<OperationRow> {
     read_row(handle, operation_id(id)?).await
 }
 
-async fn read_row(handle: &Handle, id: OperationId) -> Result<OperationRow, String> {
-    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(error_message)?;
+async fn read_row(handle: &Handle, id: OperationId) -> Result<OperationRow> {
+    let reading = read(handle).await?;
     row(&*reading.view, &require_operation(&*reading.view, id)?, handle.now_ms())
 }
 
-fn require_operation(view: &dyn View, id: OperationId) -> Result<Operation, String> {
-    query::by_id(view, id)
-        .map_err(error_message)?
-        .ok_or_else(|| format!("operation {id} does not exist or is no longer retained"))
+fn require_operation(view: &dyn View, id: OperationId) -> Result<Operation> {
+    query::by_id(view, id)?.with_context(|| format!("operation {id} does not exist or is no longer retained"))
 }
 
 /// Cancels an operation.
-pub(super) async fn cancel(handle: &Handle, operator: &Operator, id: &str) -> Result<OperationRow, String> {
+pub(super) async fn cancel(handle: &Handle, operator: &Operator, id: &str) -> Result<OperationRow> {
     let operation = operation_id(id)?;
     write(handle, operator, Command::OperationCancel(OperationCancel { operation })).await?;
     read_row(handle, operation).await
@@ -116,14 +88,14 @@ pub(super) async fn pause(
     operator: &Operator,
     id: &str,
     paused: bool,
-) -> Result<OperationRow, String> {
+) -> Result<OperationRow> {
     let operation = operation_id(id)?;
     write(handle, operator, Command::OperationPause(OperationPause { operation, paused })).await?;
     read_row(handle, operation).await
 }
 
 /// Retries an operation and returns the new one.
-pub(super) async fn retry(handle: &Handle, operator: &Operator, id: &str) -> Result<OperationRow, String> {
+pub(super) async fn retry(handle: &Handle, operator: &Operator, id: &str) -> Result<OperationRow> {
     let operation = operation_id(id)?;
     let retry = OperationId::new(handle.platform().id());
     begin(handle, operator, Command::OperationRetry(OperationRetry { operation, retry, secrets: None })).await
@@ -137,19 +109,16 @@ pub(super) async fn supersede(
     operator: &Operator,
     id: &str,
     by: Successor,
-) -> Result<OperationRow, String> {
-    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(error_message)?;
+) -> Result<OperationRow> {
+    let reading = read(handle).await?;
     let old = require_operation(&*reading.view, operation_id(id)?)?;
-    let cluster = cluster::query::by_id(&*reading.view, old.cluster)
-        .map_err(error_message)?
-        .filter(|cluster| cluster.operation == Some(old.id));
+    let cluster = cluster::query::by_id(&*reading.view, old.cluster)?;
     drop(reading);
     let kind = old.kind().word();
     let state = old.state().word();
-    let Some(Cluster { id, revision: expected_revision, .. }) = cluster.filter(|_| old.open()) else {
-        return Err(format!(
-            "only an open operation on the cluster itself can be superseded, and this {kind} is {state}"
-        ));
+    let is_running_on = |cluster: &Cluster| old.open() && cluster.operation == Some(old.id);
+    let Some(Cluster { id, revision: expected_revision, .. }) = cluster.filter(is_running_on) else {
+        bail!("only an open operation on the cluster itself can be superseded, and this {kind} is {state}");
     };
     let operation = OperationId::new(handle.platform().id());
     let command = match by {
@@ -157,7 +126,7 @@ pub(super) async fn supersede(
             Command::ClusterDelete(ClusterDelete { id, expected_revision, operation, force: false })
         }
         Successor::Resize(node_count) if node_count > NODES_MAX => {
-            return Err(format!("a node group has at most {NODES_MAX} nodes"));
+            bail!("a node group has at most {NODES_MAX} nodes");
         }
         Successor::Resize(node_count) if old.kind().resizes() => {
             let group = old.group;
@@ -173,38 +142,30 @@ pub(super) async fn supersede(
             })
         }
         Successor::Delete => {
-            return Err(
+            bail!(
                 "this operation is already a deletion; if it is stuck, run: jeroboam operation force-delete"
-                    .to_owned(),
             );
         }
         Successor::Resize(_) => {
-            return Err(format!("--node-count can supersede only a resize, and this is a {kind}"));
+            bail!("--node-count can supersede only a resize, and this is a {kind}");
         }
     };
     begin(handle, operator, command).await
 }
 
 /// Force-deletes a cluster and returns the delete operation.
-pub(super) async fn force_delete(
-    handle: &Handle,
-    operator: &Operator,
-    name: &str,
-) -> Result<OperationRow, String> {
+pub(super) async fn force_delete(handle: &Handle, operator: &Operator, name: &str) -> Result<OperationRow> {
     let id = found(handle, name).await?.id;
     let operation = OperationId::new(handle.platform().id());
-    begin(
-        handle,
-        operator,
-        Command::ClusterDelete(ClusterDelete { id, expected_revision: 0, operation, force: true }),
-    )
-    .await
+    let delete = ClusterDelete { id, expected_revision: 0, operation, force: true };
+    begin(handle, operator, Command::ClusterDelete(delete)).await
 }
 
 /// Proposes a command and returns its operation, which is an earlier one if the request is a repeat.
-async fn begin(handle: &Handle, operator: &Operator, command: Command) -> Result<OperationRow, String> {
+async fn begin(handle: &Handle, operator: &Operator, command: Command) -> Result<OperationRow> {
     let done = write(handle, operator, command).await?;
-    read_row(handle, OperationId::new(uuid::Uuid::from_slice(&done.operation).map_err(error_message)?)).await
+    let operation = uuid::Uuid::from_slice(&done.operation)?;
+    read_row(handle, OperationId::new(operation)).await
 }
 
 /// Overrides a cluster's status.
@@ -214,73 +175,63 @@ pub(super) async fn reset_status(
     name: &str,
     word: &str,
     reason: String,
-) -> Result<(), String> {
-    let ends = cluster::reset::ENDS;
-    let status = ends.into_iter().find(|status| status.word().eq_ignore_ascii_case(word));
-    let status =
-        status.ok_or_else(|| format!("the status must be one of {}", ends.map(Status::word).join(", ")))?;
-    let id = found(handle, name).await?.id;
-    write(handle, operator, Command::ClusterReset(ClusterReset { id, status: status.into(), reason }))
-        .await?;
+) -> Result<()> {
+    let Some(status) = operations::final_status(word) else {
+        bail!("the status must be one of {}", cluster::reset::ENDS.map(Status::word).join(", "));
+    };
+    let reading = read(handle).await?;
+    let found = operations::reset_command(&*reading.view, name, status, reason)?;
+    drop(reading);
+    let command = found.required("cluster", name).map_err(refused)?;
+    write(handle, operator, command).await?;
     Ok(())
 }
 
-pub(super) async fn found(handle: &Handle, name: &str) -> Result<Cluster, String> {
-    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(error_message)?;
-    let found =
-        cluster::query::find(&*reading.view, Ident::parse(name), Scope::All).map_err(error_message)?;
-    found.required("cluster", name).map_err(|refusal| refusal.message)
+pub(super) async fn found(handle: &Handle, name: &str) -> Result<Cluster> {
+    let reading = read(handle).await?;
+    let found = cluster::query::find(&*reading.view, Ident::parse(name), Scope::All)?;
+    found.required("cluster", name).map_err(refused)
 }
 
 /// Resolves a name or ID. An ID may belong to a deleted cluster.
-fn id_of(view: &dyn View, name: &str) -> Result<ClusterId, String> {
-    match (
-        cluster::query::find(view, Ident::parse(name), Scope::All).map_err(error_message)?,
-        Ident::parse(name),
-    ) {
-        (Found::Missing, Ident::Id(uuid)) => Ok(ClusterId::new(uuid)),
-        (found, _) => Ok(found.required("cluster", name).map_err(|refusal| refusal.message)?.id),
-    }
+pub(super) fn cluster_id(view: &dyn View, name: &str) -> Result<ClusterId> {
+    operations::find_cluster_id(view, name)?.required("cluster", name).map_err(refused)
 }
 
-fn operation_id(text: &str) -> Result<OperationId, String> {
+fn operation_id(text: &str) -> Result<OperationId> {
     match Ident::parse(text) {
         Ident::Id(uuid) => Ok(OperationId::new(uuid)),
-        Ident::Name(_) => Err(format!("{text:?} is not an operation ID; see: jeroboam operation list")),
+        Ident::Name(_) => bail!("{text:?} is not an operation ID; see: jeroboam operation list"),
     }
 }
 
-fn row(view: &dyn View, operation: &Operation, now_ms: u64) -> Result<OperationRow, String> {
-    let since = |then: u64| now_ms.saturating_sub(then);
-    let cluster = cluster::query::by_id(view, operation.cluster).map_err(error_message)?;
-    let trouble = operation.last_failed_attempt();
-    let held = held::of_operation(view, operation).map_err(error_message)?;
-    let trouble = trouble.filter(|_| held.is_none());
+fn row(view: &dyn View, operation: &Operation, now_ms: u64) -> Result<OperationRow> {
+    let cluster = cluster::query::by_id(view, operation.cluster)?;
+    let blocked = held::of_operation(view, operation)?;
+    // Why the operation cannot go on replaces the reason of its last attempt.
+    let trouble = if operation.open() && blocked.is_none() { operation.last_failed_attempt() } else { None };
     let failure =
         if operation.open() { trouble.map(FailedAttempt::failure) } else { Some(operation.failure()) };
+    let last_reason = trouble.map(|trouble| trouble.reason.clone());
+    let retry_in_ms = operation.retry_ms().saturating_sub(now_ms);
     Ok(OperationRow {
         id: operation.id.to_string(),
         roll: operation.roll.as_ref().map(roll_row),
         kind: operation.kind().word().to_owned(),
         state: operation.state().word().to_owned(),
-        stuck: stuck(view, operation, now_ms).map_err(error_message)?.map(|stuck| stuck.words().to_owned()),
+        stuck: stuck(view, operation, now_ms)?.map(|stuck| stuck.words().to_owned()),
         cluster: operation.cluster.to_string(),
         name: cluster.map(|cluster| cluster.wanted.name).unwrap_or_default(),
         container: operation.container.map(|container| container.to_string()),
         user: operation.user_id.clone(),
         project: operation.owner_id.clone(),
         request: operation.request_id.clone(),
-        age_ms: since(operation.accepted_ms),
+        age_ms: now_ms.saturating_sub(operation.accepted_ms),
         took_ms: operation.ended_ms.map(|ended| ended.saturating_sub(operation.accepted_ms)),
         left_ms: operation.deadline_ms.saturating_sub(now_ms),
         attempts: operation.attempts(),
-        retry_in_ms: Some(operation.retry_ms().saturating_sub(now_ms))
-            .filter(|left| *left > 0 && operation.open()),
-        reason: operation
-            .reason
-            .clone()
-            .or(held)
-            .or_else(|| trouble.filter(|_| operation.open()).map(|trouble| trouble.reason.clone())),
+        retry_in_ms: (retry_in_ms > 0 && operation.open()).then_some(retry_in_ms),
+        reason: operation.reason.clone().or(blocked).or(last_reason),
         failure: failure
             .filter(|failure| failure.outlook().is_some())
             .map(|failure| failure.word().to_owned()),

@@ -1,48 +1,38 @@
 //! The requests of `jeroboam ownership`. The results are the same as in the REST API.
 
+use anyhow::Result;
 use api::{Operator, map, ownership, plan};
 use model::{
-    Command, Ident, Scope, cluster,
+    Command,
     command::Pin,
-    id::ClusterId,
     peer::plan::{PlanRequest, Question},
 };
 use raft::{Consistency, Handle};
-use tokio::time::Instant;
 
 use super::{
     Pinned, Scenario,
-    handler::{REQUEST_TIMEOUT, error_message, write},
+    handler::{deadline, write},
+    operations::cluster_id,
 };
 
 /// Reads the map from the local state, so it works without a leader.
-pub(super) async fn map(handle: &Handle) -> Result<map::Map, String> {
-    let deadline = Instant::now() + REQUEST_TIMEOUT;
+pub(super) async fn map(handle: &Handle) -> Result<map::Map> {
+    let deadline = deadline();
     let leases = map::leases(handle, deadline).await;
-    let reading = handle.read(Consistency::Stale, deadline).await.map_err(error_message)?;
+    let reading = handle.read(Consistency::Stale, deadline).await?;
     let leader = handle.leadership().borrow().leader.map(|leader| leader.0);
-    raft::platform::blocking(|| map::map(&*reading.view, leader, leases.as_deref()))
-        .map_err(|fault| fault.to_string())
+    Ok(raft::platform::blocking(|| map::map(&*reading.view, leader, leases.as_deref()))?)
 }
 
-pub(super) async fn plan(handle: &Handle, question: Scenario, limit: u32) -> Result<plan::Planned, String> {
+pub(super) async fn plan(handle: &Handle, question: Scenario, limit: u32) -> Result<plan::Planned> {
     let (question, member) = match question {
         Scenario::Now => (Question::Now, 0),
         Scenario::Even => (Question::Even, 0),
         Scenario::Without(member) => (Question::Without, member),
         Scenario::Drained(member) => (Question::Drained, member),
     };
-    plan::plan(
-        handle,
-        PlanRequest { question: question.into(), member, limit },
-        Instant::now() + REQUEST_TIMEOUT,
-    )
-    .await
-    .map_err(error_message)
-}
-
-pub(super) async fn rebalance(handle: &Handle) -> Result<plan::Planned, String> {
-    plan::rebalance(handle, Instant::now() + REQUEST_TIMEOUT).await.map_err(error_message)
+    let request = PlanRequest { question: question.into(), member, limit };
+    Ok(plan::plan(handle, request, deadline()).await?)
 }
 
 pub(super) async fn pin(
@@ -50,17 +40,10 @@ pub(super) async fn pin(
     operator: &Operator,
     bay: &str,
     member: Option<u64>,
-) -> Result<Pinned, String> {
-    let deadline = Instant::now() + REQUEST_TIMEOUT;
-    let reading = handle.read(Consistency::Linearizable, deadline).await.map_err(error_message)?;
-    let cluster = match Ident::parse(bay) {
-        Ident::Id(uuid) => ClusterId::new(uuid),
-        by_name @ Ident::Name(_) => {
-            let found = cluster::query::find(&*reading.view, by_name, Scope::All)
-                .map_err(|fault| fault.to_string())?;
-            found.required("cluster", bay).map_err(|refusal| refusal.message)?.id
-        }
-    };
+) -> Result<Pinned> {
+    let deadline = deadline();
+    let reading = handle.read(Consistency::Linearizable, deadline).await?;
+    let cluster = cluster_id(&*reading.view, bay)?;
     drop(reading);
     write(handle, operator, Command::Pin(Pin { cluster, member: member.unwrap_or(0) })).await?;
     let remark = if member.is_some() { ownership::remark(handle, cluster, deadline).await } else { None };

@@ -3,16 +3,16 @@
 //!
 //! A cluster that fails is reported and does not stop the others.
 
+use anyhow::Result;
 use api::Operator;
 use conductor::reencrypt::DecryptedSecrets;
 use model::{Class, Command, View, cluster_secrets, command::SecretsReseal, id::ClusterId};
 use raft::{Consistency, Handle};
 use secrets::Keyring;
-use tokio::time::Instant;
 
 use super::{
     Reencryption,
-    handler::{REQUEST_TIMEOUT, error_message},
+    handler::{deadline, read},
     operations::found,
 };
 
@@ -44,7 +44,7 @@ pub(super) async fn reencrypt(
     operator: &Operator,
     keyring: &Keyring,
     bay: Option<&str>,
-) -> Result<Reencryption, String> {
+) -> Result<Reencryption> {
     let mut run = Run { handle, operator, keyring, renewed: Reencryption::default() };
     let bays = match bay {
         Some(bay) => vec![found(handle, bay).await?.id],
@@ -58,16 +58,12 @@ pub(super) async fn reencrypt(
 
 /// Lists the clusters with secrets from one read. Later clusters have new keys anyway, and following them
 /// might never end.
-async fn all(handle: &Handle) -> Result<Vec<ClusterId>, String> {
-    let reading = handle
-        .read(Consistency::Linearizable, Instant::now() + REQUEST_TIMEOUT)
-        .await
-        .map_err(error_message)?;
+async fn all(handle: &Handle) -> Result<Vec<ClusterId>> {
+    let reading = read(handle).await?;
     let mut bays = Vec::new();
     loop {
         let all_secrets =
-            cluster_secrets::query::after(&*reading.view, bays.last().copied(), cluster_secrets::BATCH)
-                .map_err(|fault| fault.to_string())?;
+            cluster_secrets::query::after(&*reading.view, bays.last().copied(), cluster_secrets::BATCH)?;
         if all_secrets.is_empty() {
             return Ok(bays);
         }
@@ -77,8 +73,8 @@ async fn all(handle: &Handle) -> Result<Vec<ClusterId>, String> {
 }
 
 impl Run<'_> {
-    async fn visit(&mut self, cluster: ClusterId) -> Result<(), String> {
-        if let Some(reason) = self.renew(cluster).await.map_err(error_message)? {
+    async fn visit(&mut self, cluster: ClusterId) -> Result<()> {
+        if let Some(reason) = self.renew(cluster).await? {
             self.renewed.kept.push(format!("cluster {cluster}: {reason}"));
         }
         Ok(())
@@ -87,16 +83,17 @@ impl Run<'_> {
     /// Returns `None` if the old data key is no longer in use, which includes a deleted cluster.
     async fn renew(&mut self, cluster: ClusterId) -> Result<Option<SkipReason>, raft::Error> {
         for _ in 0..ATTEMPTS {
-            let deadline = Instant::now() + REQUEST_TIMEOUT;
-            let command = match build_command(
-                &*self.handle.read(Consistency::Linearizable, deadline).await?.view,
-                self.keyring,
-                cluster,
-            ) {
+            let deadline = deadline();
+            let reading = self.handle.read(Consistency::Linearizable, deadline).await?;
+            let built = build_command(&*reading.view, self.keyring, cluster);
+            drop(reading);
+            let command = match built {
                 Ok(Some(command)) => Command::SecretsReseal(command),
-                other => return Ok(other.err()),
+                Ok(None) => return Ok(None),
+                Err(reason) => return Ok(Some(reason)),
             };
-            match self.handle.write(self.operator.write(command), deadline).await?.outcome.into_result() {
+            let written = self.handle.write(self.operator.write(command), deadline).await?;
+            match written.outcome.into_result() {
                 Err(refusal) if matches!(refusal.class(), Class::Precondition | Class::Missing) => {}
                 Err(refusal) => return Ok(Some(SkipReason::Refused(refusal.message))),
                 Ok(_) => {
@@ -115,5 +112,6 @@ fn build_command(
     keyring: &Keyring,
     cluster: ClusterId,
 ) -> Result<Option<SecretsReseal>, SkipReason> {
-    Ok(DecryptedSecrets::of(view, keyring, cluster)?.map(|opened| opened.encrypt(keyring)).transpose()?)
+    let Some(opened) = DecryptedSecrets::of(view, keyring, cluster)? else { return Ok(None) };
+    Ok(Some(opened.encrypt(keyring)?))
 }

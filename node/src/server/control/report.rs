@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use anyhow::Result;
 use api::held;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
@@ -81,16 +82,13 @@ pub fn encode_local_status(
 }
 
 /// Reports the Raft group as this member sees it, with the first `bays` clusters.
-pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String> {
+pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report> {
     // Without a leader, fall back to the local state and report its age.
     let (reading, stale_ms) =
         match handle.read(Consistency::Linearizable, Instant::now() + STATUS_TIMEOUT).await {
             Ok(reading) => (reading, None),
             Err(_) => {
-                let reading = handle
-                    .read(Consistency::Stale, Instant::now() + STATUS_TIMEOUT)
-                    .await
-                    .map_err(|error| error.to_string())?;
+                let reading = handle.read(Consistency::Stale, Instant::now() + STATUS_TIMEOUT).await?;
                 let age = reading.age.as_millis();
                 (reading, Some(u64::try_from(age).unwrap_or(u64::MAX)))
             }
@@ -98,7 +96,7 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
     // The read may have waited for an election.
     let status = handle.status();
     let view: &dyn View = &*reading.view;
-    let records = record::all::<Member>(view).map_err(|fault| fault.to_string())?;
+    let records = record::all::<Member>(view)?;
     let rows = raft::platform::blocking(|| cluster_rows(view, bays as usize))?;
     let upgrade = Some(upgrade(handle, view)?);
     let statuses = query_members(handle, &status).await;
@@ -116,10 +114,12 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
         let voter = status.voters.contains_key(&id);
         let known = records.get(&id).cloned().unwrap_or_default();
         let invited = addresses.is_none() && known.incarnation == 0;
-        let absent = match (invited, voter) {
-            (true, _) => "invited",
-            (_, true) => "voter",
-            _ => "learner",
+        let absent = if invited {
+            "invited"
+        } else if voter {
+            "voter"
+        } else {
+            "learner"
         };
         MemberRow {
             number: id.0,
@@ -172,9 +172,10 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
 async fn other_groups(handle: &Handle, members: &[MemberRow]) -> Vec<String> {
     let mut probes = Vec::new();
     let deadline = Instant::now() + STATUS_TIMEOUT;
-    for MemberRow { number, peer_address, .. } in
-        members.iter().filter(|member| !member.reachable && !member.peer_address.is_empty())
-    {
+    for MemberRow { number, peer_address, reachable, .. } in members {
+        if *reachable || peer_address.is_empty() {
+            continue;
+        }
         probes.push(async move {
             let group = handle.other_group_at(peer_address, deadline).await?;
             Some(format!(
@@ -186,9 +187,8 @@ async fn other_groups(handle: &Handle, members: &[MemberRow]) -> Vec<String> {
     stream::iter(probes).buffered(MAX_CONCURRENT).collect::<Vec<_>>().await.into_iter().flatten().collect()
 }
 
-fn upgrade(handle: &Handle, view: &dyn View) -> Result<UpgradeStatus, String> {
-    let raft::Upgrade { cluster_version, outdated } =
-        handle.upgrade(view).map_err(|error| error.to_string())?;
+fn upgrade(handle: &Handle, view: &dyn View) -> Result<UpgradeStatus> {
+    let raft::Upgrade { cluster_version, outdated } = handle.upgrade(view)?;
     let outdated_members = outdated.into_iter().map(|member| member.0).collect();
     Ok(UpgradeStatus { cluster_version, supported_version: model::VERSION, outdated_members })
 }
@@ -225,7 +225,7 @@ struct ClusterRows {
     owned: BTreeMap<MemberId, u64>,
 }
 
-fn cluster_rows(view: &dyn View, limit: usize) -> Result<ClusterRows, String> {
+fn cluster_rows(view: &dyn View, limit: usize) -> Result<ClusterRows> {
     let mut owners: BTreeMap<ClusterId, Ownership> = BTreeMap::new();
     let mut bays = ClusterRows { first: Vec::new(), total: 0, owned: BTreeMap::new() };
     record::each::<Ownership>(view, &mut |ownership| {
@@ -234,8 +234,7 @@ fn cluster_rows(view: &dyn View, limit: usize) -> Result<ClusterRows, String> {
         }
         owners.insert(ownership.cluster, ownership);
         Visit::Continue
-    })
-    .map_err(|fault| fault.to_string())?;
+    })?;
     let mut first = Vec::new();
     record::each::<Cluster>(view, &mut |cluster| {
         bays.total += 1;
@@ -243,10 +242,9 @@ fn cluster_rows(view: &dyn View, limit: usize) -> Result<ClusterRows, String> {
             first.push(cluster);
         }
         Visit::Continue
-    })
-    .map_err(|fault| fault.to_string())?;
+    })?;
     for cluster in first {
-        let reason = held::of_cluster(view, &cluster).map_err(|fault| fault.to_string())?;
+        let reason = held::of_cluster(view, &cluster)?;
         bays.first.push(cluster_row(cluster, reason, &owners));
     }
     Ok(bays)

@@ -2,6 +2,7 @@
 
 use std::{sync::Weak, time::Duration};
 
+use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use model::MemberId;
 use raft::{Handle, Refused};
@@ -24,17 +25,17 @@ pub(crate) struct Collected {
 }
 
 /// Fetches the diagnostics of a member, which may be this one.
-pub(crate) async fn collect(handle: &Handle, member: MemberId) -> Result<Collected, String> {
+pub(crate) async fn collect(handle: &Handle, member: MemberId) -> Result<Collected> {
     let response = handle.call(member, METHOD, Bytes::new(), Instant::now() + TIMEOUT).await;
-    let response = response.map_err(|error| format!("no report from member {member}: {error}"))?;
+    let response = response.with_context(|| format!("no report from member {member}"))?;
     serde_json::from_slice(&response)
-        .map_err(|error| format!("failed to decode the report of member {member}: {error}"))
+        .with_context(|| format!("failed to decode the report of member {member}"))
 }
 
 /// Encodes the response to [`METHOD`].
 pub(crate) async fn respond(diagnostics: &Weak<Diagnostics>) -> Result<Bytes, Refused> {
     let diagnostics = upgrade(diagnostics).map_err(Refused::new)?;
-    let metrics = diagnostics.member.get().map(|(_, app, _)| app.metrics()).unwrap_or_default();
+    let metrics = diagnostics.member.get().map(|member| member.app.metrics()).unwrap_or_default();
     let collected = Collected { report: diagnostics.report().await, metrics };
     serde_json::to_vec(&collected).map(Bytes::from).map_err(|error| Refused::new(error.to_string()))
 }

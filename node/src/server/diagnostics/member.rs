@@ -9,6 +9,8 @@ use raft::{Consistency, Handle, Status, membership::Addresses};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use crate::base::error::one_line;
+
 /// The maximum number of clusters in a report. It keeps the report within one peer message.
 const MAX_CLUSTERS: usize = 1000;
 
@@ -58,16 +60,14 @@ pub(super) fn raft(status: &Status) -> Value {
 }
 
 pub(super) async fn ownership(handle: &Handle) -> Value {
-    read_ownership(handle).await.unwrap_or_else(|reason| format!("failed to read the state: {reason}").into())
+    read_ownership(handle)
+        .await
+        .unwrap_or_else(|error| format!("failed to read the state: {}", one_line(&error)).into())
 }
 
-async fn read_ownership(handle: &Handle) -> Result<Value, String> {
-    let reading = handle
-        .read(Consistency::Stale, Instant::now() + READ_TIMEOUT)
-        .await
-        .map_err(|error| error.to_string())?;
-    let map = raft::platform::blocking(|| map::map(&*reading.view, None, None))
-        .map_err(|fault| fault.to_string())?;
+async fn read_ownership(handle: &Handle) -> anyhow::Result<Value> {
+    let reading = handle.read(Consistency::Stale, Instant::now() + READ_TIMEOUT).await?;
+    let map = raft::platform::blocking(|| map::map(&*reading.view, None, None))?;
     let members = map.members.iter().map(|row| {
         json!({
             "member": row.member,

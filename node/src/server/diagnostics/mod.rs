@@ -38,7 +38,14 @@ pub(crate) struct Diagnostics {
     runtimes: Vec<(&'static str, runtime::Handle)>,
     reloader: reload::Reloader,
     /// Empty during startup, which can take minutes.
-    member: SetOnce<(Handle, App, Vec<ReloadJob>)>,
+    member: SetOnce<StartedMember>,
+}
+
+#[derive(Debug)]
+struct StartedMember {
+    handle: Handle,
+    app: App,
+    jobs: Vec<ReloadJob>,
 }
 
 impl Diagnostics {
@@ -57,7 +64,7 @@ impl Diagnostics {
 
     /// Adds the member once it has started, with the jobs that reload its certificates and keys.
     pub(crate) fn attach(&self, handle: Handle, app: App, jobs: Vec<ReloadJob>) {
-        if self.member.set((handle, app, jobs)).is_err() {
+        if self.member.set(StartedMember { handle, app, jobs }).is_err() {
             tracing::error!("a second member was started in this process; diagnostics stay with the first");
         }
     }
@@ -72,12 +79,14 @@ impl Diagnostics {
         let (configuration, last_reload) = self.reloader.describe();
         report.add("Configuration", configuration);
         report.add("Last Reload", last_reload);
-        let (raft, ownership) = match self.member.get() {
-            Some((handle, ..)) => (member::raft(&handle.status()), member::ownership(handle).await),
-            None => [(); 2].map(|()| Value::from("the member is still starting")).into(),
-        };
-        report.add("Raft", raft);
-        report.add("Ownership", ownership);
+        if let Some(StartedMember { handle, .. }) = self.member.get() {
+            report.add("Raft", member::raft(&handle.status()));
+            report.add("Ownership", member::ownership(handle).await);
+        } else {
+            let starting = Value::from("the member is still starting");
+            report.add("Raft", starting.clone());
+            report.add("Ownership", starting);
+        }
         report
     }
 
@@ -91,7 +100,7 @@ impl Diagnostics {
     /// # Errors
     /// Fails if anything is invalid. Nothing has changed then.
     pub(crate) async fn reload(&self) -> Result<Reloaded, Error> {
-        let (handle, app, jobs) = self.member.wait().await;
+        let StartedMember { handle, app, jobs } = self.member.wait().await;
         self.reloader.reload(handle, app, jobs).await
     }
 }

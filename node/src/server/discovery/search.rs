@@ -15,11 +15,13 @@ use super::{
     server::RESPONSE_TIMEOUT,
     wire::{self, Applicant, Request},
 };
+use crate::base::error::one_line;
 
 /// The time limit for a description, including the DNS lookup.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The delay between rounds grows from the first to the second.
-const RETRY_DELAY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(2);
 /// The interval at which an unchanged reason for waiting is logged again.
 const REMINDER: Duration = Duration::from_secs(30);
 
@@ -39,7 +41,7 @@ impl LocalPeer {
     /// Only each round has a time limit. Peers and quorums may be away for any time, and giving up would only
     /// restart this wait.
     pub(crate) async fn find_group(&self, unused: Option<&Identity>) -> Found {
-        let mut delay = RETRY_DELAY.0;
+        let mut delay = MIN_RETRY_DELAY;
         let mut logged = String::new();
         let mut reminder = Instant::now();
         loop {
@@ -62,15 +64,17 @@ impl LocalPeer {
                 Err(_) => {}
             }
             sleep(delay).await;
-            delay = (delay * 3 / 2).min(RETRY_DELAY.1);
+            delay = (delay * 3 / 2).min(MAX_RETRY_DELAY);
         }
     }
 
     /// Asks each entry of `discovery.peers` for its description.
     pub(super) async fn ask_all(&self) -> Vec<Answer<'_>> {
         let request = &Request::Describe { address: self.address.clone() };
-        let describe =
-            |peer| async move { Answer { peer, response: self.ask(peer, request, DESCRIBE_TIMEOUT).await } };
+        let describe = |peer| async move {
+            let response = self.ask(peer, request, DESCRIBE_TIMEOUT).await;
+            Answer { peer, response: response.map_err(|error| one_line(&error)) }
+        };
         join_all(self.peers.iter().map(String::as_str).map(describe)).await
     }
 
@@ -89,12 +93,12 @@ impl LocalPeer {
             let former = description.former.iter().copied().chain(reserved).collect();
             let request = Request::Invite(Applicant { group, address: self.address.clone(), former });
             let response = self.ask::<String>(peer, &request, RESPONSE_TIMEOUT).await;
-            match response.and_then(|text| text.parse::<JoinToken>().map_err(|error| error.to_string())) {
+            match response.and_then(|text| Ok(text.parse::<JoinToken>()?)) {
                 Ok(token) => {
                     tracing::info!(%group, member = %token.member, through = peer, "joining the Raft group");
                     return Ok(Found::Group(token));
                 }
-                Err(reason) => refusals.push(format!("{peer}: {reason}")),
+                Err(error) => refusals.push(format!("{peer}: {}", one_line(&error))),
             }
         }
         Err(format!("Raft group {group} cannot admit a member now ({})", refusals.join("; ")))
@@ -105,7 +109,7 @@ impl LocalPeer {
         peer: &str,
         request: &Request,
         limit: Duration,
-    ) -> Result<T, String> {
+    ) -> anyhow::Result<T> {
         Box::pin(wire::ask(&*self.platform.network, &self.credentials.discovery, peer, request, limit)).await
     }
 }

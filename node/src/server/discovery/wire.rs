@@ -2,6 +2,7 @@
 
 use std::{io, sync::Arc, time::Duration};
 
+use anyhow::bail;
 use raft::{
     PeerTls,
     platform::{BoxedIo, Network},
@@ -64,7 +65,7 @@ pub(super) async fn ask<T: DeserializeOwned>(
     peer: &str,
     request: &Request,
     limit: Duration,
-) -> Result<T, String> {
+) -> anyhow::Result<T> {
     let exchange = async {
         let mut config = ClientConfig::clone(&tls.client());
         config.alpn_protocols = vec![PROTOCOL.to_vec()];
@@ -74,7 +75,8 @@ pub(super) async fn ask<T: DeserializeOwned>(
         send(&mut stream, request).await?;
         receive::<Result<T, String>>(&mut stream).await
     };
-    timeout(limit, exchange).await.map_err(|_| "timed out".to_owned())?.map_err(|error| error.to_string())?
+    let Ok(exchanged) = timeout(limit, exchange).await else { bail!("timed out") };
+    exchanged?.map_err(anyhow::Error::msg)
 }
 
 /// Authenticates a client and reads its request.

@@ -58,14 +58,14 @@ pub(crate) fn plan(config: &Config, disk: Arc<RocksDisk>, platform: &Platform) -
     let store = open(disk, certificate.as_ref().and_then(|certificate| certificate.cluster_id))?;
     let identity = store.as_ref().map(|store| (store.identity().cluster, MemberId(store.identity().member)));
     let certificate_group = certificate.as_ref().and_then(PeerCertificate::group);
-    let joined = store.as_ref().map_or(Ok(false), |store| has_joined(config, store))?;
-    let token = config
-        .cluster
-        .token
-        .as_ref()
-        .filter(|_| !joined)
-        .map(|secret| token(secret.expose(), &config.cluster.join))
-        .transpose()?;
+    let joined = match &store {
+        Some(store) => has_joined(config, store)?,
+        None => false,
+    };
+    let token = match &config.cluster.token {
+        Some(secret) if !joined => Some(token(secret.expose(), &config.cluster.join)?),
+        _ => None,
+    };
     let (group, member, mode) = match (identity, token) {
         (Some((group, member)), _) if joined => (group, member, StartMode::Restart),
         (_, Some(token)) if identity.is_none_or(|identity| identity == (token.cluster, token.member)) => {
@@ -109,7 +109,10 @@ pub(crate) fn open_for_discovery(
     disk: Arc<RocksDisk>,
 ) -> Result<(Option<Store>, bool), Error> {
     let store = open(disk, None)?;
-    let joined = store.as_ref().map_or(Ok(false), |store| has_joined(config, store))?;
+    let joined = match &store {
+        Some(store) => has_joined(config, store)?,
+        None => false,
+    };
     // With nobody else to ask, discovery is a bootstrap.
     if !joined && settings.peers.len() == 1 {
         Records::of(config).require_none(certificates::cluster_id(&settings.ca_dir).ok().flatten())?;
@@ -144,8 +147,7 @@ pub(crate) fn require_recorded_peers(
 pub(crate) fn require_recorded_membership(config: &Config, store: &Store) -> Result<(), Error> {
     let group = store.identity().cluster;
     let member = MemberId(store.identity().member);
-    let leads_alone_before =
-        |index| raft::leads_alone_before(store, index).map_err(|error| Error::Directory(error.to_string()));
+    let leads_alone_before = |index| raft::leads_alone_before(store, index).map_err(Error::storage);
     let records = Records::of(config);
     let successors = records.successors(group);
     if !successors.is_empty() && leads_alone_before(u64::MAX)? {
@@ -201,8 +203,7 @@ fn has_joined(config: &Config, store: &Store) -> Result<bool, Error> {
 /// serving reads.
 fn require_supported_version(config: &Config, store: &Store) -> Result<(), Error> {
     let view = store.state.view().map_err(directory_error)?;
-    let version =
-        model::meta::cluster_version(&*view).map_err(|fault| Error::Directory(fault.to_string()))?;
+    let version = model::meta::cluster_version(&*view).map_err(Error::storage)?;
     if version <= model::VERSION {
         return Ok(());
     }
@@ -216,8 +217,8 @@ fn require_supported_version(config: &Config, store: &Store) -> Result<(), Error
 
 fn no_start_mode(config: &Config, certificate_group: Option<Uuid>) -> Error {
     // A member that has lost its data must not be advised to bootstrap.
-    if let (Err(recorded), true) =
-        (Records::of(config).require_none(certificate_group), config.cluster.join.is_empty())
+    if config.cluster.join.is_empty()
+        && let Err(recorded) = Records::of(config).require_none(certificate_group)
     {
         return recorded;
     }
@@ -241,8 +242,7 @@ fn token(text: &str, join: &[String]) -> Result<JoinToken, Error> {
             "cluster.token_file is empty; `jeroboam member add` prints a join token".to_owned(),
         ));
     }
-    let mut token: JoinToken =
-        text.parse().map_err(|error: raft::Error| Error::Membership(error.to_string()))?;
+    let mut token: JoinToken = text.parse().map_err(Error::failed)?;
     let known: Vec<MemberId> = token.contacts.iter().map(|(member, _)| *member).collect();
     for address in join {
         for member in &known {

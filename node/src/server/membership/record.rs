@@ -21,6 +21,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use anyhow::bail;
 use model::MemberId;
 use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
@@ -157,7 +158,7 @@ impl Records {
         member: MemberId,
         peers: &BTreeMap<u64, String>,
         membership_index: u64,
-    ) -> Result<(), String> {
+    ) -> anyhow::Result<()> {
         let Self { certificate_group, data_dir, address, .. } = self.clone();
         let recorded =
             Vec::from_iter(self.places.iter().filter_map(|place| read(&place.file(raft_group, member))));
@@ -174,23 +175,26 @@ impl Records {
             membership_index,
             replaces,
         };
-        let text = serde_json::to_string_pretty(&record).map_err(|error| error.to_string())? + "\n";
+        let text = serde_json::to_string_pretty(&record)? + "\n";
         let write = |place: &Place| {
             if self.configured.as_ref() == Some(&place.directory) {
                 fs::create_dir_all(&place.directory)?;
             }
             place.replace(&place.file(raft_group, member), &text)
         };
-        let failure =
-            |place: &Place| write(place).err().map(|error| format!("{}: {error}", place.directory.display()));
-        let failures: Vec<String> = self.places.iter().filter_map(failure).collect();
+        let mut failures = Vec::new();
+        for place in &self.places {
+            if let Err(error) = write(place) {
+                failures.push(format!("{}: {error}", place.directory.display()));
+            }
+        }
         if failures.len() < self.places.len() {
             return Ok(());
         }
-        Err(format!(
+        bail!(
             "failed to write the membership record ({}); set cluster.record_dir to a writable directory",
             failures.join("; ")
-        ))
+        )
     }
 
     /// Returns the records of exactly this member.
@@ -256,13 +260,13 @@ impl Records {
         if files.is_empty() {
             return Ok(());
         }
-        let (who, number) =
-            known.map_or(("a member of an existing Raft group".to_owned(), "NUMBER".to_owned()), |record| {
-                (
-                    format!("member {} of the existing Raft group {}", record.member, record.raft_group),
-                    record.member.to_string(),
-                )
-            });
+        let who = match &known {
+            Some(record) => {
+                format!("member {} of the existing Raft group {}", record.member, record.raft_group)
+            }
+            None => "a member of an existing Raft group".to_owned(),
+        };
+        let number = known.map_or("NUMBER".to_owned(), |record| record.member.to_string());
         Err(Error::Directory(format!(
             "{} holds no data, but this host has been {who}, and a bootstrap would create a second group. \
              To rejoin, run `jeroboam member remove {number}` and `jeroboam member add` on a running \

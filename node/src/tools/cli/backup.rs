@@ -129,12 +129,10 @@ impl Backup {
         match &self.action {
             Action::Save { file, force, url } => self.save(&Source::select(common, url)?, file, *force, stop),
             Action::Verify { file } => {
-                let verified =
-                    Description::new(file, open(file, "verifying", stop)?.verify().map_err(refused(file))?);
-                Ok(self.output.print(
-                    &verified,
-                    &format!("{} is complete and intact\n{}", verified.file, verified.text()),
-                )?)
+                let summary = open(file, "verifying", stop)?.verify().map_err(refused(file))?;
+                let verified = Description::new(file, summary);
+                let text = format!("{} is complete and intact\n{}", verified.file, verified.text());
+                Ok(self.output.print(&verified, &text)?)
             }
             Action::Restore(restore) => {
                 let report = runtime.block_on(restore.run(common, stop))?;
@@ -176,13 +174,13 @@ impl Source {
     /// commands.
     fn select(common: &Common, url: &[String]) -> Result<Self, Error> {
         let has_member = || common.directory().is_ok_and(|directory| control::has_socket(&directory));
-        if url.is_empty()
-            && common.os_cloud.is_none()
-            && (has_member() || !matches!(common.cloud(), Ok(Some(_))))
-        {
+        let has_login = || matches!(common.cloud(), Ok(Some(_)));
+        let names_remote = !url.is_empty() || common.os_cloud.is_some();
+        if !names_remote && (has_member() || !has_login()) {
             // A login that cannot be read still shows that the development server is not meant.
-            return if common.cloud().is_ok() { common.running_directory() } else { common.directory() }
-                .map(Self::Local);
+            let directory =
+                if common.cloud().is_ok() { common.running_directory()? } else { common.directory()? };
+            return Ok(Self::Local(directory));
         }
         Ok(commands::connect(common, url).map(Self::Remote)?)
     }
@@ -205,7 +203,10 @@ impl Restore {
         let layers = Layers::load(&common.sources(Vec::new())?)?;
         let file = &self.file;
         let directory = layers.data_dir()?;
-        let peer = self.peer.clone().map_or_else(|| layers.peer_address(), Ok)?;
+        let peer = match &self.peer {
+            Some(peer) => peer.clone(),
+            None => layers.peer_address()?,
+        };
         if !config::is_dialable(&peer) {
             return Err(
                 config::Error(format!("{peer:?} is not a peer address; write --peer HOST:PORT")).into()
@@ -224,7 +225,7 @@ impl Restore {
                 "the backup comes from Raft group {origin}, not from {expected}"
             )));
         }
-        group.check(backup.header()).map_err(|error| Error::Refused(error.to_string()))?;
+        group.check(backup.header()).map_err(Error::failed)?;
         backup.check_frames().map_err(refused(file))?;
 
         let restored = restore_into(&directory, open(file, "restoring", stop)?, group).await.map_err(
@@ -269,7 +270,7 @@ async fn restore_into(
         )));
     }
     let restored = raft::backup::restore(disk.clone(), backup, group).await;
-    // The lock is still held, so nothing else can have begun to use the directory.
+    // The directory is still locked, so nothing else can have begun to use it.
     if restored.is_err()
         && !existed
         && let Err(error) = std::fs::remove_dir_all(directory)
@@ -305,7 +306,11 @@ fn cancel_on_signal() -> Result<CancellationToken, Error> {
         let mut signals = signal(kind).map_err(Error::system("signals"))?;
         let stop = stop.clone();
         // The task ends with the command's runtime.
-        tokio::spawn(async move { signals.recv().await.map(|()| stop.cancel()) });
+        tokio::spawn(async move {
+            if signals.recv().await.is_some() {
+                stop.cancel();
+            }
+        });
     }
     Ok(stop)
 }

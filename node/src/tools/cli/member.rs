@@ -21,7 +21,8 @@ pub(super) enum Member {
     /// Create a join token for one new member, and print the command that starts it
     Add {
         /// How long the token is valid
-        #[arg(long, default_value = "1h", value_parser = jeroboam_client::parse_duration, value_name = "DURATION")]
+        #[arg(long, default_value = "1h", value_name = "DURATION")]
+        #[arg(value_parser = jeroboam_client::parse_duration)]
         valid: std::time::Duration,
         /// Print the token only
         #[arg(long, short)]
@@ -179,11 +180,7 @@ fn add(common: &Common, output: Output, valid: std::time::Duration, quiet: bool)
         ("--insecure", "Start the new member with:\n\n".to_owned())
     } else {
         // After `jeroboam recover`, the Raft group's ID differs from the one in the CA's directory.
-        let cluster = invitation
-            .token
-            .parse::<raft::JoinToken>()
-            .map_err(|error| Error::Refused(error.to_string()))?
-            .cluster;
+        let cluster = invitation.token.parse::<raft::JoinToken>().map_err(Error::failed)?.cluster;
         let first = format!(
             "First create its certificate on the host that holds the CA, and copy the printed directory to \
              the new host:\n\n    jeroboam pki member {} --dir PKI --cluster {cluster}\n\nThen start it \

@@ -43,9 +43,8 @@ pub(super) struct Recover {
 impl Recover {
     pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
-        runtime
-            .map_err(Error::system("failed to start the async runtime"))?
-            .block_on(self.recover(&common.directory()?, common))
+        let runtime = runtime.map_err(Error::system("failed to start the async runtime"))?;
+        runtime.block_on(self.recover(&common.directory()?, common))
     }
 
     async fn recover(&self, directory: &Path, common: &Common) -> Result<(), Error> {
@@ -56,15 +55,15 @@ impl Recover {
                 directory.display()
             )));
         }
-        let disk = RocksDisk::open(directory).map_err(directory_error)?;
-        let identity = DataDirectory::peek(&*disk).map_err(directory_error)?;
+        let disk = RocksDisk::open(directory).map_err(Error::storage)?;
+        let identity = DataDirectory::peek(&*disk).map_err(Error::storage)?;
         let shown = directory.display();
-        let store = Store::open(disk as Arc<dyn Disk>, Expect::default()).map_err(directory_error)?;
+        let store = Store::open(disk as Arc<dyn Disk>, Expect::default()).map_err(Error::storage)?;
         let applied = store.state.applied().map_or(0, |mark| mark.index);
         let last = store.log.last_index().max(applied);
         if !self.yes {
-            let term = raft::last_term(&store).map_err(|error| Error::Directory(error.to_string()))?;
-            let conflict = store.directory.conflict().map_err(directory_error)?;
+            let term = raft::last_term(&store).map_err(Error::storage)?;
+            let conflict = store.directory.conflict().map_err(Error::storage)?;
             let advice = match &conflict {
                 Some(reason) => format!(
                     "it holds writes that the Raft group has lost ({reason}); run this again with --yes to \
@@ -93,8 +92,7 @@ impl Recover {
             )?);
         }
         let config = crate::base::config::Layers::load(&common.sources(Vec::new())?)?;
-        let recorded =
-            raft::recorded_addresses(&store).map_err(|error| Error::Directory(error.to_string()))?;
+        let recorded = raft::recorded_addresses(&store).map_err(Error::storage)?;
         let configured = *config.origin("peer.advertise")? != Origin::Default
             || *config.origin("peer.listen")? != Origin::Default;
         let peer = match (&self.peer, &recorded) {
@@ -110,10 +108,8 @@ impl Recover {
         let addresses = Addresses { peer: peer.clone(), ..recorded.unwrap_or_default() };
         let cluster = self.cluster.unwrap_or_else(|| OsRandom.uuid());
         let replaced = store.identity().cluster;
-        let had_peers = membership::has_had_peers(&*store.state.view().map_err(directory_error)?);
-        let done = raft::recover(store, addresses, cluster)
-            .await
-            .map_err(|error| Error::Directory(error.to_string()))?;
+        let had_peers = membership::has_had_peers(&*store.state.view().map_err(Error::storage)?);
+        let done = raft::recover(store, addresses, cluster).await.map_err(Error::storage)?;
         let raft::Recovered { cluster, member, committed, last } = done;
         if had_peers {
             Records::write_offline(&config, cluster, member, &peer, Some(replaced))?;
@@ -138,8 +134,4 @@ impl Recover {
             ),
         )?)
     }
-}
-
-fn directory_error(error: storage::Error) -> Error {
-    Error::Directory(error.to_string())
 }

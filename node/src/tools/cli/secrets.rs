@@ -67,10 +67,10 @@ impl Secrets {
             Self::Reencrypt { bay } => {
                 let Reencryption { bays, kept } =
                     common.call(&Request::SecretsReseal { bay: bay.clone() })?;
-                let text =
-                    kept.iter().fold(format!("clusters with a new data key: {bays}\n"), |text, reason| {
-                        text + reason + "\n"
-                    });
+                let mut text = format!("clusters with a new data key: {bays}\n");
+                for reason in &kept {
+                    text += &format!("{reason}\n");
+                }
                 output.print(&json!({"reencrypted": bays, "failed": kept}), &text)?;
                 if kept.is_empty() {
                     Ok(())
@@ -91,16 +91,14 @@ fn store(config: &Config, file: Option<&Path>, output: Output) -> Result<(), Err
         || config::Error("set secrets.barbican to the name of the master keys in Barbican".to_owned());
     let barbican = BarbicanKeys::from_config(config)?.ok_or_else(missing)?;
     let text = match file {
-        Some(path) => Secret::new(
-            input::read(path).map_err(|error| Error::Keys(error.to_string()))?.as_bytes().to_vec(),
-        ),
-        None => Keyring::generate().map_err(|error| Error::Keys(error.to_string()))?,
+        Some(path) => Secret::new(input::read(path).map_err(Error::failed)?.as_bytes().to_vec()),
+        None => Keyring::generate().map_err(Error::failed)?,
     };
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(Error::system("failed to start the async runtime"))?;
-    let stored = runtime.block_on(barbican.store(&text)).map_err(|error| Error::Keys(error.to_string()))?;
+    let stored = runtime.block_on(barbican.store(&text)).map_err(Error::failed)?;
     Ok(output.print(
         &json!({"keys": stored.names()}),
         &format!(

@@ -22,6 +22,7 @@ use crate::{
     base::{
         certificates,
         config::{self, Config, Layers, Origin, Sources},
+        error::one_line,
     },
     server::development::{no_docker, probe},
 };
@@ -63,13 +64,16 @@ impl DevServer {
                 return Err(config::Error(format!("{origin}: {key} cannot be used with --dev")).into());
             }
         }
-        let temporary = (*given.origin("member.data_dir")? == Origin::Default)
-            .then(|| tempfile::Builder::new().prefix("jeroboam-dev-").tempdir())
-            .transpose()
-            .map_err(Error::system("failed to create a temporary directory"))?;
-        let data_dir = temporary
-            .as_ref()
-            .map_or_else(|| given.data_dir(), |temporary| Ok(temporary.path().join("data")))?;
+        let temporary = if *given.origin("member.data_dir")? == Origin::Default {
+            let created = tempfile::Builder::new().prefix("jeroboam-dev-").tempdir();
+            Some(created.map_err(Error::system("failed to create a temporary directory"))?)
+        } else {
+            None
+        };
+        let data_dir = match &temporary {
+            Some(temporary) => temporary.path().join("data"),
+            None => given.data_dir()?,
+        };
         let files = data_dir.join(FILES);
         let text = |path: &Path| path.display().to_string();
         let settings = [
@@ -105,10 +109,15 @@ impl DevServer {
         let warn = |problem: String| jeroboam_client::note!("jeroboam: warning: {problem}");
         // These start their own runtimes, which the caller's thread cannot.
         std::thread::scope(|scope| {
-            scope.spawn(|| self.check_docker().unwrap_or_else(warn));
             scope.spawn(|| {
-                self.add_templates()
-                    .unwrap_or_else(|error| warn(format!("failed to create the templates: {error}")))
+                if let Err(error) = self.check_docker() {
+                    warn(one_line(&error));
+                }
+            });
+            scope.spawn(|| {
+                if let Err(error) = self.add_templates() {
+                    warn(format!("failed to create the templates: {error}"));
+                }
             });
         });
         let entry = |data_dir| dev_servers::Entry {
@@ -134,19 +143,20 @@ impl DevServer {
             return Ok(());
         }
         let api = Api::with_token(self.token.expose(), &[self.url()], Duration::from_secs(10))?;
-        Ok(TEMPLATES.into_iter().try_for_each(|[name, coe, image]| {
+        for [name, coe, image] in TEMPLATES {
             let template = json!({"name": name, "coe": coe, "driver": "local", "image_id": image});
-            api.send(&Request::new(http::Method::POST, &["clustertemplates"])?.json(template)).map(drop)
-        })?)
+            api.send(&Request::new(http::Method::POST, &["clustertemplates"])?.json(template))?;
+        }
+        Ok(())
     }
 
-    fn check_docker(&self) -> Result<(), String> {
+    fn check_docker(&self) -> anyhow::Result<()> {
         let Some(endpoint) = &self.config.drivers.local else { return Ok(()) };
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .map_err(|error| error.to_string())?;
-        runtime.block_on(probe(endpoint)).unwrap_or_else(|| Err(no_docker(endpoint, "it does not respond")))
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        match runtime.block_on(probe(endpoint)) {
+            Some(probed) => probed.map_err(anyhow::Error::msg),
+            None => anyhow::bail!(no_docker(endpoint, "it does not respond")),
+        }
     }
 
     /// Returns the facts of the banner, for scripts.

@@ -8,6 +8,7 @@ use http::{Request, StatusCode, header};
 use openstack_client::{Credentials, HttpTransport, Limits, Session, Token, Transport as _, keystone};
 
 use super::Finding;
+use crate::base::error::one_line;
 
 /// The most projects in which the roles are checked.
 const SAMPLE: usize = 5;
@@ -88,13 +89,9 @@ pub(super) async fn join_route(settings: &Settings) -> Finding {
     }
     let send = async {
         let body = Bytes::from_static(br#"{"token": "doctor", "claim": "doctor"}"#);
-        let request = Request::post(url)
-            .header(header::CONTENT_TYPE, "application/json")
-            .body(body)
-            .map_err(|error| error.to_string())?;
-        let wire = HttpTransport::new(Limits::default(), cloud.node_authorities.as_deref())
-            .map_err(|error| error.to_string())?;
-        wire.send("the join route", request).await.map_err(|error| error.to_string())
+        let request = Request::post(url).header(header::CONTENT_TYPE, "application/json").body(body)?;
+        let wire = HttpTransport::new(Limits::default(), cloud.node_authorities.as_deref())?;
+        anyhow::Ok(wire.send("the join route", request).await?)
     };
     let cure =
         "nodes cannot boot without it; check drivers.openstack.api_url and node_ca_file once a member runs";
@@ -113,7 +110,7 @@ pub(super) async fn join_route(settings: &Settings) -> Finding {
             format!("{url} returned {}, which is not the response of a member", response.status),
             cure,
         ),
-        Err(reason) => Finding::note(NAME, reason, cure),
+        Err(error) => Finding::note(NAME, one_line(&error), cure),
     }
 }
 

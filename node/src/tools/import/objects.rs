@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::bail;
 use serde_json::Value;
 
 use super::{
@@ -28,18 +29,21 @@ impl Import {
     /// Fails, without a change, if either side is unreachable, is the wrong service, or does not accept the
     /// user as an administrator.
     pub(crate) async fn run(&self) -> Result<Report, Error> {
-        self.check_services().await.map_err(Error::Refused)?;
+        self.check_services().await.map_err(Error::failed)?;
         let mut report = Report { dry_run: self.dry_run, ..Report::default() };
         report.error = self.copy(&mut report).await.err().map(|error| error.to_string());
         Ok(report)
     }
 
-    async fn check_services(&self) -> Result<(), String> {
-        self.jeroboam.get(STATUS).await.map_err(|error| match error.status() {
-            Some(404) => "the destination is not Jeroboam; give Jeroboam's URL with --to".to_owned(),
-            _ => error.to_string(),
-        })?;
-        self.magnum.check_magnum("the import").await
+    async fn check_services(&self) -> anyhow::Result<()> {
+        match self.jeroboam.get(STATUS).await {
+            Ok(_) => {}
+            Err(error) if error.status() == Some(404) => {
+                bail!("the destination is not Jeroboam; give Jeroboam's URL with --to")
+            }
+            Err(error) => return Err(error.into()),
+        }
+        self.magnum.check_magnum("the import").await.map_err(anyhow::Error::msg)
     }
 
     async fn copy(&self, report: &mut Report) -> Result<(), openstack_client::Error> {
@@ -77,11 +81,8 @@ impl Import {
 
     /// Imports one object. An error is a failure that would hit the following objects too.
     async fn send(&self, kind: &str, object: Object) -> Result<Outcome, openstack_client::Error> {
-        match self
-            .jeroboam
-            .post(&format!("/jeroboam/import/{kind}"), &Value::Object(object), self.dry_run)
-            .await
-        {
+        let path = format!("/jeroboam/import/{kind}");
+        match self.jeroboam.post(&path, &Value::Object(object), self.dry_run).await {
             Ok(answer) => serde_json::from_value(Value::Object(answer))
                 .map_err(|error| self.jeroboam.invalid(error.to_string())),
             // Nothing that a template refers to gives 404, so the route is missing.

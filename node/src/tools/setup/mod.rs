@@ -135,5 +135,5 @@ fn usage(message: impl ToString) -> Error {
 
 /// Unlike [`Error::Cloud`], it does not suggest `--data-dir`.
 fn failed(error: openstack_client::Error) -> Error {
-    Error::Refused(error.to_string())
+    Error::failed(error)
 }
