@@ -8,8 +8,11 @@ use std::{future::Future, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use api::App;
 use conductor::Conductor;
-use futures::FutureExt as _;
-use raft::{Handle, Member, platform::Platform};
+use futures::{FutureExt as _, future::OptionFuture};
+use raft::{
+    Handle, Member,
+    platform::{Listener, Platform},
+};
 use secrets::Keyring;
 use tokio::{sync::watch, task::JoinHandle, time::timeout};
 use tokio_util::sync::CancellationToken;
@@ -19,18 +22,21 @@ use crate::{
     base::{
         config::{self, Config},
         error::address_error,
-        reload,
+        reload::{self, ReloadJob},
     },
     listeners::{autoscaler::AutoscalerServer, serve::RestServer},
     server::{
         alarms::Alarms,
         audit,
         backup::{Backups, Scheduler},
+        barbican::KeyPoller,
         components::Components,
         control::{ControlHandler, ControlSocket},
         development,
         diagnostics::{self, Diagnostics},
-        discovery, encryption, identity, membership, metrics,
+        discovery, encryption, identity,
+        membership::{self, Started},
+        metrics,
         peer_router::PeerRouter,
         registration,
         telemetry::otlp,
@@ -90,25 +96,32 @@ pub(crate) struct Task {
     task: JoinHandle<()>,
 }
 
-impl Task {
-    /// Spawns the task. A panic is reported as fatal, because the member cannot work with a component
-    /// missing.
+/// Starts the tasks of a member.
+struct Spawner<'a> {
+    platform: &'a Platform,
+    fatal: FatalSender,
+}
+
+impl Spawner<'_> {
+    /// Spawns a task. A panic is reported as fatal, because the member cannot work with a component missing.
     fn start<F: Future<Output = ()> + Send + 'static>(
-        platform: &Platform,
-        (name, fatal): (&'static str, &FatalSender),
+        &self,
+        name: &'static str,
         run: impl FnOnce(CancellationToken) -> F,
-    ) -> Self {
+    ) -> Task {
         let stop = CancellationToken::new();
         let part = run(stop.clone());
-        let fatal = fatal.clone();
-        let task = platform.rest.spawn(async move {
+        let fatal = self.fatal.clone();
+        let task = self.platform.rest.spawn(async move {
             if AssertUnwindSafe(part).catch_unwind().await.is_err() {
                 fatal.send_replace(Some(format!("the {name} task panicked")));
             }
         });
-        Self { task, stop }
+        Task { task, stop }
     }
+}
 
+impl Task {
     /// Cancels the task and waits for it, aborting it after `limit`.
     pub(crate) async fn stop(mut self, limit: Duration) {
         self.stop.cancel();
@@ -120,6 +133,17 @@ impl Task {
     }
 }
 
+/// What a member has loaded and bound before it opens its data directory.
+struct Prepared {
+    identity: api::Identity,
+    policy: api::Policy,
+    components: Components,
+    keyring: Option<Keyring>,
+    key_poller: Option<KeyPoller>,
+    listener: Box<dyn Listener>,
+    autoscaler: Option<AutoscalerServer>,
+}
+
 /// Builds and starts all components.
 ///
 /// # Errors
@@ -129,38 +153,52 @@ pub(crate) async fn boot(
     platform: Platform,
     diagnostics: &Arc<Diagnostics>,
 ) -> Result<Running, Error> {
-    let identity = identity::identity(&config, &platform)?;
-    let policy = identity::rules(config.api.policy.as_deref())?;
-    policy.warnings().iter().for_each(|warning| tracing::warn!("api.policy: {warning}"));
-    let Components { lookups, registry, key_store, tls, autoscaler_tls, tracer, exporter } =
-        Components::load(&config, &platform)?;
-    let (keyring, keys) = encryption::keys(&config).await?;
-    require_key_for_trusts(&config, keyring.as_ref())?;
-    let listen = platform.network.listen(&config.api.listen).await;
-    let listener = listen.map_err(address_error(&config.api.listen, "api.listen"))?;
-    let autoscaler = AutoscalerServer::bind(&config, &platform, autoscaler_tls).await?;
+    let prepared = prepare(&config, &platform).await?;
     let started = membership::start(&config, &platform).await?;
     model::fault_point!("node::boot::entered");
-    let handle = started.member.handle();
-    if started.join.as_ref().is_none_or(|join| !join.is_new) {
-        encryption::check_at_start(keyring.as_ref(), &handle).await?;
+    let has_just_joined = started.join.as_ref().is_some_and(|join| join.is_new);
+    if !has_just_joined {
+        encryption::check_at_start(prepared.keyring.as_ref(), &started.member.handle()).await?;
     }
-    let opens_secrets = keyring.is_some();
-    let settings = conductor::Settings {
-        keyring: keyring.clone(),
-        key_store: key_store.clone(),
-        tracer: tracer.clone(),
-        ..conductor_settings(&config)
-    };
-    let conductor = Conductor::new(handle.clone(), registry.clone(), settings, platform.rng.clone());
-    let conductor = conductor.with_sinks(audit::sinks(&config.audit, &config.member.name, handle.cluster())?);
+    start_tasks(&config, &platform, diagnostics, prepared, started)
+}
+
+async fn prepare(config: &Config, platform: &Platform) -> Result<Prepared, Error> {
+    let identity = identity::identity(config, platform)?;
+    let policy = identity::rules(config.api.policy.as_deref())?;
+    for warning in policy.warnings() {
+        tracing::warn!("api.policy: {warning}");
+    }
+    let mut components = Components::load(config, platform)?;
+    let (keyring, key_poller) = encryption::keys(config).await?;
+    require_key_for_trusts(config, keyring.as_ref())?;
+    let listen = platform.network.listen(&config.api.listen).await;
+    let listener = listen.map_err(address_error(&config.api.listen, "api.listen"))?;
+    let autoscaler = AutoscalerServer::bind(config, platform, components.autoscaler_tls.take()).await?;
+    Ok(Prepared { identity, policy, components, keyring, key_poller, listener, autoscaler })
+}
+
+/// Builds the components that need Raft, and starts all of them.
+fn start_tasks(
+    config: &Config,
+    platform: &Platform,
+    diagnostics: &Arc<Diagnostics>,
+    prepared: Prepared,
+    mut started: Started,
+) -> Result<Running, Error> {
+    let handle = started.member.handle();
+    let conductor = build_conductor(config, &handle, platform, &prepared)?;
+    let reload_jobs = reload_jobs(config, &prepared, &mut started);
+    let Prepared { identity, policy, components, keyring, key_poller, listener, autoscaler } = prepared;
+    let Components { lookups, registry, key_store, tls, tracer, exporter, .. } = components;
+
     let local_peer = started.discovery.as_ref().map(discovery::Discovery::local).unwrap_or_default();
     let alarms = Alarms { keyring: keyring.clone(), discovery: local_peer };
     let router =
         PeerRouter::new(handle.clone(), conductor.answers(), Arc::downgrade(diagnostics), alarms.clone());
     handle.serve(Arc::new(router));
-    let (fatal, fatal_reason) = watch::channel(None);
-    let backups = Backups::new(handle.clone(), &config);
+
+    let backups = Backups::new(handle.clone(), config);
     let insecure = config.peer.tls_dir.is_none();
     let handler = Arc::new(ControlHandler::new(
         handle.clone(),
@@ -176,69 +214,86 @@ pub(crate) async fn boot(
         own_drivers: registry.names(),
         control: Some(handler.clone()),
         tracer: tracer.clone(),
-        ..api_settings(&config)
+        ..api_settings(config)
     };
     let app = App::new(handle.clone(), identity, policy, settings);
     metrics::register(&app, &handle, conductor.metrics(), alarms);
-    let export = |stop| otlp::task(exporter, (tracer, &app), (&handle, &config.member.name), stop);
-    let traces = Task::start(&platform, ("trace exporter", &fatal), export);
-    let reload_jobs = [
-        config.api.tls.as_ref().zip(tls.clone()).map(|(settings, tls)| tls.reload_job(settings.reload)),
-        autoscaler.as_ref().map(AutoscalerServer::reload_job),
-        started.certificate.map(|certificate| {
-            certificate.into_reload_job(handle.cluster(), handle.member(), config.peer.tls_reload)
-        }),
-        started.discovery.as_ref().map(|discovery| discovery.reload_job(config.peer.tls_reload)),
-        keyring.and_then(|keyring| encryption::reload_job(&config, keyring, handle.clone())),
-    ];
-    let reload_jobs: Vec<_> = reload_jobs.into_iter().flatten().collect();
-    let keys = keys.map(|keys| (keys, handle.clone()));
+    otlp::register_metrics(&app, tracer, exporter.as_ref());
+
+    let (fatal, fatal_reason) = watch::channel(None);
+    let tasks = Spawner { platform, fatal: fatal.clone() };
+    let traces =
+        tasks.start("trace exporter", |stop| otlp::task(exporter, &handle, &config.member.name, stop));
     diagnostics.attach(handle.clone(), app.clone(), reload_jobs.clone());
-    let serve = RestServer::new(
-        listener,
-        api::service(app.clone()),
-        config.api.clone(),
-        tls,
-        Some(conductor.tunnels()),
-    );
+    let service = api::service(app.clone());
+    let serve = RestServer::new(listener, service, config.api.clone(), tls, Some(conductor.tunnels()));
     app.add_metrics(serve.metrics());
-    let limit = config.stop.requests;
     let scheduler = config.backup.as_ref().map(|schedule| Scheduler::new(backups.clone(), schedule, &app));
     let control_socket = ControlSocket::open(&config.member.data_dir)?;
-    let record = registration::record(&config, &handle, &platform, opens_secrets);
-    let join = started.join;
+    let record = registration::record(config, &handle, platform, keyring.is_some());
+    let poll_keys = OptionFuture::from(key_poller.map(|poller| poller.run(handle.clone())));
+
     tracing::info!(member = %handle.member(), api = config.api.listen, peer = config.peer.listen, "serving");
+    let Started { member, join, discovery, record_keeper, .. } = started;
     Ok(Running {
-        member: started.member,
+        member,
         app,
-        conductor: Task::start(&platform, ("conductor", &fatal), |stop| {
-            run_conductor(conductor, stop, fatal.clone())
-        }),
+        conductor: tasks.start("conductor", |stop| run_conductor(conductor, stop, fatal.clone())),
         fatal_reason,
         traces,
-        serve: Task::start(&platform, ("REST listener", &fatal), |stop| serve.run(stop, limit)),
-        autoscaler: Task::start(&platform, ("autoscaler listener", &fatal), |stop| {
-            AutoscalerServer::run(autoscaler, handle.clone(), stop)
-        }),
-        control_socket: Task::start(&platform, ("control socket", &fatal), |stop| {
-            control_socket.run(handler, backups, stop)
-        }),
-        backups: Task::start(&platform, ("backup schedule", &fatal), |stop| Scheduler::run(scheduler, stop)),
-        discovery: Task::start(&platform, ("discovery", &fatal), |stop| {
-            discovery::run(started.discovery, stop, fatal.clone())
-        }),
-        record_keeper: Task::start(&platform, ("membership record", &fatal), |stop| {
-            started.record_keeper.run(handle.clone(), stop)
-        }),
-        registration: Task::start(&platform, ("registration", &fatal), |stop| {
-            registration::run(handle, record, registry, join, stop)
-        }),
-        reload: Task::start(&platform, ("reload", &fatal), |stop| {
-            let poll_keys =
-                futures::future::OptionFuture::from(keys.map(|(poller, handle)| poller.run(handle)));
-            reload::run(reload_jobs, poll_keys, stop)
-        }),
+        serve: tasks.start("REST listener", |stop| serve.run(stop, config.stop.requests)),
+        autoscaler: tasks
+            .start("autoscaler listener", |stop| AutoscalerServer::run(autoscaler, handle.clone(), stop)),
+        control_socket: tasks.start("control socket", |stop| control_socket.run(handler, backups, stop)),
+        backups: tasks.start("backup schedule", |stop| Scheduler::run(scheduler, stop)),
+        discovery: tasks.start("discovery", |stop| discovery::run(discovery, stop, fatal.clone())),
+        record_keeper: tasks.start("membership record", |stop| record_keeper.run(handle.clone(), stop)),
+        registration: tasks
+            .start("registration", |stop| registration::run(handle, record, registry, join, stop)),
+        reload: tasks.start("reload", |stop| reload::run(reload_jobs, poll_keys, stop)),
     })
+}
+
+fn build_conductor(
+    config: &Config,
+    handle: &Handle,
+    platform: &Platform,
+    prepared: &Prepared,
+) -> Result<Conductor, Error> {
+    let Components { registry, key_store, tracer, .. } = &prepared.components;
+    let settings = conductor::Settings {
+        keyring: prepared.keyring.clone(),
+        key_store: key_store.clone(),
+        tracer: tracer.clone(),
+        ..conductor_settings(config)
+    };
+    let conductor = Conductor::new(handle.clone(), registry.clone(), settings, platform.rng.clone());
+    let sinks = audit::sinks(&config.audit, &config.member.name, handle.cluster())?;
+    Ok(conductor.with_sinks(sinks))
+}
+
+/// Returns a job for each certificate and key file in use. It takes the peer certificate out of `started`.
+fn reload_jobs(config: &Config, prepared: &Prepared, started: &mut Started) -> Vec<ReloadJob> {
+    let handle = started.member.handle();
+    let mut jobs = Vec::new();
+    if let Some(settings) = &config.api.tls
+        && let Some(tls) = &prepared.components.tls
+    {
+        jobs.push(Arc::clone(tls).reload_job(settings.reload));
+    }
+    if let Some(autoscaler) = &prepared.autoscaler {
+        jobs.push(autoscaler.reload_job());
+    }
+    if let Some(certificate) = started.certificate.take() {
+        jobs.push(certificate.into_reload_job(handle.cluster(), handle.member(), config.peer.tls_reload));
+    }
+    if let Some(discovery) = &started.discovery {
+        jobs.push(discovery.reload_job(config.peer.tls_reload));
+    }
+    if let Some(keyring) = &prepared.keyring {
+        jobs.extend(encryption::reload_job(config, keyring.clone(), handle));
+    }
+    jobs
 }
 
 /// # Errors
@@ -348,7 +403,8 @@ mod tests {
             rest: own,
         };
         let (fatal, mut fatal_reason) = watch::channel(None);
-        let part = Task::start(&platform, ("registration", &fatal), |_| async { panic!("it breaks") });
+        let tasks = Spawner { platform: &platform, fatal };
+        let part = tasks.start("registration", |_| async { panic!("it breaks") });
         fatal_reason.changed().await.unwrap();
         assert_eq!(fatal_reason.borrow_and_update().as_deref(), Some("the registration task panicked"));
         part.stop(Duration::from_secs(5)).await;

@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use anyhow::anyhow;
 use api::exposition::{self, Name::New};
 use http::{HeaderValue, StatusCode, header};
 use openstack_client::{HttpResponse, HttpTransport, Limits, Secret, Transport as _};
@@ -19,7 +20,10 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use traces::{Batch, Environment, Queue, Tracer};
 
-use crate::base::config::{Error, Tracing};
+use crate::base::{
+    config::{Error, Tracing},
+    error::one_line,
+};
 
 /// The pause between exports while the queue is short.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -96,24 +100,13 @@ fn bearer(token: &Secret) -> Result<HeaderValue, Error> {
     Ok(value)
 }
 
-/// Returns the exporter's task, and adds its metrics to `app`. Once stopped, the task sends the spans that
-/// are still queued.
+/// Returns the exporter's task. Once stopped, it sends the spans that are still queued.
 pub(crate) fn task(
     exporter: Option<Exporter>,
-    (tracer, app): (Tracer, &api::App),
-    (handle, name): (&Handle, &str),
+    handle: &Handle,
+    name: &str,
     stop: CancellationToken,
 ) -> impl Future<Output = ()> + use<> {
-    let counts = exporter.as_ref().map(|exporter| Arc::clone(&exporter.counts)).unwrap_or_default();
-    app.add_metrics(move || {
-        let exported = counts.exported.load(Ordering::Relaxed);
-        let failed = counts.failed.load(Ordering::Relaxed);
-        let spans = [("exported", exported), ("export_failed", failed), ("queue_full", tracer.dropped())];
-        let spans = spans.map(|(outcome, value)| ([("outcome", outcome)], value));
-        exposition::encode(move |out| {
-            out.counters(New("trace_spans"), "Finished spans by the outcome of their export.", spans)
-        })
-    });
     let resource = [
         ("service.name", "jeroboam".to_owned()),
         ("service.version", env!("CARGO_PKG_VERSION").to_owned()),
@@ -132,9 +125,23 @@ pub(crate) fn task(
     }
 }
 
+/// Adds the counts of exported and dropped spans to the metrics.
+pub(crate) fn register_metrics(app: &api::App, tracer: Tracer, exporter: Option<&Exporter>) {
+    let counts = exporter.map(|exporter| Arc::clone(&exporter.counts)).unwrap_or_default();
+    app.add_metrics(move || {
+        let exported = counts.exported.load(Ordering::Relaxed);
+        let failed = counts.failed.load(Ordering::Relaxed);
+        let spans = [("exported", exported), ("export_failed", failed), ("queue_full", tracer.dropped())];
+        let spans = spans.map(|(outcome, value)| ([("outcome", outcome)], value));
+        exposition::encode(move |out| {
+            out.counters(New("trace_spans"), "Finished spans by the outcome of their export.", spans)
+        })
+    });
+}
+
 /// A failed request, with the least pause before a retry; `None` if a retry would fail too.
 struct Failure {
-    reason: String,
+    error: anyhow::Error,
     retry_after: Option<Duration>,
 }
 
@@ -145,13 +152,16 @@ impl Exporter {
             let failed = outcome.as_ref().map_or(batch.spans, |rejected| *rejected);
             self.counts.exported.fetch_add(batch.spans - failed, Ordering::Relaxed);
             self.counts.failed.fetch_add(failed, Ordering::Relaxed);
-            match (std::mem::replace(&mut self.failing, failed > 0), outcome) {
-                (false, Err(error)) => tracing::warn!(
-                    error,
+            let was_failing = std::mem::replace(&mut self.failing, failed > 0);
+            match outcome {
+                Ok(0) if was_failing => tracing::info!("the collector accepts spans again"),
+                Ok(rejected @ 1..) if !was_failing => {
+                    tracing::warn!(rejected, "the collector rejected some spans")
+                }
+                Err(error) if !was_failing => tracing::warn!(
+                    error = one_line(&error),
                     "failed to export spans; they are dropped until the collector accepts them"
                 ),
-                (false, Ok(rejected @ 1..)) => tracing::warn!(rejected, "the collector rejected some spans"),
-                (true, Ok(0)) => tracing::info!("the collector accepts spans again"),
                 _ => {}
             }
             if !batch.full {
@@ -161,7 +171,7 @@ impl Exporter {
     }
 
     /// Returns the number of spans that the collector rejected.
-    async fn export(&self, batch: &Batch, stop: &CancellationToken) -> Result<u64, String> {
+    async fn export(&self, batch: &Batch, stop: &CancellationToken) -> anyhow::Result<u64> {
         let mut backoff = BACKOFF.into_iter();
         loop {
             let failure = match self.post(batch).await {
@@ -169,11 +179,11 @@ impl Exporter {
                 Err(failure) => failure,
             };
             let Some((asked, pause)) = failure.retry_after.zip(backoff.next()) else {
-                return Err(failure.reason);
+                return Err(failure.error);
             };
             stop.run_until_cancelled(sleep(asked.clamp(pause, MAX_RETRY_AFTER)))
                 .await
-                .ok_or(failure.reason)?;
+                .ok_or(failure.error)?;
         }
     }
 
@@ -185,10 +195,10 @@ impl Exporter {
         }
         let request = request
             .body(batch.body.clone().into())
-            .map_err(|error| Failure { reason: error.to_string(), retry_after: None })?;
+            .map_err(|error| Failure { error: error.into(), retry_after: None })?;
         let response = self.transport.send("the collector", request).await;
-        let response = response
-            .map_err(|error| Failure { reason: error.to_string(), retry_after: Some(Duration::ZERO) })?;
+        let response =
+            response.map_err(|error| Failure { error: error.into(), retry_after: Some(Duration::ZERO) })?;
         if response.status.is_success() {
             return Ok(response);
         }
@@ -203,6 +213,6 @@ impl Exporter {
             response.headers.get(header::RETRY_AFTER).and_then(|seconds| seconds.to_str().ok()?.parse().ok());
         let retry_after =
             transient.contains(&response.status).then(|| Duration::from_secs(asked.unwrap_or(0)));
-        Err(Failure { reason: format!("the collector responded with {}", response.status), retry_after })
+        Err(Failure { error: anyhow!("the collector responded with {}", response.status), retry_after })
     }
 }
