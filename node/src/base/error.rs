@@ -107,8 +107,8 @@ pub(crate) fn address_error(address: &str, key: &'static str) -> impl FnOnce(std
     }
 }
 
-/// Returns an error and its causes as one line. Unlike `{:#}`, it does not repeat a cause that an error has in
-/// its own message.
+/// Returns an error and its causes as one line. Unlike `{:#}`, it does not repeat a cause that an error
+/// has in its own message.
 pub(crate) fn one_line(error: &anyhow::Error) -> String {
     let mut line = error.to_string();
     for cause in error.chain().skip(1) {

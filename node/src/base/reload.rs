@@ -81,7 +81,11 @@ async fn poll(job: &ReloadJob) {
             match &result {
                 None if seen.is_some() => tracing::info!(what = job.what, "reloaded changed files"),
                 Some(error) if now != seen || result != failure => {
-                    tracing::warn!(what = job.what, %error, "failed to reload changed files; keeping the previous version");
+                    tracing::warn!(
+                        what = job.what,
+                        %error,
+                        "failed to reload changed files; keeping the previous version"
+                    );
                 }
                 _ => {}
             }

@@ -1,7 +1,7 @@
 //! A client connection with a write timeout, bounded buffers and request framing checks.
 //!
 //! A client that never reads its response would pin the response in memory, so a stalled write closes the
-//! connection. Incoming bytes pass through [`crate::listeners::framing`], in pieces that keep hyper's read buffer small.
+//! connection. Incoming bytes pass through [`super::framing`], in pieces that keep hyper's read buffer small.
 //! Only a large head makes it grow, which needs a permit.
 
 use std::{

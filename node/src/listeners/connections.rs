@@ -62,7 +62,7 @@ pub(crate) struct Connections {
 struct Pool {
     size: usize,
     free: Arc<Semaphore>,
-    /// Held by the one waiter that closes connections.
+    /// Locked by the one waiter that closes connections.
     turn: tokio::sync::Mutex<()>,
     /// Whether a waiter has found nothing to close.
     exhausted: AtomicBool,
@@ -84,6 +84,21 @@ pub(crate) struct Slot {
     id: u64,
     entry: Arc<Entry>,
     _permit: OwnedSemaphorePermit,
+}
+
+/// One project's connections that use a pool.
+#[derive(Default)]
+struct ProjectConnections {
+    total: usize,
+    /// Those that may be closed.
+    waiting: Vec<Waiting>,
+}
+
+/// A connection that waits for its client. The one that has waited longest sorts first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Waiting {
+    progress_ms: u64,
+    id: u64,
 }
 
 impl Pool {
@@ -150,43 +165,46 @@ impl Connections {
         )
     }
 
-    async fn acquire(&self, pool: &Pool, holds: fn(&Entry) -> bool) -> OwnedSemaphorePermit {
+    async fn acquire(&self, pool: &Pool, uses_pool: fn(&Entry) -> bool) -> OwnedSemaphorePermit {
         let _turn = pool.turn.lock().await;
         loop {
             if let Ok(permit) = Arc::clone(&pool.free).try_acquire_owned() {
                 pool.exhausted.store(false, Relaxed);
                 return permit;
             }
-            let evicted = self.evict(holds);
+            let evicted = self.evict(uses_pool);
             pool.exhausted.store(evicted == 0, Relaxed);
             // The permit goes back to the pool, where the next round finds it.
             drop(timeout(RETRY_DELAY, pool.free.acquire()).await);
         }
     }
 
-    /// Closes a batch of connections of one project, among those for which `holds` is true. Returns their
-    /// number.
-    fn evict(&self, holds: fn(&Entry) -> bool) -> usize {
+    /// Closes a batch of connections of one project, among those for which `uses_pool` is true. Returns
+    /// their number.
+    fn evict(&self, uses_pool: fn(&Entry) -> bool) -> usize {
         let mut open = self.open();
         let now = self.started.elapsed();
-        // For each project: its number of connections, and those that may be closed.
-        let mut projects: HashMap<u64, (usize, Vec<(u64, u64)>)> = HashMap::new();
-        for (id, entry) in open.iter().filter(|(_, entry)| holds(entry)) {
-            let (total, waiting) = projects.entry(entry.activity.project()).or_default();
-            *total += 1;
+        let mut projects: HashMap<u64, ProjectConnections> = HashMap::new();
+        for (id, entry) in open.iter().filter(|(_, entry)| uses_pool(entry)) {
+            let project = projects.entry(entry.activity.project()).or_default();
+            project.total += 1;
             let progress_ms = entry.progress_ms.load(Relaxed);
             if !entry.activity.is_handling() && Duration::from_millis(progress_ms) + GRACE <= now {
-                waiting.push((progress_ms, *id));
+                project.waiting.push(Waiting { progress_ms, id: *id });
             }
         }
-        let candidates = projects.into_iter().filter(|(_, (_, waiting))| !waiting.is_empty());
-        let Some((_, (_, mut waiting))) = candidates.max_by_key(|(project, (total, _))| (*total, *project))
-        else {
+        let candidates = projects.into_iter().filter(|(_, project)| !project.waiting.is_empty());
+        let Some((_, largest)) = candidates.max_by_key(|(key, project)| (project.total, *key)) else {
             return 0;
         };
+        let mut waiting = largest.waiting;
         waiting.sort_unstable();
         waiting.truncate(open.len().div_ceil(BATCH_DIVISOR));
-        waiting.iter().filter_map(|(_, id)| open.remove(id)).for_each(|entry| entry.evicted.notify_one());
+        for connection in &waiting {
+            if let Some(entry) = open.remove(&connection.id) {
+                entry.evicted.notify_one();
+            }
+        }
         self.evicted.fetch_add(waiting.len() as u64, Relaxed);
         waiting.len()
     }
@@ -203,10 +221,8 @@ impl Slot {
 
     /// Starts a new grace period.
     pub(crate) fn note_progress(&self) {
-        self.entry.progress_ms.store(
-            u64::try_from(self.connections.started.elapsed().as_millis()).unwrap_or(u64::MAX),
-            Relaxed,
-        );
+        let now_ms = u64::try_from(self.connections.started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        self.entry.progress_ms.store(now_ms, Relaxed);
     }
 
     /// Resolves when the connection must be closed.

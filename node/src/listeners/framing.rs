@@ -5,7 +5,7 @@
 //! head and flags ambiguity ([`api::Framing`]); `api` then rejects the request and the connection closes.
 //!
 //! The scanner follows the same lengths as hyper and buffers only the start of one line. It stops at the
-//! first chunked body, after which [`crate::listeners::serve`] closes the connection. It never takes a length from a
+//! first chunked body, after which [`super::serve`] closes the connection. It never takes a length from a
 //! truncated line, because a wrong length would hide requests from it.
 
 use api::Framing;

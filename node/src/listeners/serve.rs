@@ -1,7 +1,7 @@
 //! The REST listener: accepts connections, enforces their limits and shuts down gracefully. `api` handles the
 //! requests.
 //!
-//! It speaks HTTP/1.1, with or without TLS. It limits the total connections ([`crate::listeners::connections`]), the
+//! It speaks HTTP/1.1, with or without TLS. It limits the total connections ([`super::connections`]), the
 //! connections per source (further ones are closed), the time and size of request headers, and stalled
 //! writes; `api` limits bodies and whole requests. Shutdown closes idle connections at once and gives running
 //! requests a limited time.
@@ -169,7 +169,9 @@ struct ConnectionInfo {
 async fn connection(shared: Arc<Shared>, io: BoxedIo, info: ConnectionInfo) {
     tokio::select! {
         biased;
-        () = info.slot.evicted() => tracing::debug!(from = info.from, "connection closed to make room for another"),
+        () = info.slot.evicted() => {
+            tracing::debug!(from = info.from, "connection closed to make room for another");
+        }
         () = serve(&shared, io, &info) => {}
     }
 }
@@ -196,15 +198,18 @@ async fn serve(shared: &Shared, io: BoxedIo, info: &ConnectionInfo) {
         return http.await.unwrap_or_else(|error| tracing::debug!(%error, from, "connection failed"));
     };
     // hyper responds to a malformed head before it fails.
-    let responded = ended
-        .inspect_err(|error| tracing::debug!(%error, from, "connection failed"))
-        .err()
-        .is_none_or(|error| error.is_parse());
+    let responded = match ended {
+        Ok(()) => true,
+        Err(error) => {
+            tracing::debug!(%error, from, "connection failed");
+            error.is_parse()
+        }
+    };
     let stream = http.into_parts().io.into_inner();
     if let Some((tunnels, cluster)) = shared.tunnels.as_ref().zip(info.tunnel.get()) {
         return tunnels.add(*cluster, stream.into_inner());
     }
-    if let Some(io) = stream.into_unfinished().filter(|_| responded) {
+    if responded && let Some(io) = stream.into_unfinished() {
         stop.run_until_cancelled(shared.linger.drain(io, settings.body_timeout)).await;
     }
 }
@@ -215,9 +220,13 @@ async fn handle_request(
     info: &ConnectionInfo,
     mut request: Request<Incoming>,
 ) -> Result<Response<Body>, Infallible> {
-    if let Some(tunnels) = shared.tunnels.as_ref().filter(|_| tunnel::is_requested(&request)) {
+    if let Some(tunnels) = &shared.tunnels
+        && tunnel::is_requested(&request)
+    {
         let (response, cluster) = Box::pin(tunnel::accept(tunnels, request.headers())).await;
-        cluster.map(|cluster| info.tunnel.get_or_init(|| cluster));
+        if let Some(cluster) = cluster {
+            info.tunnel.get_or_init(|| cluster);
+        }
         return Ok(response);
     }
     let last = request.headers().contains_key(header::TRANSFER_ENCODING) || info.peer.framing.is_ambiguous();

@@ -12,7 +12,7 @@ use std::{
 /// Counts the open connections of each source.
 #[derive(Debug, Default)]
 pub(crate) struct SourceLimit {
-    held: Mutex<HashMap<IpAddr, usize>>,
+    counts: Mutex<HashMap<IpAddr, usize>>,
 }
 
 /// One connection's share of its source's limit, released on drop.
@@ -37,8 +37,8 @@ impl SourceLimit {
     ) -> Option<SourcePermit> {
         let address = address.map(api::grouped);
         if let Some(address) = address {
-            let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
-            let count = held.entry(address).or_default();
+            let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
+            let count = counts.entry(address).or_default();
             if *count >= limit {
                 return None;
             }
@@ -51,11 +51,11 @@ impl SourceLimit {
 impl Drop for SourcePermit {
     fn drop(&mut self) {
         let Some(address) = self.address else { return };
-        let mut held = self.sources.held.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(count) = held.get_mut(&address) {
+        let mut counts = self.sources.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(count) = counts.get_mut(&address) {
             *count -= 1;
             if *count == 0 {
-                held.remove(&address);
+                counts.remove(&address);
             }
         }
     }
@@ -77,7 +77,7 @@ mod tests {
         drop(first);
         let again = sources.try_acquire(one, 2).unwrap();
         drop((second, third, again));
-        assert!(sources.held.lock().unwrap().is_empty());
+        assert!(sources.counts.lock().unwrap().is_empty());
     }
 
     #[test]

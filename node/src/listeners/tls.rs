@@ -1,4 +1,4 @@
-//! TLS 1.2 and 1.3 for a listener, with a certificate that can be reloaded at run time ([`crate::base::reload`]).
+//! TLS 1.2 and 1.3 for a listener, with a certificate that can be reloaded at run time (`base::reload`).
 
 use std::{
     path::{Path, PathBuf},

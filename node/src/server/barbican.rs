@@ -28,9 +28,10 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// # Errors
 /// Fails if the cloud's CA certificates cannot be parsed.
 pub(crate) fn key_store(config: &Config) -> Result<Option<Arc<KeyStore>>, Error> {
-    let Some(keystone) = config.keystone.as_ref().filter(|_| config.secrets.certificates_in_barbican) else {
+    if !config.secrets.certificates_in_barbican {
         return Ok(None);
-    };
+    }
+    let Some(keystone) = &config.keystone else { return Ok(None) };
     Ok(Some(Arc::new(KeyStore::new(identity::session(keystone)?))))
 }
 
@@ -205,7 +206,7 @@ impl KeyPoller {
         loop {
             let result = self.poll(&mut seen, &handle).await;
             // Log once per outage.
-            if let (Err(error), true) = (&result, healthy) {
+            if healthy && let Err(error) = &result {
                 tracing::warn!(%error, "failed to poll Barbican for master keys; keeping the current keys");
             }
             healthy = result.is_ok();

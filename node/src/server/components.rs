@@ -51,7 +51,9 @@ impl Components {
         // These two are built again later: the sinks once the group is known, and the session by a start
         // only.
         audit::sinks(&config.audit, &config.member.name, Uuid::nil())?;
-        config.keystone.as_ref().map(identity::session).transpose()?;
+        if let Some(keystone) = &config.keystone {
+            identity::session(keystone)?;
+        }
         Ok(Self { lookups, registry, key_store, tls, autoscaler_tls, tracer, exporter })
     }
 }

@@ -11,10 +11,10 @@ pub(crate) struct Docker(pub(crate) Option<String>);
 #[async_trait::async_trait]
 impl api::Development for Docker {
     async fn check_backend(&self, driver: &str) -> Result<(), String> {
-        let Some(endpoint) = self.0.as_ref().filter(|_| driver == drivers_engines::docker::LOCAL_DRIVER)
-        else {
+        let Some(endpoint) = &self.0 else { return Ok(()) };
+        if driver != drivers_engines::docker::LOCAL_DRIVER {
             return Ok(());
-        };
+        }
         // A slow engine may still create the cluster.
         probe(endpoint).await.unwrap_or(Ok(()))
     }
@@ -23,13 +23,8 @@ impl api::Development for Docker {
 /// Returns `None` if Docker does not respond in time.
 pub(crate) async fn probe(endpoint: &str) -> Option<Result<(), String>> {
     let version = async { drivers_engines::docker::Client::new(endpoint)?.version().await };
-    Some(
-        tokio::time::timeout(DOCKER_TIMEOUT, version)
-            .await
-            .ok()?
-            .map(drop)
-            .map_err(|error| no_docker(endpoint, &error.to_string())),
-    )
+    let responded = tokio::time::timeout(DOCKER_TIMEOUT, version).await.ok()?;
+    Some(responded.map(drop).map_err(|error| no_docker(endpoint, &error.to_string())))
 }
 
 pub(crate) fn no_docker(endpoint: &str, cause: &str) -> String {

@@ -120,7 +120,10 @@ pub(crate) fn read(path: &Path) -> Result<Keyring, Error> {
 
 fn log_loaded(path: &Path, keyring: &Keyring) {
     if is_world_accessible(path).unwrap_or(false) {
-        tracing::warn!(file = %path.display(), "the master key file is accessible to all users of this host; run chmod 600 on it");
+        tracing::warn!(
+            file = %path.display(),
+            "the master key file is accessible to all users of this host; run chmod 600 on it"
+        );
     }
     tracing::info!(keys = keyring.names().join(" "), "loaded the master keys");
 }
@@ -171,7 +174,8 @@ pub(crate) fn current_key(handle: &Handle) -> Option<String> {
         return None;
     }
     // A stale read never waits.
-    active_key(&*handle.read(Consistency::Stale, Instant::now()).now_or_never()?.ok()?.view).ok()
+    let reading = handle.read(Consistency::Stale, Instant::now()).now_or_never()?.ok()?;
+    active_key(&*reading.view).ok()
 }
 
 /// Returns the name of the key that encrypts the stored secrets; empty if there are none.

@@ -86,7 +86,10 @@ pub(crate) fn tokens(config: &config::Api) -> Result<Tokens, Error> {
     let tokens =
         Tokens::parse(&text).map_err(|error| invalid(&error.to_string().trim().replace('\n', " ")))?;
     if tokens.is_empty() {
-        tracing::warn!(file = %path.display(), "api.tokens contains no token: every request that needs one will be refused");
+        tracing::warn!(
+            file = %path.display(),
+            "api.tokens contains no token: every request that needs one will be refused"
+        );
     }
     Ok(tokens)
 }

@@ -17,23 +17,22 @@ pub(crate) fn fit(config: &mut Config) {
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: hard, maximum: hard }) {
         tracing::warn!(%error, "failed to raise the limit of open files");
     }
-    let Some(limit) = getrlimit(Resource::Nofile).current.and_then(|limit| usize::try_from(limit).ok())
+    let Some(mut limit) = getrlimit(Resource::Nofile).current.and_then(|limit| usize::try_from(limit).ok())
     else {
         return;
     };
     // Autoscalers get at most a quarter.
-    let limit = limit
-        - config.autoscaler.as_mut().map_or(0, |autoscaler| {
-            if autoscaler.connections > limit / 4 {
-                tracing::warn!(
-                    limit,
-                    "the limit of open files allows fewer than autoscaler.connections; raise it \
+    if let Some(autoscaler) = &mut config.autoscaler {
+        if autoscaler.connections > limit / 4 {
+            tracing::warn!(
+                limit,
+                "the limit of open files allows fewer than autoscaler.connections; raise it \
                      (LimitNOFILE=, ulimit -n)"
-                );
-                autoscaler.connections = limit / 4;
-            }
-            autoscaler.connections
-        });
+            );
+            autoscaler.connections = limit / 4;
+        }
+        limit -= autoscaler.connections;
+    }
     let wanted = (config.api.connections, config.raft.max_connections);
     let (api, peers) = share(limit, wanted);
     if (api, peers) != wanted {

@@ -123,7 +123,10 @@ async fn register(handle: &Handle, record: Member) {
             },
             Err(error) if error.retryable() => tracing::debug!(%error, "registration failed; retrying"),
             Err(error) => {
-                return tracing::error!(%error, "failed to register; this member will be assigned no clusters");
+                return tracing::error!(
+                    %error,
+                    "failed to register; this member will be assigned no clusters"
+                );
             }
         }
         sleep(RETRY_DELAY).await;

@@ -84,7 +84,8 @@ async fn run_until_stopped(
         () = shutdown::stop(running, limits) => Ok(()),
         name = signals.next() => {
             tracing::warn!(signal = name, "second signal received; exiting immediately");
-            Err(Error::Fatal("a second signal interrupted the shutdown; no acknowledged write is lost".to_owned()))
+            let reason = "a second signal interrupted the shutdown; no acknowledged write is lost";
+            Err(Error::Fatal(reason.to_owned()))
         }
     }
 }

@@ -28,11 +28,9 @@ pub(crate) struct Runtimes {
 impl Runtimes {
     /// Starts both.
     pub(crate) fn start(config: config::Runtime) -> Result<Self, Error> {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let rest = Builder::new_multi_thread()
-            .worker_threads(workers(
-                config.workers,
-                std::thread::available_parallelism().map_or(1, usize::from),
-            ))
+            .worker_threads(workers(config.workers, cores))
             .max_blocking_threads(BLOCKING)
             .thread_name("rest")
             .enable_all()
@@ -111,7 +109,12 @@ impl Drop for RaftThread {
 /// Sets the nice value of the calling thread only.
 fn set_priority(nice: i32) {
     if let Err(error) = rustix::process::setpriority_process(Some(rustix::thread::gettid()), nice) {
-        tracing::warn!(nice, %error, "failed to set the Raft thread's priority; raise the limit (LimitNICE= in a systemd unit) or set runtime.raft_nice = 0");
+        tracing::warn!(
+            nice,
+            %error,
+            "failed to set the Raft thread's priority; raise the limit (LimitNICE= in a systemd unit) or \
+             set runtime.raft_nice = 0"
+        );
     }
 }
 

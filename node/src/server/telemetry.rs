@@ -86,7 +86,8 @@ pub(crate) fn start(log: &Log) -> Result<LogFilter, Error> {
             registry.with(fmt::layer().json().flatten_event(true).with_writer(std::io::stderr)).try_init()
         }
     };
-    started.map(|()| LogFilter(handle)).map_err(|error| Error(format!("failed to start logging: {error}")))
+    started.map_err(|error| Error(format!("failed to start logging: {error}")))?;
+    Ok(LogFilter(handle))
 }
 
 #[cfg(test)]

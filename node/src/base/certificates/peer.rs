@@ -82,19 +82,17 @@ impl PeerCertificate {
     pub(crate) fn require_holder(&self, group: Uuid, member: MemberId, context: &str) -> Result<(), Error> {
         let path = self.directory.join(CERTIFICATE);
         let path = path.display();
-        let problem = match (
-            self.tls.is_issued_to(group, member),
-            self.cluster_id.filter(|id| *id != group),
-            self.holder,
-        ) {
-            (true, None, _) => return Ok(()),
-            (true, Some(other), _) => {
-                format!("{} names Raft group {other}", self.directory.join(CLUSTER).display())
+        let problem = if self.tls.is_issued_to(group, member) {
+            match self.cluster_id {
+                Some(other) if other != group => {
+                    format!("{} names Raft group {other}", self.directory.join(CLUSTER).display())
+                }
+                _ => return Ok(()),
             }
-            (false, _, Some((other, number))) => {
-                format!("the certificate {path} is for member {number} of Raft group {other}")
-            }
-            (false, _, None) => format!("the certificate {path} names no member"),
+        } else if let Some((other, number)) = self.holder {
+            format!("the certificate {path} is for member {number} of Raft group {other}")
+        } else {
+            format!("the certificate {path} names no member")
         };
         let flag = if self.group() == Some(group) { String::new() } else { format!(" --cluster {group}") };
         Err(Error::Certificates(format!(

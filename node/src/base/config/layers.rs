@@ -166,13 +166,11 @@ impl Layers {
         };
         let changed =
             newer.values.iter().filter(differs).map(|(key, _)| key.clone()).partition(|key| wanted(key));
-        self.values.extend(
-            newer
-                .values
-                .iter()
-                .filter(|(key, _)| wanted(key))
-                .map(|(key, entry)| (key.clone(), entry.clone())),
-        );
+        for (key, entry) in &newer.values {
+            if wanted(key) {
+                self.values.insert(key.clone(), entry.clone());
+            }
+        }
         changed
     }
 
@@ -249,12 +247,12 @@ fn flatten(text: &str, name: &str) -> Result<Vec<(String, Value, usize)>, Error>
     let table = DeTable::parse(text).map_err(|error| {
         let (line, hint) = input::locate(text, error.span().map_or(0, |span| span.start));
         // Only a key is repeated; any other text could be a secret.
-        let key = error.span().and_then(|span| text.get(span)).filter(|_| error.message() == "duplicate key");
-        Error(format!(
-            "{name}:{line}: {}{}{hint}",
-            error.message(),
-            key.map(|key| format!(" {key}")).unwrap_or_default()
-        ))
+        let message = error.message();
+        let key = match error.span().and_then(|span| text.get(span)) {
+            Some(key) if message == "duplicate key" => format!(" {key}"),
+            _ => String::new(),
+        };
+        Error(format!("{name}:{line}: {message}{key}{hint}"))
     })?;
     let mut found = Vec::new();
     walk("", table.get_ref(), &mut |key, value, offset| {

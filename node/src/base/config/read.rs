@@ -142,7 +142,7 @@ impl Reader<'_> {
             return Err(self.invalid("cluster.join", "and cluster.bootstrap exclude each other"));
         }
         let from_file = self.optional("cluster.token_file", Self::token_file)?;
-        let token = self.optional("cluster.token", |read, key| Ok(read.text(key)?.to_owned()))?.or(from_file);
+        let token = self.optional_text("cluster.token")?.or(from_file);
         if bootstrap && token.is_some() {
             return Err(self.invalid("cluster.bootstrap", "and a join token exclude each other"));
         }
@@ -173,7 +173,10 @@ impl Reader<'_> {
         let store = "secrets.certificate_store";
         let certificates_in_barbican = match self.text(store)? {
             "log" => false,
-            "barbican" => self.require_keystone(store).map(|()| true)?,
+            "barbican" => {
+                self.require_keystone(store)?;
+                true
+            }
             _ => return Err(self.invalid(store, "must be log or barbican")),
         };
         Ok(Secrets {
@@ -185,9 +188,10 @@ impl Reader<'_> {
     }
 
     fn require_keystone(&self, key: &str) -> Result<(), Error> {
-        let missing =
-            || self.invalid(key, "needs keystone.auth_url and the [keystone] credentials to access Barbican");
-        self.optional("keystone.auth_url", |_, _| Ok(()))?.ok_or_else(missing)
+        if self.is_set("keystone.auth_url")? {
+            return Ok(());
+        }
+        Err(self.invalid(key, "needs keystone.auth_url and the [keystone] credentials to access Barbican"))
     }
 
     fn raft(&self) -> Result<raft::Settings, Error> {
@@ -367,7 +371,17 @@ impl Reader<'_> {
         key: &str,
         read: impl FnOnce(&Self, &str) -> Result<T, Error>,
     ) -> Result<Option<T>, Error> {
-        if self.text(key)?.trim().is_empty() { Ok(None) } else { read(self, key).map(Some) }
+        if self.is_set(key)? { read(self, key).map(Some) } else { Ok(None) }
+    }
+
+    /// Returns `None` if the value is blank.
+    fn optional_text(&self, key: &str) -> Result<Option<String>, Error> {
+        self.optional(key, |read, key| Ok(read.text(key)?.to_owned()))
+    }
+
+    /// Whether a text is more than white space.
+    fn is_set(&self, key: &str) -> Result<bool, Error> {
+        Ok(!self.text(key)?.trim().is_empty())
     }
 
     fn list(&self, key: &str) -> Result<Vec<String>, Error> {
@@ -405,8 +419,10 @@ impl Reader<'_> {
             (Value::Number(number), _) => *number,
             _ => return Err(self.invalid(key, "must be a number")),
         };
-        let fits = (least..=most).contains(&number).then(|| N::try_from(number).ok()).flatten();
-        fits.ok_or_else(|| self.invalid(key, &format!("must be from {least} to {most}, not {number}")))
+        match N::try_from(number) {
+            Ok(converted) if (least..=most).contains(&number) => Ok(converted),
+            _ => Err(self.invalid(key, &format!("must be from {least} to {most}, not {number}"))),
+        }
     }
 
     fn duration(&self, key: &str) -> Result<Duration, Error> {

@@ -44,8 +44,15 @@ const ATTEMPTS: usize = 10;
 pub(super) struct Provider {
     handle: Handle,
     cluster: ClusterId,
-    /// With the time of the last attempt to read it. Calls take turns.
-    snapshot: Mutex<(Option<Instant>, Option<Snapshot>)>,
+    /// Calls take turns.
+    snapshot: Mutex<Cache>,
+}
+
+#[derive(Default)]
+struct Cache {
+    /// When the last read began. It outlasts the snapshot, so that reads stay `MIN_AGE` apart.
+    read_at: Option<Instant>,
+    snapshot: Option<Snapshot>,
 }
 
 struct Snapshot {
@@ -86,8 +93,8 @@ impl Snapshot {
         let leaving = Vec::from_iter(
             changes.filter_map(|change| change.roll).flat_map(|roll| [roll.batch, roll.waiting].concat()),
         );
-        let groups = scaling::groups(&all, &ledger::rows(view, id, "").map_err(unavailable)?, &leaving)
-            .map_err(unavailable)?;
+        let rows = ledger::rows(view, id, "").map_err(unavailable)?;
+        let groups = scaling::groups(&all, &rows, &leaving).map_err(unavailable)?;
         let template =
             template::query::by_id(view, cluster.template_id).map_err(unavailable)?.unwrap_or_default();
         let ranges =
@@ -107,10 +114,16 @@ impl Snapshot {
 
     /// Makes the checks of the REST API that apply does not.
     fn check_growth(&self, added: u32) -> Result<(), String> {
-        match self.nodes.saturating_add(added) {
-            _ if added == 0 => Ok(()),
-            nodes if nodes > MAX_NODES => Err(format!("a cluster can have at most {MAX_NODES} nodes")),
-            nodes => self.ranges.map_or(Ok(()), |ranges| ranges.check_capacity(nodes)),
+        if added == 0 {
+            return Ok(());
+        }
+        let nodes = self.nodes.saturating_add(added);
+        if nodes > MAX_NODES {
+            return Err(format!("a cluster can have at most {MAX_NODES} nodes"));
+        }
+        match self.ranges {
+            Some(ranges) => ranges.check_capacity(nodes),
+            None => Ok(()),
         }
     }
 
@@ -179,8 +192,9 @@ impl Provider {
         read: impl FnOnce(&Snapshot) -> Result<T, Status>,
     ) -> Result<T, Status> {
         let mut guard = self.snapshot.lock().await;
-        let (read_at, cached) = &mut *guard;
-        if let Some(snapshot) = cached.as_ref().filter(|_| read_at.is_some_and(|at| at.elapsed() < max_age)) {
+        let Cache { read_at, snapshot: cached } = &mut *guard;
+        let is_fresh = read_at.is_some_and(|at| at.elapsed() < max_age);
+        if is_fresh && let Some(snapshot) = cached {
             return read(snapshot);
         }
         *cached = None;
@@ -203,13 +217,13 @@ impl Provider {
         plan: impl Fn(&Group) -> Result<Option<Resize>, String>,
     ) -> Result<Vec<u8>, Status> {
         for _ in 0..ATTEMPTS {
-            let Some(write) =
-                self.with_snapshot(Duration::ZERO, |snapshot| self.command(snapshot, name, &plan)).await?
-            else {
+            let write =
+                self.with_snapshot(Duration::ZERO, |snapshot| self.command(snapshot, name, &plan)).await?;
+            let Some(write) = write else {
                 return Ok(Vec::new());
             };
             let written = self.handle.write(write, Instant::now() + TIMEOUT).await;
-            self.snapshot.lock().await.1 = None;
+            self.snapshot.lock().await.snapshot = None;
             match written.map_err(unavailable)?.outcome.into_result() {
                 Ok(_) => return Ok(Vec::new()),
                 Err(refusal) if refusal.class() == Class::Precondition => {}

@@ -45,12 +45,14 @@ impl Target {
             }
             _ => {}
         }
-        let name = path.file_name().filter(|_| !path.as_os_str().as_encoded_bytes().ends_with(b"/"));
+        let ends_with_slash = path.as_os_str().as_encoded_bytes().ends_with(b"/");
+        let name = match path.file_name() {
+            Some(name) if !ends_with_slash => name,
+            _ => return Err(io::Error::other("it names a directory; name a new file")),
+        };
         let mut prefix = OsString::from(".");
-        prefix.extend([
-            name.ok_or_else(|| io::Error::other("it names a directory; name a new file"))?,
-            ".".as_ref(),
-        ]);
+        prefix.push(name);
+        prefix.push(".");
         fs::metadata(directory(path))?;
         let file = tempfile::Builder::new().prefix(&prefix).suffix(PARTIAL).tempfile_in(directory(path))?;
         Ok(Self { file, path: path.to_owned(), replace, reserve: 0 })
@@ -67,7 +69,11 @@ impl Target {
     /// Syncs the file and gives it its name, durably.
     pub(crate) fn finish(self) -> io::Result<()> {
         self.file.as_file().sync_all()?;
-        if self.replace { self.file.persist(&self.path) } else { self.file.persist_noclobber(&self.path) }?;
+        if self.replace {
+            self.file.persist(&self.path)?;
+        } else {
+            self.file.persist_noclobber(&self.path)?;
+        }
         File::open(directory(&self.path))?.sync_all()
     }
 

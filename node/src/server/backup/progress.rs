@@ -43,7 +43,8 @@ impl<R: Read> Progress<R> {
     }
 
     fn report(&mut self) {
-        if self.reported.elapsed() < if self.terminal { TERMINAL_INTERVAL } else { LOG_INTERVAL } {
+        let interval = if self.terminal { TERMINAL_INTERVAL } else { LOG_INTERVAL };
+        if self.reported.elapsed() < interval {
             return;
         }
         let percent = self.total.and_then(|total| self.done.saturating_mul(100).checked_div(total));

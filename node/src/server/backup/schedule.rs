@@ -66,7 +66,11 @@ impl Scheduler {
                 Err(error) => {
                     let reason = one_line(&error);
                     self.metrics.failures.inc();
-                    tracing::error!(directory = %self.files.directory.display(), reason, "the scheduled backup failed");
+                    tracing::error!(
+                        directory = %self.files.directory.display(),
+                        reason,
+                        "the scheduled backup failed"
+                    );
                     self.interval.min(RETRY_DELAY)
                 }
             };
@@ -113,7 +117,12 @@ impl Scheduler {
         self.metrics.last_success.set(created.as_second());
         self.metrics.last_duration.set(began.elapsed().as_secs_f64());
         self.metrics.last_size.set(summary.bytes);
-        tracing::info!(file = %path.display(), index = summary.header.index, bytes = summary.bytes, "saved a scheduled backup");
+        tracing::info!(
+            file = %path.display(),
+            index = summary.header.index,
+            bytes = summary.bytes,
+            "saved a scheduled backup"
+        );
         let files = self.files.clone();
         if let Err(error) = blocking(move || files.prune(&path)).await {
             self.metrics.failures.inc();

@@ -61,7 +61,9 @@ impl ControlSocket {
                     }
                 }
                 accepted = self.listener.accept(), if connections.len() < MAX_CONCURRENT => match accepted {
-                    Ok((stream, _)) => { connections.spawn(serve_connection(stream, handler.clone(), backups.clone())); }
+                    Ok((stream, _)) => {
+                        connections.spawn(serve_connection(stream, handler.clone(), backups.clone()));
+                    }
                     Err(error) => {
                         tracing::warn!(%error, "failed to accept a control connection");
                         tokio::time::sleep(Duration::from_millis(200)).await;

@@ -208,7 +208,7 @@ fn operation_id(text: &str) -> Result<OperationId> {
 fn row(view: &dyn View, operation: &Operation, now_ms: u64) -> Result<OperationRow> {
     let cluster = cluster::query::by_id(view, operation.cluster)?;
     let blocked = held::of_operation(view, operation)?;
-    // Why the operation cannot go on replaces the reason of its last attempt.
+    // A blocked operation shows what blocks it instead of its last failed attempt.
     let trouble = if operation.open() && blocked.is_none() { operation.last_failed_attempt() } else { None };
     let failure =
         if operation.open() { trouble.map(FailedAttempt::failure) } else { Some(operation.failure()) };

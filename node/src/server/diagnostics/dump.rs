@@ -18,7 +18,11 @@ pub(super) fn write(report: &str, directory: Option<&Path>) {
         match write_file(report, directory, jiff::Timestamp::now()) {
             Ok(path) => return tracing::info!(file = %path.display(), "wrote a Guru Meditation Report"),
             Err(error) => {
-                tracing::warn!(directory = %directory.display(), %error, "failed to write to log.report_dir; using standard error")
+                tracing::warn!(
+                    directory = %directory.display(),
+                    %error,
+                    "failed to write to log.report_dir; using standard error"
+                )
             }
         }
     }
@@ -32,7 +36,10 @@ fn write_file(report: &str, directory: &Path, now: jiff::Timestamp) -> io::Resul
         let path = directory.join(if number == 0 { name.clone() } else { format!("{name}.{number}") });
         match OpenOptions::new().write(true).create_new(true).mode(0o640).open(&path) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-            opened => return opened?.write_all(report.as_bytes()).map(|()| path),
+            opened => {
+                opened?.write_all(report.as_bytes())?;
+                return Ok(path);
+            }
         }
     }
     Err(ErrorKind::AlreadyExists.into())

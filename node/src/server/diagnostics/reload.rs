@@ -71,7 +71,7 @@ pub(super) struct Reloader {
     data_dir: PathBuf,
     uses_keystone: bool,
     log_filter: LogFilter,
-    /// Held for a whole reload, so that an older reading never replaces a newer one.
+    /// Locked for a whole reload, so that an older reading never replaces a newer one.
     turn: tokio::sync::Mutex<()>,
     state: Mutex<State>,
 }
@@ -141,7 +141,9 @@ impl Reloader {
                     applied = applied.join(", "),
                     "reloaded the configuration, the policy and the tokens"
                 );
-                warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+                for warning in warnings {
+                    tracing::warn!("{warning}");
+                }
                 if !restart_required.is_empty() {
                     tracing::warn!(
                         keys = restart_required.join(", "),
@@ -156,7 +158,10 @@ impl Reloader {
                 })
             }
             Err(error) => {
-                tracing::error!(%error, "failed to reload; keeping the previous configuration, policy and tokens");
+                tracing::error!(
+                    %error,
+                    "failed to reload; keeping the previous configuration, policy and tokens"
+                );
                 // The error may quote a value, so it stays out of reports.
                 json!({"time": time, "outcome": "rejected; the log has the reason"})
             }
@@ -175,9 +180,9 @@ impl Reloader {
             // Another data directory holds another member, about which this process knows nothing.
             if prepared.config.member.data_dir == data_dir {
                 components::check_peer_certificate(&prepared.config, handle.cluster(), handle.member())?;
-                encryption::file(&prepared.config)
-                    .map(|file| encryption::read_replacement(&file, &handle))
-                    .transpose()?;
+                if let Some(file) = encryption::file(&prepared.config) {
+                    encryption::read_replacement(&file, &handle)?;
+                }
             }
             Ok((prepared, files))
         };
@@ -196,13 +201,12 @@ impl Reloader {
         self.log_filter.set(&config.log.filter)?;
         let mut warnings: Vec<String> =
             policy.warnings().iter().map(|warning| format!("api.policy: {warning}")).collect();
-        warnings.extend(
-            tokens
-                .iter()
-                .filter(|tokens| tokens.is_empty())
-                .map(|_| "api.tokens: no token is valid now".to_owned()),
-        );
-        files.into_iter().for_each(|apply| apply());
+        if tokens.as_ref().is_some_and(Tokens::is_empty) {
+            warnings.push("api.tokens: no token is valid now".to_owned());
+        }
+        for apply in files {
+            apply();
+        }
         app.reload(policy, tokens, limits(&config));
         let mut state = self.state();
         let (applied, restart_required) = state.layers.adopt(&config.layers, is_reloadable);
@@ -237,7 +241,7 @@ fn prepare(sources: &Sources, uses_keystone: bool) -> Result<Prepared, Error> {
         return Err(config::Error(format!("keystone.auth_url: {reason}")).into());
     }
     let policy = identity::rules(config.api.policy.as_deref())?;
-    let tokens = (!uses_keystone).then(|| identity::tokens(&config.api)).transpose()?;
+    let tokens = if uses_keystone { None } else { Some(identity::tokens(&config.api)?) };
     Ok(Prepared { config, policy, tokens })
 }
 

@@ -35,19 +35,24 @@ fn heading(f: &mut fmt::Formatter<'_>, title: &str) -> fmt::Result {
 /// Writes an object as `key = value` lines, and a list with one item per line.
 fn block(f: &mut fmt::Formatter<'_>, value: &Value, indent: usize) -> fmt::Result {
     match value {
-        Value::Object(fields) => fields.iter().try_for_each(|(key, value)| {
-            if value.is_object() || value.get(0).is_some_and(Value::is_object) {
-                writeln!(f, "{:indent$}{}:", "", escape(key))?;
-                block(f, value, indent + 2)
-            } else {
-                writeln!(f, "{:indent$}{} = {}", "", escape(key), inline(value))
+        Value::Object(fields) => {
+            for (key, value) in fields {
+                if value.is_object() || value.get(0).is_some_and(Value::is_object) {
+                    writeln!(f, "{:indent$}{}:", "", escape(key))?;
+                    block(f, value, indent + 2)?;
+                } else {
+                    writeln!(f, "{:indent$}{} = {}", "", escape(key), inline(value))?;
+                }
             }
-        }),
-        Value::Array(items) => {
-            items.iter().try_for_each(|item| writeln!(f, "{:indent$}{}", "", inline(item)))
         }
-        scalar => writeln!(f, "{:indent$}{}", "", inline(scalar)),
+        Value::Array(items) => {
+            for item in items {
+                writeln!(f, "{:indent$}{}", "", inline(item))?;
+            }
+        }
+        scalar => writeln!(f, "{:indent$}{}", "", inline(scalar))?,
     }
+    Ok(())
 }
 
 fn inline(value: &Value) -> String {

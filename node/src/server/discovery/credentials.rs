@@ -59,12 +59,16 @@ impl Credentials {
 
     /// Signs both certificates again, and returns the step that makes new connections use them.
     pub(super) fn renew(&self) -> Result<impl FnOnce() + use<>, Error> {
-        let member = self.member.get().map(|(name, tls)| (name.as_str(), tls));
-        let both = member.into_iter().chain([(DISCOVERY_NAME, &self.discovery)]);
-        let signed = both
-            .map(|(name, tls)| Ok((tls.clone(), sign(&self.directory, name)?)))
-            .collect::<Result<Vec<_>, Error>>()?;
-        Ok(move || signed.iter().for_each(|(tls, new)| tls.replace(new)))
+        let mut signed = Vec::new();
+        if let Some((name, tls)) = self.member.get() {
+            signed.push((tls.clone(), sign(&self.directory, name)?));
+        }
+        signed.push((self.discovery.clone(), sign(&self.directory, DISCOVERY_NAME)?));
+        Ok(move || {
+            for (tls, new) in &signed {
+                tls.replace(new);
+            }
+        })
     }
 }
 

@@ -48,14 +48,18 @@ pub(super) async fn invite(handle: &Handle, applicant: &Applicant) -> Result<Joi
                 "member {member} is running at {address}; each member needs its own peer.advertise"
             )));
         }
-        tracing::warn!(%member, address, "removing a member whose data directory is empty; it joins again under a new ID");
+        tracing::warn!(
+            %member,
+            address,
+            "removing a member whose data directory is empty; it joins again under a new ID"
+        );
         handle.remove(member, deadline).await?;
     }
     // An interrupted join leaves a reserved ID that has no address yet.
-    for unused in
-        records.iter().filter(|record| record.is_invitation() && applicant.former.contains(&record.number))
-    {
-        handle.remove(unused.id(), deadline).await?;
+    for record in &records {
+        if record.is_invitation() && applicant.former.contains(&record.number) {
+            handle.remove(record.id(), deadline).await?;
+        }
     }
     handle.create_token(TOKEN_LIFE, deadline).await
 }

@@ -132,10 +132,8 @@ pub(crate) async fn run(
     fatal: watch::Sender<Option<String>>,
 ) {
     let Some(mut discovery) = discovery else { return };
-    if let Some(reason) = stop
-        .run_until_cancelled(discovery.serve_during(|local| async move { local.outnumbered().await }))
-        .await
-    {
+    let outnumbered = discovery.serve_during(|local| async move { local.outnumbered().await });
+    if let Some(reason) = stop.run_until_cancelled(outnumbered).await {
         fatal.send_replace(Some(reason));
     }
 }
@@ -181,5 +179,6 @@ async fn may_serve(handle: &Handle) -> bool {
         return true;
     }
     let Ok(reading) = handle.read(Consistency::Stale, Instant::now()).await else { return false };
-    matches!(model::member::query::by_number(&*reading.view, handle.member()), Ok(Some(record)) if record.incarnation > 0)
+    let own = model::member::query::by_number(&*reading.view, handle.member());
+    matches!(own, Ok(Some(record)) if record.incarnation > 0)
 }

@@ -30,11 +30,10 @@ impl Join {
         if is_new {
             disk.replace(MARKER, b"this member has not finished joining\n").map_err(directory_error)?;
         }
-        Ok((config.discovery.is_some() || Self::is_marked(store)?).then_some(Self {
-            disk,
-            is_new,
-            promote: config.cluster.promote,
-        }))
+        if config.discovery.is_none() && !Self::is_marked(store)? {
+            return Ok(None);
+        }
+        Ok(Some(Self { disk, is_new, promote: config.cluster.promote }))
     }
 
     /// Returns whether the store's member has an unfinished join.
@@ -44,7 +43,10 @@ impl Join {
 
     pub(crate) fn finish(self) {
         if let Err(error) = raft::platform::blocking(|| self.disk.remove(MARKER)) {
-            tracing::warn!(%error, "failed to record the end of the join; the next start requests promotion again");
+            tracing::warn!(
+                %error,
+                "failed to record the end of the join; the next start requests promotion again"
+            );
         }
     }
 }

@@ -95,13 +95,10 @@ impl Writer {
             let mut written = self.written.clone().lock_owned().await;
             spawn_blocking(move || {
                 let Self { records, group, member, .. } = &*writer;
-                let result = records.write(
-                    *group,
-                    *member,
-                    &peers.unwrap_or_else(|| records.peers(*group, *member)),
-                    membership_index,
-                );
-                if let (Err(reason), None | Some(true)) = (&result, *written) {
+                let peers = peers.unwrap_or_else(|| records.peers(*group, *member));
+                let result = records.write(*group, *member, &peers, membership_index);
+                let was_failing = *written == Some(false);
+                if !was_failing && let Err(reason) = &result {
                     tracing::warn!("{reason}");
                 }
                 *written = Some(result.is_ok());
@@ -109,7 +106,8 @@ impl Writer {
             })
             .await
         };
-        if !matches!(timeout(WRITE_TIMEOUT, write).await, Ok(Ok(()))) && !self.attempted.is_cancelled() {
+        let has_ended = matches!(timeout(WRITE_TIMEOUT, write).await, Ok(Ok(())));
+        if !has_ended && !self.attempted.is_cancelled() {
             tracing::warn!("timed out writing the membership record; continuing without it");
             self.attempted.cancel();
         }
@@ -153,11 +151,11 @@ pub(super) fn peers(handle: &Handle) -> BTreeMap<u64, String> {
 /// Returns once the group has or had a second member, if only an invited one.
 async fn first_invitation(handle: &Handle) {
     let mut changes = handle.changes();
-    while !handle
-        .read(Consistency::Stale, Instant::now())
-        .await
-        .is_ok_and(|reading| has_had_peers(&*reading.view))
-    {
+    loop {
+        let reading = handle.read(Consistency::Stale, Instant::now()).await;
+        if reading.is_ok_and(|reading| has_had_peers(&*reading.view)) {
+            return;
+        }
         loop {
             match changes.recv().await {
                 Changed::Some(committed)

@@ -83,9 +83,9 @@ fn reconciliation(out: &mut Families<'_>, counts: &Counts) -> fmt::Result {
             counts.observations,
         ),
     ];
-    counters
-        .into_iter()
-        .try_for_each(|(name, released, help, value)| out.counter(Renamed(name, released), help, value))?;
+    for (name, released, help, value) in counters {
+        out.counter(Renamed(name, released), help, value)?;
+    }
     let expiry = counts.validity.iter().map(|(purpose, left)| ([("kind", purpose.word())], *left));
     let name = Renamed("cluster_ca_expiry_seconds", "certificate_expiry_seconds");
     out.gauges(name, "Seconds until the earliest cluster CA expires; reported by the leader.", expiry)
@@ -141,34 +141,32 @@ fn operations(out: &mut Families<'_>, counts: &Counts) -> fmt::Result {
 
 fn durations(out: &mut Families<'_>, counts: &Counts) -> fmt::Result {
     let help = "Duration from acceptance to completion of the operations that this member ended.";
-    [(New("operation_duration_seconds"), "kind"), (Bare("operation_seconds"), "op")].into_iter().try_for_each(
-        |(name, kind_label)| {
-            out.family(name, help, MetricType::Histogram, |family| {
-                counts.ended.iter().try_for_each(|((kind, state), times)| {
-                    let outcome = state.word().to_lowercase();
-                    let labels = [(kind_label, kind.word()), ("outcome", outcome.as_str())];
-                    // Our counts are cumulative; the encoder takes the count of each bucket alone.
-                    let cumulative = BOUNDS_MS
-                        .into_iter()
-                        .map(seconds)
-                        .zip(times.within)
-                        .chain([(f64::INFINITY, times.count)]);
-                    let mut below = 0;
-                    let buckets: Vec<_> = cumulative
-                        .map(|(bound, count)| {
-                            (bound, count.saturating_sub(std::mem::replace(&mut below, count)))
-                        })
-                        .collect();
-                    family.encode_family(&labels)?.encode_histogram::<NoLabelSet>(
-                        seconds(times.sum_ms),
-                        times.count,
-                        &buckets,
-                        None,
-                    )
-                })
-            })
-        },
-    )
+    for (name, kind_label) in [(New("operation_duration_seconds"), "kind"), (Bare("operation_seconds"), "op")]
+    {
+        out.family(name, help, MetricType::Histogram, |family| {
+            for ((kind, state), times) in &counts.ended {
+                let outcome = state.word().to_lowercase();
+                let labels = [(kind_label, kind.word()), ("outcome", outcome.as_str())];
+                let bounded = BOUNDS_MS.into_iter().map(seconds).zip(times.within);
+                let buckets = separate(bounded.chain([(f64::INFINITY, times.count)]));
+                let mut series = family.encode_family(&labels)?;
+                series.encode_histogram::<NoLabelSet>(seconds(times.sum_ms), times.count, &buckets, None)?;
+            }
+            Ok(())
+        })?;
+    }
+    Ok(())
+}
+
+/// Converts cumulative buckets to those that the encoder takes, each with its own count alone.
+fn separate(cumulative: impl Iterator<Item = (f64, u64)>) -> Vec<(f64, u64)> {
+    let mut buckets = Vec::new();
+    let mut below = 0;
+    for (bound, count) in cumulative {
+        buckets.push((bound, count.saturating_sub(below)));
+        below = count;
+    }
+    buckets
 }
 
 fn seconds(ms: u64) -> f64 {

@@ -35,9 +35,12 @@ pub(super) fn write(out: &mut Families<'_>, started_ms: u64) -> fmt::Result {
         ("process_open_fds", "Open file descriptors.", open_fds()),
         ("process_max_fds", "Limit of open file descriptors.", max_fds),
     ];
-    gauges
-        .into_iter()
-        .try_for_each(|(name, help, value)| value.map_or(Ok(()), |value| out.gauge(Bare(name), help, value)))
+    for (name, help, value) in gauges {
+        if let Some(value) = value {
+            out.gauge(Bare(name), help, value)?;
+        }
+    }
+    Ok(())
 }
 
 fn field(status: &str, name: &str) -> Option<u64> {

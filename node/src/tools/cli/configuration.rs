@@ -55,5 +55,8 @@ fn describe(reloaded: &Reloaded) -> String {
             text += &format!("{label}: {}\n", keys.join(", "));
         }
     }
-    reloaded.warnings.iter().fold(text, |text, warning| format!("{text}warning: {warning}\n"))
+    for warning in &reloaded.warnings {
+        text += &format!("warning: {warning}\n");
+    }
+    text
 }

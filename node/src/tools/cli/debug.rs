@@ -97,7 +97,9 @@ fn bundle(common: &Common, output: Output, file: Option<&Path>) -> Result<(), Er
             }),
         }
     }
-    if let ([], [first, ..]) = (manifest.collected.as_slice(), manifest.unreachable.as_slice()) {
+    if manifest.collected.is_empty()
+        && let Some(first) = manifest.unreachable.first()
+    {
         return Err(Error::Refused(format!("no member sent a report: {}", first.reason)));
     }
     files.insert(0, ("manifest.json".to_owned(), format!("{:#}\n", json!(manifest))));

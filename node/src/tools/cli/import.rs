@@ -72,7 +72,10 @@ impl Import {
     pub(super) fn run(&self, common: &Common, output: Output) -> Result<u8, Error> {
         match self {
             Self::Magnum(objects) => objects.run(common, output),
-            Self::MagnumConf(conf) => conf.run(common, output).map(|()| 0),
+            Self::MagnumConf(conf) => {
+                conf.run(common, output)?;
+                Ok(0)
+            }
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! `server` runs a member. `status`, `events`, `member`, `ownership`, `operation`, `secrets`, `upgrade`,
 //! `snapshot` and `debug` call a running member: locally through the socket in its data directory (see
-//! [`crate::server::control`]), as the member's user or root; remotely as a cloud administrator, with `clouds.yaml`
+//! [`control`]), as the member's user or root; remotely as a cloud administrator, with `clouds.yaml`
 //! or the `OS_*` variables. `doctor`, `pki`, `policy`, `recover`, `completion`, `man`, `config` and
 //! `secrets store` need no running member. The commands of [`jeroboam_client`] call the public REST API.
 //!
@@ -182,12 +182,11 @@ fn exit_status(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     match run(&cli) {
         Ok(code) => code,
         Err(error) => {
-            let hint =
-                hint::detach(&arguments).filter(|_| error.exit_code() == 2 && cli.common.data_dir.is_some());
-            jeroboam_client::note!(
-                "jeroboam: {error}{}",
-                hint.map(|hint| format!("; {hint}")).unwrap_or_default()
-            );
+            let may_be_mistyped = error.exit_code() == 2 && cli.common.data_dir.is_some();
+            match hint::detach(&arguments) {
+                Some(hint) if may_be_mistyped => jeroboam_client::note!("jeroboam: {error}; {hint}"),
+                _ => jeroboam_client::note!("jeroboam: {error}"),
+            }
             error.exit_code()
         }
     }
@@ -250,10 +249,11 @@ impl Selection for Common {
     }
 
     fn data_dir(&self) -> Result<Option<PathBuf>, jeroboam_client::Error> {
-        self.selects_local_member()
-            .then(|| self.directory())
-            .transpose()
-            .map_err(|error| jeroboam_client::Error::Usage(error.to_string()))
+        if !self.selects_local_member() {
+            return Ok(None);
+        }
+        let directory = self.directory().map_err(|error| jeroboam_client::Error::Usage(error.to_string()))?;
+        Ok(Some(directory))
     }
 }
 

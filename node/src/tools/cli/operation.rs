@@ -254,9 +254,13 @@ fn show(row: &OperationRow) -> String {
         format!("operation {}: {} {state}", row.id, row.kind),
         format!("cluster {} ({}), project {}", bay(row), row.cluster, row.project),
     ];
-    lines.extend(row.container.iter().map(|container| format!("container {container}")));
+    if let Some(container) = &row.container {
+        lines.push(format!("container {container}"));
+    }
     lines.push(format!("requested {} ago by {} ({})", format_duration(row.age_ms), row.user, row.request));
-    lines.extend(row.retry_of.iter().map(|old| format!("retry of operation {old}")));
+    if let Some(old) = &row.retry_of {
+        lines.push(format!("retry of operation {old}"));
+    }
     lines.push(match row.took_ms {
         Some(took) => format!("took {}, {} attempts", format_duration(took), row.attempts),
         None => format!("{} to its deadline, {} attempts so far", format_duration(row.left_ms), row.attempts),
@@ -264,7 +268,9 @@ fn show(row: &OperationRow) -> String {
     if row.roll.is_some() {
         lines.push(rollout_progress(row));
     }
-    lines.extend(row.retry_in_ms.iter().map(|next| format!("next attempt in {}", format_duration(*next))));
+    if let Some(next) = row.retry_in_ms {
+        lines.push(format!("next attempt in {}", format_duration(next)));
+    }
     if let Some(reason) = &row.reason {
         let failure = row.failure.as_ref().map_or_else(String::new, |failure| format!(" ({failure})"));
         lines.push(format!("reason: {reason}{failure}"));

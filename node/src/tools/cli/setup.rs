@@ -126,15 +126,13 @@ impl Setup {
             self.consent.ask("Go on?")?;
             report = runtime.block_on(setup.apply())?;
         }
-        self.output.print(
-            &report,
-            &if self.plan {
-                report.plan_text() + "Nothing was changed.\n"
-            } else {
-                report.result_text(&self.dir)
-            },
-        )?;
-        Ok(if !self.plan && report.actions.is_empty() && report.waiting.is_some() { INCOMPLETE } else { 0 })
+        if self.plan {
+            self.output.print(&report, &(report.plan_text() + "Nothing was changed.\n"))?;
+            return Ok(0);
+        }
+        self.output.print(&report, &report.result_text(&self.dir))?;
+        let is_stalled = report.actions.is_empty() && report.waiting.is_some();
+        Ok(if is_stalled { INCOMPLETE } else { 0 })
     }
 }
 

@@ -33,9 +33,10 @@ impl Status {
             return Ok(print(&(document.to_string() + "\n"))?);
         }
         print(&format!("{}\n{}\n{}", headline(&report), members(&report), bays(&report)))?;
-        report.outage().map_or(Ok(()), |reason| {
-            Err(Error::Refused(format!("member {} cannot write: {reason}", report.asked)))
-        })
+        match report.outage() {
+            Some(reason) => Err(Error::Refused(format!("member {} cannot write: {reason}", report.asked))),
+            None => Ok(()),
+        }
     }
 }
 

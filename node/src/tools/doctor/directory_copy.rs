@@ -96,15 +96,14 @@ fn at(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
 /// fail.
 pub(super) fn is_locked(directory: &Path) -> bool {
     let lock = directory.join("LOCK");
-    let (Ok(metadata), Ok(holder), Ok(locks)) =
-        (lock.metadata(), fs::read_to_string(&lock), fs::read_to_string("/proc/locks"))
-    else {
-        return false;
-    };
+    let Ok(metadata) = lock.metadata() else { return false };
+    let Ok(holder) = fs::read_to_string(&lock) else { return false };
+    let Ok(locks) = fs::read_to_string("/proc/locks") else { return false };
     let process = holder.trim().trim_start_matches("process ");
     let inode = format!(":{}", metadata.ino());
     locks.lines().any(|line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
-        matches!(fields.as_slice(), [_, "FLOCK", _, _, owner, file, ..] if *owner == process && file.ends_with(&inode))
+        let [_, "FLOCK", _, _, owner, file, ..] = fields.as_slice() else { return false };
+        *owner == process && file.ends_with(&inode)
     })
 }

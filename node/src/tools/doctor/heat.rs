@@ -5,7 +5,8 @@ use std::{sync::Arc, time::Duration};
 use drivers_heat::Settings;
 use http::{Method, StatusCode};
 use openstack_client::{Error, HttpTransport, Limits, Session, Target, Token, trust};
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
 
 use super::Finding;
 
@@ -83,7 +84,7 @@ pub(super) async fn stack_limit(session: &Session, token: &Token, settings: &Set
     }
     let response =
         session.ask(Target::HEAT, Method::GET, "/stacks?limit=1&with_count=true", None, &[]).await.ok()?;
-    let count = serde_json::from_slice::<Value>(&response.body).ok()?.get("count")?.as_u64()?;
+    let StackCount { count } = serde_json::from_slice(&response.body).ok()?;
     let found = format!(
         "the project has {count} stacks; each cluster is one, and Heat allows {DEFAULT_MAX_STACKS} by \
          default"
@@ -99,4 +100,10 @@ pub(super) async fn stack_limit(session: &Session, token: &Token, settings: &Set
 pub(super) fn node_authorities(settings: &Settings) -> Option<Finding> {
     let cure = "set drivers.heat.node_ca_file to a PEM file with only the CAs of the cloud's APIs";
     settings.check_node_authorities(CHECK).err().map(|reason| Finding::fail(CHECK, reason, cure))
+}
+
+/// Heat's list of stacks, when it is asked for with a count.
+#[derive(Deserialize)]
+struct StackCount {
+    count: u64,
 }

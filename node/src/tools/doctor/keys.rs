@@ -64,9 +64,11 @@ fn in_file(config: &Config, active_key: Option<&str>) -> Finding {
              FILE creates one",
         );
     };
-    let keyring = match encryption::read(&file).and_then(|keyring| {
-        encryption::require_key(Some(&keyring), active_key.unwrap_or_default()).map(|()| keyring)
-    }) {
+    let usable = encryption::read(&file).and_then(|keyring| {
+        encryption::require_key(Some(&keyring), active_key.unwrap_or_default())?;
+        Ok(keyring)
+    });
+    let keyring = match usable {
         Ok(keyring) => keyring,
         Err(error) => return Finding::fail(CHECK, error, "copy the key file from another member"),
     };

@@ -49,23 +49,38 @@ pub(super) async fn projects(session: &Session, token: &Token, own: &Credentials
             Ok(granted) => shortage(&Vec::from_iter(
                 granted.token.roles.iter().map(|role| role.name.as_str()),
             ))
-            .map(|is_certain| {
-                (format!("{user} lacks the role member in the project {id}"), cure.as_str(), is_certain)
+            .map(|is_certain| Problem {
+                found: format!("{user} lacks the role member in the project {id}"),
+                cure: cure.as_str(),
+                is_certain,
             }),
             Err(error) => {
                 let cure = "check that Keystone responds, and that the project and its domain are enabled";
-                Some((format!("{user} failed to log in to the project {id}: {error}"), cure, false))
+                Some(Problem {
+                    found: format!("{user} failed to log in to the project {id}: {error}"),
+                    cure,
+                    is_certain: false,
+                })
             }
         }
     };
     let sample = join_all(projects.iter().step_by(projects.len().div_ceil(SAMPLE)).map(inspect)).await;
-    match sample.iter().flatten().next() {
-        None => Finding::good(NAME, format!("{user} has a role in {count} projects")),
-        Some((found, cure, _)) if sample.iter().all(|project| matches!(project, Some((.., true)))) => {
-            Finding::fail(NAME, found, *cure)
-        }
-        Some((found, cure, _)) => Finding::note(NAME, found, *cure),
+    let Some(first) = sample.iter().flatten().next() else {
+        return Finding::good(NAME, format!("{user} has a role in {count} projects"));
+    };
+    let all_fail = sample.iter().all(|problem| problem.as_ref().is_some_and(|problem| problem.is_certain));
+    if all_fail {
+        Finding::fail(NAME, &first.found, first.cure)
+    } else {
+        Finding::note(NAME, &first.found, first.cure)
     }
+}
+
+/// Why the driver's user may be unable to work in a project.
+struct Problem<'a> {
+    found: String,
+    cure: &'a str,
+    is_certain: bool,
 }
 
 /// Returns `None` for a member's roles, or else whether they certainly do not suffice. A cloud's policy may

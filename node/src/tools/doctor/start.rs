@@ -37,11 +37,11 @@ pub(super) fn settings(config: &Config) -> Vec<Finding> {
     let failures = errors.into_iter().flatten().map(|error| Finding::fail(CHECK, error, REFUSED));
     let cure = "set cluster.record_dir to a writable directory on another disk, or remove cluster.bootstrap \
                 after the first start";
-    failures
-        .chain(
-            membership::is_unprotected(config).then(|| Finding::note(CHECK, membership::UNPROTECTED, cure)),
-        )
-        .collect()
+    let mut findings: Vec<Finding> = failures.collect();
+    if membership::is_unprotected(config) {
+        findings.push(Finding::note(CHECK, membership::UNPROTECTED, cure));
+    }
+    findings
 }
 
 /// Checks that the running member of `report` could restart.
@@ -65,15 +65,16 @@ pub(super) async fn stopped(config: &Config) -> (Vec<Finding>, String) {
     }
     let platform = platform();
     let mut findings = Vec::new();
-    let discovery = config.discovery.as_ref().map(|settings| (&settings.listen, "discovery.listen"));
-    let autoscaler = config.autoscaler.as_ref().map(|settings| (&settings.listen, "autoscaler.listen"));
+    let mut addresses = vec![(&config.api.listen, "api.listen"), (&config.peer.listen, "peer.listen")];
+    if let Some(settings) = &config.discovery {
+        addresses.push((&settings.listen, "discovery.listen"));
+    }
+    if let Some(settings) = &config.autoscaler {
+        addresses.push((&settings.listen, "autoscaler.listen"));
+    }
     // All stay open, so that two keys with the same address are found too.
     let mut listeners = Vec::new();
-    for (address, key) in [(&config.api.listen, "api.listen"), (&config.peer.listen, "peer.listen")]
-        .into_iter()
-        .chain(discovery)
-        .chain(autoscaler)
-    {
+    for (address, key) in addresses {
         match platform.network.listen(address).await.map_err(address_error(address, key)) {
             Ok(listener) => listeners.push(listener),
             Err(error) => findings.push(Finding::fail(
@@ -147,10 +148,8 @@ fn restarts(config: &Config, store: &Store) -> Result<(Finding, String), Error> 
         plan::require_recorded_peers(config, group, member, &*view)?;
     }
     let conflict = store.directory.conflict().map_err(membership::directory_error)?;
-    let finding = match (
-        conflict,
-        store.directory.repair().map_err(membership::directory_error)?.filter(|repair| repair.certain),
-    ) {
+    let repair = store.directory.repair().map_err(membership::directory_error)?;
+    let finding = match (conflict, repair.filter(|repair| repair.certain)) {
         (Some(reason), _) => Finding::fail(
             CHECK,
             raft::Loss::Conflict(member),
@@ -166,10 +165,9 @@ fn restarts(config: &Config, store: &Store) -> Result<(Finding, String), Error> 
         }
     };
     // The state of an unfinished join may name a retired key.
-    Ok((
-        finding,
-        if membership::Join::is_marked(store)? { String::new() } else { encryption::active_key(&*view)? },
-    ))
+    let active_key =
+        if membership::Join::is_marked(store)? { String::new() } else { encryption::active_key(&*view)? };
+    Ok((finding, active_key))
 }
 
 fn platform() -> Platform {

@@ -63,18 +63,18 @@ async fn attempt(config: &Config, template: Option<&str>) -> Result<Vec<Finding>
         Refusal::Unprepared(error) => unprepared(error),
     };
     let Outcome { probes, deletion } = Box::pin(trial.run(stop)).await.map_err(refused)?;
-    let mut findings =
-        probes.map_or_else(|failure| vec![explain(failure)], |probes| probes.iter().map(judge).collect());
-    findings.push(deletion.map_or_else(
-        |cause| {
-            Finding::fail(
-                CHECK,
-                printable(&cause),
-                "run the trial on this host again, which deletes them first",
-            )
-        },
-        |()| Finding::good(CHECK, "the trial's resources are deleted"),
-    ));
+    let mut findings = match probes {
+        Ok(probes) => probes.iter().map(judge).collect(),
+        Err(failure) => vec![explain(failure)],
+    };
+    findings.push(match deletion {
+        Ok(()) => Finding::good(CHECK, "the trial's resources are deleted"),
+        Err(cause) => Finding::fail(
+            CHECK,
+            printable(&cause),
+            "run the trial on this host again, which deletes them first",
+        ),
+    });
     Ok(findings)
 }
 

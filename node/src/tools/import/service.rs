@@ -91,10 +91,8 @@ impl Service {
             let mut body = self.get(&format!("{path}limit={PAGE_SIZE}{after}")).await?;
             let page = serde_json::from_value::<Vec<Object>>(body.remove(key).unwrap_or_default());
             let page = page.map_err(|_| self.invalid(format!("the list {key} is missing")))?;
-            let last = page
-                .last()
-                .filter(|_| body.get("next").is_some_and(Value::is_string))
-                .map(|row| text(row, marker));
+            let has_next = body.get("next").is_some_and(Value::is_string);
+            let last = if has_next { page.last().map(|row| text(row, marker)) } else { None };
             rows.extend(page);
             let Some(last) = last else { return Ok(rows) };
             let next = format!("&marker={last}");
@@ -133,9 +131,10 @@ impl Service {
                 Err(error) => error,
             };
             // Repeating a wrong password could lock the account.
-            match waits.next().filter(|_| error.is_transient() && !matches!(error, Error::Credentials(_))) {
-                Some(wait) => tokio::time::sleep(wait).await,
-                None => return Err(error),
+            let may_repeat = error.is_transient() && !matches!(error, Error::Credentials(_));
+            match waits.next() {
+                Some(wait) if may_repeat => tokio::time::sleep(wait).await,
+                _ => return Err(error),
             }
         }
     }

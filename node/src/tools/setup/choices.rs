@@ -60,7 +60,10 @@ impl FromStr for ApiUrl {
             url.scheme() == "https" && is_plain && ["", "/v1"].contains(&url.path().trim_end_matches('/'));
         let is_name =
             |host: &&str| host.chars().all(|char| char.is_ascii_alphanumeric() || ".-:[]".contains(char));
-        let host = url.host_str().filter(is_name).filter(|_| fits).ok_or(example)?;
+        if !fits {
+            return Err(example);
+        }
+        let host = url.host_str().filter(is_name).ok_or(example)?;
         match url.port() {
             Some(0 | PEER_PORT | AUTOSCALER_PORT) => {
                 Err("needs another port; the members use 9512 and 9514 for other protocols")
@@ -174,7 +177,7 @@ impl Choices {
             members: if is_first { given.members } else { stored.members },
             api_url: given.api_url.or(stored.api_url),
             api_cidr: given.api_cidr.or(stored.api_cidr),
-            user: stored.user.or(given.user.filter(|_| is_first)),
+            user: if is_first { stored.user.or(given.user) } else { stored.user },
             domains: BTreeSet::from_iter(stored.domains.into_iter().chain(given.domains))
                 .into_iter()
                 .collect(),
@@ -190,10 +193,12 @@ impl Choices {
     }
 
     pub(super) fn decide(&self) -> Result<Decisions, Error> {
-        let api_url = self.api_url.clone().filter(|_| !self.members.is_empty());
-        let api_url = api_url.ok_or_else(|| {
-            usage("the first run needs --members and --api-url; a later one needs its --dir")
-        })?;
+        let api_url = match &self.api_url {
+            Some(url) if !self.members.is_empty() => url.clone(),
+            _ => {
+                return Err(usage("the first run needs --members and --api-url; a later one needs its --dir"));
+            }
+        };
         let is_odd = |address: &IpAddr| address.is_unspecified() || address.is_multicast();
         if BTreeSet::from_iter(&self.members).len() < self.members.len()
             || self.members.len() > MAX_MEMBERS

@@ -18,14 +18,14 @@ const MAX_L1_ENTRIES: u64 = 4 << 20;
 pub(super) fn format_of(file: &File) -> io::Result<&'static str> {
     let size = file.metadata()?.len();
     let head = read(file, 0, SECTOR.min(size))?;
-    let (format, end) = match (head.starts_with(b"QFI\xfb"), head.get(510..)) {
-        (true, _) => ("qcow2", end_of_qcow2(file)),
-        (false, Some([0x55, 0xaa])) => ("raw", Ok(end_of_partitions(&head))),
-        _ => {
-            return Err(io::Error::other(
-                "it is neither qcow2 nor a disk with a partition table; unpack or convert it",
-            ));
-        }
+    let (format, end) = if head.starts_with(b"QFI\xfb") {
+        ("qcow2", end_of_qcow2(file))
+    } else if matches!(head.get(510..), Some([0x55, 0xaa])) {
+        ("raw", Ok(end_of_partitions(&head)))
+    } else {
+        return Err(io::Error::other(
+            "it is neither qcow2 nor a disk with a partition table; unpack or convert it",
+        ));
     };
     match end {
         Ok(end) if end <= size => Ok(format),
@@ -36,7 +36,8 @@ pub(super) fn format_of(file: &File) -> io::Result<&'static str> {
 
 fn read(file: &File, offset: u64, length: u64) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
-    file.read_exact_at(&mut bytes, offset).map(|()| bytes)
+    file.read_exact_at(&mut bytes, offset)?;
+    Ok(bytes)
 }
 
 fn big_endian<'a>(bytes: impl IntoIterator<Item = &'a u8>) -> u64 {
@@ -70,16 +71,16 @@ fn end_of_qcow2(file: &File) -> io::Result<u64> {
         if entry & COMPRESSED == 0 { entry & OFFSET } else { entry & ((1 << (70 - cluster_bits)) - 1) }
     };
     let mut last = 0;
-    for table in read(file, field(40, 8), l1_entries * 8)?
-        .chunks(8)
-        .map(|entry| big_endian(entry) & OFFSET)
-        .filter(|table| *table != 0)
-    {
-        let entries = read(file, table, 1 << cluster_bits)?;
-        last = entries
-            .chunks(entry_size)
-            .map(|entry| start(big_endian(entry.iter().take(8))))
-            .fold(last, u64::max);
+    let l1_table = read(file, field(40, 8), l1_entries * 8)?;
+    for l1_entry in l1_table.chunks(8) {
+        let l2_offset = big_endian(l1_entry) & OFFSET;
+        if l2_offset == 0 {
+            continue;
+        }
+        let l2_table = read(file, l2_offset, 1 << cluster_bits)?;
+        for entry in l2_table.chunks(entry_size) {
+            last = last.max(start(big_endian(entry.iter().take(8))));
+        }
     }
     Ok(last + 1)
 }

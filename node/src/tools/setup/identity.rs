@@ -5,6 +5,7 @@ use std::sync::Arc;
 use http::Method;
 use input::percent::encoded;
 use openstack_client::{Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, Target, User};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Run, choices, failed, site, usage};
@@ -29,13 +30,18 @@ enum Place<'a> {
     ProjectsOf(&'a Entity),
 }
 
-pub(super) fn id_of(object: &Value) -> &str {
-    object["id"].as_str().unwrap_or_default()
+/// An object in one of Keystone's lists. Only an endpoint has an interface and a URL.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Listed {
+    pub(super) id: String,
+    pub(super) interface: String,
+    pub(super) url: String,
 }
 
 impl Run<'_> {
     /// Lists Keystone's objects of one kind whose fields have these values.
-    pub(super) async fn list(&self, kind: &str, fields: &[(&str, &str)]) -> Result<Vec<Value>, Error> {
+    pub(super) async fn list(&self, kind: &str, fields: &[(&str, &str)]) -> Result<Vec<Listed>, Error> {
         let query =
             Vec::from_iter(fields.iter().map(|(name, value)| format!("{name}={}", encoded(value)))).join("&");
         let mut body: Value =
@@ -64,7 +70,7 @@ impl Run<'_> {
             Some(Some(domain)) => self.list(kind, &[("name", name), ("domain_id", domain)]).await?,
             Some(None) => Vec::new(),
         };
-        Ok(Entity { name: name.to_owned(), id: found.first().map(|object| id_of(object).to_owned()) })
+        Ok(Entity { name: name.to_owned(), id: found.first().map(|object| object.id.clone()) })
     }
 
     async fn provide(&self, kind: &str, name: &str, domain: Option<&Entity>) -> Result<Entity, Error> {
@@ -80,8 +86,11 @@ impl Run<'_> {
     }
 
     async fn existing(&self, kind: &str, name: &str) -> Result<Entity, Error> {
-        let found = Some(self.find(kind, name, None).await?).filter(|found| found.id.is_some());
-        found.ok_or_else(|| usage(format!("Keystone has no {kind} {name}")))
+        let found = self.find(kind, name, None).await?;
+        if found.id.is_none() {
+            return Err(usage(format!("Keystone has no {kind} {name}")));
+        }
+        Ok(found)
     }
 
     pub(super) async fn create_accounts(&self) -> Result<(), Error> {
@@ -96,8 +105,7 @@ impl Run<'_> {
             self.grant(&user, role, Place::Project(&project)).await?;
         }
         // Octavia has needed it only up to 2024.2.
-        let for_octavia =
-            Some(self.find("role", "load-balancer_member", None).await?).filter(|role| role.id.is_some());
+        let for_octavia = self.find("role", "load-balancer_member", None).await?;
         let mut tenants = Vec::new();
         for domain in &self.decisions.domains {
             match self.existing("domain", domain).await {
@@ -108,9 +116,9 @@ impl Run<'_> {
             }
         }
         for domain in &tenants {
-            for role in [&member].into_iter().chain(for_octavia.as_ref().filter(|_| self.survey.has_octavia))
-            {
-                self.grant(&user, role, Place::ProjectsOf(domain)).await?;
+            self.grant(&user, &member, Place::ProjectsOf(domain)).await?;
+            if self.survey.has_octavia && for_octavia.id.is_some() {
+                self.grant(&user, &for_octavia, Place::ProjectsOf(domain)).await?;
             }
         }
         let trustees = self.provide("domain", name, None).await?;

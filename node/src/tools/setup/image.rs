@@ -68,12 +68,8 @@ impl ImageSource {
         if let Some(key) = RESERVED.iter().find(|key| all.contains_key(**key)) {
             return Err(usage(format!("--image-property cannot set {key}")));
         }
-        let (format, size, sha512) =
-            examine(path).map_err(|error| usage(format!("--image {text}: {error}")))?;
-        Ok(Self {
-            ident: name,
-            file: Some(ImageFile { path: path.to_owned(), format, size, sha512, properties: all }),
-        })
+        let file = examine(path, all).map_err(|error| usage(format!("--image {text}: {error}")))?;
+        Ok(Self { ident: name, file: Some(file) })
     }
 }
 
@@ -86,8 +82,8 @@ fn version_in(name: &str) -> Option<&str> {
     words.into_iter().find(|word| word.strip_prefix("v1.").is_some_and(is_version))
 }
 
-/// Returns a file's format, size and SHA-512.
-fn examine(path: &Path) -> io::Result<(&'static str, u64, String)> {
+/// Reads a file's format, size and SHA-512.
+fn examine(path: &Path, properties: BTreeMap<String, String>) -> io::Result<ImageFile> {
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("not a regular file"));
     }
@@ -98,7 +94,8 @@ fn examine(path: &Path) -> io::Result<(&'static str, u64, String)> {
     loop {
         let mut chunk = Vec::with_capacity(CHUNK);
         if file.by_ref().take(CHUNK as u64).read_to_end(&mut chunk)? == 0 {
-            return Ok((format, size, digest.finalize().iter().map(|byte| format!("{byte:02x}")).collect()));
+            let sha512 = digest.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
+            return Ok(ImageFile { path: path.to_owned(), format, size, sha512, properties });
         }
         digest.update(&chunk);
         size += chunk.len() as u64;
@@ -132,7 +129,8 @@ impl Run<'_> {
                 )));
             }
             (Some(file), Some("active"), Some(image)) => {
-                self.compare_properties(file, image).await.map(|()| image.clone())?
+                self.compare_properties(file, image).await?;
+                image.clone()
             }
             (None, Some("active"), Some(image)) => image.clone(),
             (_, None, _) => {
@@ -229,13 +227,8 @@ impl Run<'_> {
         };
         let properties =
             Vec::from_iter(file.properties.iter().map(|(key, value)| format!("{key}={value}"))).join(", ");
-        match self
-            .act(
-                format!("upload {} as the public image {name}, with {properties}", file.path.display()),
-                upload,
-            )
-            .await?
-        {
+        let action = format!("upload {} as the public image {name}, with {properties}", file.path.display());
+        match self.act(action, upload).await? {
             Some(image) => Ok(image),
             None => {
                 let mut planned = json!(file.properties);

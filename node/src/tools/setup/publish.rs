@@ -8,7 +8,7 @@ use jeroboam_client::api::MEMBERS;
 use openstack_client::{HttpTransport, Limits, Session, Target};
 use serde_json::{Value, json};
 
-use super::{Run, failed, identity::id_of, report::Waiting, site};
+use super::{Run, failed, report::Waiting, site};
 use crate::{
     Error,
     tools::import::service::{STATUS, Service, text},
@@ -63,9 +63,10 @@ impl Run<'_> {
 
     async fn publish_template(&self, members: &Service, template: &Value) -> Result<(), Error> {
         let all = members.list("/clustertemplates?", "clustertemplates", "uuid").await.map_err(failed)?;
-        let Some(existing) = all.iter().find(|found| {
+        let existing = all.iter().find(|found| {
             found.get("name") == template.get("name") && found.get("public") == Some(&json!(true))
-        }) else {
+        });
+        let Some(existing) = existing else {
             let create = async { members.create("/clustertemplates", template).await.map_err(failed) };
             return self.act(describe(template), create).await.map(drop);
         };
@@ -89,24 +90,22 @@ impl Run<'_> {
         let mut endpoints = Vec::new();
         for service in &services {
             endpoints.extend(
-                self.list("endpoint", &[("service_id", id_of(service)), ("region_id", region)]).await?,
+                self.list("endpoint", &[("service_id", service.id.as_str()), ("region_id", region)]).await?,
             );
         }
-        let old =
-            |endpoint: &Value| endpoint["url"].as_str().unwrap_or_default().trim_end_matches('/').to_owned();
-        for endpoint in endpoints.iter().filter(|endpoint| old(endpoint) != url) {
-            let subject = format!(
-                "the {} endpoint {}",
-                endpoint["interface"].as_str().unwrap_or_default(),
-                old(endpoint)
-            );
+        for endpoint in &endpoints {
+            let old = endpoint.url.trim_end_matches('/');
+            if old == url {
+                continue;
+            }
+            let subject = format!("the {} endpoint {old}", endpoint.interface);
             if !self.setup.replaces_endpoint {
                 self.note(format!(
                     "the catalog is left as it is, because it has {subject}; --replace-endpoint switches it"
                 ));
                 return Ok(());
             }
-            let path = format!("/endpoints/{}", encoded(id_of(endpoint)));
+            let path = format!("/endpoints/{}", encoded(&endpoint.id));
             let body = json!({"endpoint": {"url": url}});
             let replace = async {
                 self.setup
@@ -118,7 +117,7 @@ impl Run<'_> {
             self.act(format!("point {subject} at {url}"), replace).await?;
         }
         let service = match services.first() {
-            Some(service) => Some(id_of(service).to_owned()),
+            Some(service) => Some(service.id.clone()),
             // The cluster autoscaler looks for this name.
             None => {
                 self.act(
@@ -128,10 +127,10 @@ impl Run<'_> {
                 .await?
             }
         };
-        for interface in ["public", "internal"]
-            .into_iter()
-            .filter(|wanted| endpoints.iter().all(|endpoint| endpoint["interface"] != *wanted))
-        {
+        for interface in ["public", "internal"] {
+            if endpoints.iter().any(|endpoint| endpoint.interface == interface) {
+                continue;
+            }
             let fields =
                 json!({"service_id": service, "interface": interface, "region_id": region, "url": url});
             self.act(

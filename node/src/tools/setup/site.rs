@@ -128,9 +128,10 @@ impl Run<'_> {
             let init = async { create_parent(&pki.join("ca")).and_then(|()| certificates::init(&pki)) };
             self.act(format!("create the peer CA and the master key in {}", pki.display()), init).await?;
         }
-        for number in (1..=self.decisions.members.len() as u64)
-            .filter(|number| !pki.join(format!("member-{number}")).exists())
-        {
+        for number in 1..=self.decisions.members.len() as u64 {
+            if pki.join(format!("member-{number}")).exists() {
+                continue;
+            }
             let spec = certificates::Spec {
                 member: MemberId(number),
                 names: Vec::new(),
@@ -196,7 +197,10 @@ impl Run<'_> {
 
     pub(super) fn api_authority(&self) -> Result<Option<String>, Error> {
         let path = self.setup.directory.join(API_CA);
-        path.exists().then(|| certificates::read_certificates(&path)).transpose()
+        if !path.exists() {
+            return Ok(None);
+        }
+        Ok(Some(certificates::read_certificates(&path)?))
     }
 
     fn configuration(&self, has_node_ca: bool) -> String {

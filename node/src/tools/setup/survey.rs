@@ -1,16 +1,17 @@
 //! Finds out which services the cloud has, and designs a template that fits them.
 
 use openstack_client::{Collection, Interface, Session, Target, glance::Image, nova};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Choices, Run, failed, usage};
 use crate::Error;
 
 const REQUIRED: [Target; 3] = [Target::NOVA, Target::NEUTRON, Target::GLANCE];
-/// kubeadm's minimum: MiB of memory and GB of disk.
-const MINIMUM: (u64, u64) = (2048, 10);
+/// kubeadm's minimum.
+const MINIMUM: Size = Size { ram_mb: 2048, disk_gb: 10 };
 /// The size that leaves room for add-ons.
-const PREFERRED: (u64, u64) = (4096, 20);
+const PREFERRED: Size = Size { ram_mb: 4096, disk_gb: 20 };
 const VOLUME_GB: u32 = 20;
 
 /// The cloud, as the administrator's token shows it.
@@ -23,6 +24,25 @@ pub(super) struct Survey {
     pub(super) default_domain: String,
     pub(super) has_cinder: bool,
     pub(super) has_octavia: bool,
+}
+
+/// A flavor's memory and disk.
+#[derive(Clone, Copy)]
+struct Size {
+    ram_mb: u64,
+    disk_gb: u64,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct DomainResponse {
+    domain: Domain,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Domain {
+    name: String,
 }
 
 impl Survey {
@@ -61,8 +81,9 @@ impl Survey {
         }
         let has_cinder = has(Target::CINDER);
         let has_octavia = has(Target::OCTAVIA);
-        let default: Value = session.get(Target::KEYSTONE, "/domains/default").await.map_err(failed)?;
-        let default_domain = default["domain"]["name"].as_str().unwrap_or_default().to_owned();
+        let default: DomainResponse =
+            session.get(Target::KEYSTONE, "/domains/default").await.map_err(failed)?;
+        let default_domain = default.domain.name;
         Ok(Self {
             auth_url: session.auth_url().to_owned(),
             region,
@@ -98,8 +119,8 @@ impl Run<'_> {
         let session = &self.setup.session;
         let survey = &self.survey;
         let flavor = flavor(session, choices.flavor.as_deref(), image).await?;
-        if flavor.vcpus < 2 || flavor.ram < MINIMUM.0 {
-            let gib = MINIMUM.0 / 1024;
+        if flavor.vcpus < 2 || flavor.ram < MINIMUM.ram_mb {
+            let gib = MINIMUM.ram_mb / 1024;
             self.note(format!(
                 "the flavor {} is smaller than a master should be: 2 CPUs and {gib} GiB of memory",
                 flavor.name
@@ -158,13 +179,13 @@ async fn flavor(session: &Session, given: Option<&str>, image: &Image) -> Result
         return found.ok_or_else(|| usage(format!("--flavor: there is no public flavor {ident}")));
     }
     flavors.sort_by_key(|flavor| (flavor.ram, flavor.vcpus, flavor.disk));
-    let smallest = |(ram, disk): (u64, u64)| {
-        let ram = ram.max(image.min_ram.unwrap_or(0));
-        let disk = disk.max(image.min_disk.unwrap_or(0));
+    let smallest = |size: Size| {
+        let ram = size.ram_mb.max(image.min_ram.unwrap_or(0));
+        let disk = size.disk_gb.max(image.min_disk.unwrap_or(0));
         flavors.iter().find(|flavor| flavor.vcpus >= 2 && flavor.ram >= ram && flavor.disk >= disk).cloned()
     };
-    let gib = MINIMUM.0 / 1024;
-    let disk = MINIMUM.1;
+    let gib = MINIMUM.ram_mb / 1024;
+    let disk = MINIMUM.disk_gb;
     let missing = format!(
         "no public flavor has 2 CPUs, {gib} GiB of memory and a disk of {disk} GB; create one, or name one \
          with --flavor"

@@ -47,12 +47,10 @@ impl Reader<'_> {
         let access_key = self.text(access)?.trim().to_owned();
         let secret = "drivers.openstack.s3_secret_key_file";
         if text.starts_with('/') {
-            let unused = || self.invalid(access, "must be empty if snapshot_store is a directory");
-            return if access_key.is_empty() {
-                Ok(drivers_openstack::Store::Directory(text.into()))
-            } else {
-                Err(unused())
-            };
+            if !access_key.is_empty() {
+                return Err(self.invalid(access, "must be empty if snapshot_store is a directory"));
+            }
+            return Ok(drivers_openstack::Store::Directory(text.into()));
         }
         let is_url = |uri: http::Uri| {
             matches!(uri.scheme_str(), Some("http" | "https"))
@@ -107,7 +105,7 @@ impl Reader<'_> {
         let interface = self.text(&key("interface"))?.parse();
         Ok(Settings {
             auth_url: auth_url.to_owned(),
-            region: self.optional(&key("region"), |read, key| Ok(read.text(key)?.to_owned()))?,
+            region: self.optional_text(&key("region"))?,
             interface: interface.map_err(|error: String| self.invalid(&key("interface"), &error))?,
             credentials,
             tenant_projects: true,
@@ -128,9 +126,7 @@ impl Reader<'_> {
 
     /// Reads an application credential, or else a user with a project.
     fn heat_credentials(&self) -> Result<Credentials, Error> {
-        let Some(id) =
-            self.optional("drivers.heat.application_credential", |read, key| Ok(read.text(key)?.to_owned()))?
-        else {
+        let Some(id) = self.optional_text("drivers.heat.application_credential")? else {
             return self.cloud_user("drivers.heat", ", unless an application credential is used");
         };
         let key = "drivers.heat.application_credential_secret_file";
@@ -144,7 +140,7 @@ impl Reader<'_> {
     fn cloud_user(&self, section: &str, exception: &str) -> Result<Credentials, Error> {
         let text = |name: &str| {
             let key = format!("{section}.{name}");
-            let given = self.optional(&key, |read, key| Ok(read.text(key)?.to_owned()))?;
+            let given = self.optional_text(&key)?;
             given.ok_or_else(|| {
                 self.invalid(&key, &format!("must be set when {section}.auth_url is{exception}"))
             })

@@ -8,7 +8,7 @@ impl Reader<'_> {
     pub(super) fn keystone(&self) -> Result<Option<Keystone>, Error> {
         let named = self.optional("keystone.auth_url", Self::url)?;
         let Some(auth_url) = named else { return Ok(None) };
-        if self.optional("api.tokens", |_, _| Ok(()))?.is_some() {
+        if self.is_set("api.tokens")? {
             return Err(
                 self.invalid("api.tokens", "and keystone.auth_url exclude each other; remove one of them")
             );
@@ -24,7 +24,7 @@ impl Reader<'_> {
                 .unwrap_or_else(|| auth_url.clone()),
             auth_url,
             credentials: self.credentials()?,
-            region: self.optional("keystone.region_name", |read, key| Ok(read.text(key)?.to_owned()))?,
+            region: self.optional_text("keystone.region_name")?,
             interface: self
                 .text("keystone.interface")?
                 .parse()
@@ -36,7 +36,7 @@ impl Reader<'_> {
     }
 
     fn credentials(&self) -> Result<openstack_client::Credentials, Error> {
-        let text = |key: &str| self.optional(key, |read, key| Ok(read.text(key)?.to_owned()));
+        let text = |key: &str| self.optional_text(key);
         if let Some(id) = text("keystone.application_credential_id")? {
             let secret = self.secret(
                 "keystone.application_credential_secret",
@@ -70,7 +70,7 @@ impl Reader<'_> {
     /// Reads a secret from `key`, or else from the file named by the key `file`.
     pub(super) fn secret(&self, key: &str, file: &str) -> Result<openstack_client::Secret, Error> {
         let from_file = self.optional(file, Self::password_file)?;
-        let secret = self.optional(key, |read, key| Ok(read.text(key)?.to_owned()))?.or(from_file);
+        let secret = self.optional_text(key)?.or(from_file);
         secret
             .map(openstack_client::Secret::new)
             .ok_or_else(|| self.invalid(file, &format!("must name a file with the secret (or set {key})")))

@@ -23,7 +23,9 @@ impl Reader<'_> {
             default_port_policy,
             ..LookupSettings::default()
         };
-        let cloud = self.optional("keystone.auth_url", |_, _| Ok(()))?;
-        Ok(cloud.filter(|()| !settings.services.is_empty()).map(|()| settings))
+        if !self.is_set("keystone.auth_url")? || settings.services.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(settings))
     }
 }

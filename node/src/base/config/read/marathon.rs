@@ -13,7 +13,8 @@ impl Reader<'_> {
             let Some((name, addresses)) =
                 entry.split_once('=').filter(|(name, addresses)| !name.is_empty() && !addresses.is_empty())
             else {
-                return Err(self.invalid(key, "must be a list of strings such as \"lab=http://marathon:8080,master-1:5050,master-2:5050\""));
+                let example = "lab=http://marathon:8080,master-1:5050,master-2:5050";
+                return Err(self.invalid(key, &format!("must be a list of strings such as \"{example}\"")));
             };
             let mut addresses = addresses.split(',').map(|address| address.trim().to_owned());
             let address = addresses.next().unwrap_or_default();
@@ -27,9 +28,7 @@ impl Reader<'_> {
 
     fn marathon_access(&self) -> Result<Access, Error> {
         let authority = self.optional("drivers.marathon.ca_file", Self::ca_file)?;
-        let Some(user) =
-            self.optional("drivers.marathon.user", |read, key| Ok(read.text(key)?.to_owned()))?
-        else {
+        let Some(user) = self.optional_text("drivers.marathon.user")? else {
             return Ok(Access { authority, identity: Identity::Anonymous });
         };
         let password = self.optional("drivers.marathon.password_file", Self::password_file)?;

@@ -56,11 +56,6 @@ impl Reader<'_> {
         let name = self.optional_text(&format!("{key}_name"))?.map(DomainRef::Name);
         Ok(id.or(name))
     }
-
-    /// Returns `None` if the value is blank.
-    fn optional_text(&self, key: &str) -> Result<Option<String>, Error> {
-        self.optional(key, |read, key| Ok(read.text(key)?.to_owned()))
-    }
 }
 
 #[cfg(test)]

@@ -75,8 +75,9 @@ pub(crate) fn translate(
     for path in files {
         ini.add(path, &input::read(path).map_err(|error| Error(error.to_string()))?)?;
     }
-    let Some(first) = files.first().filter(|_| !ini.entries.is_empty()) else {
-        return Err(Error("there is nothing to translate: no option is set".to_owned()));
+    let first = match files.first() {
+        Some(first) if !ini.entries.is_empty() => first,
+        _ => return Err(Error("there is nothing to translate: no option is set".to_owned())),
     };
     let first = std::path::absolute(first).map_err(|error| Error(format!("{}: {error}", first.display())))?;
     let mut translator = Translator::new(&ini);

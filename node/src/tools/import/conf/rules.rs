@@ -80,17 +80,21 @@ const CLIENTS: [&str; 4] = ["nova_client", "glance_client", "neutron_client", "b
 
 /// Applies every rule. `directory` holds `magnum.conf`.
 pub(super) fn apply(translator: &mut Translator<'_>, directory: &Path) -> Result<(), Error> {
-    let delegates = translator.find("trust", "cluster_user_trust")?;
-    delegates.iter().for_each(|found| translator.consume(found));
-    let trust_rules = if delegates.map_or(Ok(false), |found| found.boolean())? { TRUST_RULES } else { &[] };
+    let mut trust_rules: &[Rule] = &[];
+    if let Some(delegates) = translator.find("trust", "cluster_user_trust")? {
+        translator.consume(&delegates);
+        if delegates.boolean()? {
+            trust_rules = TRUST_RULES;
+        }
+    }
     for (section, option, key, convert) in RULES.iter().chain(trust_rules) {
-        translator.convert((section, option), key, convert)?;
+        translator.convert(section, option, key, convert)?;
     }
     for client in CLIENTS {
-        translator.convert((client, "region_name"), "keystone.region_name", text)?;
-        translator.convert((client, "endpoint_type"), "keystone.interface", interface)?;
+        translator.convert(client, "region_name", "keystone.region_name", text)?;
+        translator.convert(client, "endpoint_type", "keystone.interface", interface)?;
     }
-    translator.convert((AUTHTOKEN, "region_name"), "keystone.region_name", text)?;
+    translator.convert(AUTHTOKEN, "region_name", "keystone.region_name", text)?;
     listener(translator)?;
     network_drivers(translator)?;
     credentials(translator)?;
@@ -115,8 +119,8 @@ fn listener(translator: &mut Translator<'_>) -> Result<(), Error> {
         if enabled.boolean()? {
             // Without this check, the result would serve plain HTTP.
             translator.find("api", "ssl_cert_file")?.ok_or_else(|| enabled.invalid("needs ssl_cert_file"))?;
-            translator.convert(("api", "ssl_cert_file"), "api.tls_certificate", text)?;
-            translator.convert(("api", "ssl_key_file"), "api.tls_key", text)?;
+            translator.convert("api", "ssl_cert_file", "api.tls_certificate", text)?;
+            translator.convert("api", "ssl_key_file", "api.tls_key", text)?;
         }
     }
     Ok(())
@@ -159,7 +163,9 @@ fn credentials(translator: &mut Translator<'_>) -> Result<(), Error> {
     for section in [AUTHTOKEN, "keystone_auth"] {
         let moved = translator.find(section, "auth_section")?;
         sections.push(moved.as_ref().map_or_else(|| section.to_owned(), |found| section_name(&found.text)));
-        moved.inspect(|found| translator.consume(found));
+        if let Some(found) = &moved {
+            translator.consume(found);
+        }
     }
     for section in &sections {
         let users = ["username", "user_name", "admin_user", "application_credential_id"]
@@ -168,15 +174,17 @@ fn credentials(translator: &mut Translator<'_>) -> Result<(), Error> {
             continue;
         }
         for (key, options) in CREDENTIALS {
-            options.iter().try_for_each(|option| translator.convert((section, option), key, text))?;
+            for option in *options {
+                translator.convert(section, option, key, text)?;
+            }
         }
-        translator.convert((section, "auth_url"), "keystone.auth_url", keystone_url)?;
+        translator.convert(section, "auth_url", "keystone.auth_url", keystone_url)?;
         break;
     }
     for section in &sections {
-        translator.convert((section, "auth_url"), "keystone.auth_url", keystone_url)?;
+        translator.convert(section, "auth_url", "keystone.auth_url", keystone_url)?;
     }
-    translator.convert((AUTHTOKEN, "identity_uri"), "keystone.auth_url", keystone_url)
+    translator.convert(AUTHTOKEN, "identity_uri", "keystone.auth_url", keystone_url)
 }
 
 /// oslo.policy looks for a relative name beside `magnum.conf`, and reads `policy.yaml` or `policy.d` there
@@ -184,7 +192,7 @@ fn credentials(translator: &mut Translator<'_>) -> Result<(), Error> {
 fn policy(translator: &mut Translator<'_>, directory: &Path) -> Result<(), Error> {
     let beside = |name: &str| directory.join(name).display().to_string();
     translator
-        .convert(("oslo_policy", "policy_file"), "api.policy", |found| Ok(Some(beside(&found.line()?))))?;
+        .convert("oslo_policy", "policy_file", "api.policy", |found| Ok(Some(beside(&found.line()?))))?;
     if let Some(name) =
         ["policy.yaml", "policy.json", "policy.d"].into_iter().find(|name| directory.join(name).exists())
     {

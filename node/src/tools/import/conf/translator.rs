@@ -110,7 +110,8 @@ impl<'a> Translator<'a> {
     /// option untranslated.
     pub(super) fn convert(
         &mut self,
-        (section, option): (&str, &str),
+        section: &str,
+        option: &str,
         key: &'static str,
         convert: impl FnOnce(&Found) -> Result<Option<String>, Error>,
     ) -> Result<(), Error> {
