@@ -34,7 +34,7 @@ pub(crate) fn fit(config: &mut Config) {
         limit -= autoscaler.connections;
     }
     let wanted = (config.api.connections, config.raft.max_connections);
-    let (api, peers) = share(limit, wanted);
+    let (api, peers) = share(limit, config.api.connections, config.raft.max_connections);
     if (api, peers) != wanted {
         tracing::warn!(
             limit,
@@ -59,7 +59,7 @@ fn most_watches(left: usize) -> usize {
 }
 
 /// Returns the numbers of client and peer connections that fit into `limit` descriptors.
-fn share(limit: usize, (api, peers): (usize, usize)) -> (usize, usize) {
+fn share(limit: usize, api: usize, peers: usize) -> (usize, usize) {
     let free = limit - RESERVED.min(limit / 2);
     let peers = peers.min(free / 2).max(1);
     (api.min(free.saturating_sub(peers)).max(1), peers)
@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn connections_leave_descriptors_for_the_databases() {
-        let shares = [65_536, 8_192, 256].map(|limit| share(limit, (10_000, 1_024)));
+        let shares = [65_536, 8_192, 256].map(|limit| share(limit, 10_000, 1_024));
         assert_eq!(shares, [(10_000, 1_024), (5_120, 1_024), (64, 64)]);
         assert_eq!([65_536 - 11_024, 2_048, 128].map(most_watches), [10_748, 256, 256]);
     }

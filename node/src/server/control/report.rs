@@ -17,7 +17,7 @@ use model::{
     ownership::Ownership,
     record,
 };
-use raft::{Consistency, Handle, Unready};
+use raft::{Consistency, Handle, Reading, Unready};
 use secrets::Keyring;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -83,16 +83,7 @@ pub fn encode_local_status(
 
 /// Reports the Raft group as this member sees it, with the first `bays` clusters.
 pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report> {
-    // Without a leader, fall back to the local state and report its age.
-    let (reading, stale_ms) =
-        match handle.read(Consistency::Linearizable, Instant::now() + STATUS_TIMEOUT).await {
-            Ok(reading) => (reading, None),
-            Err(_) => {
-                let reading = handle.read(Consistency::Stale, Instant::now() + STATUS_TIMEOUT).await?;
-                let age = reading.age.as_millis();
-                (reading, Some(u64::try_from(age).unwrap_or(u64::MAX)))
-            }
-        };
+    let (reading, stale_ms) = read_with_age(handle).await?;
     // The read may have waited for an election.
     let status = handle.status();
     let view: &dyn View = &*reading.view;
@@ -102,6 +93,49 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report> {
     let statuses = query_members(handle, &status).await;
     let alarms: BTreeSet<String> =
         statuses.values().flatten().flat_map(|own| own.alarms.clone()).chain(status.alarms()).collect();
+    let members = member_rows(&status, &statuses, records, &rows.owned);
+    let alarms = alarms.into_iter().chain(other_groups(handle, &members).await).collect();
+    Ok(Report {
+        cluster: status.cluster.to_string(),
+        asked: status.member.0,
+        leader: status.leader.map(|leader| leader.0),
+        term: status.term,
+        applied: reading.index,
+        stale_ms,
+        committed: status.committed,
+        snapshot: status.snapshot,
+        purged: status.purged,
+        program: env!("CARGO_PKG_VERSION").to_owned(),
+        members,
+        bays: rows.first,
+        bays_total: rows.total,
+        upgrade,
+        unready: status
+            .unready
+            .filter(|reason| stale_ms.is_some() || *reason != Unready::Electing)
+            .map(|reason| reason.as_str().to_owned()),
+        alarms,
+        voter_sets: status.voter_sets.iter().map(|set| set.iter().map(|voter| voter.0).collect()).collect(),
+    })
+}
+
+/// Reads the state. Without a leader it falls back to the local state, and returns its age in milliseconds.
+async fn read_with_age(handle: &Handle) -> Result<(Reading, Option<u64>), raft::Error> {
+    if let Ok(reading) = handle.read(Consistency::Linearizable, Instant::now() + STATUS_TIMEOUT).await {
+        return Ok((reading, None));
+    }
+    let reading = handle.read(Consistency::Stale, Instant::now() + STATUS_TIMEOUT).await?;
+    let age_ms = u64::try_from(reading.age.as_millis()).unwrap_or(u64::MAX);
+    Ok((reading, Some(age_ms)))
+}
+
+/// Joins what Raft, the members themselves and their records say about each member.
+fn member_rows(
+    status: &raft::Status,
+    statuses: &BTreeMap<MemberId, Option<LocalStatus>>,
+    records: Vec<Member>,
+    owned: &BTreeMap<MemberId, u64>,
+) -> Vec<MemberRow> {
     let furthest = statuses.values().flatten().map(|own| own.applied).max().unwrap_or(status.applied);
     let records: BTreeMap<MemberId, Member> =
         records.into_iter().map(|member| (member.id(), member)).collect();
@@ -128,7 +162,7 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report> {
             reachable: own.is_some(),
             applied: own.as_ref().map(|own| own.applied),
             lag: own.as_ref().map(|own| furthest.saturating_sub(own.applied)),
-            bays: rows.owned.get(&id).copied().unwrap_or(0),
+            bays: owned.get(&id).copied().unwrap_or(0),
             peer_address: addresses.map_or(known.peer_address, |addresses| addresses.peer.clone()),
             // Until an invited member joins, its name field holds the verifier of its join token.
             name: if invited { String::new() } else { known.name },
@@ -142,30 +176,7 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report> {
             unready: own.and_then(|own| own.unready),
         }
     });
-    let members = Vec::from_iter(members);
-    let alarms = alarms.into_iter().chain(other_groups(handle, &members).await).collect();
-    Ok(Report {
-        cluster: status.cluster.to_string(),
-        asked: status.member.0,
-        leader: status.leader.map(|leader| leader.0),
-        term: status.term,
-        applied: reading.index,
-        stale_ms,
-        committed: status.committed,
-        snapshot: status.snapshot,
-        purged: status.purged,
-        program: env!("CARGO_PKG_VERSION").to_owned(),
-        members,
-        bays: rows.first,
-        bays_total: rows.total,
-        upgrade,
-        unready: status
-            .unready
-            .filter(|reason| stale_ms.is_some() || *reason != Unready::Electing)
-            .map(|reason| reason.as_str().to_owned()),
-        alarms,
-        voter_sets: status.voter_sets.iter().map(|set| set.iter().map(|voter| voter.0).collect()).collect(),
-    })
+    members.collect()
 }
 
 /// Returns an alarm for each unreachable member whose address serves another Raft group.

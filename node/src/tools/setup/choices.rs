@@ -196,7 +196,9 @@ impl Choices {
         let api_url = match &self.api_url {
             Some(url) if !self.members.is_empty() => url.clone(),
             _ => {
-                return Err(usage("the first run needs --members and --api-url; a later one needs its --dir"));
+                return Err(usage(
+                    "the first run needs --members and --api-url; a later one needs its --dir",
+                ));
             }
         };
         let is_odd = |address: &IpAddr| address.is_unspecified() || address.is_multicast();
