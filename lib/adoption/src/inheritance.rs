@@ -8,13 +8,19 @@ use serde_json::{Value, json};
 use crate::{
     describe::{Originals, required},
     description::{File, KeyPair, Kubeadm, Secrets},
+    flags::{self, Repetition},
     json::{items, text},
 };
 
 /// Both drivers add the Keystone webhook to the API server's manifest after kubeadm has run, so kubeadm's
 /// configuration lacks it.
-const WEBHOOK_FLAGS: [&str; 3] =
-    ["authentication-token-webhook-config-file", "authorization-webhook-config-file", "authorization-mode"];
+const WEBHOOK_FLAGS: [(&str, Repetition); 3] = [
+    ("authentication-token-webhook-config-file", Repetition::Replaces),
+    ("authorization-webhook-config-file", Repetition::Replaces),
+    // They append `Webhook` as a second flag, after kubeadm's `Node,RBAC`.
+    (AUTHORIZATION_MODE, Repetition::Accumulates),
+];
+const AUTHORIZATION_MODE: &str = "authorization-mode";
 const WEBHOOKS: &str = "/etc/kubernetes/webhooks";
 /// Cluster API copies the labels of these domains from a Machine to its Node.
 const SYNCED_DOMAINS: [&str; 3] =
@@ -103,14 +109,17 @@ pub(crate) fn kubeadm(originals: &Originals) -> Result<Kubeadm, String> {
     if command.is_empty() {
         return Err("no pod shows the flags of its API server".to_owned());
     }
-    let value =
-        |name: &str| command.iter().rev().find_map(|word| word.as_str()?.strip_prefix(&format!("--{name}=")));
-    if WEBHOOK_FLAGS[..2].iter().any(|name| value(name).is_some()) {
+    let command = Vec::from_iter(command.iter().filter_map(Value::as_str).map(str::to_owned));
+    let mut running = Vec::new();
+    for (name, repetition) in WEBHOOK_FLAGS {
+        if let Some(value) = flags::value(&command, name, repetition) {
+            running.push(json!({"name": name, "value": value}));
+        }
+    }
+    if running.iter().any(|flag| flag["name"] != AUTHORIZATION_MODE) {
         let mut flags = items(&cluster, "/apiServer/extraArgs").to_vec();
-        flags.retain(|flag| WEBHOOK_FLAGS.iter().all(|name| flag["name"] != *name));
-        flags.extend(
-            WEBHOOK_FLAGS.iter().filter_map(|name| Some(json!({"name": name, "value": value(name)?}))),
-        );
+        flags.retain(|flag| WEBHOOK_FLAGS.iter().all(|(name, _)| flag["name"] != *name));
+        flags.extend(running);
         let mut volumes = items(&cluster, "/apiServer/extraVolumes").to_vec();
         if volumes.iter().all(|volume| volume["mountPath"] != WEBHOOKS) {
             volumes.push(

@@ -15,6 +15,7 @@ mod describe;
 pub mod description;
 mod driver;
 mod evidence;
+mod flags;
 mod groups;
 mod infrastructure;
 mod inheritance;

@@ -2,6 +2,8 @@
 //! every kind of damage.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod inheritance;
+
 use std::collections::BTreeSet;
 
 use adoption::{Code, Driver, Evidence, Report, Verdict};

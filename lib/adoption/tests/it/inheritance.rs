@@ -1,0 +1,89 @@
+//! The settings that new nodes inherit from the recorded clusters.
+
+use adoption::{Driver, Originals};
+use serde_json::{Value, json};
+
+use super::recorded;
+
+const AUTHENTICATION: &str = "authentication-token-webhook-config-file";
+const AUTHORIZATION: &str = "authorization-webhook-config-file";
+
+/// Adds what the recording lacks, and returns the description of the cluster.
+fn describe(api_server: Value, command: &[&str]) -> Value {
+    let mut evidence = recorded("topology");
+    evidence["cluster"]["stack_id"] = evidence["cluster"]["cluster_id"].clone();
+    evidence["resources"]["balancer"][0]["vip_address"] = json!("10.0.0.2");
+    for port in evidence["resources"]["port"].as_array_mut().unwrap() {
+        port["fixed_ips"] = json!([{"ip_address": "10.0.0.3"}]);
+    }
+    let mut objects = Vec::new();
+    let mut groups = Vec::new();
+    for object in evidence["objects"].as_array().unwrap() {
+        if let Some(id) = object.pointer("/spec/template/spec/serverGroup/id") {
+            groups.push(json!({"id": id, "policy": "soft-anti-affinity"}));
+        }
+        let mut object: Value =
+            serde_json::from_str(&object.to_string().replace("(not recorded)", "eA==")).unwrap();
+        object["data"] = json!({"tls.crt": "eA==", "tls.key": "eA=="});
+        objects.push(object);
+    }
+    evidence["resources"]["server_group"] = groups.into();
+    let originals = Originals {
+        cluster: evidence["cluster"].clone(),
+        groups: evidence["groups"].as_array().unwrap().clone(),
+        objects,
+        cluster_configuration: json!({"apiVersion": "kubeadm.k8s.io/v1beta4", "apiServer": api_server}),
+        api_server: json!({"spec": {"containers": [{"command": command}]}}),
+        ..Originals::default()
+    };
+    let evidence = serde_json::from_value(evidence).unwrap();
+    let request = adoption::import_request(&evidence, Driver::ClusterApi, &originals).unwrap();
+    serde_json::from_str(request["description"].as_str().unwrap()).unwrap()
+}
+
+fn inherited_flags(configured: Value, command: &[&str]) -> Value {
+    let mut description = describe(json!({"extraArgs": configured}), command);
+    description["servers"]["kubeadm"]["cluster"]["apiServer"]["extraArgs"].take()
+}
+
+fn flag(name: &str, value: &str) -> Value {
+    json!({"name": name, "value": value})
+}
+
+#[test]
+fn repeated_authorization_modes_are_joined_in_their_order() {
+    for (modes, joined) in [
+        ("--authorization-mode=Node,RBAC --authorization-mode=Webhook", "Node,RBAC,Webhook"),
+        ("--authorization-mode=Webhook --authorization-mode=Node,RBAC", "Webhook,Node,RBAC"),
+        ("--authorization-mode=Node,RBAC --authorization-mode=Node,RBAC,Webhook", "Node,RBAC,Webhook"),
+        (
+            "--authorization-mode Node,RBAC --authorization-mode= --authorization-mode Webhook",
+            "Node,RBAC,Webhook",
+        ),
+        ("--authorization-mode=Node,Webhook,RBAC", "Node,Webhook,RBAC"),
+    ] {
+        let line = format!("kube-apiserver {modes} --{AUTHORIZATION}=/w");
+        let configured = json!([flag("authorization-mode", "Node,RBAC")]);
+        assert_eq!(
+            inherited_flags(configured, &Vec::from_iter(line.split(' '))),
+            json!([flag(AUTHORIZATION, "/w"), flag("authorization-mode", joined)]),
+            "{modes}"
+        );
+    }
+}
+
+#[test]
+fn the_last_file_of_a_webhook_counts() {
+    let line = format!("kube-apiserver --{AUTHENTICATION}=/a --{AUTHENTICATION}=/b,c");
+    let flags = inherited_flags(json!([]), &Vec::from_iter(line.split(' ')));
+    assert_eq!(flags, json!([flag(AUTHENTICATION, "/b,c")]));
+}
+
+#[test]
+fn other_flags_stay_as_kubeadm_has_them_even_if_they_repeat() {
+    let configured = [flag("feature-gates", "B=true"), flag("v", "2"), flag("feature-gates", "A=true")];
+    let plain = ["kube-apiserver", "--authorization-mode=Node,RBAC"];
+    assert_eq!(inherited_flags(json!(configured), &plain), json!(configured));
+    let with_webhook = inherited_flags(json!(configured), &[&format!("--{AUTHORIZATION}=/w")]);
+    assert_eq!(with_webhook.as_array().unwrap()[..3], configured);
+}
