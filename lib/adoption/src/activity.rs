@@ -1,10 +1,8 @@
 //! Checks that nothing is under way, and that each controller which writes the cluster can be stopped.
 
-use serde_json::Value;
-
 use crate::{
-    Code, Evidence, Report, Resource,
-    json::{items, shown, text, title},
+    Code, Facts, Report,
+    foreign::{Text, kubernetes::Object},
 };
 
 /// The annotation of each object that `jeroboam adopt` has paused.
@@ -20,85 +18,89 @@ fn is_known(finalizer: &str) -> bool {
     [JANITOR, ADDON_PROVIDER, CLUSTER_API].contains(&domain) || domain.ends_with(&format!(".{CLUSTER_API}"))
 }
 
-fn is_stable(status: Option<&str>) -> bool {
-    status.is_some_and(|status| status.ends_with("_COMPLETE") && !status.starts_with("DELETE_"))
+fn is_stable(status: &Text) -> bool {
+    let status = status.as_str();
+    status.ends_with("_COMPLETE") && !status.starts_with("DELETE_")
 }
 
-pub(crate) fn check_magnum(evidence: &Evidence, report: &mut Report) {
-    let cluster = &evidence.cluster;
-    report.require(is_stable(text(cluster, "/status")), Code::Busy, || {
-        format!("its status in Magnum is {}", shown(cluster, "/status"))
-    });
-    report.require(text(cluster, "/project_id").is_some(), Code::Unreadable, || {
-        "Magnum shows no project for it".to_owned()
-    });
-    for group in evidence.groups.iter().filter(|group| !is_stable(text(group, "/status"))) {
-        report.refuse(
-            Code::Busy,
-            format!("the status of the node group {} is {}", shown(group, "/name"), shown(group, "/status")),
-        );
+pub(crate) fn check_magnum(facts: &Facts, report: &mut Report) {
+    let cluster = &facts.cluster;
+    if !is_stable(&cluster.status) {
+        report.refuse(Code::Busy, format!("its status in Magnum is {}", cluster.status));
     }
-}
-
-pub(crate) fn check_stack(evidence: &Evidence, report: &mut Report) {
-    for stack in
-        evidence.resources(Resource::Stack).iter().filter(|stack| !is_stable(text(stack, "/stack_status")))
-    {
-        report.refuse(
-            Code::Busy,
-            format!("the status of the stack {} is {}", shown(stack, "/id"), shown(stack, "/stack_status")),
-        );
+    if cluster.project_id.get().is_none() {
+        report.refuse(Code::Unreadable, "Magnum shows no project for it".to_owned());
     }
-}
-
-pub(crate) fn check_objects(evidence: &Evidence, report: &mut Report) {
-    for object in &evidence.objects {
-        let metadata = &object["metadata"];
-        let title = title(object);
-        report.require(metadata["deletionTimestamp"].is_null(), Code::Busy, || {
-            format!("the {title} is being deleted")
-        });
-        // Its status may be stale, and another tool may be moving it.
-        let is_paused = object["spec"]["paused"] == true
-            || metadata["annotations"].get("cluster.x-k8s.io/paused").is_some();
-        let is_ours = metadata["annotations"].get(PAUSE_ANNOTATION).is_some();
-        report.require(!is_paused || is_ours, Code::Busy, || format!("the {title} is paused"));
-        for finalizer in
-            items(metadata, "/finalizers").iter().map(|finalizer| finalizer.as_str().unwrap_or_default())
-        {
-            report.require(is_known(finalizer), Code::Controller, || {
-                format!("the {title} has the unknown finalizer {finalizer}")
-            });
-            if finalizer == JANITOR {
-                report.notes.push(format!(
-                    "never delete the {title} by hand: its janitor would delete the tenant's volumes and \
-                     load balancers"
-                ));
-            }
+    for group in &facts.groups {
+        if !is_stable(&group.status) {
+            let reason = format!("the status of the node group {} is {}", group.name, group.status);
+            report.refuse(Code::Busy, reason);
         }
-        match text(object, "/kind") {
-            Some("Cluster" | "KubeadmControlPlane" | "MachineDeployment") => {
-                let is_seen = metadata["generation"].is_u64()
-                    && object["status"]["observedGeneration"] == metadata["generation"];
+    }
+}
+
+pub(crate) fn check_stack(facts: &Facts, report: &mut Report) {
+    for stack in &facts.stacks {
+        if !is_stable(&stack.stack_status) {
+            let reason = format!("the status of the stack {} is {}", stack.id, stack.stack_status);
+            report.refuse(Code::Busy, reason);
+        }
+    }
+}
+
+pub(crate) fn check_objects(facts: &Facts, report: &mut Report) {
+    for object in &facts.objects.all {
+        let metadata = &object.metadata;
+        let title = object.title();
+        if metadata.is_being_deleted() {
+            report.refuse(Code::Busy, format!("the {title} is being deleted"));
+        }
+        let is_paused = object.spec.paused || metadata.annotation("cluster.x-k8s.io/paused").is_some();
+        let is_ours = metadata.annotation(PAUSE_ANNOTATION).is_some();
+        // Its status may be stale, and another tool may be moving it.
+        if is_paused && !is_ours {
+            report.refuse(Code::Busy, format!("the {title} is paused"));
+        }
+        check_finalizers(object, report);
+        match object.kind.as_str() {
+            "Cluster" | "KubeadmControlPlane" | "MachineDeployment" => {
+                let is_seen =
+                    metadata.generation.is_some() && object.status.observed_generation == metadata.generation;
                 // The pause is itself a change.
-                report.require(is_seen || is_ours, Code::Busy, || {
-                    format!("Cluster API has not yet acted on the last change of the {title}")
-                });
+                if !is_seen && !is_ours {
+                    let reason = format!("Cluster API has not yet acted on the last change of the {title}");
+                    report.refuse(Code::Busy, reason);
+                }
             }
-            Some("HelmRelease" | "Manifests") => check_addon(evidence, object, report),
+            "HelmRelease" | "Manifests" => check_addon(facts, object, report),
             _ => {}
         }
     }
 }
 
-fn check_addon(evidence: &Evidence, addon: &Value, report: &mut Report) {
-    let phase = shown(addon, "/status/phase");
-    report
-        .require(phase == "Deployed", Code::Busy, || format!("the phase of the {} is {phase}", title(addon)));
-    let mut definitions = evidence.all("CustomResourceDefinition").map(|definition| &definition["spec"]);
-    report.require(
-        definitions.any(|spec| spec["kind"] == addon["kind"] && spec["can_pause"] == true),
-        Code::Controller,
-        || format!("the {} cannot be paused, which needs version 0.8 of the add-on provider", title(addon)),
-    );
+fn check_finalizers(object: &Object, report: &mut Report) {
+    let title = object.title();
+    for finalizer in &object.metadata.finalizers {
+        if !is_known(finalizer) {
+            report.refuse(Code::Controller, format!("the {title} has the unknown finalizer {finalizer}"));
+        }
+        if finalizer == JANITOR {
+            report.notes.push(format!(
+                "never delete the {title} by hand: its janitor would delete the tenant's volumes and load \
+                 balancers"
+            ));
+        }
+    }
+}
+
+fn check_addon(facts: &Facts, addon: &Object, report: &mut Report) {
+    let title = addon.title();
+    let phase = &addon.status.phase;
+    if !phase.is("Deployed") {
+        report.refuse(Code::Busy, format!("the phase of the {title} is {phase}"));
+    }
+    if !facts.pausable_kinds.iter().any(|kind| addon.kind.is(kind)) {
+        let reason = format!("the {title} cannot be paused, which needs version 0.8 of the add-on provider");
+        report.refuse(Code::Controller, reason);
+    }
 }

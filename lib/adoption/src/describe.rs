@@ -5,13 +5,18 @@ use std::{collections::BTreeMap, net::Ipv4Addr};
 use serde_json::{Map, Value, json};
 
 use crate::{
-    Driver, Evidence, Resource,
+    Driver, Error, Evidence, Facts,
     description::{
         Balancer, Description, FloatingIp, KeyPair, Node, NodeGroup, OwnNetwork, ServerGroup, Servers, Stack,
     },
-    evidence::server_of,
+    foreign::{
+        Objects, Text,
+        cluster_api::{InfrastructureSpec, Machine, OpenStackCluster},
+        kubernetes::Pod,
+        only,
+        openstack::{MagnumCluster, MagnumGroup},
+    },
     groups, inheritance,
-    json::{items, text},
 };
 
 const CLUSTER_FIELDS: &str = "uuid name project_id user_id cluster_template_id status stack_id created_at \
@@ -31,13 +36,13 @@ pub struct Originals {
     /// The CA of a Heat stack.
     pub ca: KeyPair,
     /// From the management cluster, with the Secrets that its objects name.
-    pub objects: Vec<Value>,
+    pub objects: Objects,
     /// From the cluster's ConfigMap `kubeadm-config`.
     pub cluster_configuration: Value,
     /// From its ConfigMap `kube-proxy`; null if it has none.
     pub proxy_configuration: Value,
     /// The pod of one of its API servers.
-    pub api_server: Value,
+    pub api_server: Option<Pod>,
     /// The ID of the application credential in its Secret for the cloud.
     pub credential: Option<String>,
     /// The SSH key of its key pair.
@@ -50,18 +55,16 @@ impl std::fmt::Debug for Originals {
     }
 }
 
-pub(crate) fn required(object: &Value, pointer: &str) -> Result<String, String> {
-    text(object, pointer).map(str::to_owned).ok_or_else(|| format!("an object lacks the field {pointer}"))
+fn required_first(list: &[Text], pointer: &'static str) -> Result<String, Error> {
+    list.first().ok_or(Error::Lacks(pointer))?.required(pointer)
 }
 
-fn address(object: &Value, pointer: &str) -> Result<Ipv4Addr, String> {
-    required(object, pointer)?.parse().map_err(|_| format!("the field {pointer} is no IPv4 address"))
+fn address(text: &Text, pointer: &'static str) -> Result<Ipv4Addr, Error> {
+    let text = text.required(pointer)?;
+    text.parse().map_err(|_| Error::Refused(format!("the field {pointer} is no IPv4 address")))
 }
 
-fn texts(list: &[Value]) -> Vec<String> {
-    list.iter().filter_map(Value::as_str).map(str::to_owned).collect()
-}
-
+/// Copies the columns that the members take as they are.
 fn pick(row: &Value, fields: &str) -> Map<String, Value> {
     fields
         .split_whitespace()
@@ -70,189 +73,208 @@ fn pick(row: &Value, fields: &str) -> Map<String, Value> {
         .collect()
 }
 
+/// Magnum's rows, parsed.
+struct Rows {
+    cluster: MagnumCluster,
+    groups: Vec<MagnumGroup>,
+}
+
 /// Returns the body of `POST /v1/jeroboam/import/cluster`.
 ///
 /// # Errors
 /// Names a part that is missing or that we do not understand.
-pub fn import_request(evidence: &Evidence, driver: Driver, originals: &Originals) -> Result<Value, String> {
+pub fn import_request(evidence: &Evidence, driver: Driver, originals: &Originals) -> Result<Value, Error> {
+    let facts = Facts::of(evidence);
+    if let Some(invalid) = facts.invalid.first() {
+        return Err(invalid.clone().into());
+    }
+    let rows = Rows {
+        cluster: MagnumCluster::parse(&originals.cluster)?,
+        groups: originals.groups.iter().map(MagnumGroup::parse).collect::<Result<_, _>>()?,
+    };
     let mut request = pick(&originals.cluster, CLUSTER_FIELDS);
     let mut groups = Vec::from_iter(originals.groups.iter().map(|group| pick(group, GROUP_FIELDS)));
-    let (description, ca) = if driver == Driver::Heat {
-        (Description::Stack(stack(originals)?), originals.ca.clone())
+    let description;
+    let ca;
+    if driver == Driver::Heat {
+        description = Description::Stack(stack(&rows)?);
+        ca = originals.ca.clone();
     } else {
-        let servers = servers(evidence, driver, originals)?;
-        for group in &mut groups {
-            let found = group
-                .get("name")
-                .and_then(|name| servers.groups.get(name.as_str()?))
-                .ok_or("a node group has no name")?;
-            let measured = [
-                ("node_count", json!(found.nodes.len())),
-                ("resolved_flavor", json!(found.flavor)),
-                ("resolved_image", json!(found.image)),
-            ];
-            group.extend(measured.map(|(name, value)| (name.to_owned(), value)));
+        let servers = servers(&facts, driver, &rows, originals)?;
+        for (group, row) in groups.iter_mut().zip(&rows.groups) {
+            let found = servers.groups.get(row.name.as_str());
+            let found = found.ok_or_else(|| Error::refused("a node group has no name"))?;
+            group.insert("node_count".to_owned(), json!(found.nodes.len()));
+            group.insert("resolved_flavor".to_owned(), json!(found.flavor));
+            group.insert("resolved_image".to_owned(), json!(found.image));
         }
-        request.insert("implied_labels".to_owned(), json!(implied_labels(evidence)));
-        request.extend(
-            originals.credential.clone().map(|id| ("application_credential_id".to_owned(), id.into())),
-        );
+        request.insert("implied_labels".to_owned(), json!(implied_labels(&facts.objects)));
+        if let Some(id) = &originals.credential {
+            request.insert("application_credential_id".to_owned(), json!(id));
+        }
         request.insert("has_balancer".to_owned(), servers.balancer.is_some().into());
-        (Description::Servers(Box::new(servers)), inheritance::key_pair(originals, "ca")?)
-    };
-    let description = serde_json::to_string(&description).map_err(|error| error.to_string())?;
-    let texts = [
-        ("source", driver.word().to_owned()),
-        ("ca_certificate", ca.certificate),
-        ("ca_key", ca.key),
-        ("description", description),
-    ];
-    request.extend(texts.map(|(name, value)| (name.to_owned(), value.into())));
+        description = Description::Servers(Box::new(servers));
+        ca = inheritance::key_pair(&originals.objects, &rows.cluster, "ca")?;
+    }
+    let description = serde_json::to_string(&description).map_err(Error::Encoding)?;
+    request.insert("source".to_owned(), driver.word().into());
+    request.insert("ca_certificate".to_owned(), ca.certificate.into());
+    request.insert("ca_key".to_owned(), ca.key.into());
+    request.insert("description".to_owned(), description.into());
     request.insert("nodegroups".to_owned(), json!(groups));
     Ok(request.into())
 }
 
-fn stack(Originals { cluster, groups, .. }: &Originals) -> Result<Stack, String> {
-    let main = required(cluster, "/stack_id")?;
-    let api_address = required(cluster, "/api_address")?;
-    let mut ids = Vec::from_iter(
-        groups
-            .iter()
-            .filter_map(|group| text(group, "/stack_id"))
-            .filter(|id| *id != main)
-            .map(str::to_owned),
-    );
-    ids.push(main);
-    let addresses = |of_masters: bool| {
-        groups
-            .iter()
-            .filter(|group| (group["role"] == "master") == of_masters)
-            .flat_map(|group| texts(items(group, "/node_addresses")))
-            .collect()
+fn stack(rows: &Rows) -> Result<Stack, Error> {
+    let main = rows.cluster.stack_id.required("/stack_id")?;
+    let mut stack = Stack {
+        ids: Vec::new(),
+        api_address: rows.cluster.api_address.required("/api_address")?,
+        master_addresses: Vec::new(),
+        node_addresses: Vec::new(),
     };
-    Ok(Stack { ids, api_address, master_addresses: addresses(true), node_addresses: addresses(false) })
+    for group in &rows.groups {
+        if !group.stack_id.is(&main) {
+            stack.ids.extend(group.stack_id.owned());
+        }
+        let addresses = group.node_addresses.iter().flatten().cloned();
+        if group.is_master() {
+            stack.master_addresses.extend(addresses);
+        } else {
+            stack.node_addresses.extend(addresses);
+        }
+    }
+    stack.ids.push(main);
+    Ok(stack)
 }
 
 /// Both drivers heal unless a label forbids it, and may take a boot volume from their configuration.
-fn implied_labels(evidence: &Evidence) -> BTreeMap<&'static str, String> {
-    let volumes = evidence
-        .all("OpenStackMachineTemplate")
-        .map(|template| &template["spec"]["template"]["spec"]["rootVolume"]);
-    let volume = volumes.max_by_key(|volume| volume["sizeGiB"].as_u64()).unwrap_or(&Value::Null);
-    let size = volume["sizeGiB"].as_u64().map(|size| ("boot_volume_size", size.to_string()));
-    let kind = text(volume, "/type").map(|kind| ("boot_volume_type", kind.to_owned()));
-    [("auto_healing_enabled", "true".to_owned())].into_iter().chain(size).chain(kind).collect()
+fn implied_labels(objects: &Objects) -> BTreeMap<&'static str, String> {
+    let mut labels = BTreeMap::from([("auto_healing_enabled", "true".to_owned())]);
+    let volumes = objects.server_templates.iter().map(|template| &template.content().root_volume);
+    let Some(largest) = volumes.max_by_key(|volume| volume.size_gib) else { return labels };
+    if let Some(size) = largest.size_gib {
+        labels.insert("boot_volume_size", size.to_string());
+    }
+    if let Some(kind) = largest.kind.owned() {
+        labels.insert("boot_volume_type", kind);
+    }
+    labels
 }
 
-fn servers(evidence: &Evidence, driver: Driver, originals: &Originals) -> Result<Servers, String> {
-    let cluster = &evidence.only("Cluster")["spec"];
-    let infrastructure = evidence.only("OpenStackCluster");
-    let spec = &infrastructure["spec"];
-    let status = &infrastructure["status"];
-    let host = address(cluster, "/controlPlaneEndpoint/host")?;
-    let own_network = |subnet: &Value| {
-        let router = required(status, "/router/id")?;
-        let cidr = required(subnet, "/cidr")?;
-        Ok::<_, String>(OwnNetwork { router, cidr, nameservers: texts(items(subnet, "/dnsNameservers")) })
-    };
-    let balancer = |found: &Value| {
-        let provider = text(found, "/provider").map(str::to_owned);
-        Ok::<_, String>(Balancer {
-            id: required(found, "/id")?,
-            address: address(found, "/vip_address")?,
-            provider,
-        })
-    };
-    let floating_ip = evidence
-        .resources(Resource::FloatingIp)
-        .first()
-        .filter(|_| spec["disableAPIServerFloatingIP"] != true);
-    let is_borrowed = text(spec, "/apiServerFloatingIP").is_some();
-    let group = |row: &Value| Ok::<_, String>((required(row, "/name")?, group(evidence, driver, row)?));
+fn servers(facts: &Facts, driver: Driver, rows: &Rows, originals: &Originals) -> Result<Servers, Error> {
+    let cluster = only(&facts.objects.clusters).ok_or_else(|| Error::refused("it has no single Cluster"))?;
+    let infrastructure = only(&facts.objects.openstack_clusters)
+        .ok_or_else(|| Error::refused("the Cluster has no OpenStackCluster"))?;
+    let endpoint = &cluster.spec.control_plane_endpoint;
+    let ranges = &cluster.spec.cluster_network;
+    let status = &infrastructure.status;
+    let subnet = status.network.subnets.first().and_then(|subnet| subnet.id.owned());
     Ok(Servers {
-        host,
-        port: cluster["controlPlaneEndpoint"]["port"]
-            .as_u64()
-            .and_then(|port| port.try_into().ok())
-            .ok_or("the API has no port")?,
-        cloud_name: required(
-            &originals.cluster,
-            if driver == Driver::CapiHelm { "/stack_id" } else { "/uuid" },
-        )?,
-        external_network: text(spec, "/externalNetwork/id").unwrap_or_default().to_owned(),
-        network: required(status, "/network/id")?,
-        subnet: required(status, "/network/subnets/0/id")?,
-        own_network: items(spec, "/managedSubnets").first().map(own_network).transpose()?,
-        master_security_group: required(status, "/controlPlaneSecurityGroup/id")?,
-        worker_security_group: required(status, "/workerSecurityGroup/id")?,
-        balancer: evidence.resources(Resource::Balancer).first().map(balancer).transpose()?,
-        floating_ip: floating_ip
-            .map(|found| required(found, "/id"))
-            .transpose()?
-            .map(|id| FloatingIp { id, is_borrowed }),
-        pods: required(cluster, "/clusterNetwork/pods/cidrBlocks/0")?,
-        services: required(cluster, "/clusterNetwork/services/cidrBlocks/0")?,
+        host: address(&endpoint.host, "/controlPlaneEndpoint/host")?,
+        port: endpoint.port.ok_or_else(|| Error::refused("the API has no port"))?,
+        cloud_name: match driver {
+            Driver::CapiHelm => rows.cluster.stack_id.required("/stack_id")?,
+            Driver::ClusterApi | Driver::Heat => rows.cluster.uuid.required("/uuid")?,
+        },
+        external_network: infrastructure.spec.external_network.id.as_str().to_owned(),
+        network: status.network.id.required("/network/id")?,
+        subnet: subnet.ok_or(Error::Lacks("/network/subnets/0/id"))?,
+        own_network: own_network(infrastructure)?,
+        master_security_group: status
+            .control_plane_security_group
+            .id
+            .required("/controlPlaneSecurityGroup/id")?,
+        worker_security_group: status.worker_security_group.id.required("/workerSecurityGroup/id")?,
+        balancer: balancer(facts)?,
+        floating_ip: floating_ip(facts, &infrastructure.spec),
+        pods: required_first(&ranges.pods.cidr_blocks, "/clusterNetwork/pods/cidrBlocks/0")?,
+        services: required_first(&ranges.services.cidr_blocks, "/clusterNetwork/services/cidrBlocks/0")?,
         public_key: originals.public_key.clone(),
-        groups: originals.groups.iter().map(group).collect::<Result<_, _>>()?,
+        groups: node_groups(facts, driver, rows)?,
         kubeadm: inheritance::kubeadm(originals)?,
-        secrets: inheritance::secrets(originals)?,
+        secrets: inheritance::secrets(&originals.objects, &rows.cluster)?,
     })
 }
 
-fn group(evidence: &Evidence, driver: Driver, row: &Value) -> Result<NodeGroup, String> {
-    let set =
-        groups::set_of(evidence, driver, row).ok_or("a node group has no counterpart in Cluster API")?;
-    let is_masters = set["kind"] == "KubeadmControlPlane";
-    let machine = if is_masters { &set["spec"]["machineTemplate"] } else { &set["spec"]["template"] };
-    let template = |reference: &Value| {
-        evidence.referenced(reference).map_or(&Value::Null, |found| &found["spec"]["template"]["spec"])
-    };
-    let server = template(if is_masters {
-        &machine["infrastructureRef"]
-    } else {
-        &machine["spec"]["infrastructureRef"]
-    });
-    let kubeadm = if is_masters {
-        &set["spec"]["kubeadmConfigSpec"]
-    } else {
-        template(&machine["spec"]["bootstrap"]["configRef"])
-    };
-    let server_group = |id: &str| {
-        let found = evidence
-            .resource(Resource::ServerGroup, id)
-            .ok_or_else(|| format!("the server group {id} does not exist"))?;
-        Ok::<_, String>(ServerGroup {
-            id: id.to_owned(),
-            policy: required(found, "/policy").or_else(|_| required(found, "/policies/0"))?,
-        })
-    };
-    let mut nodes: Vec<_> =
-        groups::machines(evidence, set).map(|machine| node(evidence, machine)).collect::<Result<_, _>>()?;
+fn own_network(infrastructure: &OpenStackCluster) -> Result<Option<OwnNetwork>, Error> {
+    let Some(subnet) = infrastructure.spec.managed_subnets.first() else { return Ok(None) };
+    Ok(Some(OwnNetwork {
+        router: infrastructure.status.router.id.required("/router/id")?,
+        cidr: subnet.cidr.required("/cidr")?,
+        nameservers: subnet.dns_nameservers.clone(),
+    }))
+}
+
+fn balancer(facts: &Facts) -> Result<Option<Balancer>, Error> {
+    let Some(found) = facts.balancers.first() else { return Ok(None) };
+    Ok(Some(Balancer {
+        id: found.id.clone(),
+        address: address(&found.vip_address, "/vip_address")?,
+        provider: found.provider.owned(),
+    }))
+}
+
+fn floating_ip(facts: &Facts, spec: &InfrastructureSpec) -> Option<FloatingIp> {
+    if spec.disable_api_server_floating_ip {
+        return None;
+    }
+    let found = facts.floating_ips.first()?;
+    Some(FloatingIp { id: found.id.clone(), is_borrowed: spec.api_server_floating_ip.get().is_some() })
+}
+
+fn node_groups(facts: &Facts, driver: Driver, rows: &Rows) -> Result<BTreeMap<String, NodeGroup>, Error> {
+    let mut groups = BTreeMap::new();
+    for row in &rows.groups {
+        groups.insert(row.name.required("/name")?, node_group(facts, driver, row)?);
+    }
+    Ok(groups)
+}
+
+fn node_group(facts: &Facts, driver: Driver, row: &MagnumGroup) -> Result<NodeGroup, Error> {
+    let objects = &facts.objects;
+    let set = objects.groups().find(|set| groups::is_for(driver, set, row));
+    let set = set.ok_or_else(|| Error::refused("a node group has no counterpart in Cluster API"))?;
+    let mut nodes = Vec::new();
+    for machine in objects.machines_of(set) {
+        nodes.push(node(facts, machine)?);
+    }
     nodes.sort_by(|first, second| first.name.cmp(&second.name));
+    let server = objects.server_of(set).ok_or(Error::Lacks("/flavor"))?;
     Ok(NodeGroup {
-        flavor: required(server, "/flavor")?,
-        image: required(server, "/image/id")?,
-        server_group: text(server, "/serverGroup/id").map(server_group).transpose()?,
-        node_labels: inheritance::node_labels(&machine["metadata"]["labels"], kubeadm),
+        flavor: server.flavor.required("/flavor")?,
+        image: server.image.id.required("/image/id")?,
+        server_group: match server.server_group.id.get() {
+            Some(id) => Some(server_group(facts, id)?),
+            None => None,
+        },
+        node_labels: inheritance::node_labels(&set.machine_labels, objects.kubeadm_of(set)),
         nodes,
     })
 }
 
-fn node(evidence: &Evidence, machine: &Value) -> Result<Node, String> {
-    let id = server_of(machine).ok_or("a Machine has no server")?;
-    let port = evidence
-        .resources(Resource::Port)
-        .iter()
-        .find(|port| port["device_id"] == id)
-        .ok_or("a server has no port")?;
+fn server_group(facts: &Facts, id: &str) -> Result<ServerGroup, Error> {
+    let found = facts.server_groups.iter().find(|group| group.id == id);
+    let found = found.ok_or_else(|| Error::Refused(format!("the server group {id} does not exist")))?;
+    let policy = match found.policy.owned() {
+        Some(policy) => policy,
+        None => required_first(&found.policies, "/policies/0")?,
+    };
+    Ok(ServerGroup { id: id.to_owned(), policy })
+}
+
+fn node(facts: &Facts, machine: &Machine) -> Result<Node, Error> {
+    const ADDRESS: &str = "/fixed_ips/0/ip_address";
+    let id = machine.server().ok_or_else(|| Error::refused("a Machine has no server"))?;
+    let ports = facts.ports_of(id);
+    let port = ports.first().ok_or_else(|| Error::refused("a server has no port"))?;
+    let name = machine.status.node_ref.name.required("/status/nodeRef/name")?;
+    let fixed_ip = port.fixed_ips.first().ok_or(Error::Lacks(ADDRESS))?;
     Ok(Node {
-        name: required(machine, "/status/nodeRef/name")?,
+        name,
         server: id.to_owned(),
-        port: required(port, "/id")?,
-        address: address(port, "/fixed_ips/0/ip_address")?,
-        zone: evidence
-            .resource(Resource::Server, id)
-            .and_then(|server| text(server, "/OS-EXT-AZ:availability_zone"))
-            .map(str::to_owned),
+        port: port.id.clone(),
+        address: address(&fixed_ip.ip_address, ADDRESS)?,
+        zone: facts.server(id).and_then(|server| server.zone.owned()),
     })
 }

@@ -165,10 +165,8 @@ impl File {
         ];
         let is_plain = path.chars().all(|char| char.is_ascii_alphanumeric() || "/._-:".contains(char))
             && !path.contains("..");
-        is_plain
-            && path
-                .strip_prefix("/etc/")
-                .is_some_and(|rest| directories.iter().any(|directory| rest.starts_with(directory)))
+        let Some(rest) = path.strip_prefix("/etc/") else { return false };
+        is_plain && directories.iter().any(|directory| rest.starts_with(directory))
     }
 }
 

@@ -2,12 +2,8 @@
 //! objects.
 
 use serde::Serialize;
-use serde_json::Value;
 
-use crate::{
-    Evidence, Resource,
-    json::{agree, label, name, text},
-};
+use crate::{Facts, Resource, foreign::cluster_api::MachineGroup};
 
 /// A driver of Magnum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -34,25 +30,26 @@ impl Driver {
     }
 
     /// Fails unless the objects carry the cluster's UUID.
-    pub(crate) fn of(evidence: &Evidence) -> Result<Self, String> {
+    pub(crate) fn of(facts: &Facts) -> Result<Self, String> {
         let backend =
-            evidence.backend_name().ok_or("Magnum has recorded neither a stack nor a Cluster for it")?;
-        let cluster = evidence.only("Cluster");
-        let uuid = text(&evidence.cluster, "/uuid");
-        match (evidence.all("Cluster").count(), evidence.resource(Resource::Stack, backend)) {
-            (0, Some(_)) => return Ok(Self::Heat),
-            (0, None) => return Err(format!("neither Heat nor the management cluster has {backend}")),
-            (1, None) => {}
+            facts.cluster.backend_name().ok_or("Magnum has recorded neither a stack nor a Cluster for it")?;
+        let has_stack = facts.exists(Resource::Stack, backend);
+        let cluster = match facts.objects.clusters.as_slice() {
+            [] if has_stack => return Ok(Self::Heat),
+            [] => return Err(format!("neither Heat nor the management cluster has {backend}")),
+            [cluster] if !has_stack => cluster,
             _ => return Err(format!("several clusters have the name {backend}")),
-        }
-        let ca = evidence.all("Secret").find(|secret| name(secret) == format!("{backend}-ca"));
-        let is_chart =
-            label(cluster, "helm.sh/chart").is_some_and(|chart| chart.starts_with("openstack-cluster-"));
-        let is_class =
-            text(cluster, "/spec/topology/class").is_some_and(|class| class.starts_with("magnum-"));
-        if is_chart && agree(ca.and_then(|ca| label(ca, "magnum.openstack.org/cluster-uuid")), uuid) {
+        };
+        let is_uuid = |label: Option<&str>| label.is_some_and(|label| facts.cluster.uuid.is(label));
+        let ca = facts.objects.secret(&format!("{backend}-ca"));
+        let ca_label = ca.and_then(|ca| ca.metadata.label("magnum.openstack.org/cluster-uuid"));
+        let chart = cluster.metadata.label("helm.sh/chart");
+        let is_chart = chart.is_some_and(|chart| chart.starts_with("openstack-cluster-"));
+        let topology = cluster.spec.topology.as_ref();
+        let is_class = topology.is_some_and(|topology| topology.class.starts_with("magnum-"));
+        if is_chart && is_uuid(ca_label) {
             Ok(Self::CapiHelm)
-        } else if is_class && agree(label(cluster, "cluster-uuid"), uuid) {
+        } else if is_class && is_uuid(cluster.metadata.label("cluster-uuid")) {
             Ok(Self::ClusterApi)
         } else {
             Err(format!(
@@ -63,14 +60,14 @@ impl Driver {
     }
 
     /// Whether a MachineDeployment is that of Magnum's node group with this name.
-    pub fn deploys(self, deployment: &Value, group: &str) -> bool {
+    pub fn deploys(self, deployment: &MachineGroup, group: &str) -> bool {
         if self == Self::ClusterApi {
-            return label(deployment, "topology.cluster.x-k8s.io/deployment-name") == Some(group);
+            return deployment.metadata.label("topology.cluster.x-k8s.io/deployment-name") == Some(group);
         }
         let lowercase = group.to_lowercase();
         let words = Vec::from_iter(
             lowercase.split(|char: char| !char.is_ascii_alphanumeric()).filter(|word| !word.is_empty()),
         );
-        label(deployment, "capi.stackhpc.com/node-group") == Some(&words.join("-"))
+        deployment.metadata.label("capi.stackhpc.com/node-group") == Some(&words.join("-"))
     }
 }

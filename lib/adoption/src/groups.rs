@@ -1,104 +1,85 @@
 //! Matches Magnum's node groups with the control plane and the MachineDeployments, and those with their
 //! Machines.
 
-use serde_json::Value;
-
 use crate::{
-    Code, Driver, Evidence, Group, Report,
-    json::{agree, label, shown, text, title},
+    Code, Driver, Facts, Group, Report,
+    foreign::{
+        Objects,
+        cluster_api::{CONTROL_PLANE, Cluster, MachineGroup, Role},
+        openstack::MagnumGroup,
+        shown,
+    },
 };
 
-const CONTROL_PLANE: &str = "KubeadmControlPlane";
-const DEPLOYMENT: &str = "MachineDeployment";
-
-pub(crate) fn check(evidence: &Evidence, driver: Driver, report: &mut Report) {
-    let sets = Vec::from_iter(evidence.all(CONTROL_PLANE).chain(evidence.all(DEPLOYMENT)));
-    let is_for = |set: &Value, group: &Value| is_for(driver, set, group);
-    let has_control_plane =
-        evidence.referenced(&evidence.only("Cluster")["spec"]["controlPlaneRef"]).is_some();
-    report.require(has_control_plane, Code::Mismatch, || format!("the Cluster has no {CONTROL_PLANE}"));
-    for set in &sets {
-        let count = evidence.groups.iter().filter(|group| is_for(set, group)).count();
-        report.require(count == 1, Code::Mismatch, || {
-            format!("the {} belongs to {count} of Magnum's node groups", title(set))
-        });
-        check_set(evidence, set, report);
+pub(crate) fn check(facts: &Facts, cluster: &Cluster, driver: Driver, report: &mut Report) {
+    let objects = &facts.objects;
+    let control_plane = cluster.spec.control_plane_ref.as_ref();
+    if !control_plane.is_some_and(|reference| objects.has(reference)) {
+        report.refuse(Code::Mismatch, format!("the Cluster has no {CONTROL_PLANE}"));
     }
-    for group in &evidence.groups {
-        let name = shown(group, "/name").to_owned();
-        let [set] = Vec::from_iter(sets.iter().filter(|set| is_for(set, group)))[..] else {
-            report.refuse(
-                Code::Mismatch,
-                format!("Cluster API lacks a single counterpart of the node group {name}"),
-            );
-            continue;
-        };
-        let size = machines(evidence, set).count();
-        if group["node_count"] != size {
-            report
-                .notes
-                .push(format!("the size of {name} is {size}, although Magnum shows {}", group["node_count"]));
+    for set in objects.groups() {
+        let count = facts.groups.iter().filter(|group| is_for(driver, set, group)).count();
+        if count != 1 {
+            let reason = format!("the {} belongs to {count} of Magnum's node groups", set.title());
+            report.refuse(Code::Mismatch, reason);
         }
-        if set["kind"] == CONTROL_PLANE {
-            report.require(size % 2 == 1, Code::Machine, || {
-                format!("the cluster has {size} masters, and needs an odd number")
-            });
-        }
-        report.groups.push(Group { name, size });
+        check_set(objects, set, report);
     }
-    for machine in evidence.all("Machine").filter(|machine| !sets.iter().any(|set| owns(set, machine))) {
-        report.refuse(Code::Mismatch, format!("the {} is in no node group", title(machine)));
+    for group in &facts.groups {
+        check_group(objects, driver, group, report);
+    }
+    for machine in &objects.machines {
+        if !objects.groups().any(|set| set.owns(machine)) {
+            let reason = format!("the Machine {} is in no node group", machine.metadata.name);
+            report.refuse(Code::Mismatch, reason);
+        }
     }
 }
 
-fn is_for(driver: Driver, set: &Value, group: &Value) -> bool {
-    match text(group, "/role") {
-        Some("master") => set["kind"] == CONTROL_PLANE,
-        Some(_) => {
-            set["kind"] == DEPLOYMENT && text(group, "/name").is_some_and(|group| driver.deploys(set, group))
-        }
-        None => false,
+/// Whether a control plane or a MachineDeployment is that of one of Magnum's node groups.
+pub(crate) fn is_for(driver: Driver, set: &MachineGroup, group: &MagnumGroup) -> bool {
+    if set.is_control_plane() {
+        return group.is_master();
     }
+    let is_workers = group.role.get().is_some() && !group.is_master();
+    is_workers && group.name.get().is_some_and(|name| driver.deploys(set, name))
 }
 
-/// Returns the control plane or the MachineDeployment of one of Magnum's node groups.
-pub(crate) fn set_of<'a>(evidence: &'a Evidence, driver: Driver, group: &Value) -> Option<&'a Value> {
-    evidence.objects.iter().find(|set| is_for(driver, set, group))
-}
-
-fn owns(set: &Value, machine: &Value) -> bool {
-    let key = if set["kind"] == CONTROL_PLANE {
-        "cluster.x-k8s.io/control-plane-name"
-    } else {
-        "cluster.x-k8s.io/deployment-name"
+fn check_group(objects: &Objects, driver: Driver, group: &MagnumGroup, report: &mut Report) {
+    let name = group.name.to_string();
+    let sets = Vec::from_iter(objects.groups().filter(|set| is_for(driver, set, group)));
+    let [set] = sets[..] else {
+        let reason = format!("Cluster API lacks a single counterpart of the node group {name}");
+        return report.refuse(Code::Mismatch, reason);
     };
-    agree(label(machine, key), text(set, "/metadata/name"))
+    let size = objects.machines_of(set).count();
+    if group.node_count != Some(size) {
+        let recorded = shown(group.node_count);
+        report.notes.push(format!("the size of {name} is {size}, although Magnum shows {recorded}"));
+    }
+    if set.is_control_plane() && size.is_multiple_of(2) {
+        report.refuse(Code::Machine, format!("the cluster has {size} masters, and needs an odd number"));
+    }
+    report.groups.push(Group { name, size });
 }
 
-pub(crate) fn machines<'a>(evidence: &'a Evidence, set: &'a Value) -> impl Iterator<Item = &'a Value> {
-    evidence.all("Machine").filter(move |machine| owns(set, machine))
-}
-
-fn check_set(evidence: &Evidence, set: &Value, report: &mut Report) {
-    let wanted = &set["spec"]["replicas"];
-    let size = machines(evidence, set).count();
-    // Kubernetes leaves out a count of zero.
-    let updated = set["status"]["updatedReplicas"].as_u64().unwrap_or_default();
-    report.require(*wanted == size && *wanted == updated, Code::Busy, || {
-        format!(
-            "the {} wants {wanted} Machines, and has {size}, of which {updated} are up to date",
-            title(set)
-        )
-    });
-    let templates: &[&str] = if set["kind"] == CONTROL_PLANE {
-        &["/spec/machineTemplate/infrastructureRef"]
-    } else {
-        &["/spec/template/spec/infrastructureRef", "/spec/template/spec/bootstrap/configRef"]
+fn check_set(objects: &Objects, set: &MachineGroup, report: &mut Report) {
+    let title = set.title();
+    let size = objects.machines_of(set).count();
+    let updated = set.updated_replicas;
+    if set.replicas != Some(size) || set.replicas != Some(updated) {
+        let wanted = shown(set.replicas);
+        let reason =
+            format!("the {title} wants {wanted} Machines, and has {size}, of which {updated} are up to date");
+        report.refuse(Code::Busy, reason);
+    }
+    let has_kubeadm = match &set.role {
+        Role::Masters { .. } => true,
+        Role::Workers { kubeadm_template } => {
+            kubeadm_template.as_ref().is_some_and(|template| objects.has(template))
+        }
     };
-    let has_templates = templates
-        .iter()
-        .all(|pointer| set.pointer(pointer).and_then(|reference| evidence.referenced(reference)).is_some());
-    report.require(has_templates, Code::Mismatch, || {
-        format!("a template of the {} is missing, or of an unknown kind", title(set))
-    });
+    if !has_kubeadm || !objects.has(&set.server_template) {
+        report.refuse(Code::Mismatch, format!("a template of the {title} is missing, or of an unknown kind"));
+    }
 }

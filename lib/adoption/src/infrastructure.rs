@@ -1,115 +1,103 @@
 //! Checks the cluster's network, and the path from its address to its masters.
 
-use serde_json::Value;
-
 use crate::{
-    Code, Evidence, Report, Resource,
-    json::{agree, items, shown, text},
+    Code, Facts, Report, Resource,
+    foreign::cluster_api::{Cluster, OpenStackCluster},
 };
 
-pub(crate) fn check(evidence: &Evidence, report: &mut Report) {
-    let Some(cluster) = evidence.referenced(&evidence.only("Cluster")["spec"]["infrastructureRef"]) else {
+pub(crate) fn check(facts: &Facts, cluster: &Cluster, report: &mut Report) {
+    let Some(infrastructure) = infrastructure_of(facts, cluster) else {
         return report.refuse(Code::Mismatch, "the Cluster has no OpenStackCluster".to_owned());
     };
-    report.require(cluster["status"]["ready"] == true, Code::Busy, || {
-        "the OpenStackCluster is not ready".to_owned()
-    });
-    let shared = evidence.shared_resources();
+    if !infrastructure.status.ready {
+        report.refuse(Code::Busy, "the OpenStackCluster is not ready".to_owned());
+    }
+    check_resources(facts, infrastructure, report);
+    let network = &cluster.spec.cluster_network;
+    for (name, ranges) in [("pods", &network.pods), ("services", &network.services)] {
+        let count = ranges.cidr_blocks.len();
+        if count != 1 {
+            report
+                .refuse(Code::Setting, format!("its {name} have {count} address ranges, and must have one"));
+        }
+    }
+    let in_magnum = &facts.cluster.api_address;
+    let address = cluster.api_address();
+    if !address.as_ref().is_some_and(|address| in_magnum.is(address)) {
+        let address = address.as_deref().unwrap_or("unknown");
+        let reason = format!("its address is {in_magnum} in Magnum, and {address} in Cluster API");
+        report.refuse(Code::Mismatch, reason);
+    }
+    check_address(facts, cluster, infrastructure, report);
+    check_credentials(facts, infrastructure, report);
+}
+
+fn infrastructure_of<'a>(facts: &'a Facts, cluster: &Cluster) -> Option<&'a OpenStackCluster> {
+    let reference = cluster.spec.infrastructure_ref.as_ref()?;
+    facts.objects.openstack_clusters.iter().find(|found| reference.names("OpenStackCluster", &found.metadata))
+}
+
+fn check_resources(facts: &Facts, infrastructure: &OpenStackCluster, report: &mut Report) {
+    let shared = infrastructure.shared_resources();
     let count = |kind| shared.iter().filter(|(found, _)| *found == kind).count();
-    let has_router = !items(cluster, "/spec/managedSubnets").is_empty();
-    let has_balancer = cluster["spec"]["apiServerLoadBalancer"]["enabled"] == true;
-    let needed = [(Resource::Network, 1), (Resource::Subnet, 1), (Resource::SecurityGroup, 2)];
-    for (kind, needed) in needed
-        .into_iter()
-        .chain([(Resource::Router, has_router.into()), (Resource::Balancer, has_balancer.into())])
-    {
-        report.require(count(kind) >= needed, Code::Resource, || {
-            format!("the status of the OpenStackCluster lacks a {}", word(kind))
-        });
+    let mut needed = vec![(Resource::Network, 1), (Resource::Subnet, 1), (Resource::SecurityGroup, 2)];
+    if !infrastructure.spec.managed_subnets.is_empty() {
+        needed.push((Resource::Router, 1));
     }
-    report
-        .require(count(Resource::Subnet) <= 1, Code::Setting, || "the nodes have several subnets".to_owned());
-    for (kind, id) in shared.iter().filter(|(kind, id)| evidence.resource(*kind, id).is_none()) {
-        report.refuse(Code::Resource, format!("the {} {id} does not exist", word(*kind)));
+    if infrastructure.spec.api_server_load_balancer.enabled {
+        needed.push((Resource::Balancer, 1));
     }
-    for range in ["pods", "services"] {
-        let count =
-            items(evidence.only("Cluster"), &format!("/spec/clusterNetwork/{range}/cidrBlocks")).len();
-        report.require(count == 1, Code::Setting, || {
-            format!("its {range} have {count} address ranges, and must have one")
-        });
+    for (kind, least) in needed {
+        if count(kind) < least {
+            let reason = format!("the status of the OpenStackCluster lacks a {}", kind.word());
+            report.refuse(Code::Resource, reason);
+        }
     }
-    let address = evidence.api_address();
-    report.require(
-        agree(address.as_deref(), text(&evidence.cluster, "/api_address")),
-        Code::Mismatch,
-        || {
-            let address = address.as_deref().unwrap_or("unknown");
-            format!(
-                "its address is {} in Magnum, and {address} in Cluster API",
-                shown(&evidence.cluster, "/api_address")
-            )
-        },
-    );
-    check_address(evidence, cluster, report);
-    check_credentials(evidence, cluster, report);
+    if count(Resource::Subnet) > 1 {
+        report.refuse(Code::Setting, "the nodes have several subnets".to_owned());
+    }
+    for (kind, id) in shared {
+        if !facts.exists(kind, id) {
+            report.refuse(Code::Resource, format!("the {} {id} does not exist", kind.word()));
+        }
+    }
 }
 
 /// The commit takes the cloud's credentials from the old controllers by deleting one Secret, which no other
 /// cluster may need.
-fn check_credentials(evidence: &Evidence, cluster: &Value, report: &mut Report) {
-    let secret = shown(cluster, "/spec/identityRef/name");
-    let is_own = evidence.backend_name().is_some_and(|name| secret.starts_with(&format!("{name}-")));
-    let mut of_servers =
-        evidence.all("OpenStackMachine").filter_map(|machine| text(machine, "/spec/identityRef/name"));
-    let is_secret = text(cluster, "/spec/identityRef/type").is_none_or(|kind| kind == "Secret");
-    report.require(is_own && is_secret && of_servers.all(|other| other == secret), Code::Setting, || {
-        format!("its credentials for the cloud ({secret}) are not in one Secret of its own")
-    });
-}
-
-fn check_address(evidence: &Evidence, cluster: &Value, report: &mut Report) {
-    let balancer = evidence.resources(Resource::Balancer).first();
-    let ports = match balancer {
-        Some(balancer) => {
-            let status = shown(balancer, "/provisioning_status");
-            report.require(status == "ACTIVE", Code::Resource, || {
-                format!("the status of its load balancer is {status}")
-            });
-            vec![text(balancer, "/vip_port_id")]
-        }
-        None => {
-            report
-                .notes
-                .push("it has no load balancer, so its master cannot be replaced or upgraded".to_owned());
-            evidence.resources(Resource::Port).iter().map(|port| text(port, "/id")).collect()
-        }
-    };
-    if cluster["spec"]["disableAPIServerFloatingIP"] != true {
-        let host = shown(evidence.only("Cluster"), "/spec/controlPlaneEndpoint/host");
-        let mut addresses = evidence
-            .resources(Resource::FloatingIp)
-            .iter()
-            .filter(|address| address["floating_ip_address"] == host);
-        let leads_there =
-            addresses.any(|address| ports.iter().any(|port| agree(*port, text(address, "/port_id"))));
-        report.require(leads_there, Code::Resource, || {
-            format!("{host} is no floating IP that leads to the cluster's API")
-        });
+fn check_credentials(facts: &Facts, infrastructure: &OpenStackCluster, report: &mut Report) {
+    let identity = &infrastructure.spec.identity_ref;
+    let secret = &identity.name;
+    let backend = facts.cluster.backend_name();
+    let is_own = backend.is_some_and(|name| secret.as_str().starts_with(&format!("{name}-")));
+    let is_secret = identity.kind.get().is_none_or(|kind| kind == "Secret");
+    let servers = facts.objects.of_kind("OpenStackMachine");
+    let mut of_servers = servers.filter_map(|server| server.spec.identity_ref.name.get());
+    let is_the_only = of_servers.all(|other| secret.is(other));
+    if !(is_own && is_secret && is_the_only) {
+        let reason = format!("its credentials for the cloud ({secret}) are not in one Secret of its own");
+        report.refuse(Code::Setting, reason);
     }
 }
 
-fn word(kind: Resource) -> &'static str {
-    match kind {
-        Resource::Stack => "stack",
-        Resource::Server => "server",
-        Resource::Port => "port",
-        Resource::Network => "network",
-        Resource::Subnet => "subnet",
-        Resource::Router => "router",
-        Resource::SecurityGroup => "security group",
-        Resource::Balancer => "load balancer",
-        Resource::FloatingIp => "floating IP",
-        Resource::ServerGroup => "server group",
+fn check_address(facts: &Facts, cluster: &Cluster, infrastructure: &OpenStackCluster, report: &mut Report) {
+    let ports = if let Some(balancer) = facts.balancers.first() {
+        let status = &balancer.provisioning_status;
+        if !status.is("ACTIVE") {
+            report.refuse(Code::Resource, format!("the status of its load balancer is {status}"));
+        }
+        vec![balancer.vip_port_id.as_str()]
+    } else {
+        report.notes.push("it has no load balancer, so its master cannot be replaced or upgraded".to_owned());
+        facts.ports.iter().map(|port| port.id.as_str()).collect()
+    };
+    if infrastructure.spec.disable_api_server_floating_ip {
+        return;
+    }
+    let host = &cluster.spec.control_plane_endpoint.host;
+    let mut addresses = facts.floating_ips.iter().filter(|address| host.is(&address.floating_ip_address));
+    let leads_there = addresses.any(|address| ports.iter().any(|port| address.port_id.is(port)));
+    if !leads_there {
+        report.refuse(Code::Resource, format!("{host} is no floating IP that leads to the cluster's API"));
     }
 }

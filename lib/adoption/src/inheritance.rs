@@ -3,13 +3,18 @@
 use std::collections::BTreeMap;
 
 use data_encoding::BASE64;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
-    describe::{Originals, required},
+    Error, Originals,
     description::{File, KeyPair, Kubeadm, Secrets},
     flags::{self, Repetition},
-    json::{items, text},
+    foreign::{
+        self, Objects,
+        cluster_api::{KubeadmFile, KubeadmSpec, Template},
+        openstack::MagnumCluster,
+    },
 };
 
 /// Both drivers add the Keystone webhook to the API server's manifest after kubeadm has run, so kubeadm's
@@ -27,125 +32,146 @@ const SYNCED_DOMAINS: [&str; 3] =
     ["node-role.kubernetes.io", "node-restriction.kubernetes.io", "node.cluster.x-k8s.io"];
 const NODE_LABELS: &str = "node-labels";
 
-fn of_kind<'a>(originals: &'a Originals, kind: &'a str) -> impl Iterator<Item = &'a Value> {
-    originals.objects.iter().filter(move |object| object["kind"] == kind)
+/// The parts of kubeadm's `ClusterConfiguration` that the webhook changes. Their items are passed on whole.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ClusterConfiguration {
+    api_server: ApiServer,
 }
 
-fn masters(originals: &Originals) -> &Value {
-    of_kind(originals, "KubeadmControlPlane")
-        .next()
-        .map_or(&Value::Null, |found| &found["spec"]["kubeadmConfigSpec"])
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ApiServer {
+    extra_args: Vec<Value>,
+    extra_volumes: Vec<Value>,
 }
 
-fn kubelet_flags(kubeadm: &Value) -> impl Iterator<Item = (&str, &str)> {
-    let flags = kubeadm["joinConfiguration"]["nodeRegistration"]["kubeletExtraArgs"].as_object();
-    flags.into_iter().flatten().filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)))
+fn masters(objects: &Objects) -> Option<&KubeadmSpec> {
+    objects.kubeadm_of(objects.control_planes.first()?)
 }
 
-fn secret_value(originals: &Originals, name: &str, key: &str) -> Result<Vec<u8>, String> {
-    let secret = of_kind(originals, "Secret").find(|secret| secret["metadata"]["name"] == name);
-    let value = secret.and_then(|secret| BASE64.decode(secret["data"][key].as_str()?.as_bytes()).ok());
-    value.ok_or_else(|| format!("the Secret {name} lacks {key}"))
+fn secret_value(objects: &Objects, name: &str, key: &str) -> Result<Vec<u8>, Error> {
+    let value = objects.secret(name).and_then(|secret| secret.value(key));
+    value.ok_or_else(|| Error::Refused(format!("the Secret {name} lacks {key}")))
 }
 
-fn pem(originals: &Originals, suffix: &str, key: &str) -> Result<String, String> {
-    let name = format!("{}-{suffix}", required(&originals.cluster, "/stack_id")?);
-    String::from_utf8(secret_value(originals, &name, key)?)
-        .map_err(|_| format!("{key} in the Secret {name} is no text"))
+fn pem(objects: &Objects, cluster: &MagnumCluster, suffix: &str, key: &str) -> Result<String, Error> {
+    let name = format!("{}-{suffix}", cluster.stack_id.required("/stack_id")?);
+    let bytes = secret_value(objects, &name, key)?;
+    // The decoder's error has the key.
+    String::from_utf8(bytes).map_err(|_| Error::Refused(format!("{key} in the Secret {name} is no text")))
 }
 
-pub(crate) fn key_pair(originals: &Originals, suffix: &str) -> Result<KeyPair, String> {
-    Ok(KeyPair { certificate: pem(originals, suffix, "tls.crt")?, key: pem(originals, suffix, "tls.key")? })
-}
-
-pub(crate) fn secrets(originals: &Originals) -> Result<Secrets, String> {
-    // The drivers give all groups the same files.
-    let workers = of_kind(originals, "KubeadmConfigTemplate")
-        .next()
-        .map_or(&Value::Null, |found| &found["spec"]["template"]["spec"]);
-    Ok(Secrets {
-        etcd: key_pair(originals, "etcd")?,
-        front_proxy: key_pair(originals, "proxy")?,
-        accounts_key: pem(originals, "sa", "tls.key")?,
-        master_files: files(originals, masters(originals))?,
-        worker_files: files(originals, workers)?,
+pub(crate) fn key_pair(objects: &Objects, cluster: &MagnumCluster, suffix: &str) -> Result<KeyPair, Error> {
+    Ok(KeyPair {
+        certificate: pem(objects, cluster, suffix, "tls.crt")?,
+        key: pem(objects, cluster, suffix, "tls.key")?,
     })
 }
 
-fn files(originals: &Originals, kubeadm: &Value) -> Result<Vec<File>, String> {
-    let file = |file: &Value| {
-        let path = required(file, "/path")?;
-        let source = &file["contentFrom"]["secret"];
-        let content = match text(source, "/name") {
-            Some(name) => secret_value(originals, name, &required(source, "/key")?)?,
-            None => file["content"].as_str().unwrap_or_default().into(),
-        };
-        let content = match text(file, "/encoding") {
-            None if file["append"] != true => Some(content),
-            Some("base64") if file["append"] != true => BASE64.decode(content.trim_ascii()).ok(),
-            _ => None,
-        };
-        let mode = u16::from_str_radix(text(file, "/permissions").unwrap_or("644"), 8).ok();
-        let (content, mode) = content
-            .zip(mode)
-            .ok_or_else(|| format!("the file {path} has an unknown encoding or mode, or is appended to"))?;
-        Ok(File { path, mode, base64: BASE64.encode(&content) })
-    };
-    items(kubeadm, "/files")
-        .iter()
-        .filter(|file| text(file, "/path").is_some_and(File::is_inherited))
-        .map(file)
-        .collect()
+pub(crate) fn secrets(objects: &Objects, cluster: &MagnumCluster) -> Result<Secrets, Error> {
+    // The drivers give all groups the same files.
+    let workers = objects.kubeadm_templates.first().map(Template::content);
+    Ok(Secrets {
+        etcd: key_pair(objects, cluster, "etcd")?,
+        front_proxy: key_pair(objects, cluster, "proxy")?,
+        accounts_key: pem(objects, cluster, "sa", "tls.key")?,
+        master_files: files(objects, masters(objects))?,
+        worker_files: files(objects, workers)?,
+    })
 }
 
-pub(crate) fn kubeadm(originals: &Originals) -> Result<Kubeadm, String> {
+fn files(objects: &Objects, kubeadm: Option<&KubeadmSpec>) -> Result<Vec<File>, Error> {
+    let Some(kubeadm) = kubeadm else { return Ok(Vec::new()) };
+    let inherited = kubeadm.files.iter().filter(|old| File::is_inherited(&old.path));
+    inherited.map(|old| file(objects, old)).collect()
+}
+
+fn file(objects: &Objects, old: &KubeadmFile) -> Result<File, Error> {
+    let path = &old.path;
+    let unsupported =
+        || Error::Refused(format!("the file {path} has an unknown encoding or mode, or is appended to"));
+    let encoded = match &old.content_from {
+        Some(source) => secret_value(objects, &source.secret.name, &source.secret.key)?,
+        None => old.content.clone().into_bytes(),
+    };
+    if old.append {
+        return Err(unsupported());
+    }
+    let content = match old.encoding.get() {
+        None => encoded,
+        Some("base64") => BASE64.decode(encoded.trim_ascii()).map_err(|_| unsupported())?,
+        Some(_) => return Err(unsupported()),
+    };
+    let permissions = old.permissions.get().unwrap_or("644");
+    let mode = u16::from_str_radix(permissions, 8).map_err(|_| unsupported())?;
+    Ok(File { path: path.clone(), mode, base64: BASE64.encode(&content) })
+}
+
+pub(crate) fn kubeadm(originals: &Originals) -> Result<Kubeadm, Error> {
     let mut cluster = originals.cluster_configuration.clone();
     if cluster["apiVersion"] != "kubeadm.k8s.io/v1beta4"
         || !(cluster["apiServer"].is_object() || cluster["apiServer"].is_null())
     {
-        return Err("its ConfigMap kubeadm-config lacks a ClusterConfiguration of version v1beta4".to_owned());
+        let reason = "its ConfigMap kubeadm-config lacks a ClusterConfiguration of version v1beta4";
+        return Err(Error::refused(reason));
     }
-    let command = items(&originals.api_server, "/spec/containers/0/command");
-    if command.is_empty() {
-        return Err("no pod shows the flags of its API server".to_owned());
+    let container = originals.api_server.as_ref().and_then(|pod| pod.spec.containers.first());
+    match container {
+        Some(container) if !container.command.is_empty() => add_webhook(&mut cluster, &container.command)?,
+        _ => return Err(Error::refused("no pod shows the flags of its API server")),
     }
-    let command = Vec::from_iter(command.iter().filter_map(Value::as_str).map(str::to_owned));
-    let mut running = Vec::new();
-    for (name, repetition) in WEBHOOK_FLAGS {
-        if let Some(value) = flags::value(&command, name, repetition) {
-            running.push(json!({"name": name, "value": value}));
-        }
+    let mut kubelet = Vec::new();
+    if let Some(masters) = masters(&originals.objects) {
+        kubelet.extend(masters.kubelet_flags().clone());
+        kubelet.retain(|(name, _)| name != NODE_LABELS);
     }
-    if running.iter().any(|flag| flag["name"] != AUTHORIZATION_MODE) {
-        let mut flags = items(&cluster, "/apiServer/extraArgs").to_vec();
-        flags.retain(|flag| WEBHOOK_FLAGS.iter().all(|(name, _)| flag["name"] != *name));
-        flags.extend(running);
-        let mut volumes = items(&cluster, "/apiServer/extraVolumes").to_vec();
-        if volumes.iter().all(|volume| volume["mountPath"] != WEBHOOKS) {
-            volumes.push(
-                json!({"name": "webhooks", "hostPath": WEBHOOKS, "mountPath": WEBHOOKS, "readOnly": true}),
-            );
-        }
-        cluster["apiServer"]["extraArgs"] = flags.into();
-        cluster["apiServer"]["extraVolumes"] = volumes.into();
-    }
-    let kubelet = kubelet_flags(masters(originals)).filter(|(name, _)| *name != NODE_LABELS);
-    let kubelet = kubelet.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     Ok(Kubeadm { cluster, proxy: originals.proxy_configuration.clone(), kubelet })
 }
 
+/// Adds the flags and the volume of the webhook to a `ClusterConfiguration`, if the API server runs with one.
+fn add_webhook(cluster: &mut Value, command: &[String]) -> Result<(), Error> {
+    let mut running = Vec::new();
+    for (name, repetition) in WEBHOOK_FLAGS {
+        if let Some(value) = flags::value(command, name, repetition) {
+            running.push((name, value));
+        }
+    }
+    if running.iter().all(|(name, _)| *name == AUTHORIZATION_MODE) {
+        return Ok(());
+    }
+    let ClusterConfiguration { api_server } = foreign::parse("its ClusterConfiguration", cluster)?;
+    let mut flags = api_server.extra_args;
+    flags.retain(|flag| WEBHOOK_FLAGS.iter().all(|(name, _)| flag["name"] != *name));
+    for (name, value) in running {
+        flags.push(json!({"name": name, "value": value}));
+    }
+    let mut volumes = api_server.extra_volumes;
+    if volumes.iter().all(|volume| volume["mountPath"] != WEBHOOKS) {
+        volumes
+            .push(json!({"name": "webhooks", "hostPath": WEBHOOKS, "mountPath": WEBHOOKS, "readOnly": true}));
+    }
+    cluster["apiServer"]["extraArgs"] = flags.into();
+    cluster["apiServer"]["extraVolumes"] = volumes.into();
+    Ok(())
+}
+
+fn is_synced(label: &str) -> bool {
+    let Some((domain, _)) = label.split_once('/') else { return false };
+    SYNCED_DOMAINS.iter().any(|synced| domain.ends_with(synced))
+}
+
 /// Returns the labels that a group's Nodes get from their Machines and from their kubelets.
-pub(crate) fn node_labels(of_machines: &Value, kubeadm: &Value) -> BTreeMap<String, String> {
-    let is_synced = |name: &str| {
-        name.split_once('/')
-            .is_some_and(|(domain, _)| SYNCED_DOMAINS.iter().any(|synced| domain.ends_with(synced)))
-    };
-    let synced = of_machines.as_object().into_iter().flatten().filter(|(name, _)| is_synced(name));
-    let flags = kubelet_flags(kubeadm)
-        .filter(|(name, _)| *name == NODE_LABELS)
-        .flat_map(|(_, labels)| labels.split(','));
-    let all = synced
-        .filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)))
-        .chain(flags.filter_map(|label| label.split_once('=')));
-    all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+pub(crate) fn node_labels(
+    of_machines: &BTreeMap<String, String>,
+    kubeadm: Option<&KubeadmSpec>,
+) -> BTreeMap<String, String> {
+    let mut labels = of_machines.clone();
+    labels.retain(|name, _| is_synced(name));
+    if let Some(flag) = kubeadm.and_then(|kubeadm| kubeadm.kubelet_flags().get(NODE_LABELS)) {
+        for (name, value) in flag.split(',').filter_map(|label| label.split_once('=')) {
+            labels.insert(name.to_owned(), value.to_owned());
+        }
+    }
+    labels
 }

@@ -5,9 +5,9 @@ use crate::{Code, Evidence, KEYS, Report};
 const DAY_S: i64 = 86_400;
 const WARNING_DAYS: i64 = 90;
 
-pub(crate) fn check(evidence: &Evidence, report: &mut Report) {
+pub(crate) fn check(evidence: &Evidence, backend_name: &str, report: &mut Report) {
     for suffix in KEYS {
-        let secret = format!("the Secret {}-{suffix}", evidence.backend_name().unwrap_or_default());
+        let secret = format!("the Secret {backend_name}-{suffix}");
         match evidence.keys.get(suffix) {
             None => report.refuse(Code::Keys, format!("{secret} does not exist")),
             Some(Err(reason)) => report.refuse(Code::Keys, format!("{secret} cannot be used: {reason}")),
@@ -16,9 +16,9 @@ pub(crate) fn check(evidence: &Evidence, report: &mut Report) {
             }
             Some(Ok(Some(until_s))) => {
                 let days = until_s.saturating_sub(evidence.now_s) / DAY_S;
-                report.notes.extend(
-                    (days < WARNING_DAYS).then(|| format!("the CA in {secret} expires in {days} days")),
-                );
+                if days < WARNING_DAYS {
+                    report.notes.push(format!("the CA in {secret} expires in {days} days"));
+                }
             }
             Some(Ok(None)) => {}
         }

@@ -8,18 +8,21 @@
 //!
 //! # Invariants
 //! * A missing field, a failed read and an unknown setting are obstacles. No default stands in for them.
+//! * Each object is parsed into the types of [`foreign`]. One that does not fit them is an obstacle too.
 //! * [`Evidence`] holds no key, token or file content, so it can be attached to a bug report.
 
 mod activity;
 mod describe;
 pub mod description;
 mod driver;
+mod error;
 mod evidence;
+mod facts;
 mod flags;
+pub mod foreign;
 mod groups;
 mod infrastructure;
 mod inheritance;
-mod json;
 mod keys;
 mod machines;
 mod report;
@@ -28,31 +31,37 @@ mod settings;
 pub use activity::PAUSE_ANNOTATION;
 pub use describe::{Originals, import_request};
 pub use driver::Driver;
-pub use evidence::{Evidence, KEYS, Resource, server_of};
+pub use error::Error;
+pub use evidence::{Evidence, KEYS, Resource};
+use facts::Facts;
 pub use report::{Code, Group, Obstacle, Report, Verdict};
 
 /// Reports each obstacle to the adoption of a cluster.
 pub fn inspect(evidence: &Evidence) -> Report {
-    let mut report = Report::new(evidence);
-    // After a failed read, an object that is missing from the evidence may well exist.
-    let is_complete = evidence.failures.is_empty();
-    if is_complete || evidence.backend_name().is_some() {
-        activity::check_magnum(evidence, &mut report);
+    let facts = Facts::of(evidence);
+    let mut report = Report::new(&facts, &evidence.failures);
+    for invalid in &facts.invalid {
+        report.refuse(Code::Unreadable, invalid.to_string());
     }
-    match Driver::of(evidence) {
+    // After a failed read, an object that is missing from the facts may well exist.
+    let is_complete = evidence.failures.is_empty() && facts.invalid.is_empty();
+    if is_complete || facts.cluster.backend_name().is_some() {
+        activity::check_magnum(&facts, &mut report);
+    }
+    match Driver::of(&facts) {
         Ok(Driver::Heat) => {
             report.driver = Some(Driver::Heat);
-            activity::check_stack(evidence, &mut report);
+            activity::check_stack(&facts, &mut report);
         }
         Ok(driver) => {
             report.driver = Some(driver);
-            activity::check_objects(evidence, &mut report);
-            settings::check(evidence, &mut report);
-            if is_complete {
-                keys::check(evidence, &mut report);
-                groups::check(evidence, driver, &mut report);
-                machines::check(evidence, &mut report);
-                infrastructure::check(evidence, &mut report);
+            activity::check_objects(&facts, &mut report);
+            settings::check(&facts.objects, &mut report);
+            if is_complete && let Some(cluster) = foreign::only(&facts.objects.clusters) {
+                keys::check(evidence, facts.cluster.backend_name().unwrap_or_default(), &mut report);
+                groups::check(&facts, cluster, driver, &mut report);
+                machines::check(&facts, &mut report);
+                infrastructure::check(&facts, cluster, &mut report);
             }
         }
         Err(reason) if is_complete => report.refuse(Code::Driver, reason),

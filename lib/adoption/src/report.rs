@@ -2,13 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Driver, Evidence, json::text};
+use crate::{
+    Driver, Facts,
+    foreign::{cluster_api::Role, only},
+};
 
 /// The kind of an obstacle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Code {
-    /// A read has failed.
+    /// A read has failed, or an object cannot be parsed.
     Unreadable,
     /// The cluster's API does not respond.
     Api,
@@ -107,23 +110,22 @@ pub struct Report {
 }
 
 impl Report {
-    pub(crate) fn new(evidence: &Evidence) -> Self {
-        let [uuid, name, project_id] = ["/uuid", "/name", "/project_id"]
-            .map(|field| text(&evidence.cluster, field).unwrap_or_default().to_owned());
-        let version = text(evidence.only("KubeadmControlPlane"), "/spec/version").map(str::to_owned);
-        let groups = Vec::new();
-        let obstacles = evidence.failures.clone();
-        let notes = Vec::new();
+    pub(crate) fn new(facts: &Facts, failures: &[Obstacle]) -> Self {
+        let control_plane = only(&facts.objects.control_planes);
+        let version = match control_plane.map(|group| &group.role) {
+            Some(Role::Masters { version, .. }) => version.owned(),
+            _ => None,
+        };
         Self {
-            uuid,
-            name,
-            project_id,
+            uuid: facts.cluster.uuid.as_str().to_owned(),
+            name: facts.cluster.name.as_str().to_owned(),
+            project_id: facts.cluster.project_id.as_str().to_owned(),
             driver: None,
             verdict: Verdict::Refused,
             version,
-            groups,
-            obstacles,
-            notes,
+            groups: Vec::new(),
+            obstacles: failures.to_vec(),
+            notes: Vec::new(),
         }
     }
 
@@ -131,15 +133,10 @@ impl Report {
         self.obstacles.push(Obstacle { code, reason });
     }
 
-    pub(crate) fn require(&mut self, condition: bool, code: Code, reason: impl FnOnce() -> String) {
-        if !condition {
-            self.refuse(code, reason());
-        }
-    }
-
     pub(crate) fn conclude(mut self) -> Self {
         self.obstacles.sort_by_key(|obstacle| obstacle.code);
-        self.verdict = match self.driver.filter(|_| self.obstacles.is_empty()) {
+        self.verdict = match self.driver {
+            _ if !self.obstacles.is_empty() => Verdict::Refused,
             None => Verdict::Refused,
             Some(Driver::Heat) => Verdict::HoldOnly,
             Some(_) => Verdict::Adoptable,

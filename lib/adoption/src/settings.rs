@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::{
-    Code, Evidence, Report,
-    json::{text, title},
+    Code, Report,
+    foreign::{Objects, kubernetes::Object},
 };
 
 const KNOWN: &str = include_str!("known-settings.txt");
@@ -25,16 +25,16 @@ const UNSUPPORTED: [(&str, &str); 5] = [
     ("etcd.external", "its etcd is external"),
 ];
 
-pub(crate) fn check(evidence: &Evidence, report: &mut Report) {
+pub(crate) fn check(objects: &Objects, report: &mut Report) {
     // Most settings repeat on each node. The first object stands for all.
     let mut unknown = BTreeMap::new();
-    for object in &evidence.objects {
+    for object in &objects.all {
         for (section, spec) in sections(object) {
             let patterns = patterns(section);
             visit(spec, "", &mut |path, value| {
                 let is_nested = section == "control-plane" && path.starts_with("kubeadmConfigSpec.");
                 if !is_nested && !patterns.iter().any(|pattern| matches(pattern, path, value)) {
-                    unknown.entry(describe(path, value, &patterns)).or_insert_with(|| title(object));
+                    unknown.entry(describe(path, value, &patterns)).or_insert_with(|| object.title());
                 }
             });
         }
@@ -45,9 +45,9 @@ pub(crate) fn check(evidence: &Evidence, report: &mut Report) {
 }
 
 /// Returns the parts of an object's spec, each with its section of the list.
-fn sections(object: &Value) -> Vec<(&'static str, &Value)> {
-    let spec = &object["spec"];
-    match text(object, "/kind") {
+fn sections(object: &Object) -> Vec<(&'static str, &Value)> {
+    let spec = &object.whole["spec"];
+    match object.kind.get() {
         Some("Cluster") => vec![("cluster", spec)],
         Some("OpenStackCluster") => vec![("infrastructure", spec)],
         Some("KubeadmControlPlane") => vec![("control-plane", spec), ("kubeadm", &spec["kubeadmConfigSpec"])],
@@ -72,10 +72,16 @@ fn patterns(section: &str) -> Vec<&'static str> {
 fn visit(value: &Value, path: &str, leaf: &mut impl FnMut(&str, &str)) {
     match value {
         Value::Null => {}
-        Value::Array(items) => items.iter().for_each(|item| visit(item, &format!("{path}[]"), leaf)),
+        Value::Array(items) => {
+            for item in items {
+                visit(item, &format!("{path}[]"), leaf);
+            }
+        }
         Value::Object(fields) => {
             let dot = if path.is_empty() { "" } else { "." };
-            fields.iter().for_each(|(name, field)| visit(field, &format!("{path}{dot}{name}"), leaf));
+            for (name, field) in fields {
+                visit(field, &format!("{path}{dot}{name}"), leaf);
+            }
         }
         Value::String(text) => leaf(path, text),
         _ => leaf(path, &value.to_string()),
@@ -98,16 +104,13 @@ fn matches(pattern: &str, path: &str, value: &str) -> bool {
 /// Quotes a value only if the list restricts it. That of an unknown setting may be a secret.
 fn describe(path: &str, value: &str, patterns: &[&str]) -> String {
     let setting = format!("{path}={value}");
-    if let Some((_, reason)) =
-        UNSUPPORTED.iter().find(|(part, _)| path.contains(part) || setting == format!("format={part}"))
-    {
-        return (*reason).to_owned();
+    for (part, reason) in UNSUPPORTED {
+        if path.contains(part) || setting == format!("format={part}") {
+            return reason.to_owned();
+        }
     }
-    if patterns
-        .iter()
-        .filter_map(|pattern| pattern.split_once('='))
-        .any(|(paths, _)| matches(paths, path, value))
-    {
+    let mut restricted = patterns.iter().filter_map(|pattern| pattern.split_once('='));
+    if restricted.any(|(paths, _)| matches(paths, path, value)) {
         return format!("{path} has the unknown value {value:.MAX_EXCERPT$}");
     }
     format!("the setting {path} is unknown")

@@ -1,6 +1,6 @@
 //! The settings that new nodes inherit from the recorded clusters.
 
-use adoption::{Driver, Originals};
+use adoption::{Driver, Originals, foreign::Objects};
 use serde_json::{Value, json};
 
 use super::recorded;
@@ -16,7 +16,7 @@ fn describe(api_server: Value, command: &[&str]) -> Value {
     for port in evidence["resources"]["port"].as_array_mut().unwrap() {
         port["fixed_ips"] = json!([{"ip_address": "10.0.0.3"}]);
     }
-    let mut objects = Vec::new();
+    let mut objects = Objects::default();
     let mut groups = Vec::new();
     for object in evidence["objects"].as_array().unwrap() {
         if let Some(id) = object.pointer("/spec/template/spec/serverGroup/id") {
@@ -25,7 +25,7 @@ fn describe(api_server: Value, command: &[&str]) -> Value {
         let mut object: Value =
             serde_json::from_str(&object.to_string().replace("(not recorded)", "eA==")).unwrap();
         object["data"] = json!({"tls.crt": "eA==", "tls.key": "eA=="});
-        objects.push(object);
+        objects.add(object).unwrap();
     }
     evidence["resources"]["server_group"] = groups.into();
     let originals = Originals {
@@ -33,7 +33,7 @@ fn describe(api_server: Value, command: &[&str]) -> Value {
         groups: evidence["groups"].as_array().unwrap().clone(),
         objects,
         cluster_configuration: json!({"apiVersion": "kubeadm.k8s.io/v1beta4", "apiServer": api_server}),
-        api_server: json!({"spec": {"containers": [{"command": command}]}}),
+        api_server: serde_json::from_value(json!({"spec": {"containers": [{"command": command}]}})).unwrap(),
         ..Originals::default()
     };
     let evidence = serde_json::from_value(evidence).unwrap();

@@ -262,3 +262,45 @@ fn the_machines_decide_the_size_of_a_group_that_the_autoscaler_has_changed() {
         "{report:#?}"
     );
 }
+
+#[test]
+fn an_object_that_cannot_be_parsed_is_named_with_its_field_but_not_its_value() {
+    let evidence = recorded("chart");
+    let of = |kind: &str, pointer: &str| first(&evidence, kind) + pointer;
+    let secret = json!("hunter2");
+    for (pointer, value, start, end) in [
+        (
+            of("Machine", "/spec/infrastructureRef"),
+            &Value::Null,
+            "the Machine chart-",
+            "field spec.infrastructureRef",
+        ),
+        (
+            of("MachineDeployment", "/spec/replicas"),
+            &secret,
+            "the MachineDeployment chart-",
+            "field spec.replicas",
+        ),
+        (
+            of("KubeadmControlPlane", "/spec/kubeadmConfigSpec/files/1"),
+            &secret,
+            "the KubeadmControlPlane chart-",
+            "field spec.kubeadmConfigSpec.files[1]",
+        ),
+        ("/resources/server/0/status".to_owned(), &Value::Null, "the server d29", "lacks the field status"),
+        ("/groups/1/node_count".to_owned(), &secret, "the node group default-worker", "field node_count"),
+        ("/cluster/status".to_owned(), &json!(["hunter2"]), "Magnum's record", "field status"),
+    ] {
+        let report = inspect(with(&evidence, &pointer, value.clone()));
+        let [obstacle] = &report.obstacles[..] else { panic!("{pointer}: {report:#?}") };
+        let reason = &obstacle.reason;
+        assert!(
+            reason.starts_with(start) && reason.ends_with(end) && !reason.contains("hunter2"),
+            "{reason}"
+        );
+        assert_eq!(
+            (obstacle.code, evidence["cluster"]["uuid"].as_str()),
+            (Code::Unreadable, Some(&*report.uuid))
+        );
+    }
+}

@@ -2,7 +2,16 @@
 
 use std::time::Duration;
 
-use adoption::{Code, Evidence, KEYS, Obstacle};
+use adoption::{
+    Code, Evidence, KEYS, Obstacle, Resource,
+    foreign::{
+        Objects,
+        cluster_api::Cluster,
+        kubernetes::{Node, Secret},
+        only,
+    },
+};
+use anyhow::{Context as _, Result};
 use certificates::CertificateAuthority;
 use openstack_client::Session;
 use raft::platform::{OsWallClock, WallClock as _};
@@ -11,7 +20,7 @@ use uuid::Uuid;
 
 use super::{
     cloud,
-    management::{self, Management, of_kind},
+    management::{self, Management},
     workload::Workload,
 };
 
@@ -27,7 +36,8 @@ pub(crate) struct Backend {
 }
 
 pub(super) fn evidence_of(cluster: &Value) -> Evidence {
-    Evidence::new(cluster, i64::try_from(OsWallClock.now_ms() / 1000).unwrap_or(i64::MAX))
+    let now_s = i64::try_from(OsWallClock.now_ms() / 1000).unwrap_or(i64::MAX);
+    Evidence::new(cluster, now_s)
 }
 
 pub(super) fn fail(evidence: &mut Evidence, code: Code, reason: String) {
@@ -40,71 +50,86 @@ pub(super) fn is_stack(backend_name: &str) -> bool {
 }
 
 impl Backend {
-    pub(super) fn management(&self, name: &str) -> Result<&Management, String> {
+    pub(super) fn management(&self, name: &str) -> Result<&Management> {
         self.management
             .as_ref()
-            .ok_or_else(|| format!("the Cluster {name} is in a management cluster; give --kubeconfig"))
+            .with_context(|| format!("the Cluster {name} is in a management cluster; give --kubeconfig"))
     }
 
     /// Completes the evidence, and returns the management cluster's objects with their secrets. A failure
     /// becomes part of the evidence.
-    pub(super) async fn read(&self, evidence: &mut Evidence) -> Vec<Value> {
-        let mut objects = Vec::new();
-        if let Err(reason) = self.read_into(evidence, &mut objects).await {
-            fail(evidence, Code::Unreadable, reason);
+    pub(super) async fn read(&self, evidence: &mut Evidence) -> Objects {
+        let mut objects = Objects::default();
+        if let Err(error) = self.read_into(evidence, &mut objects).await {
+            fail(evidence, Code::Unreadable, format!("{error:#}"));
         }
         objects
     }
 
-    async fn read_into(&self, evidence: &mut Evidence, objects: &mut Vec<Value>) -> Result<(), String> {
-        let Some(name) = evidence.backend_name().map(str::to_owned) else { return Ok(()) };
+    async fn read_into(&self, evidence: &mut Evidence, objects: &mut Objects) -> Result<()> {
+        let Some(name) = evidence.backend_name() else { return Ok(()) };
         if is_stack(&name) {
-            return cloud::read_stack(&self.cloud, &name, evidence).await.map_err(|error| error.to_string());
+            if let Some(stack) = cloud::stack(&self.cloud, &name).await? {
+                evidence.add_resource(Resource::Stack, &stack);
+            }
+            return Ok(());
         }
         let read = self.management(&name)?.read(&name, objects).await;
-        objects.iter().for_each(|object| evidence.add_object(object));
-        let expiry = |authority: CertificateAuthority| {
-            CertificateAuthority::not_after(authority.certificate_pem()).unwrap_or_default()
-        };
-        let key = |suffix: &str| {
-            Some((
-                suffix.to_owned(),
-                management::key(objects, &name, suffix)?.map(|authority| authority.map(expiry)),
-            ))
-        };
-        evidence.keys.extend(KEYS.into_iter().filter_map(key));
-        read.map_err(|error| format!("the management cluster: {error}"))?;
+        // What was read before a failure is evidence too.
+        for object in &objects.all {
+            evidence.add_object(&object.whole);
+        }
+        add_keys(evidence, objects, &name);
+        read.context("the management cluster")?;
+        let address = only(&objects.clusters).and_then(Cluster::api_address);
         // Without an address or a CA, the inspection has other reasons to refuse.
-        if let (Some(address), Some(Ok(_))) = (evidence.api_address(), evidence.keys.get("ca")) {
-            match async { self.connect(&name, objects)?.nodes().await.map_err(|error| error.to_string()) }
-                .await
-            {
-                Ok(nodes) => nodes.iter().for_each(|node| evidence.add_node(node)),
+        if let Some(address) = address
+            && let Some(Ok(_)) = evidence.keys.get("ca")
+        {
+            match self.nodes(&name, objects).await {
+                Ok(nodes) => {
+                    for node in nodes {
+                        evidence.add_node(node);
+                    }
+                }
                 Err(error) => {
-                    fail(evidence, Code::Api, format!("its Nodes cannot be listed at {address}: {error}"))
+                    fail(evidence, Code::Api, format!("its Nodes cannot be listed at {address}: {error:#}"));
                 }
             }
         }
-        cloud::read_resources(&self.cloud, evidence).await.map_err(|error| error.to_string())
+        cloud::read_resources(&self.cloud, objects, evidence).await
+    }
+
+    async fn nodes(&self, name: &str, objects: &Objects) -> Result<Vec<Node>> {
+        self.connect(name, objects)?.nodes().await
     }
 
     /// Returns a client for the API of the Cluster `name`, given its objects.
-    pub(super) fn connect(&self, name: &str, objects: &[Value]) -> Result<Workload, String> {
-        let authority = management::key(objects, name, "ca")
-            .transpose()?
-            .flatten()
-            .ok_or_else(|| format!("the Secret {name}-ca does not exist"))?;
-        let endpoint = of_kind(objects, "Cluster")
-            .next()
-            .map_or(&Value::Null, |cluster| &cluster["spec"]["controlPlaneEndpoint"]);
-        let address =
-            format!("https://{}:{}", endpoint["host"].as_str().unwrap_or_default(), endpoint["port"]);
-        let connected = Workload::connect(
-            &address,
-            &authority,
-            &self.management(name)?.host(),
-            (OsWallClock.now_ms(), self.lifetime),
-        );
-        connected.map_err(|error| error.to_string())
+    pub(super) fn connect(&self, name: &str, objects: &Objects) -> Result<Workload> {
+        let secret = objects.secret(&format!("{name}-ca"));
+        let secret = secret.with_context(|| format!("the Secret {name}-ca does not exist"))?;
+        let authority = management::open_authority(secret)?;
+        let address = only(&objects.clusters).and_then(Cluster::api_address);
+        let address = address.with_context(|| format!("the Cluster {name} has no address"))?;
+        Workload::connect(&address, &authority, &self.management(name)?.host(), self.lifetime)
     }
+}
+
+/// Records for each key whether it can be used, and until when.
+fn add_keys(evidence: &mut Evidence, objects: &Objects, name: &str) {
+    for suffix in KEYS {
+        let Some(secret) = objects.secret(&format!("{name}-{suffix}")) else { continue };
+        let expiry = expiry(secret, suffix).map_err(|error| format!("{error:#}"));
+        evidence.keys.insert(suffix.to_owned(), expiry);
+    }
+}
+
+fn expiry(secret: &Secret, suffix: &str) -> Result<Option<i64>> {
+    // The key of the service accounts comes with a certificate that is no CA.
+    if suffix == "sa" {
+        management::open_key(secret)?;
+        return Ok(None);
+    }
+    let authority = management::open_authority(secret)?;
+    Ok(Some(CertificateAuthority::not_after(authority.certificate_pem()).unwrap_or_default()))
 }

@@ -1,35 +1,53 @@
 //! Reads a cluster's resources in the cloud.
 
-use adoption::{Evidence, Resource};
+use std::net::Ipv4Addr;
+
+use adoption::{
+    Evidence, Resource,
+    foreign::{self, Objects, cluster_api::Machine, only, openstack::MagnumCluster},
+};
+use anyhow::{Context as _, Result};
 use http::{HeaderName, HeaderValue, Method};
 use input::percent::encoded;
 use openstack_client::{Collection, Error, Session, Target};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Heat lists all projects' stacks for an administrator. The route of one stack would redirect.
-pub(super) async fn read_stack(session: &Session, id: &str, evidence: &mut Evidence) -> Result<(), Error> {
-    #[derive(Deserialize)]
-    struct List {
-        stacks: Vec<Value>,
-    }
-    let List { stacks } = session.get(Target::HEAT, &format!("/stacks?id={id}")).await?;
-    stacks
-        .iter()
-        .filter(|stack| stack["id"] == id)
-        .for_each(|stack| evidence.add_resource(Resource::Stack, stack));
-    Ok(())
+#[derive(Deserialize)]
+struct StackList {
+    stacks: Vec<Value>,
 }
 
-pub(super) async fn read_resources(session: &Session, evidence: &mut Evidence) -> Result<(), Error> {
-    let servers = evidence.servers();
-    let groups = evidence.server_groups().into_iter().map(|id| (Resource::ServerGroup, id));
-    for (kind, id) in evidence
-        .shared_resources()
-        .into_iter()
-        .chain(groups)
-        .chain(servers.iter().map(|id| (Resource::Server, id.clone())))
-    {
+#[derive(Deserialize)]
+struct KeyPairResponse {
+    keypair: KeyPair,
+}
+
+#[derive(Deserialize)]
+struct KeyPair {
+    public_key: String,
+}
+
+/// Heat lists all projects' stacks for an administrator. The route of one stack would redirect.
+pub(super) async fn stack(session: &Session, id: &str) -> Result<Option<Value>> {
+    let StackList { stacks } = session.get(Target::HEAT, &format!("/stacks?id={id}")).await?;
+    Ok(stacks.into_iter().find(|stack| stack["id"] == id))
+}
+
+/// Adds the resources that the objects name, the servers' ports, and the floating IP of the API.
+pub(super) async fn read_resources(
+    session: &Session,
+    objects: &Objects,
+    evidence: &mut Evidence,
+) -> Result<()> {
+    let servers = Vec::from_iter(objects.machines.iter().filter_map(Machine::server));
+    let mut named = Vec::new();
+    if let Some(infrastructure) = only(&objects.openstack_clusters) {
+        named.extend(infrastructure.shared_resources());
+    }
+    named.extend(objects.server_groups().into_iter().map(|id| (Resource::ServerGroup, id)));
+    named.extend(servers.iter().map(|id| (Resource::Server, *id)));
+    for (kind, id) in named {
         let collection = match kind {
             Resource::Network => Collection::NETWORKS,
             Resource::Subnet => Collection::SUBNETS,
@@ -40,49 +58,44 @@ pub(super) async fn read_resources(session: &Session, evidence: &mut Evidence) -
             Resource::ServerGroup => Collection::SERVER_GROUPS,
             Resource::Stack | Resource::Port | Resource::FloatingIp => continue,
         };
-        collection.show(session, &id, "").await?.iter().for_each(|found| evidence.add_resource(kind, found));
+        if let Some(found) = collection.show(session, id, "").await? {
+            evidence.add_resource(kind, &found);
+        }
     }
-    for server in &servers {
-        Collection::PORTS
-            .with(session, "device_id", server)
-            .await?
-            .iter()
-            .for_each(|port| evidence.add_resource(Resource::Port, port));
+    for server in servers {
+        for port in Collection::PORTS.with(session, "device_id", server).await? {
+            evidence.add_resource(Resource::Port, &port);
+        }
     }
-    let host = evidence.only("Cluster")["spec"]["controlPlaneEndpoint"]["host"].as_str();
-    if let Some(host) = host.filter(|host| host.parse::<std::net::Ipv4Addr>().is_ok()) {
-        let addresses = Collection::FLOATING_IPS.with(session, "floating_ip_address", host).await?;
-        addresses.iter().for_each(|address| evidence.add_resource(Resource::FloatingIp, address));
+    let Some(cluster) = only(&objects.clusters) else { return Ok(()) };
+    let host = cluster.spec.control_plane_endpoint.host.as_str();
+    if host.parse::<Ipv4Addr>().is_ok() {
+        for address in Collection::FLOATING_IPS.with(session, "floating_ip_address", host).await? {
+            evidence.add_resource(Resource::FloatingIp, &address);
+        }
     }
     Ok(())
 }
 
 /// Reads the key pair of a cluster's creator, as an administrator may from version 2.10 of Nova's API.
-pub(super) async fn public_key(session: &Session, cluster: &Value) -> Result<Option<String>, Error> {
-    let Some((name, user)) =
-        cluster["keypair"].as_str().zip(cluster["user_id"].as_str()).filter(|(name, _)| !name.is_empty())
-    else {
-        return Ok(None);
-    };
+pub(super) async fn public_key(session: &Session, cluster: &MagnumCluster) -> Result<Option<String>> {
+    let Some(name) = cluster.keypair.get() else { return Ok(None) };
+    let Some(user) = cluster.user_id.get() else { return Ok(None) };
     let version = (HeaderName::from_static("x-openstack-nova-api-version"), HeaderValue::from_static("2.10"));
-    let response = session
-        .ask(
-            Target::NOVA,
-            Method::GET,
-            &format!("/os-keypairs/{}?user_id={}", encoded(name), encoded(user)),
-            None,
-            &[version],
-        )
-        .await?;
+    let path = format!("/os-keypairs/{}?user_id={}", encoded(name), encoded(user));
+    let response = session.ask(Target::NOVA, Method::GET, &path, None, &[version]).await?;
     match response.status.as_u16() {
         404 => Ok(None),
         200 => {
-            Ok(serde_json::from_slice::<Value>(&response.body).unwrap_or_default()["keypair"]["public_key"]
-                .as_str()
-                .map(str::to_owned))
+            let title = format!("Nova's response for the key pair {name}");
+            let body =
+                serde_json::from_slice(&response.body).with_context(|| format!("{title} is no JSON"))?;
+            let KeyPairResponse { keypair } = foreign::parse(&title, &body)?;
+            Ok(Some(keypair.public_key))
         }
         status => {
-            Err(Error::Refused { service: Target::NOVA.name.to_owned(), status, message: response.message() })
+            let service = Target::NOVA.name.to_owned();
+            Err(Error::Refused { service, status, message: response.message() }.into())
         }
     }
 }

@@ -3,7 +3,8 @@
 
 use std::{collections::BTreeMap, process::Stdio, time::Duration};
 
-use adoption::description::KeyPair;
+use adoption::{description::KeyPair, foreign::openstack::MagnumCluster};
+use anyhow::{Context as _, Result, anyhow, bail};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -37,6 +38,9 @@ pub(super) struct Listed {
 pub(super) struct Rows {
     pub(super) cluster: Value,
     pub(super) groups: Vec<Value>,
+    /// The parsed fields of `cluster`.
+    #[serde(skip)]
+    pub(super) fields: MagnumCluster,
     /// Whether Magnum no longer sees them.
     pub(super) is_withdrawn: bool,
 }
@@ -51,59 +55,54 @@ async fn read_all(stream: Option<impl AsyncRead + Unpin>) -> std::io::Result<Str
 
 impl MagnumHost {
     /// Includes the withdrawn clusters.
-    pub(super) async fn list(&self) -> Result<Vec<Listed>, String> {
+    pub(super) async fn list(&self) -> Result<Vec<Listed>> {
         self.call("list_clusters", json!({})).await
     }
 
-    pub(super) async fn read(&self, uuid: &str) -> Result<Option<Rows>, String> {
-        self.call("read", json!({"uuid": uuid})).await
+    pub(super) async fn read(&self, uuid: &str) -> Result<Option<Rows>> {
+        let mut rows: Option<Rows> = self.call("read", json!({"uuid": uuid})).await?;
+        if let Some(rows) = &mut rows {
+            rows.fields = MagnumCluster::parse(&rows.cluster)?;
+        }
+        Ok(rows)
     }
 
-    pub(super) async fn ca(&self, cluster: &Value) -> Result<KeyPair, String> {
-        self.call(
-            "read_ca",
-            json!({"cluster": {"uuid": cluster["uuid"], "ca_cert_ref": cluster["ca_cert_ref"]}}),
-        )
-        .await
+    pub(super) async fn ca(&self, cluster: &MagnumCluster) -> Result<KeyPair> {
+        let cluster = json!({"uuid": cluster.uuid.as_str(), "ca_cert_ref": cluster.ca_cert_ref});
+        self.call("read_ca", json!({"cluster": cluster})).await
     }
 
     /// Hides a cluster from Magnum, unless that is changing it.
-    pub(super) async fn withdraw(&self, uuid: &str) -> Result<(), String> {
+    pub(super) async fn withdraw(&self, uuid: &str) -> Result<()> {
         self.call("withdraw", json!({"uuid": uuid})).await
     }
 
     /// Undoes [`Self::withdraw`], with these sizes of the node groups.
-    pub(super) async fn restore(
-        &self,
-        uuid: &str,
-        node_counts: &BTreeMap<String, u32>,
-    ) -> Result<(), String> {
+    pub(super) async fn restore(&self, uuid: &str, node_counts: &BTreeMap<String, u32>) -> Result<()> {
         self.call("restore", json!({"uuid": uuid, "node_counts": node_counts})).await
     }
 
     /// Deletes a withdrawn cluster's rows and keys.
-    pub(super) async fn discard(&self, uuid: &str) -> Result<(), String> {
+    pub(super) async fn discard(&self, uuid: &str) -> Result<()> {
         self.call("discard", json!({"uuid": uuid})).await
     }
 
-    async fn call<T: DeserializeOwned>(&self, action: &str, mut request: Value) -> Result<T, String> {
+    async fn call<T: DeserializeOwned>(&self, action: &str, mut request: Value) -> Result<T> {
         request["action"] = action.into();
         request["config_files"] = json!(self.config_files);
         let program = format!("{PROGRAM}\nmain(\"{}\")\n", STANDARD.encode(request.to_string()));
         let ran = tokio::time::timeout(TIMEOUT, self.run(program)).await;
-        let ran = ran.map_err(|_| format!("--magnum-python has not ended within {} s", TIMEOUT.as_secs()))?;
-        let (output, errors) = ran.map_err(|error| format!("--magnum-python cannot be run: {error}"))?;
+        let ran = ran.map_err(|_| anyhow!("--magnum-python has not ended within {} s", TIMEOUT.as_secs()))?;
+        let (output, errors) = ran.context("--magnum-python cannot be run")?;
         let Some(response) = output.lines().find_map(|line| line.strip_prefix(RESPONSE)) else {
             let cause =
                 errors.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("it has printed no error");
-            return Err(format!(
-                "--magnum-python must start Magnum's Python, and pass on its standard input: {cause:.300}"
-            ));
+            bail!("--magnum-python must start Magnum's Python, and pass on its standard input: {cause:.300}");
         };
         // The parser's message could quote a key.
         let response: Result<T, String> = serde_json::from_str(response)
-            .map_err(|_| format!("Magnum's host sent an invalid response to {action}"))?;
-        response.map_err(|reason| format!("Magnum's host: {reason:.500}"))
+            .map_err(|_| anyhow!("Magnum's host sent an invalid response to {action}"))?;
+        response.map_err(|reason| anyhow!("Magnum's host: {reason:.500}"))
     }
 
     async fn run(&self, program: String) -> std::io::Result<(String, String)> {

@@ -1,11 +1,22 @@
 //! Reads a cluster's objects in the management cluster, at the API versions that both drivers write.
 
-use std::{collections::BTreeSet, path::Path, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+    time::Duration,
+};
 
-use adoption::KEYS;
-use base64::{Engine as _, engine::general_purpose::STANDARD};
+use adoption::{
+    KEYS,
+    foreign::{
+        Objects,
+        cluster_api::{Reference, Role},
+        kubernetes::{self, Metadata, Secret},
+        only,
+    },
+};
+use anyhow::{Context as _, Result, bail};
 use certificates::CertificateAuthority;
-use drivers_core::Error;
 use drivers_engines::kubernetes::{
     Client,
     client::{Payload, with_timeout},
@@ -13,6 +24,7 @@ use drivers_engines::kubernetes::{
 };
 use http::Method;
 use input::{pem, percent::encoded};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -26,214 +38,221 @@ const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitio
 pub(super) const ADDON_LABEL: &str = "addons.stackhpc.com/cluster";
 pub(super) const CLUSTER_LABEL: &str = "cluster.x-k8s.io/cluster-name";
 
-/// The collections whose objects have the cluster's name in a label.
-const LABELLED: [(&str, &str); 4] = [
-    (CORE, "machinedeployments"),
-    (CORE, "machines"),
-    (BOOTSTRAP, "kubeadmconfigs"),
-    (INFRASTRUCTURE, "openstackmachines"),
+/// A kind's place in the API.
+#[derive(Clone, Copy)]
+pub(super) struct Kind {
+    pub(super) api: &'static str,
+    pub(super) plural: &'static str,
+}
+
+impl Kind {
+    pub(super) const fn new(api: &'static str, plural: &'static str) -> Self {
+        Self { api, plural }
+    }
+}
+
+/// The kinds whose objects have the cluster's name in a label.
+const LABELLED: [Kind; 4] = [
+    Kind::new(CORE, "machinedeployments"),
+    Kind::new(CORE, "machines"),
+    Kind::new(BOOTSTRAP, "kubeadmconfigs"),
+    Kind::new(INFRASTRUCTURE, "openstackmachines"),
 ];
-/// The kinds that are found by a reference: the kind that holds it, its place, and the expected kind with its
-/// API.
-const REFERENCED: [(&str, &str, &str, &str); 5] = [
-    ("Cluster", "/spec/infrastructureRef", "OpenStackCluster", INFRASTRUCTURE),
-    ("Cluster", "/spec/controlPlaneRef", "KubeadmControlPlane", CONTROL_PLANE),
-    (
-        "KubeadmControlPlane",
-        "/spec/machineTemplate/infrastructureRef",
-        "OpenStackMachineTemplate",
-        INFRASTRUCTURE,
-    ),
-    (
-        "MachineDeployment",
-        "/spec/template/spec/infrastructureRef",
-        "OpenStackMachineTemplate",
-        INFRASTRUCTURE,
-    ),
-    ("MachineDeployment", "/spec/template/spec/bootstrap/configRef", "KubeadmConfigTemplate", BOOTSTRAP),
-];
+
+/// The part of a `clouds.yaml` that names an application credential.
+#[derive(Deserialize)]
+struct Clouds {
+    clouds: BTreeMap<String, Cloud>,
+}
+
+#[derive(Deserialize)]
+struct Cloud {
+    auth: Option<Auth>,
+}
+
+#[derive(Deserialize)]
+struct Auth {
+    application_credential_id: Option<String>,
+}
 
 /// A client for the management cluster.
 #[derive(Debug)]
 pub(crate) struct Management(Client);
 
 impl Management {
-    pub(crate) fn open(kubeconfig: &Path) -> Result<Self, Error> {
+    pub(crate) fn open(kubeconfig: &Path) -> Result<Self> {
         let server = kubeconfig::read(kubeconfig)?;
-        Client::new(&server.address, server.access).map(Self)
+        Ok(Self(Client::new(&server.address, server.access)?))
     }
 
     pub(super) fn host(&self) -> String {
-        self.0
-            .address()
-            .parse::<http::Uri>()
-            .ok()
-            .and_then(|uri| uri.host().map(str::to_owned))
-            .unwrap_or_default()
+        let uri = self.0.address().parse::<http::Uri>().unwrap_or_default();
+        uri.host().unwrap_or_default().to_owned()
     }
 
-    pub(super) async fn check(&self) -> Result<(), String> {
-        match self.get(&format!("{CORE}/clusters?limit=1")).await {
-            Ok(Some(_)) => Ok(()),
-            Ok(None) => Err(format!(
-                "{} does not serve Cluster API's v1beta1; --kubeconfig must name Magnum's management cluster",
-                self.0.address()
-            )),
-            Err(error) => {
-                Err(format!("the management cluster at {} cannot be read: {error}", self.0.address()))
-            }
+    pub(super) async fn check(&self) -> Result<()> {
+        let address = self.0.address();
+        let list = self.get(&format!("{CORE}/clusters?limit=1")).await;
+        let list = list.with_context(|| format!("the management cluster at {address} cannot be read"))?;
+        if list.is_none() {
+            bail!(
+                "{address} does not serve Cluster API's v1beta1; --kubeconfig must name Magnum's management \
+                 cluster"
+            );
         }
+        Ok(())
     }
 
-    pub(super) async fn get(&self, path: &str) -> Result<Option<Value>, Error> {
-        with_timeout(TIMEOUT, "return an object", self.0.get(path)).await
+    pub(super) async fn get(&self, path: &str) -> Result<Option<Value>> {
+        Ok(with_timeout(TIMEOUT, "return an object", self.0.get(path)).await?)
     }
 
-    pub(super) async fn list(&self, path: &str) -> Result<Vec<Value>, Error> {
+    async fn list(&self, path: &str) -> Result<Vec<Value>> {
         items(path, with_timeout(TIMEOUT, "return a list", self.0.trusted_list(path)).await?)
     }
 
-    /// The same for a kind that the management cluster may lack.
-    pub(super) async fn list_optional(&self, path: &str) -> Result<Vec<Value>, Error> {
+    /// Lists a kind that the management cluster may lack.
+    pub(super) async fn list_optional(&self, path: &str) -> Result<Vec<Value>> {
         let list = async {
-            self.0
-                .trusted_list(path)
-                .await
-                .or_else(|error| if error.is(404) { Ok(json!({"items": []})) } else { Err(error) })
+            match self.0.trusted_list(path).await {
+                Err(error) if error.is(404) => Ok(json!({"items": []})),
+                result => result,
+            }
         };
         items(path, with_timeout(TIMEOUT, "return a list", list).await?)
     }
 
     /// Changes or deletes an object, unless it is gone.
-    pub(super) async fn change(&self, method: Method, path: &str, body: &Payload) -> Result<(), Error> {
+    pub(super) async fn change(&self, method: Method, path: &str, body: &Payload) -> Result<()> {
         let change = async {
-            self.0
-                .bytes(method, path, body)
-                .await
-                .map(drop)
-                .or_else(|error| if error.is(404) { Ok(()) } else { Err(error) })
+            match self.0.bytes(method, path, body).await {
+                Err(error) if !error.is(404) => Err(error),
+                _ => Ok(()),
+            }
         };
-        with_timeout(TIMEOUT, "change an object", change).await
-    }
-
-    /// Returns the Cluster objects with this name. The drivers' namespaces can be configured, so all are
-    /// searched.
-    pub(super) async fn clusters(&self, name: &str) -> Result<Vec<Value>, Error> {
-        self.list(&format!("{CORE}/clusters?fieldSelector=metadata.name%3D{}", encoded(name))).await
+        Ok(with_timeout(TIMEOUT, "change an object", change).await?)
     }
 
     /// Adds a cluster's objects to `objects` as they are read, so that a failure leaves the earlier ones.
-    pub(super) async fn read(&self, name: &str, objects: &mut Vec<Value>) -> Result<(), Error> {
-        objects.extend(self.clusters(name).await?);
-        let [cluster] = objects.as_slice() else { return Ok(()) };
+    pub(super) async fn read(&self, name: &str, objects: &mut Objects) -> Result<()> {
         let name = encoded(name);
-        let namespace = namespace_of(cluster);
-        let is_chart = cluster["metadata"]["labels"].get("helm.sh/chart").is_some();
-        for addons in ["helmreleases", "manifests"].into_iter().filter(|_| is_chart) {
-            objects.extend(self.get(&format!("{DEFINITIONS}/{addons}.addons.stackhpc.com")).await?);
-            objects.extend(
-                self.list(&format!("{ADDONS}/{namespace}/{addons}?labelSelector={ADDON_LABEL}%3D{name}"))
-                    .await?,
-            );
-        }
-        for (api, plural) in LABELLED {
-            objects.extend(
-                self.list(&format!("{api}/{namespace}/{plural}?labelSelector={CLUSTER_LABEL}%3D{name}"))
-                    .await?,
-            );
-        }
-        for (holder, pointer, kind, api) in REFERENCED {
-            let references = of_kind(objects, holder)
-                .filter_map(|holder| holder.pointer(pointer))
-                .filter(|reference| reference["kind"] == kind);
-            for object in BTreeSet::from_iter(
-                references.filter_map(|reference| reference["name"].as_str().map(encoded)),
-            ) {
-                objects
-                    .extend(self.get(&format!("{api}/{namespace}/{}s/{object}", kind.to_lowercase())).await?);
+        // The drivers' namespaces can be configured, so all are searched.
+        objects
+            .add_all(self.list(&format!("{CORE}/clusters?fieldSelector=metadata.name%3D{name}")).await?)?;
+        let Some(cluster) = only(&objects.clusters) else { return Ok(()) };
+        let namespace = namespace_of(&cluster.metadata);
+        let is_chart = cluster.metadata.label("helm.sh/chart").is_some();
+        if is_chart {
+            for addons in ["helmreleases", "manifests"] {
+                objects.add_all(self.get(&format!("{DEFINITIONS}/{addons}.addons.stackhpc.com")).await?)?;
+                let path = format!("{ADDONS}/{namespace}/{addons}?labelSelector={ADDON_LABEL}%3D{name}");
+                objects.add_all(self.list(&path).await?)?;
             }
         }
+        for Kind { api, plural } in LABELLED {
+            let path = format!("{api}/{namespace}/{plural}?labelSelector={CLUSTER_LABEL}%3D{name}");
+            objects.add_all(self.list(&path).await?)?;
+        }
+        for path in parts(objects, &namespace) {
+            objects.add_all(self.get(&path).await?)?;
+        }
+        for path in templates(objects, &namespace) {
+            objects.add_all(self.get(&path).await?)?;
+        }
         for suffix in KEYS {
-            objects.extend(self.get(&format!("/api/v1/{namespace}/secrets/{name}-{suffix}")).await?);
+            objects.add_all(self.get(&format!("/api/v1/{namespace}/secrets/{name}-{suffix}")).await?)?;
         }
         Ok(())
     }
 
     /// Adds the Secrets with the contents of files, and returns the ID of the cluster's application
     /// credential.
-    pub(super) async fn read_secrets(&self, objects: &mut Vec<Value>) -> Result<Option<String>, Error> {
-        let namespace = of_kind(objects, "Cluster").next().map(namespace_of).unwrap_or_default();
-        let secret =
-            async |name: &str| self.get(&format!("/api/v1/{namespace}/secrets/{}", encoded(name))).await;
-        let lists = objects.iter().filter_map(|object| {
-            object.pointer("/spec/kubeadmConfigSpec/files").or(object.pointer("/spec/template/spec/files"))
-        });
-        let files = lists.filter_map(Value::as_array).flatten();
-        for name in BTreeSet::from_iter(
-            files.filter_map(|file| file["contentFrom"]["secret"]["name"].as_str().map(str::to_owned)),
-        ) {
-            objects.extend(secret(&name).await?);
+    pub(super) async fn read_secrets(&self, objects: &mut Objects) -> Result<Option<String>> {
+        let Some(cluster) = objects.clusters.first() else { return Ok(None) };
+        let secrets = format!("/api/v1/{}/secrets", namespace_of(&cluster.metadata));
+        for name in file_secrets(objects) {
+            objects.add_all(self.get(&format!("{secrets}/{}", encoded(&name))).await?)?;
         }
-        let identity = of_kind(objects, "OpenStackCluster")
-            .next()
-            .map_or(&Value::Null, |cluster| &cluster["spec"]["identityRef"]);
-        let secret = secret(identity["name"].as_str().unwrap_or("-")).await?.unwrap_or_default();
-        let clouds = secret["data"]["clouds.yaml"]
-            .as_str()
-            .and_then(|data| serde_saphyr::from_slice::<Value>(&STANDARD.decode(data).ok()?).ok());
-        Ok(clouds.and_then(|clouds| {
-            Some(
-                clouds["clouds"][identity["cloudName"].as_str()?]["auth"]["application_credential_id"]
-                    .as_str()?
-                    .to_owned(),
-            )
-        }))
+        let Some(infrastructure) = objects.openstack_clusters.first() else { return Ok(None) };
+        let identity = &infrastructure.spec.identity_ref;
+        let Some(name) = identity.name.get() else { return Ok(None) };
+        let Some(secret) = self.get(&format!("{secrets}/{}", encoded(name))).await? else { return Ok(None) };
+        let secret = kubernetes::parse("Secret", &secret)?;
+        Ok(credential_id(&secret, identity.cloud_name.as_str()))
     }
 }
 
-fn items(path: &str, mut list: Value) -> Result<Vec<Value>, Error> {
+fn items(path: &str, mut list: Value) -> Result<Vec<Value>> {
     match list.get_mut("items").map(Value::take) {
         Some(Value::Array(items)) => Ok(items),
-        _ => Err(Error::Broken(format!("the response for {path} is no list"))),
+        _ => Err(drivers_core::Error::Broken(format!("the response for {path} is no list")).into()),
     }
-}
-
-pub(super) fn of_kind<'a>(objects: &'a [Value], kind: &'a str) -> impl Iterator<Item = &'a Value> {
-    objects.iter().filter(move |object| object["kind"] == kind)
-}
-
-pub(super) fn name_of(object: &Value) -> &str {
-    object["metadata"]["name"].as_str().unwrap_or_default()
 }
 
 /// Returns the part of a path that selects an object's namespace.
-pub(super) fn namespace_of(object: &Value) -> String {
-    format!("namespaces/{}", encoded(object["metadata"]["namespace"].as_str().unwrap_or_default()))
+pub(super) fn namespace_of(metadata: &Metadata) -> String {
+    format!("namespaces/{}", encoded(&metadata.namespace))
 }
 
-/// Opens the Secret with one of the [`KEYS`] of the Cluster `name`.
-pub(super) fn key(
-    objects: &[Value],
-    name: &str,
-    suffix: &str,
-) -> Option<Result<Option<CertificateAuthority>, String>> {
-    of_kind(objects, "Secret")
-        .find(|secret| name_of(secret) == format!("{name}-{suffix}"))
-        .map(|secret| open_key(secret, suffix != "sa"))
+/// Returns the paths of the referenced objects that are of the expected kind.
+fn paths<'a>(
+    references: impl IntoIterator<Item = &'a Reference>,
+    kind: &str,
+    api: &str,
+    namespace: &str,
+) -> BTreeSet<String> {
+    let collection = format!("{api}/{namespace}/{}s", kind.to_lowercase());
+    let expected = references.into_iter().filter(|reference| reference.kind == kind);
+    expected.map(|reference| format!("{collection}/{}", encoded(&reference.name))).collect()
 }
 
-/// The key of the service accounts comes with a certificate that is no CA.
-fn open_key(secret: &Value, is_ca: bool) -> Result<Option<CertificateAuthority>, String> {
-    let part = |name: &str| {
-        secret["data"][name]
-            .as_str()
-            .and_then(|data| STANDARD.decode(data).ok())
-            .ok_or_else(|| format!("it lacks {name}"))
-    };
-    let key = pem::private_key(&part("tls.key")?).map_err(|error| format!("tls.key: {error}"))?;
-    if !is_ca {
-        return Ok(None);
+/// Returns the paths of the Cluster's OpenStackCluster and control plane.
+fn parts(objects: &Objects, namespace: &str) -> Vec<String> {
+    let mut all = Vec::new();
+    for cluster in &objects.clusters {
+        all.extend(paths(&cluster.spec.infrastructure_ref, "OpenStackCluster", INFRASTRUCTURE, namespace));
+        all.extend(paths(&cluster.spec.control_plane_ref, "KubeadmControlPlane", CONTROL_PLANE, namespace));
     }
-    let certificate = pem::certificates(&part("tls.crt")?).map_err(|error| format!("tls.crt: {error}"))?;
-    CertificateAuthority::from_pem(&certificate, &key).map(Some).map_err(|error| error.to_string())
+    all
+}
+
+/// Returns the paths of the templates of the control plane and the MachineDeployments.
+fn templates(objects: &Objects, namespace: &str) -> Vec<String> {
+    let mut all = Vec::new();
+    for groups in [&objects.control_planes, &objects.deployments] {
+        let servers = groups.iter().map(|group| &group.server_template);
+        all.extend(paths(servers, "OpenStackMachineTemplate", INFRASTRUCTURE, namespace));
+    }
+    let kubeadm = objects.deployments.iter().filter_map(|group| match &group.role {
+        Role::Workers { kubeadm_template } => kubeadm_template.as_ref(),
+        Role::Masters { .. } => None,
+    });
+    all.extend(paths(kubeadm, "KubeadmConfigTemplate", BOOTSTRAP, namespace));
+    all
+}
+
+/// Returns the names of the Secrets from which the nodes' files come.
+fn file_secrets(objects: &Objects) -> BTreeSet<String> {
+    let specs = objects.groups().filter_map(|group| objects.kubeadm_of(group));
+    let files = specs.flat_map(|spec| &spec.files);
+    files.filter_map(|file| file.content_from.as_ref()).map(|source| source.secret.name.clone()).collect()
+}
+
+fn credential_id(secret: &Secret, cloud: &str) -> Option<String> {
+    let Clouds { mut clouds } = serde_saphyr::from_slice(&secret.value("clouds.yaml")?).ok()?;
+    clouds.remove(cloud)?.auth?.application_credential_id
+}
+
+/// Returns the private key in the Secret with one of the [`KEYS`].
+pub(super) fn open_key(secret: &Secret) -> Result<input::Text> {
+    let key = secret.value("tls.key").context("it lacks tls.key")?;
+    pem::private_key(&key).context("tls.key")
+}
+
+/// Returns the CA in such a Secret.
+pub(super) fn open_authority(secret: &Secret) -> Result<CertificateAuthority> {
+    let key = open_key(secret)?;
+    let certificate = secret.value("tls.crt").context("it lacks tls.crt")?;
+    let certificate = pem::certificates(&certificate).context("tls.crt")?;
+    Ok(CertificateAuthority::from_pem(&certificate, &key)?)
 }

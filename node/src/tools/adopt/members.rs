@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::{Context as _, Result, bail};
 use model::cluster::adoption::Stage;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::tools::import::service::{Object, Service};
+use crate::tools::import::service::{Object, STATUS, Service};
 
 /// An adopted cluster as the members have it.
 #[derive(Deserialize)]
@@ -22,15 +23,13 @@ pub(super) struct Record {
 }
 
 impl Record {
-    fn of(object: Object) -> Result<Self, String> {
-        let record: Self = serde_json::from_value(object.into())
-            .map_err(|error| format!("the members' response is invalid: {error}"))?;
-        let is_known = Stage::ALL.iter().any(|stage| stage.word() == record.stage);
-        if is_known {
-            Ok(record)
-        } else {
-            Err(format!("the stage {} is from a later release; use that release's command", record.stage))
+    fn of(object: Object) -> Result<Self> {
+        let record: Self =
+            serde_json::from_value(object.into()).context("the members' response is invalid")?;
+        if Stage::ALL.iter().all(|stage| stage.word() != record.stage) {
+            bail!("the stage {} is from a later release; use that release's command", record.stage);
         }
+        Ok(record)
     }
 
     pub(super) fn stage(&self) -> Stage {
@@ -43,41 +42,38 @@ pub(crate) struct Members(pub(crate) Service);
 
 impl Members {
     /// Makes sure that a 404 will mean a missing cluster, and not a missing route.
-    pub(super) async fn check(&self) -> Result<(), String> {
-        let status = self.0.get(crate::tools::import::service::STATUS).await.map_err(|error| match error
-            .status()
-        {
-            Some(404) => "the target is not Jeroboam; give the members' URL with --to".to_owned(),
-            _ => error.to_string(),
-        })?;
+    pub(super) async fn check(&self) -> Result<()> {
+        let status = match self.0.get(STATUS).await {
+            Err(error) if error.status() == Some(404) => {
+                bail!("the target is not Jeroboam; give the members' URL with --to")
+            }
+            result => result?,
+        };
+        let needed = model::version::ADOPTION;
         match status.get("cluster_version").and_then(Value::as_u64) {
-            Some(version) if version >= model::version::ADOPTION.into() => Ok(()),
-            _ => Err(format!(
-                "an adoption needs cluster version {}; upgrade the members, and run `jeroboam upgrade \
-                 finalize`",
-                model::version::ADOPTION
-            )),
+            Some(version) if version >= needed.into() => Ok(()),
+            _ => bail!(
+                "an adoption needs cluster version {needed}; upgrade the members, and run `jeroboam upgrade \
+                 finalize`"
+            ),
         }
     }
 
-    pub(super) async fn get(&self, uuid: &str) -> Result<Option<Record>, String> {
+    pub(super) async fn get(&self, uuid: &str) -> Result<Option<Record>> {
         match self.0.get(&format!("/jeroboam/adoptions/{uuid}")).await {
             Err(error) if error.status() == Some(404) => Ok(None),
-            result => Record::of(result.map_err(|error| error.to_string())?).map(Some),
+            result => Record::of(result?).map(Some),
         }
     }
 
-    pub(super) async fn import(&self, request: &Value, is_dry_run: bool) -> Result<(), String> {
-        self.0
-            .post("/jeroboam/import/cluster", request, is_dry_run)
-            .await
-            .map(drop)
-            .map_err(|error| error.to_string())
+    pub(super) async fn import(&self, request: &Value, is_dry_run: bool) -> Result<()> {
+        self.0.post("/jeroboam/import/cluster", request, is_dry_run).await?;
+        Ok(())
     }
 
-    pub(super) async fn advance(&self, uuid: &str, stage: Stage) -> Result<Record, String> {
-        let response =
-            self.0.post(&format!("/jeroboam/adoptions/{uuid}"), &json!({"stage": stage.word()}), false).await;
-        Record::of(response.map_err(|error| error.to_string())?)
+    pub(super) async fn advance(&self, uuid: &str, stage: Stage) -> Result<Record> {
+        let request = json!({"stage": stage.word()});
+        let response = self.0.post(&format!("/jeroboam/adoptions/{uuid}"), &request, false).await?;
+        Record::of(response)
     }
 }

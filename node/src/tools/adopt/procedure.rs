@@ -1,15 +1,21 @@
 //! Runs one step of the adoption on several clusters, and reports on each. A failure concerns only its
 //! cluster.
 
-use std::{collections::BTreeSet, fmt::Display, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
+use anyhow::{Context as _, Result, bail};
 use futures::{StreamExt as _, stream};
 use jeroboam_client::note;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use super::{CONCURRENT_CLUSTERS, backend::Backend, magnum_host::MagnumHost, members::Members};
+use super::{
+    CONCURRENT_CLUSTERS,
+    backend::Backend,
+    magnum_host::{Listed, MagnumHost},
+    members::Members,
+};
 use crate::tools::import::printable;
 
 const POLL: Duration = Duration::from_secs(1);
@@ -71,33 +77,39 @@ impl Run<'_> {
     }
 
     pub(super) fn note(&self, note: String) {
-        self.edit(|outcome| outcome.notes.extend(Some(note).filter(|note| !outcome.notes.contains(note))));
+        self.edit(|outcome| {
+            if !outcome.notes.contains(&note) {
+                outcome.notes.push(note);
+            }
+        });
     }
 
     /// Every change goes through this, so a plan makes none.
-    pub(super) async fn act<T, E: Display>(
+    pub(super) async fn act<T, E: Into<anyhow::Error>>(
         &self,
         action: &str,
         work: impl Future<Output = Result<T, E>>,
-    ) -> Result<(), String> {
+    ) -> Result<()> {
         self.edit(|outcome| outcome.actions.push(action.to_owned()));
         if self.procedure.is_plan {
             return Ok(());
         }
         note!("cluster {}: {}", self.uuid, printable(action));
-        work.await.map(drop).map_err(|error| format!("failed to {action}: {error}"))
+        work.await.map_err(Into::into).with_context(|| format!("failed to {action}"))?;
+        Ok(())
     }
 
     /// Polls until `pending` returns no reason to wait. A failed poll is repeated too.
-    pub(super) async fn wait(
-        &self,
-        pending: impl AsyncFn() -> Result<Option<String>, String>,
-    ) -> Result<(), String> {
+    pub(super) async fn wait(&self, pending: impl AsyncFn() -> Result<Option<String>>) -> Result<()> {
         let deadline = Instant::now() + self.procedure.timeout;
         loop {
-            let Some(reason) = pending().await.unwrap_or_else(Some) else { return Ok(()) };
+            let reason = match pending().await {
+                Ok(None) => return Ok(()),
+                Ok(Some(reason)) => reason,
+                Err(error) => format!("{error:#}"),
+            };
             if Instant::now() >= deadline {
-                return Err(format!("after {} s, {reason}", self.procedure.timeout.as_secs()));
+                bail!("after {} s, {reason}", self.procedure.timeout.as_secs());
             }
             sleep(POLL).await;
         }
@@ -106,46 +118,45 @@ impl Run<'_> {
 
 impl Procedure {
     /// Works on the clusters with these UUIDs or names, or else on all that Magnum has or had.
-    pub(crate) async fn run(&self, wanted: &[String]) -> Result<Report, String> {
+    pub(crate) async fn run(&self, wanted: &[String]) -> Result<Report> {
         self.members.check().await?;
         if let Some(management) = &self.backend.management {
             management.check().await?;
         }
-        let clusters =
-            stream::iter(self.select(wanted).await?).map(|id| Box::pin(self.run_one(id, wanted.is_empty())));
-        Ok(Report { plan: self.is_plan, clusters: clusters.buffered(CONCURRENT_CLUSTERS).collect().await })
+        let selected = self.select(wanted).await?;
+        let runs = stream::iter(selected).map(|id| Box::pin(self.run_one(id, wanted.is_empty())));
+        let clusters = runs.buffered(CONCURRENT_CLUSTERS).collect().await;
+        Ok(Report { plan: self.is_plan, clusters })
     }
 
     /// A UUID need not be Magnum's any more, because a step may have been interrupted at its end.
-    async fn select(&self, wanted: &[String]) -> Result<BTreeSet<Uuid>, String> {
+    async fn select(&self, wanted: &[String]) -> Result<BTreeSet<Uuid>> {
         let mut selected = BTreeSet::from_iter(wanted.iter().filter_map(|ident| Uuid::try_parse(ident).ok()));
         let names = Vec::from_iter(wanted.iter().filter(|ident| Uuid::try_parse(ident).is_err()));
         if names.is_empty() && !wanted.is_empty() {
             return Ok(selected);
         }
         let listed = self.magnum.list().await?;
-        let ids = |name: Option<&String>| {
-            let named = listed.iter().filter(|cluster| name.is_none() || cluster.name.as_ref() == name);
-            BTreeSet::from_iter(named.filter_map(|cluster| Uuid::try_parse(&cluster.uuid).ok()))
-        };
+        let id_of = |cluster: &Listed| Uuid::try_parse(&cluster.uuid).ok();
+        if wanted.is_empty() {
+            return Ok(listed.iter().filter_map(id_of).collect());
+        }
         for name in names {
-            match ids(Some(name)) {
-                named if named.len() == 1 => selected.extend(named),
-                named if named.is_empty() => {
-                    return Err(format!(
-                        "Magnum has no cluster with the name {name:?}; a committed one needs its UUID"
-                    ));
-                }
-                named => return Err(format!("{} clusters have the name {name:?}; give a UUID", named.len())),
+            let named = listed.iter().filter(|cluster| cluster.name.as_ref() == Some(name));
+            let ids = BTreeSet::from_iter(named.filter_map(id_of));
+            match ids.len() {
+                0 => bail!("Magnum has no cluster with the name {name:?}; a committed one needs its UUID"),
+                1 => selected.extend(ids),
+                count => bail!("{count} clusters have the name {name:?}; give a UUID"),
             }
         }
-        Ok(if wanted.is_empty() { ids(None) } else { selected })
+        Ok(selected)
     }
 
     async fn run_one(&self, id: Uuid, is_among_all: bool) -> Outcome {
         let uuid = id.to_string();
         let run = Run { procedure: self, id, uuid: &uuid, outcome: Default::default() };
-        let error = run.perform(is_among_all).await.err();
+        let error = run.perform(is_among_all).await.err().map(|error| format!("{error:#}"));
         Outcome { error, uuid: uuid.clone(), ..run.outcome.into_inner().unwrap_or_default() }
     }
 }
@@ -177,7 +188,9 @@ impl Report {
             } else {
                 format!("cluster {uuid} ({name}): {result}")
             });
-            lines.extend(actions.iter().filter(|_| self.plan).map(|action| format!("  - {action}")));
+            if self.plan {
+                lines.extend(actions.iter().map(|action| format!("  - {action}")));
+            }
             lines.extend(notes.iter().map(|note| format!("  note: {note}")));
             lines.extend(error.iter().map(|error| format!("  error: {error}")));
         }

@@ -20,10 +20,11 @@ impl Summary {
     }
 
     pub(crate) fn text(&self) -> String {
-        let [adoptable, held, refused] =
-            [Verdict::Adoptable, Verdict::HoldOnly, Verdict::Refused].map(|verdict| self.count(verdict));
+        let adoptable = self.count(Verdict::Adoptable);
+        let hold_only = self.count(Verdict::HoldOnly);
+        let refused = self.count(Verdict::Refused);
         let totals = format!(
-            "Clusters: {adoptable} adoptable, {held} hold only, {refused} refused. Nothing was changed."
+            "Clusters: {adoptable} adoptable, {hold_only} hold only, {refused} refused. Nothing was changed."
         );
         self.clusters.iter().flat_map(lines).chain([totals]).map(|line| printable(&line) + "\n").collect()
     }

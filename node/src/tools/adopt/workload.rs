@@ -5,11 +5,13 @@ use std::time::Duration;
 use adoption::{
     Originals,
     description::{OWNER, OWNER_ANNOTATION},
+    foreign::kubernetes::{self, ConfigMap, Node},
 };
+use anyhow::{Result, anyhow};
 use certificates::CertificateAuthority;
 use drivers_cloud::addresses;
 use drivers_core::{
-    Access, Error, Identity, Mark,
+    Access, Identity, Mark,
     engine::{Drain, NodeDrain},
     limit,
     untrusted::select::Fields,
@@ -19,9 +21,12 @@ use drivers_engines::kubernetes::{
     client::{Payload, with_timeout},
     drain::drain,
     list::list_all,
+    observe::is_uninitialized,
 };
 use http::Method;
 use input::percent::encoded;
+use raft::platform::{OsWallClock, WallClock as _};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -40,75 +45,88 @@ impl Workload {
         address: &str,
         authority: &CertificateAuthority,
         management_host: &str,
-        (now_ms, valid): (u64, Duration),
-    ) -> Result<Self, Error> {
+        lifetime: Duration,
+    ) -> Result<Self> {
         addresses::check_api("cluster", address, management_host)?;
         let user = certificates::Client {
             name: "jeroboam".to_owned(),
             organization: "system:masters".to_owned(),
-            now_ms,
-            valid,
+            now_ms: OsWallClock.now_ms(),
+            valid: lifetime,
         };
-        let issued = authority.issue_client(&user).map_err(|error| Error::Refused(error.to_string()))?;
+        let issued = authority.issue_client(&user)?;
         let identity =
             Identity::Certificate { key: issued.key.pem().to_owned(), certificate: issued.certificate_pem };
-        Client::new(address, Access { authority: Some(authority.certificate_pem().to_owned()), identity })
-            .map(Self)
+        let access = Access { authority: Some(authority.certificate_pem().to_owned()), identity };
+        Ok(Self(Client::new(address, access)?))
     }
 
-    pub(super) async fn nodes(&self) -> Result<Vec<Value>, Error> {
-        with_timeout(
-            limit::LOOK,
-            "list the nodes",
-            list_all(&self.0, "/api/v1/nodes?", FIELDS, |node| Some(node.clone())),
-        )
-        .await
+    async fn list_nodes(&self) -> Result<Vec<Value>> {
+        let list = list_all(&self.0, "/api/v1/nodes?", FIELDS, |node| Some(node.clone()));
+        Ok(with_timeout(limit::LOOK, "list the nodes", list).await?)
     }
 
-    async fn get(&self, path: &str) -> Result<Value, Error> {
-        Ok(with_timeout(limit::LOOK, "return an object", self.0.get(path)).await?.unwrap_or_default())
+    pub(super) async fn nodes(&self) -> Result<Vec<Node>> {
+        let listed = self.list_nodes().await?;
+        Ok(listed.iter().map(Node::parse).collect::<Result<_, _>>()?)
+    }
+
+    /// Returns the names of the Nodes that are ready, and that the cloud controller has initialized.
+    pub(super) async fn serving_nodes(&self) -> Result<Vec<String>> {
+        let mut names = Vec::new();
+        for object in self.list_nodes().await? {
+            let node = Node::parse(&object)?;
+            if node.is_ready() && !is_uninitialized(&object) {
+                names.push(node.name);
+            }
+        }
+        Ok(names)
+    }
+
+    async fn get<T: DeserializeOwned>(&self, kind: &str, path: &str) -> Result<Option<T>> {
+        match with_timeout(limit::LOOK, "return an object", self.0.get(path)).await? {
+            Some(object) => Ok(Some(kubernetes::parse(kind, &object)?)),
+            None => Ok(None),
+        }
+    }
+
+    /// Returns the YAML document under a key of one of the system's ConfigMaps; null if there is none.
+    async fn document(&self, name: &str, key: &str) -> Result<Value> {
+        let map: Option<ConfigMap> = self.get("ConfigMap", &format!("{SYSTEM}/configmaps/{name}")).await?;
+        let Some(text) = map.and_then(|mut map| map.data.remove(key)) else { return Ok(Value::Null) };
+        // The parser's message could quote the document.
+        serde_saphyr::from_str(&text).map_err(|_| anyhow!("its ConfigMap {name} is no valid YAML"))
     }
 
     /// Reads the settings with which the control plane really runs.
-    pub(super) async fn read_settings(&self, master: &str, originals: &mut Originals) -> Result<(), Error> {
-        let document =
-            async |name: &str, key: &str| {
-                match self.get(&format!("{SYSTEM}/configmaps/{name}")).await?["data"][key].as_str() {
-                    Some(text) => serde_saphyr::from_str(text)
-                        .map_err(|_| Error::Refused(format!("its ConfigMap {name} is no valid YAML"))),
-                    None => Ok(Value::Null),
-                }
-            };
-        originals.cluster_configuration = document("kubeadm-config", "ClusterConfiguration").await?;
-        originals.proxy_configuration = document("kube-proxy", "config.conf").await?;
-        originals.api_server = self.get(&format!("{SYSTEM}/pods/kube-apiserver-{}", encoded(master))).await?;
+    pub(super) async fn read_settings(&self, master: &str, originals: &mut Originals) -> Result<()> {
+        originals.cluster_configuration = self.document("kubeadm-config", "ClusterConfiguration").await?;
+        originals.proxy_configuration = self.document("kube-proxy", "config.conf").await?;
+        let pod = format!("{SYSTEM}/pods/kube-apiserver-{}", encoded(master));
+        originals.api_server = self.get("Pod", &pod).await?;
         Ok(())
     }
 
     /// Sets the annotation that Cluster API overwrites as soon as it acts.
-    pub(super) async fn claim(&self, masters: &[String]) -> Result<(), Error> {
+    pub(super) async fn claim(&self, masters: &[&str]) -> Result<()> {
         let patch = Payload::Merge(json!({"metadata": {"annotations": {OWNER_ANNOTATION: OWNER}}}));
         for name in masters {
-            with_timeout(
-                limit::CHANGE,
-                "annotate a Node",
-                self.0.bytes(Method::PATCH, &format!("/api/v1/nodes/{}", encoded(name)), &patch),
-            )
-            .await?;
+            let path = node_path(name);
+            with_timeout(limit::CHANGE, "annotate a Node", self.0.bytes(Method::PATCH, &path, &patch))
+                .await?;
         }
         Ok(())
     }
 
     /// Whether those of the masters that still have a Node have that annotation, and there is one.
-    pub(super) async fn is_claimed(&self, masters: &[String]) -> Result<bool, Error> {
+    pub(super) async fn is_claimed(&self, masters: &[&str]) -> Result<bool> {
         let mut nodes = self.nodes().await?;
-        nodes.retain(|node| masters.iter().any(|name| node["metadata"]["name"] == *name));
-        Ok(!nodes.is_empty()
-            && nodes.iter().all(|node| node["metadata"]["annotations"][OWNER_ANNOTATION] == OWNER))
+        nodes.retain(|node| masters.contains(&node.name.as_str()));
+        Ok(!nodes.is_empty() && nodes.iter().all(|node| node.owner.as_deref() == Some(OWNER)))
     }
 
     /// Makes one attempt to drain these nodes. Returns the reason to try again.
-    pub(super) async fn drain(&self, cluster: Uuid, names: &[&str]) -> Result<Option<String>, Error> {
+    pub(super) async fn drain(&self, cluster: Uuid, names: &[&str]) -> Result<Option<String>> {
         let mark = Mark { cluster: cluster.into(), epoch: u64::MAX, operation: cluster.into() };
         let request = |name: &&str| NodeDrain {
             name: (*name).to_owned(),
@@ -116,7 +134,8 @@ impl Workload {
             leaves_balancers: true,
         };
         let nodes = Vec::from_iter(names.iter().map(request));
-        Ok(match with_timeout(limit::CHANGE, "drain the nodes", drain(&self.0, &mark, &nodes)).await? {
+        let progress = with_timeout(limit::CHANGE, "drain the nodes", drain(&self.0, &mark, &nodes)).await?;
+        Ok(match progress {
             Drain::Done => None,
             Drain::LeavingBalancers(delay) => {
                 tokio::time::sleep(delay).await;
@@ -126,16 +145,17 @@ impl Workload {
         })
     }
 
-    pub(super) async fn delete_node(&self, name: &str) -> Result<(), Error> {
-        let deleted = async {
-            self.0
-                .bytes(Method::DELETE, &format!("/api/v1/nodes/{}", encoded(name)), &Payload::Nothing)
-                .await
-                .map(drop)
+    pub(super) async fn delete_node(&self, name: &str) -> Result<()> {
+        let delete = async {
+            match self.0.bytes(Method::DELETE, &node_path(name), &Payload::Nothing).await {
+                Err(error) if !error.is(404) => Err(error),
+                _ => Ok(()),
+            }
         };
-        with_timeout(limit::CHANGE, "delete a Node", async {
-            deleted.await.or_else(|error| if error.is(404) { Ok(()) } else { Err(error) })
-        })
-        .await
+        Ok(with_timeout(limit::CHANGE, "delete a Node", delete).await?)
     }
+}
+
+fn node_path(name: &str) -> String {
+    format!("/api/v1/nodes/{}", encoded(name))
 }

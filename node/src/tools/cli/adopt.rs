@@ -140,9 +140,15 @@ fn backend(
     kubeconfig: Option<&Path>,
     lifetime: Duration,
 ) -> Result<Backend, config::Error> {
-    let management =
-        kubeconfig.map(Management::open).transpose().map_err(|error| config::Error(error.to_string()))?;
+    let management = match kubeconfig {
+        Some(path) => Some(Management::open(path).map_err(|error| config::Error(format!("{error:#}")))?),
+        None => None,
+    };
     Ok(Backend { cloud: administrator.session(&[])?, management, lifetime })
+}
+
+fn refused(error: anyhow::Error) -> Error {
+    Error::Refused(format!("{error:#}"))
 }
 
 impl Inspect {
@@ -157,7 +163,7 @@ impl Inspect {
         let administrator = Administrator::find(common, "the inspection")?;
         let backend = backend(&administrator, self.kubeconfig.as_deref(), LIFETIME)?;
         let sources = Sources { magnum: administrator.service("Magnum", self.from.as_deref())?, backend };
-        let evidence = administrator.runtime()?.block_on(sources.read(&self.clusters))?;
+        let evidence = administrator.runtime()?.block_on(sources.read(&self.clusters)).map_err(refused)?;
         let summary = Summary::of(&evidence);
         output.print(&summary, &summary.text())?;
         if let Some(path) = &self.evidence {
@@ -178,21 +184,17 @@ impl Handover {
             return Err(usage("--timeout and --settle must be at most 24h").into());
         }
         let administrator = Administrator::find(common, "an adoption")?;
+        let lifetime = LIFETIME + self.settle + 2 * self.timeout;
         let procedure = Procedure {
             step,
             magnum: MagnumHost { command, config_files: self.magnum_config.clone() },
             members: Members(administrator.service("Jeroboam", self.to.as_deref())?),
-            backend: backend(
-                &administrator,
-                self.kubeconfig.as_deref(),
-                LIFETIME + self.settle + 2 * self.timeout,
-            )?,
+            backend: backend(&administrator, self.kubeconfig.as_deref(), lifetime)?,
             is_plan: self.plan,
             settle: self.settle,
             timeout: self.timeout,
         };
-        let report =
-            administrator.runtime()?.block_on(procedure.run(&self.clusters)).map_err(Error::Refused)?;
+        let report = administrator.runtime()?.block_on(procedure.run(&self.clusters)).map_err(refused)?;
         output.print(&report, &report.text())?;
         Ok(if report.failures() == 0 { 0 } else { INCOMPLETE })
     }

@@ -1,5 +1,6 @@
 //! `commit`, which takes the cluster from the old controllers for good.
 
+use anyhow::{Result, bail};
 use model::cluster::adoption::Stage;
 
 use super::{Applied, Position};
@@ -27,7 +28,7 @@ impl Run<'_> {
     }
 
     /// Whether a cluster that the members lack has been deleted by its tenant since.
-    async fn is_deleted(&self, position: &Position) -> Result<bool, String> {
+    async fn is_deleted(&self, position: &Position) -> Result<bool> {
         if position.is_stack() {
             Ok(!self.has_stack(position).await?)
         } else {
@@ -35,19 +36,19 @@ impl Run<'_> {
         }
     }
 
-    async fn remove_controllers(&self, position: &Position) -> Result<(), String> {
+    async fn remove_controllers(&self, position: &Position) -> Result<()> {
         let controllers = self.controllers(position).await?;
         let stage = position.stage();
         if stage == Some(Stage::Managed) {
             match &controllers {
                 Some(controllers) => {
                     if let Some(reason) = self.disturbance(position, controllers).await? {
-                        return Err(format!("{reason}; run `jeroboam adopt manage` again"));
+                        bail!("{reason}; run `jeroboam adopt manage` again");
                     }
                 }
                 // Only members that were restored from before a commit find neither.
                 None if position.rows.is_some() => {
-                    return Err(format!("the management cluster has no Cluster {}", position.backend_name));
+                    bail!("the management cluster has no Cluster {}", position.backend_name);
                 }
                 None => {}
             }

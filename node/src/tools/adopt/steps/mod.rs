@@ -12,13 +12,14 @@ mod commit;
 mod go_back;
 mod take;
 
+use adoption::foreign::{self, cluster_api::Machine, openstack::Port};
+use anyhow::{Context as _, Result, bail};
 use model::cluster::adoption::{HEAT, Stage};
 use openstack_client::{Collection, nova};
-use serde_json::Value;
 
 use super::{
     backend,
-    controllers::{self, Controllers},
+    controllers::Controllers,
     magnum_host::Rows,
     members::Record,
     procedure::{Run, Step},
@@ -38,9 +39,10 @@ impl Position {
     }
 
     fn is_stack(&self) -> bool {
-        self.record
-            .as_ref()
-            .map_or_else(|| backend::is_stack(&self.backend_name), |record| record.source == HEAT)
+        match &self.record {
+            Some(record) => record.source == HEAT,
+            None => backend::is_stack(&self.backend_name),
+        }
     }
 
     fn is_withdrawn(&self) -> bool {
@@ -50,17 +52,16 @@ impl Position {
 
 impl Run<'_> {
     /// With `is_among_all`, a cluster that the step does not apply to is no error.
-    pub(super) async fn perform(&self, is_among_all: bool) -> Result<(), String> {
+    pub(super) async fn perform(&self, is_among_all: bool) -> Result<()> {
         let rows = self.procedure.magnum.read(self.uuid).await?;
         let record = self.procedure.members.get(self.uuid).await?;
-        let [name, backend_name] = match (&rows, &record) {
-            (Some(rows), _) => {
-                ["name", "stack_id"].map(|field| rows.cluster[field].as_str().unwrap_or_default().to_owned())
-            }
-            (None, Some(record)) => [record.name.clone(), record.stack_id.clone()],
-            (None, None) => return Err("neither Magnum nor Jeroboam has this cluster".to_owned()),
+        let (name, backend_name) = match (&rows, &record) {
+            (Some(rows), _) => (rows.fields.name.as_str(), rows.fields.stack_id.as_str()),
+            (None, Some(record)) => (record.name.as_str(), record.stack_id.as_str()),
+            (None, None) => bail!("neither Magnum nor Jeroboam has this cluster"),
         };
-        self.name(&name);
+        self.name(name);
+        let backend_name = backend_name.to_owned();
         let position = Position { rows, record, backend_name };
         let unfit = match self.procedure.step {
             Step::Hold | Step::Manage => Box::pin(self.take(&position)).await?,
@@ -68,60 +69,54 @@ impl Run<'_> {
             Step::Commit => Box::pin(self.commit(&position)).await?,
         };
         match unfit {
-            Some(reason) if !is_among_all => return Err(reason.to_owned()),
+            Some(reason) if !is_among_all => bail!(reason),
             Some(reason) => self.note(reason.to_owned()),
             None => {}
         }
         Ok(())
     }
 
-    async fn controllers<'a>(&'a self, position: &'a Position) -> Result<Option<Controllers<'a>>, String> {
+    async fn controllers<'a>(&'a self, position: &'a Position) -> Result<Option<Controllers<'a>>> {
         let name = &position.backend_name;
         let backend = &self.procedure.backend;
-        Controllers::read(backend.management(name)?, self.uuid, name)
-            .await
-            .map_err(|error| format!("the management cluster: {error}"))
+        Controllers::read(backend.management(name)?, self.uuid, name).await.context("the management cluster")
     }
 
-    async fn require_controllers<'a>(&'a self, position: &'a Position) -> Result<Controllers<'a>, String> {
+    async fn require_controllers<'a>(&'a self, position: &'a Position) -> Result<Controllers<'a>> {
         self.controllers(position)
             .await?
-            .ok_or_else(|| format!("the management cluster has no Cluster {}", position.backend_name))
+            .with_context(|| format!("the management cluster has no Cluster {}", position.backend_name))
     }
 
     /// Returns the Machines of the workers whose servers are gone. If the OpenStack provider has resumed
     /// since, it has created their ports again without recording them. Those are deleted, because they would
     /// block the deletion of the network.
-    async fn clear_removed_workers<'c>(
-        &self,
-        controllers: &'c Controllers<'_>,
-    ) -> Result<Vec<&'c Value>, String> {
+    async fn clear_removed_workers<'c>(&self, controllers: &'c Controllers<'_>) -> Result<Vec<&'c Machine>> {
         let session = &self.procedure.backend.cloud;
         let mut removed = Vec::new();
-        for machine in controllers.machines().filter(|machine| !controllers::is_master(machine)) {
-            let Some(server) = adoption::server_of(machine) else { continue };
-            if nova::server(session, server).await.map_err(|error| error.to_string())?.is_some() {
+        for machine in controllers.objects.machines.iter().filter(|machine| !machine.is_master()) {
+            let Some(server) = machine.server() else { continue };
+            if nova::server(session, server).await?.is_some() {
                 continue;
             }
-            let name = format!("{}-0", controllers::server_name(machine));
-            let ports =
-                Collection::PORTS.with(session, "name", &name).await.map_err(|error| error.to_string())?;
-            let is_unused = |port: &&Value| {
-                port["device_id"] == "" && controllers.network().is_some_and(|id| port["network_id"] == id)
-            };
-            for id in ports.iter().filter(is_unused).filter_map(|port| port["id"].as_str()) {
-                self.act(&format!("delete the unused port {name}"), Collection::PORTS.delete(session, id))
-                    .await?;
+            let name = format!("{}-0", machine.server_name());
+            for port in Collection::PORTS.with(session, "name", &name).await? {
+                let port: Port = foreign::parse(&format!("the port {name}"), &port)?;
+                let is_unused = port.device_id.as_deref() == Some("");
+                if is_unused && controllers.network() == Some(&port.network_id) {
+                    let delete = Collection::PORTS.delete(session, &port.id);
+                    self.act(&format!("delete the unused port {name}"), delete).await?;
+                }
             }
             removed.push(machine);
         }
         Ok(removed)
     }
 
-    async fn advance(&self, action: &str, stage: Stage) -> Result<(), String> {
+    async fn advance(&self, action: &str, stage: Stage) -> Result<()> {
         self.act(action, self.procedure.members.advance(self.uuid, stage)).await
     }
 }
 
 /// The result of a step: the reason why it does not apply to the cluster, if it does not.
-type Applied = Result<Option<&'static str>, String>;
+type Applied = Result<Option<&'static str>>;

@@ -1,6 +1,7 @@
 //! `hold` and `manage`.
 
-use adoption::{Driver, Originals, Verdict};
+use adoption::{Driver, Obstacle, Originals, Verdict, foreign::openstack::MagnumCluster};
+use anyhow::{Context as _, Result, anyhow, bail};
 use model::cluster::adoption::Stage;
 use openstack_client::nova;
 use serde_json::Value;
@@ -9,9 +10,8 @@ use super::{Applied, Position};
 use crate::tools::adopt::{
     backend::evidence_of,
     cloud,
-    controllers::{self, Controllers},
+    controllers::Controllers,
     magnum_host::Rows,
-    management::name_of,
     procedure::{Run, Step},
 };
 
@@ -20,54 +20,56 @@ impl Run<'_> {
         let manages = self.procedure.step == Step::Manage;
         match position.stage() {
             Some(Stage::Returning | Stage::Returned) => {
-                return Err("it is being handed back; finish that with `jeroboam adopt go-back`".to_owned());
+                bail!("it is being handed back; finish that with `jeroboam adopt go-back`");
             }
             None | Some(Stage::Held) => {}
-            Some(Stage::Managed) if manages => return self.manage_again(position).await.map(|()| None),
+            Some(Stage::Managed) if manages => {
+                self.manage_again(position).await?;
+                return Ok(None);
+            }
             // A restored database of Magnum may have it again.
-            Some(Stage::Deletable) => return self.withdraw(position).await.map(|()| None),
+            Some(Stage::Deletable) => {
+                self.withdraw(position).await?;
+                return Ok(None);
+            }
             Some(_) => return Ok(None),
         }
         let rows = position
             .rows
             .as_ref()
-            .ok_or("Magnum no longer has it; drop its records with `jeroboam adopt go-back`")?;
+            .context("Magnum no longer has it; drop its records with `jeroboam adopt go-back`")?;
         self.import(rows, "store its records and keys as held").await?;
         if position.is_stack() {
             self.withdraw(position).await?;
             self.advance("let its tenant delete it", Stage::Deletable).await?;
         } else if manages {
             let remedy = "Its old controllers may be paused; run the step again, or `jeroboam adopt go-back`";
-            self.manage(position).await.map_err(|error| format!("{error}. {remedy}"))?;
+            self.manage(position).await.map_err(|error| anyhow!("{error:#}. {remedy}"))?;
         }
         Ok(None)
     }
 
-    async fn manage(&self, position: &Position) -> Result<(), String> {
-        self.freeze(position).await?;
+    async fn manage(&self, position: &Position) -> Result<()> {
+        self.stop_old_writers(position).await?;
         // The controllers may have acted between the first inspection and their pause.
         let import = async {
-            let rows = self
-                .procedure
-                .magnum
-                .read(self.uuid)
-                .await?
-                .filter(|rows| rows.is_withdrawn)
-                .ok_or("Magnum has it again")?;
-            self.procedure.members.import(&self.describe(&rows).await?, false).await?;
-            self.require_controllers(position).await?.mark_managed().await.map_err(|error| error.to_string())
+            let rows = self.procedure.magnum.read(self.uuid).await?;
+            let rows = rows.filter(|rows| rows.is_withdrawn).context("Magnum has it again")?;
+            let request = self.describe(&rows).await?;
+            self.procedure.members.import(&request, false).await?;
+            self.require_controllers(position).await?.mark_managed().await
         };
         self.act("inspect it again, and store its final records", import).await?;
         self.advance("let the members manage its workers", Stage::Managed).await
     }
 
-    /// Lifts the hold that follows when a controller has resumed.
-    async fn manage_again(&self, position: &Position) -> Result<(), String> {
+    /// Pauses the old controllers again if one has resumed, so that the members can go on.
+    async fn manage_again(&self, position: &Position) -> Result<()> {
         let controllers = self.require_controllers(position).await?;
         if self.disturbance(position, &controllers).await?.is_none() {
             return Ok(());
         }
-        self.freeze(position).await
+        self.stop_old_writers(position).await
     }
 
     /// Tells why the old controllers cannot be taken to have stopped.
@@ -75,20 +77,22 @@ impl Run<'_> {
         &self,
         position: &Position,
         controllers: &Controllers<'_>,
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<String>> {
         if position.rows.is_some() && !position.is_withdrawn() {
             return Ok(Some("Magnum has it again".to_owned()));
         }
         let workload = self.procedure.backend.connect(&position.backend_name, &controllers.objects)?;
-        let is_claimed = workload
-            .is_claimed(&controllers::masters(&controllers.objects))
-            .await
-            .map_err(|error| error.to_string())?;
-        let running = controllers.running().await.map_err(|error| error.to_string())?;
-        Ok(running.or((!is_claimed).then(|| "Cluster API has worked on it since its pause".to_owned())))
+        let is_claimed = workload.is_claimed(&controllers.objects.master_nodes()).await?;
+        if let Some(running) = controllers.running().await? {
+            return Ok(Some(running));
+        }
+        if !is_claimed {
+            return Ok(Some("Cluster API has worked on it since its pause".to_owned()));
+        }
+        Ok(None)
     }
 
-    async fn withdraw(&self, position: &Position) -> Result<(), String> {
+    async fn withdraw(&self, position: &Position) -> Result<()> {
         if position.rows.is_none() || position.is_withdrawn() {
             return Ok(());
         }
@@ -96,63 +100,56 @@ impl Run<'_> {
     }
 
     /// Stops Magnum first, because its drivers write the objects that are paused next.
-    async fn freeze(&self, position: &Position) -> Result<(), String> {
+    async fn stop_old_writers(&self, position: &Position) -> Result<()> {
         self.withdraw(position).await?;
-        let pause = async {
-            self.require_controllers(position).await?.pause().await.map_err(|error| error.to_string())
-        };
+        let pause = async { self.require_controllers(position).await?.pause().await };
         self.act("pause Cluster API, its add-ons and its autoscaler", pause).await?;
-        let verify = async {
-            self.wait(async || {
-                self.require_controllers(position).await?.running().await.map_err(|error| error.to_string())
-            })
-            .await?;
-            // Calls that were in flight end meanwhile.
-            tokio::time::sleep(self.procedure.settle / 2).await;
-            let controllers = self.require_controllers(position).await?;
-            self.check_machines(position, &controllers).await?;
-            let workload = self.procedure.backend.connect(&position.backend_name, &controllers.objects)?;
-            let masters = controllers::masters(&controllers.objects);
-            workload.claim(&masters).await.map_err(|error| error.to_string())?;
-            tokio::time::sleep(self.procedure.settle / 2).await;
-            match workload.is_claimed(&masters).await.map_err(|error| error.to_string())? {
-                true => Ok(()),
-                false => Err("a controller still writes the masters' Nodes".to_owned()),
-            }
-        };
-        self.act(&format!("verify for {} s that they have stopped", self.procedure.settle.as_secs()), verify)
-            .await
+        let action = format!("verify for {} s that they have stopped", self.procedure.settle.as_secs());
+        self.act(&action, self.verify_pause(position)).await
+    }
+
+    async fn verify_pause(&self, position: &Position) -> Result<()> {
+        self.wait(async || self.require_controllers(position).await?.running().await).await?;
+        // Calls that were in flight end meanwhile.
+        tokio::time::sleep(self.procedure.settle / 2).await;
+        let controllers = self.require_controllers(position).await?;
+        self.check_machines(position, &controllers).await?;
+        let workload = self.procedure.backend.connect(&position.backend_name, &controllers.objects)?;
+        let masters = controllers.objects.master_nodes();
+        workload.claim(&masters).await?;
+        tokio::time::sleep(self.procedure.settle / 2).await;
+        if !workload.is_claimed(&masters).await? {
+            bail!("a controller still writes the masters' Nodes");
+        }
+        Ok(())
     }
 
     /// The records of a managed cluster stay, so Cluster API must not have begun to add or to delete a server
     /// while it ran.
-    async fn check_machines(&self, position: &Position, controllers: &Controllers<'_>) -> Result<(), String> {
+    async fn check_machines(&self, position: &Position, controllers: &Controllers<'_>) -> Result<()> {
         let Some(record) = position.record.as_ref().filter(|record| record.stage() == Stage::Managed) else {
             return Ok(());
         };
-        for machine in controllers.machines() {
-            let is_settled = match adoption::server_of(machine) {
+        for machine in &controllers.objects.machines {
+            let is_settled = match machine.server() {
                 Some(id) if record.servers.iter().any(|known| known == id) => {
-                    machine["metadata"]["deletionTimestamp"].is_null()
+                    !machine.metadata.is_being_deleted()
                 }
-                Some(id) => nova::server(&self.procedure.backend.cloud, id)
-                    .await
-                    .map_err(|error| error.to_string())?
-                    .is_none(),
+                Some(id) => nova::server(&self.procedure.backend.cloud, id).await?.is_none(),
                 None => false,
             };
             if !is_settled {
-                return Err(format!(
+                bail!(
                     "Cluster API has begun to add or to delete the Machine {}; go back, and adopt the \
                      cluster again",
-                    name_of(machine)
-                ));
+                    machine.metadata.name
+                );
             }
         }
         Ok(())
     }
 
-    async fn import(&self, rows: &Rows, action: &str) -> Result<(), String> {
+    async fn import(&self, rows: &Rows, action: &str) -> Result<()> {
         let request = self.describe(rows).await?;
         if self.procedure.is_plan {
             self.procedure.members.import(&request, true).await?;
@@ -161,22 +158,20 @@ impl Run<'_> {
     }
 
     /// Inspects the cluster, and returns the request that holds it.
-    async fn describe(&self, rows: &Rows) -> Result<Value, String> {
-        let backend = &self.procedure.backend;
+    async fn describe(&self, rows: &Rows) -> Result<Value> {
         let mut evidence = evidence_of(&rows.cluster);
-        rows.groups.iter().for_each(|group| evidence.add_group(group));
-        let objects = backend.read(&mut evidence).await;
+        for group in &rows.groups {
+            evidence.add_group(group);
+        }
+        let objects = self.procedure.backend.read(&mut evidence).await;
         let report = adoption::inspect(&evidence);
-        let Some(driver) = report.driver.filter(|_| report.verdict != Verdict::Refused) else {
-            let reasons = Vec::from_iter(
-                report
-                    .obstacles
-                    .iter()
-                    .map(|obstacle| format!("{} (fix: {})", obstacle.reason, obstacle.code.remedy())),
-            );
-            return Err(format!("the inspection refuses it: {}", reasons.join("; ")));
+        let driver = match report.driver {
+            Some(driver) if report.verdict != Verdict::Refused => driver,
+            _ => bail!("the inspection refuses it: {}", reasons(&report.obstacles)),
         };
-        report.notes.into_iter().for_each(|note| self.note(note));
+        for note in report.notes {
+            self.note(note);
+        }
         let mut originals = Originals {
             cluster: rows.cluster.clone(),
             groups: rows.groups.clone(),
@@ -184,24 +179,33 @@ impl Run<'_> {
             ..Originals::default()
         };
         if driver == Driver::Heat {
-            originals.ca = self.procedure.magnum.ca(&rows.cluster).await?;
+            originals.ca = self.procedure.magnum.ca(&rows.fields).await?;
         } else {
-            let name = evidence.backend_name().unwrap_or_default();
-            let masters = controllers::masters(&originals.objects);
-            let workload = backend.connect(name, &originals.objects)?;
-            let read =
-                workload.read_settings(masters.first().map_or("", String::as_str), &mut originals).await;
-            read.map_err(|error| format!("its API: {error}"))?;
-            let credential = backend.management(name)?.read_secrets(&mut originals.objects).await;
-            originals.credential = credential.map_err(|error| format!("the management cluster: {error}"))?;
-            originals.public_key =
-                cloud::public_key(&backend.cloud, &rows.cluster).await.map_err(|error| error.to_string())?;
-            if let (Some(keypair), None) =
-                (rows.cluster["keypair"].as_str().filter(|name| !name.is_empty()), &originals.public_key)
-            {
-                self.note(format!("its key pair {keypair} no longer exists, so new nodes get no SSH key"));
-            }
+            self.read_inheritance(&rows.fields, &mut originals).await?;
         }
-        adoption::import_request(&evidence, driver, &originals)
+        Ok(adoption::import_request(&evidence, driver, &originals)?)
     }
+
+    /// Adds the settings, files and keys that new nodes need, and that the inspection does not read.
+    async fn read_inheritance(&self, cluster: &MagnumCluster, originals: &mut Originals) -> Result<()> {
+        let backend = &self.procedure.backend;
+        let name = cluster.backend_name().unwrap_or_default();
+        let master = originals.objects.master_nodes().first().copied().unwrap_or_default().to_owned();
+        let workload = backend.connect(name, &originals.objects)?;
+        workload.read_settings(&master, originals).await.context("its API")?;
+        let credential = backend.management(name)?.read_secrets(&mut originals.objects).await;
+        originals.credential = credential.context("the management cluster")?;
+        originals.public_key = cloud::public_key(&backend.cloud, cluster).await?;
+        if let Some(keypair) = cluster.keypair.get()
+            && originals.public_key.is_none()
+        {
+            self.note(format!("its key pair {keypair} no longer exists, so new nodes get no SSH key"));
+        }
+        Ok(())
+    }
+}
+
+fn reasons(obstacles: &[Obstacle]) -> String {
+    let reason = |obstacle: &Obstacle| format!("{} (fix: {})", obstacle.reason, obstacle.code.remedy());
+    Vec::from_iter(obstacles.iter().map(reason)).join("; ")
 }
