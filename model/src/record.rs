@@ -139,7 +139,9 @@ pub enum Index {
 #[inline(always)]
 pub(crate) fn joined<const N: usize>(parts: [&[u8]; N]) -> Vec<u8> {
     let mut key = Vec::with_capacity(parts.iter().map(|part| part.len()).sum());
-    parts.iter().for_each(|part| key.extend_from_slice(part));
+    for part in parts {
+        key.extend_from_slice(part);
+    }
     key
 }
 
@@ -259,15 +261,27 @@ pub fn delete<R: Record>(tables: &mut (impl Tables + ?Sized), record: &R) {
 
 /// Visits all records of a table in key order.
 pub fn each<R: Record>(view: &(impl View + ?Sized), visit: &mut dyn FnMut(R) -> Visit) -> Result<(), Fault> {
+    each_in(view, KeyRange::prefix(&[R::TABLE]), visit)
+}
+
+/// Decodes and visits the values of a range. One that cannot be decoded ends the scan with a fault.
+pub(crate) fn each_in<R: Message + Default>(
+    view: &(impl View + ?Sized),
+    range: KeyRange,
+    visit: &mut dyn FnMut(R) -> Visit,
+) -> Result<(), Fault> {
     let mut fault = None;
-    view.scan(KeyRange::prefix(&[R::TABLE]), &mut |key, value| match decode(key, value) {
+    view.scan(range, &mut |key, value| match decode(key, value) {
         Ok(record) => visit(record),
         Err(error) => {
             fault = Some(error);
             Visit::Stop
         }
     })?;
-    fault.map_or(Ok(()), Err)
+    match fault {
+        Some(fault) => Err(fault),
+        None => Ok(()),
+    }
 }
 
 /// Returns all records of a table. Use it only for small tables and checks.
@@ -353,7 +367,10 @@ fn walk<T, P: SortKey>(
         }
         if rows.len() < page.limit && fault.is_none() { Visit::Continue } else { Visit::Stop }
     })?;
-    fault.map_or(Ok(rows), Err)
+    match fault {
+        Some(fault) => Err(fault),
+        None => Ok(rows),
+    }
 }
 
 /// Returns the records of one page of `index` under `sort`.
@@ -364,19 +381,15 @@ pub fn page<R: Record, P: SortKey>(
     page: &Page<P>,
 ) -> Result<Vec<R>, Fault> {
     if !R::CLUSTERED.contains(&index) {
-        return collect(view, rows(view, index, sort, page)?.iter().filter_map(|row| P::record_key(row)));
+        let rows = rows(view, index, sort, page)?;
+        return collect(view, rows.iter().filter_map(|row| P::record_key(row)));
     }
-    walk(
-        view,
-        index_prefix(index, sort),
-        page,
-        Vec::with_capacity(page.limit.min(USUAL_PAGE)),
-        |row, value| match value {
-            // Written before cluster version 4.
-            [] => get(view, P::record_key(row).unwrap_or_default()),
-            whole => decode(row, whole).map(Some),
-        },
-    )
+    let records = Vec::with_capacity(page.limit.min(USUAL_PAGE));
+    walk(view, index_prefix(index, sort), page, records, |row, value| match value {
+        // Written before cluster version 4.
+        [] => get(view, P::record_key(row).unwrap_or_default()),
+        whole => decode(row, whole).map(Some),
+    })
 }
 
 /// Returns the records with these keys, in order, skipping missing ones.
@@ -435,5 +448,8 @@ pub fn few<R: Record>(
         }
         if found.len() <= crate::lookup::LISTED && fault.is_none() { Visit::Continue } else { Visit::Stop }
     })?;
-    fault.map_or(Ok(found), Err)
+    match fault {
+        Some(fault) => Err(fault),
+        None => Ok(found),
+    }
 }

@@ -49,12 +49,10 @@ fn templates(
     serials("template", meta.templates, templates.iter().map(|template| template.serial), violations);
     let ids: BTreeSet<_> = templates.iter().map(|template| template.id).collect();
     for cluster in clusters.values() {
-        for id in [Some(cluster.template_id), cluster.next_template_id]
-            .into_iter()
-            .flatten()
-            .filter(|id| !ids.contains(id))
-        {
-            violations.push(format!("cluster {} refers to missing template {id}", cluster.id));
+        for id in [cluster.template_id].into_iter().chain(cluster.next_template_id) {
+            if !ids.contains(&id) {
+                violations.push(format!("cluster {} refers to missing template {id}", cluster.id));
+            }
         }
     }
     Ok(())
@@ -179,10 +177,10 @@ fn nodes(
             violations.push(format!("node {} belongs to a cluster that is gone", node.id));
         }
     }
-    for removed in
-        record::all::<RemovedNodes>(view)?.iter().filter(|removed| !clusters.contains_key(&removed.cluster))
-    {
-        violations.push(format!("deleted cluster {} still has a list of removed nodes", removed.cluster));
+    for removed in record::all::<RemovedNodes>(view)? {
+        if !clusters.contains_key(&removed.cluster) {
+            violations.push(format!("deleted cluster {} still has a list of removed nodes", removed.cluster));
+        }
     }
     Ok(())
 }
@@ -193,13 +191,13 @@ fn adoptions(
     clusters: &Clusters,
     violations: &mut Vec<String>,
 ) -> Result<(), Fault> {
-    for (cluster, stage) in
-        clusters.values().filter_map(|cluster| Some((cluster, cluster.adoption.as_ref()?.stage())))
-    {
-        for open in operation::query::open(view, cluster.id)?
-            .iter()
-            .filter(|open| matches!(open.subject(), Subject::Cluster))
-        {
+    for cluster in clusters.values() {
+        let Some(adoption) = &cluster.adoption else { continue };
+        let stage = adoption.stage();
+        for open in operation::query::open(view, cluster.id)? {
+            if open.subject() != Subject::Cluster {
+                continue;
+            }
             let has_master = open.roll.iter().flat_map(|roll| roll.resume()).any(|node| node.master);
             let need = match open.kind() {
                 Kind::ClusterDelete if stage == Stage::Returned => continue,

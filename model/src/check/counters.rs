@@ -25,14 +25,11 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
     let meta = Meta::read(view)?;
     let members: Vec<Member> = record::all(view)?;
     serials("member", meta.members, members.iter().map(|member| member.number), violations);
-    for member in members.iter().filter(|member| {
-        !member.is_invitation() && member.version_max.max(version::FIRST) < version::of(&meta)
-    }) {
-        violations.push(format!(
-            "member {} cannot follow cluster version {}",
-            member.number,
-            version::of(&meta)
-        ));
+    let version = version::of(&meta);
+    for member in &members {
+        if !member.is_invitation() && member.version_max.max(version::FIRST) < version {
+            violations.push(format!("member {} cannot follow cluster version {version}", member.number));
+        }
     }
     let quotas: Vec<Quota> = record::all(view)?;
     serials("quota", meta.quotas, quotas.iter().map(|quota| quota.serial), violations);
@@ -57,14 +54,14 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
     if origin::latest(view)? != meta.latest {
         violations.push("the latest proposals do not match the origin window".to_owned());
     }
-    for held in record::all::<ProposalRecord>(view)? {
+    for stored in record::all::<ProposalRecord>(view)? {
         let removed =
-            held.member <= meta.members && !members.iter().any(|member| member.number == held.member);
-        if removed || held.outcome.is_none() {
+            stored.member <= meta.members && !members.iter().any(|member| member.number == stored.member);
+        if removed || stored.outcome.is_none() {
             violations.push(format!(
                 "proposal {} of member {} is stored without a member or an outcome",
-                held.sequence % ORIGIN_WINDOW,
-                held.member
+                stored.sequence % ORIGIN_WINDOW,
+                stored.member
             ));
         }
     }
@@ -80,9 +77,8 @@ fn events(view: &(impl View + ?Sized), meta: &Meta, violations: &mut Vec<String>
         violations.push(format!("there are events below the floor {}", meta.event_floor));
     }
     let serials: Vec<u64> = events.iter().map(|event| event.serial).filter(|serial| *serial != 0).collect();
-    if serials.windows(2).any(|pair| matches!(pair, [one, two] if one.saturating_add(1) != *two))
-        || serials.last().is_some_and(|last| *last != meta.event_serial)
-    {
+    let has_gap = serials.windows(2).any(|pair| matches!(pair, [one, two] if one.saturating_add(1) != *two));
+    if has_gap || serials.last().is_some_and(|last| *last != meta.event_serial) {
         violations
             .push(format!("the serials of events have a gap, or do not end with {}", meta.event_serial));
     }
@@ -102,12 +98,9 @@ fn sinks(
     }
     for sink in &sinks {
         let behind = events.iter().filter(|event| event.index > sink.cursor && event.serial != 0).count();
-        if u64::try_from(behind) != Ok(sink::query::lag(meta, sink)) || sink.cursor < meta.event_floor {
-            violations.push(format!(
-                "sink {} lags by {behind} events, not {}",
-                sink.name,
-                sink::query::lag(meta, sink)
-            ));
+        let lag = sink::query::lag(meta, sink);
+        if u64::try_from(behind) != Ok(lag) || sink.cursor < meta.event_floor {
+            violations.push(format!("sink {} lags by {behind} events, not {lag}", sink.name));
         }
     }
     Ok(())
@@ -119,28 +112,20 @@ fn usages(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Result<(
     for cluster in record::all::<Cluster>(view)? {
         *counts.entry(cluster.project_id).or_default() += 1;
     }
-    let mut fault = None;
-    view.scan(KeyRange::prefix(&[table::META, USAGE]), &mut |key, value| match record::decode::<Usage>(
-        key, value,
-    ) {
-        Ok(usage) => {
-            let there = counts.remove(&usage.project_id).unwrap_or_default();
-            if there != usage.clusters || there == 0 {
-                violations.push(format!(
-                    "project {} has {there} clusters, {} are counted",
-                    usage.project_id, usage.clusters
-                ));
-            }
-            Visit::Continue
+    record::each_in(view, KeyRange::prefix(&[table::META, USAGE]), &mut |usage: Usage| {
+        let there = counts.remove(&usage.project_id).unwrap_or_default();
+        if there != usage.clusters || there == 0 {
+            violations.push(format!(
+                "project {} has {there} clusters, {} are counted",
+                usage.project_id, usage.clusters
+            ));
         }
-        Err(error) => {
-            fault = Some(error);
-            Visit::Stop
-        }
+        Visit::Continue
     })?;
-    violations
-        .extend(counts.keys().map(|project| format!("the clusters of project {project} are not counted")));
-    fault.map_or(Ok(()), Err)
+    for project in counts.keys() {
+        violations.push(format!("the clusters of project {project} are not counted"));
+    }
+    Ok(())
 }
 
 /// Checks that the quota counters equal a recount, and do not exist before their cluster version.
@@ -165,9 +150,12 @@ fn counters(view: &(impl View + ?Sized), meta: &Meta, violations: &mut Vec<Strin
 /// Checks that each key is on exactly one page, which neither expires before the key nor before its queue is
 /// due.
 fn key_queues(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Result<(), Fault> {
-    let queued = record::all::<IdempotencyRecord>(view)?.into_iter().filter(|held| held.page != 0);
-    let mut keys: BTreeMap<_, _> =
-        queued.map(|held| (record::full_key(table::IDEMPOTENCY, &held.key()), held)).collect();
+    let mut keys = BTreeMap::new();
+    for stored in record::all::<IdempotencyRecord>(view)? {
+        if stored.page != 0 {
+            keys.insert(record::full_key(table::IDEMPOTENCY, &stored.key()), stored);
+        }
+    }
     let mut pages: BTreeMap<_, _> =
         record::all::<KeyPage>(view)?.into_iter().map(|page| (page.key(), page)).collect();
     for KeyQueue { newest, oldest, due_ms } in record::all(view)? {
@@ -180,7 +168,7 @@ fn key_queues(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Resu
             };
             let is_sound = |page: KeyPage| {
                 let fits =
-                    |held: IdempotencyRecord| held.page == number && held.expires_ms <= page.expires_ms;
+                    |stored: IdempotencyRecord| stored.page == number && stored.expires_ms <= page.expires_ms;
                 page.rows().all(|row| keys.remove(&row).is_some_and(fits)) && due_ms <= page.expires_ms
             };
             if !page.is_some_and(is_sound) {
@@ -191,50 +179,42 @@ fn key_queues(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Resu
             }
         }
     }
-    violations.extend(
-        keys.values().map(|held| format!("key {} of project {} is on no page", held.key, held.project_id)),
-    );
-    violations.extend(
-        pages
-            .values()
-            .map(|page| format!("page {} of project {} is in no queue", page.number, page.project_id)),
-    );
+    for stored in keys.values() {
+        violations.push(format!("key {} of project {} is on no page", stored.key, stored.project_id));
+    }
+    for page in pages.values() {
+        violations.push(format!("page {} of project {} is in no queue", page.number, page.project_id));
+    }
     Ok(())
 }
 
 fn legacy_keys(view: &(impl View + ?Sized), meta: &Meta, violations: &mut Vec<String>) -> Result<(), Fault> {
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
-    for held in record::all::<IdempotencyRecord>(view)?.into_iter().filter(|held| held.page == 0) {
-        *counts.entry(held.project_id.clone()).or_default() += 1;
-        let floor = KeyCount::read(view, &held.project_id)?.floor_ms.max(meta.key_floor_ms);
-        if held.expires_ms < floor {
+    for stored in record::all::<IdempotencyRecord>(view)? {
+        if stored.page != 0 {
+            continue;
+        }
+        *counts.entry(stored.project_id.clone()).or_default() += 1;
+        let floor = KeyCount::read(view, &stored.project_id)?.floor_ms.max(meta.key_floor_ms);
+        if stored.expires_ms < floor {
             violations.push(format!(
                 "key {} of project {} expires before the scan floor",
-                held.key, held.project_id
+                stored.key, stored.project_id
             ));
         }
     }
-    let mut fault = None;
-    view.scan(KeyRange::prefix(&[table::META, b'k']), &mut |key, value| match record::decode::<KeyCount>(
-        key, value,
-    ) {
-        Ok(count) => {
-            let there = counts.remove(&count.project_id).unwrap_or_default();
-            if there != count.count {
-                violations.push(format!(
-                    "project {} has {there} idempotency keys, {} are counted",
-                    count.project_id, count.count
-                ));
-            }
-            Visit::Continue
+    record::each_in(view, KeyRange::prefix(&[table::META, b'k']), &mut |count: KeyCount| {
+        let there = counts.remove(&count.project_id).unwrap_or_default();
+        if there != count.count {
+            violations.push(format!(
+                "project {} has {there} idempotency keys, {} are counted",
+                count.project_id, count.count
+            ));
         }
-        Err(error) => {
-            fault = Some(error);
-            Visit::Stop
-        }
+        Visit::Continue
     })?;
-    violations.extend(
-        counts.keys().map(|project| format!("the idempotency keys of project {project} are not counted")),
-    );
-    fault.map_or(Ok(()), Err)
+    for project in counts.keys() {
+        violations.push(format!("the idempotency keys of project {project} are not counted"));
+    }
+    Ok(())
 }

@@ -70,29 +70,35 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
     known_tables(view, violations)
 }
 
-/// The name indexes, each with the number of leading bytes and the number of texts before the serial and the
-/// ID.
-const NAMES: [(Index, usize, usize); 12] = [
-    (Index::TemplateByName, 0, 1),
-    (Index::TemplatePublicByName, 0, 1),
-    (Index::TemplateByProjectName, 0, 2),
-    (Index::ClusterByName, 0, 1),
-    (Index::ClusterByProjectName, 0, 2),
-    (Index::ContainerByName, 0, 1),
-    (Index::ContainerByProjectName, 0, 2),
-    (Index::KeyPairByProjectName, 0, 2),
-    (Index::FederationByName, 0, 1),
-    (Index::FederationByProjectName, 0, 2),
-    (Index::WorkloadByName, 1, 1),
-    (Index::WorkloadByProjectName, 1, 2),
+/// The layout of a name index's rows, before the serial and the ID.
+struct NameIndex {
+    index: Index,
+    leading_bytes: usize,
+    texts: usize,
+}
+
+const NAMES: [NameIndex; 12] = [
+    NameIndex { index: Index::TemplateByName, leading_bytes: 0, texts: 1 },
+    NameIndex { index: Index::TemplatePublicByName, leading_bytes: 0, texts: 1 },
+    NameIndex { index: Index::TemplateByProjectName, leading_bytes: 0, texts: 2 },
+    NameIndex { index: Index::ClusterByName, leading_bytes: 0, texts: 1 },
+    NameIndex { index: Index::ClusterByProjectName, leading_bytes: 0, texts: 2 },
+    NameIndex { index: Index::ContainerByName, leading_bytes: 0, texts: 1 },
+    NameIndex { index: Index::ContainerByProjectName, leading_bytes: 0, texts: 2 },
+    NameIndex { index: Index::KeyPairByProjectName, leading_bytes: 0, texts: 2 },
+    NameIndex { index: Index::FederationByName, leading_bytes: 0, texts: 1 },
+    NameIndex { index: Index::FederationByProjectName, leading_bytes: 0, texts: 2 },
+    NameIndex { index: Index::WorkloadByName, leading_bytes: 1, texts: 1 },
+    NameIndex { index: Index::WorkloadByProjectName, leading_bytes: 1, texts: 2 },
 ];
 
 /// Checks that indexed texts contain no zero byte. It is their terminator, so another one would break the
 /// sort order.
 fn texts(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Result<(), Fault> {
-    for (index, first, texts) in NAMES {
+    for NameIndex { index, leading_bytes, texts } in NAMES {
         view.scan(KeyRange::prefix(&index_prefix(index, &[])), &mut |row, _| {
-            let mut parts = row.get(2 + first..).unwrap_or_default().splitn(texts + 1, |byte| *byte == 0);
+            let from_texts = row.get(2 + leading_bytes..).unwrap_or_default();
+            let mut parts = from_texts.splitn(texts + 1, |byte| *byte == 0);
             if parts.nth(texts).map(<[u8]>::len) != Some(8 + 16) {
                 violations.push(format!("index row {row:?} has a zero byte in a text"));
             }
@@ -126,7 +132,10 @@ fn check_table<R: Record>(
             Visit::Stop
         }
     })?;
-    fault.map_or(Ok(()), Err)
+    match fault {
+        Some(fault) => Err(fault),
+        None => Ok(()),
+    }
 }
 
 fn known_tables(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Result<(), Fault> {

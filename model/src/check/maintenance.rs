@@ -24,9 +24,9 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
                 violations.push(format!("the catalog names template {template}, which is gone"));
             }
         }
-        if entry.fleet.is_some_and(|fleet| {
-            entry.successor.is_none() || fleet.wave.len() > fleet.limits.max_wave as usize
-        }) {
+        if let Some(fleet) = &entry.fleet
+            && (entry.successor.is_none() || fleet.wave.len() > fleet.limits.max_wave as usize)
+        {
             violations.push(format!(
                 "the fleet upgrade of template {} has no target, or a wave above its limit",
                 entry.template

@@ -47,9 +47,9 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
     for cluster in &clusters {
         in_progress(cluster, &operations, violations);
         check_credentials(cluster, &operations, violations);
-        if groups.iter().any(|group| group.cluster == cluster.id && group.status().in_progress())
-            != cluster.status().in_progress()
-        {
+        let group_in_progress =
+            groups.iter().any(|group| group.cluster == cluster.id && group.status().in_progress());
+        if group_in_progress != cluster.status().in_progress() {
             violations.push(format!(
                 "cluster {} and its node groups disagree on whether something is in progress",
                 cluster.id
@@ -108,10 +108,11 @@ fn check_operation(operation: &Operation, violations: &mut Vec<String>) {
     if operation.state() == State::Succeeded && operation.failure() != Failure::None {
         violations.push(format!("operation {} has succeeded and failed", operation.id));
     }
-    if operation.steps.iter().any(|step| {
+    let has_invalid_step = operation.steps.iter().any(|step| {
         step.troubles.len() > MAX_FAILED_ATTEMPTS
             || (step.outcome() == StepOutcome::Begun && step.retry_ms != 0)
-    }) {
+    });
+    if has_invalid_step {
         violations.push(format!(
             "a step of operation {} has too many failed attempts, or a backoff while running",
             operation.id
@@ -207,19 +208,18 @@ fn of_group(operation: &Operation, groups: &[NodeGroup], violations: &mut Vec<St
 /// Checks that a cluster is in progress exactly while one operation on it runs, and that it refers to that
 /// operation.
 fn in_progress(cluster: &Cluster, operations: &[Operation], violations: &mut Vec<String>) {
-    let own = |operation: &&Operation| {
-        operation.cluster == cluster.id && operation.open() && operation.subject() == Subject::Cluster
-    };
-    let ids = |queued: bool| {
-        operations
-            .iter()
-            .filter(own)
-            .filter(|operation| operation.queued == queued)
-            .map(|operation| operation.id)
-            .collect()
-    };
-    let open: Vec<_> = ids(false);
-    let queued: Vec<_> = ids(true);
+    let mut open = Vec::new();
+    let mut queued = Vec::new();
+    for operation in operations {
+        if operation.cluster != cluster.id || !operation.open() || operation.subject() != Subject::Cluster {
+            continue;
+        }
+        if operation.queued {
+            queued.push(operation.id);
+        } else {
+            open.push(operation.id);
+        }
+    }
     if queued != Vec::from_iter(cluster.queued_operation) || (open.is_empty() && !queued.is_empty()) {
         violations.push(format!(
             "cluster {} names {:?} as queued, but {queued:?} wait for {open:?}",
@@ -240,16 +240,14 @@ fn in_progress(cluster: &Cluster, operations: &[Operation], violations: &mut Vec
 fn check_credentials(cluster: &Cluster, operations: &[Operation], violations: &mut Vec<String>) {
     let next = cluster.credentials.saturating_add(1);
     let numbers = next..=cluster.credentials_last.max(next);
-    let comes = |operation: &&Operation| {
-        operation.cluster == cluster.id && operation.open() && operation.kind().renews()
-    };
-    for operation in
-        operations.iter().filter(comes).filter(|operation| !numbers.contains(&operation.credentials))
-    {
-        violations.push(format!(
-            "operation {} has credentials number {} of cluster {}, not {numbers:?}",
-            operation.id, operation.credentials, cluster.id
-        ));
+    for operation in operations {
+        let is_pending = operation.cluster == cluster.id && operation.open() && operation.kind().renews();
+        if is_pending && !numbers.contains(&operation.credentials) {
+            violations.push(format!(
+                "operation {} has credentials number {} of cluster {}, not {numbers:?}",
+                operation.id, operation.credentials, cluster.id
+            ));
+        }
     }
 }
 
@@ -260,18 +258,18 @@ fn check_healing(node: &Node, operations: &[Operation], violations: &mut Vec<Str
         violations.push(format!("node {} has inconsistent readiness fields", node.id));
     }
     let replaces = |operation: &&Operation| {
-        let roll =
-            operation.roll.as_ref().filter(|_| operation.open() && operation.kind() == Kind::ClusterHeal);
-        Some(operation.cluster) == node.cluster
-            && roll.is_some_and(|roll| roll.batch.iter().chain(&roll.waiting).any(|machine| machine.is(node)))
+        let Some(roll) = &operation.roll else { return false };
+        operation.open()
+            && operation.kind() == Kind::ClusterHeal
+            && Some(operation.cluster) == node.cluster
+            && roll.batch.iter().chain(&roll.waiting).any(|machine| machine.is(node))
     };
     let open: Vec<_> = operations.iter().filter(replaces).map(|operation| operation.id).collect();
-    if open.len() > 1
-        || (node.not_ready
-            && open
-                .first()
-                .is_some_and(|open| node.healed_by.is_some_and(|check_healing| check_healing != *open)))
-    {
+    let names_another = match (open.first(), node.healed_by) {
+        (Some(open), Some(named)) => named != *open,
+        _ => false,
+    };
+    if open.len() > 1 || (node.not_ready && names_another) {
         violations.push(format!("node {} is replaced by {open:?}, and names {:?}", node.id, node.healed_by));
     }
 }

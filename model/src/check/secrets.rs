@@ -52,15 +52,17 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
         .map(|container| (container.cluster, container.spec.envelope));
     let workloads =
         record::all::<Workload>(view)?.into_iter().map(|workload| (workload.cluster, workload.spec.envelope));
-    for (cluster, _) in containers
-        .chain(workloads)
-        .filter(|(cluster, envelope)| envelope.is_some() && !all_secrets.contains_key(cluster))
-    {
-        violations
-            .push(format!("a spec in cluster {cluster} cannot be decrypted: the cluster has no data key"));
+    for (cluster, envelope) in containers.chain(workloads) {
+        if envelope.is_some() && !all_secrets.contains_key(&cluster) {
+            violations.push(format!(
+                "a spec in cluster {cluster} cannot be decrypted: the cluster has no data key"
+            ));
+        }
     }
-    for row in record::all::<LedgerRow>(view)?.iter().filter(|row| !clusters.contains_key(&row.cluster)) {
-        violations.push(format!("deleted cluster {} still has the ledger row {}", row.cluster, row.name));
+    for row in record::all::<LedgerRow>(view)? {
+        if !clusters.contains_key(&row.cluster) {
+            violations.push(format!("deleted cluster {} still has the ledger row {}", row.cluster, row.name));
+        }
     }
     let pairs: Vec<KeyPair> = record::all(view)?;
     serials("key pair", meta.key_pairs, pairs.iter().map(|pair| pair.serial), violations);
@@ -77,8 +79,10 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
             ));
         }
     }
-    for (cluster, _) in counts.into_iter().filter(|(_, count)| *count > PER_CLUSTER) {
-        violations.push(format!("cluster {cluster} has more than {PER_CLUSTER} key pairs"));
+    for (cluster, count) in counts {
+        if count > PER_CLUSTER {
+            violations.push(format!("cluster {cluster} has more than {PER_CLUSTER} key pairs"));
+        }
     }
     Ok(())
 }

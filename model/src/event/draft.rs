@@ -44,19 +44,25 @@ pub(crate) struct Extra {
     reason: Option<String>,
     outlook: Option<&'static str>,
     container: Option<ContainerId>,
-    /// The operation's user, request ID and project, for events that an owner reports.
-    asked: Option<[String; 3]>,
+    /// The operation's requester, for events that an owner reports.
+    requester: Option<Requester>,
+}
+
+#[derive(Debug)]
+struct Requester {
+    user_id: String,
+    request_id: String,
+    project_id: String,
 }
 
 impl Extra {
     /// Copies the fields into `event`.
     pub(crate) fn fill(self, event: &mut Event) {
-        if let Some([user, request, project]) =
-            self.asked.filter(|_| event.user_id.is_empty() && event.request_id.is_empty())
-        {
-            event.user_id = user;
-            event.request_id = request;
-            event.user_project_id = project;
+        let has_actor = !event.user_id.is_empty() || !event.request_id.is_empty();
+        if !has_actor && let Some(requester) = self.requester {
+            event.user_id = requester.user_id;
+            event.request_id = requester.request_id;
+            event.user_project_id = requester.project_id;
         }
         event.container = self.container;
         if let Some(outlook) = self.outlook {
@@ -203,8 +209,11 @@ impl EventDraft {
     pub(crate) fn of(mut self, operation: &Operation) -> Self {
         self.more.operation = Some(operation.id);
         self.more.kind = operation.kind().word();
-        self.more.asked =
-            Some([operation.user_id.clone(), operation.request_id.clone(), operation.project_id.clone()]);
+        self.more.requester = Some(Requester {
+            user_id: operation.user_id.clone(),
+            request_id: operation.request_id.clone(),
+            project_id: operation.project_id.clone(),
+        });
         self.more.container = operation.container;
         self
     }

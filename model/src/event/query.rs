@@ -33,27 +33,20 @@ pub fn after(
     range.start = full_key(table::EVENT, &cursor.saturating_add(1).to_be_bytes());
     let mut events: Vec<Event> = Vec::new();
     let mut reached = cursor;
-    let mut fault = None;
     let mut looked_at = 0usize;
     let enough = limit.saturating_mul(SCAN_LIMIT);
-    view.scan(range, &mut |key, value| match record::decode::<Event>(key, value) {
-        Ok(event) => {
-            looked_at += 1;
-            if event.index != reached && (events.len() >= limit || looked_at > enough) {
-                return Visit::Stop;
-            }
-            reached = event.index;
-            if scope.sees(&event.project_id) {
-                events.push(event);
-            }
-            Visit::Continue
+    record::each_in(view, range, &mut |event: Event| {
+        looked_at += 1;
+        if event.index != reached && (events.len() >= limit || looked_at > enough) {
+            return Visit::Stop;
         }
-        Err(error) => {
-            fault = Some(error);
-            Visit::Stop
+        reached = event.index;
+        if scope.sees(&event.project_id) {
+            events.push(event);
         }
+        Visit::Continue
     })?;
-    fault.map_or(Ok((events, reached)), Err)
+    Ok((events, reached))
 }
 
 /// Returns the first event after the entry `index`.
@@ -149,7 +142,9 @@ pub fn story(
             }
         }
     }
-    story.more = reached.filter(|_| keys.len() >= PAGE_SCAN_LIMIT);
+    if keys.len() >= PAGE_SCAN_LIMIT {
+        story.more = reached;
+    }
     Ok(story)
 }
 
@@ -190,8 +185,8 @@ pub fn of_cluster(
     view.scan(range, &mut |row, _| {
         let key = row.get(prefix.len()..).unwrap_or_default();
         // A key starts with its entry's index.
-        if keys.len() >= limit && keys.last().is_none_or(|last| last.first_chunk::<8>() != key.first_chunk())
-        {
+        let starts_entry = keys.last().is_none_or(|last| last.first_chunk::<8>() != key.first_chunk());
+        if keys.len() >= limit && starts_entry {
             return Visit::Stop;
         }
         keys.push(key.to_vec());

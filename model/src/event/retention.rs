@@ -50,10 +50,8 @@ pub(crate) fn configure(context: &mut Context<'_>, command: &EventsKeep) -> Comm
     if bounds(&context.meta) != (command.keep, command.backlog) {
         context.meta.event_keep = command.keep;
         context.meta.event_backlog = command.backlog;
-        context.event(
-            EventDraft::operators("event", "all".to_owned(), "kept")
-                .detail(format!("{} and {} for sinks", command.keep, command.backlog)),
-        );
+        let detail = format!("{} and {} for sinks", command.keep, command.backlog);
+        context.event(EventDraft::operators("event", "all".to_owned(), "kept").detail(detail));
     }
     done(context.index)
 }
@@ -72,7 +70,10 @@ pub(crate) fn enforce(context: &mut Context<'_>) -> Result<(), Fault> {
             sink::apply::lost(context, floor)
         }
         Some(low) if low <= context.meta.event_floor => Ok(()),
-        low => remove(context, events.saturating_sub(keep), low.unwrap_or(u64::MAX)).map(drop),
+        low => {
+            remove(context, events.saturating_sub(keep), low.unwrap_or(u64::MAX))?;
+            Ok(())
+        }
     }
 }
 
@@ -92,17 +93,9 @@ struct EventKeys {
 fn remove(context: &mut Context<'_>, surplus: u64, until: u64) -> Result<u64, Fault> {
     let surplus = surplus.min(PORTION * PORTIONS);
     let mut oldest: Vec<EventKeys> = Vec::new();
-    let mut fault = None;
     let mut range = KeyRange::prefix(&[table::EVENT]);
     range.start = full_key(table::EVENT, &context.meta.event_floor.to_be_bytes());
-    context.tables.scan(range, &mut |key, value| {
-        let event = match record::decode::<EventKeys>(key, value) {
-            Ok(event) => event,
-            Err(error) => {
-                fault = Some(error);
-                return Visit::Stop;
-            }
-        };
+    record::each_in(context.tables, range, &mut |event: EventKeys| {
         let enough = u64::try_from(oldest.len()).is_ok_and(|count| count >= surplus);
         let torn = oldest.last().is_some_and(|last| last.index == event.index);
         if event.index > until || (enough && !torn) {
@@ -111,14 +104,9 @@ fn remove(context: &mut Context<'_>, surplus: u64, until: u64) -> Result<u64, Fa
         oldest.push(event);
         Visit::Continue
     })?;
-    if let Some(fault) = fault {
-        return Err(fault);
-    }
     for event in &oldest {
-        record::delete(
-            context.tables,
-            &Event { index: event.index, part: event.part, cluster: event.cluster, ..Event::default() },
-        );
+        let keys = Event { index: event.index, part: event.part, cluster: event.cluster, ..Event::default() };
+        record::delete(context.tables, &keys);
         context.meta.event_floor = context.meta.event_floor.max(event.index);
         context.meta.events = context.meta.events.saturating_sub(1);
     }

@@ -27,13 +27,9 @@ pub fn find(
         Ident::Name(name) => {
             let fits =
                 |federation: &Federation| federation.name == name && scope.sees(&federation.project_id);
-            Ok(Found::of(record::named_in(
-                view,
-                scope,
-                (Index::FederationByName, Index::FederationByProjectName),
-                name,
-                fits,
-            )?))
+            let indexes = (Index::FederationByName, Index::FederationByProjectName);
+            let found = record::named_in(view, scope, indexes, name, fits)?;
+            Ok(Found::of(found))
         }
     }
 }

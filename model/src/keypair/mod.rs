@@ -79,7 +79,9 @@ impl Record for KeyPair {
             (Index::KeyPairByProjectName, texts_serial_key(&self.project_id, name, self.serial)),
             (Index::KeyPairByCluster, id_serial_key(self.cluster.bytes(), self.serial)),
         ];
-        rows.extend(self.spec.name.as_deref().map(|name| (Index::KeyPairByName, text_key(name))));
+        if let Some(name) = &self.spec.name {
+            rows.push((Index::KeyPairByName, text_key(name)));
+        }
         rows
     }
 }

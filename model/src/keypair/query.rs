@@ -21,12 +21,9 @@ pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, project: &str) -> Res
         }
         Ident::Name(name) => {
             let fits = |pair: &KeyPair| pair.spec.name.as_deref() == Some(name) && pair.project_id == project;
-            Ok(Found::of(record::few(
-                view,
-                Index::KeyPairByProjectName,
-                &[text_key(project), text_key(name)].concat(),
-                fits,
-            )?))
+            let sort = [text_key(project), text_key(name)].concat();
+            let found = record::few(view, Index::KeyPairByProjectName, &sort, fits)?;
+            Ok(Found::of(found))
         }
     }
 }

@@ -36,22 +36,18 @@ pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Resul
 /// Returns one page of a project's quotas. There is at most one per resource, so all are read.
 fn of_project(view: &(impl View + ?Sized), project: &str, page: &Page) -> Result<Vec<Quota>, Fault> {
     let mut quotas: Vec<Quota> = Vec::new();
-    let mut fault = None;
-    view.scan(KeyRange::prefix(&record::full_key(Quota::TABLE, &text_key(project))), &mut |key, value| {
-        match record::decode(key, value) {
-            Ok(quota) => quotas.push(quota),
-            Err(error) => fault = Some(error),
-        }
-        if fault.is_none() { Visit::Continue } else { Visit::Stop }
+    let range = KeyRange::prefix(&record::full_key(Quota::TABLE, &text_key(project)));
+    record::each_in(view, range, &mut |quota| {
+        quotas.push(quota);
+        Visit::Continue
     })?;
     quotas.sort_by_key(|quota| quota.serial);
     if page.descending {
         quotas.reverse();
     }
-    quotas.retain(|quota| {
-        page.after
-            .is_none_or(|after| if page.descending { quota.serial < after } else { quota.serial > after })
-    });
+    if let Some(after) = page.after {
+        quotas.retain(|quota| if page.descending { quota.serial < after } else { quota.serial > after });
+    }
     quotas.truncate(page.limit);
-    fault.map_or(Ok(quotas), Err)
+    Ok(quotas)
 }

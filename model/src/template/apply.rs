@@ -18,11 +18,8 @@ pub(crate) fn create(context: &mut Context<'_>, command: TemplateCreate) -> Comm
     let TemplateCreate { id, spec } = command;
     let project_id = context.actor.project_id.clone();
     let user_id = context.actor.user_id.clone();
-    insert(
-        context,
-        TemplateImport { id, spec, project_id, user_id, created_ms: context.wall_ms, updated_ms: None },
-        "created",
-    )
+    let new = TemplateImport { id, spec, project_id, user_id, created_ms: context.wall_ms, updated_ms: None };
+    insert(context, new, "created")
 }
 
 /// Creates a template with its original owner and timestamps.

@@ -31,17 +31,11 @@ pub fn find(
         }
         Ident::Name(name) => {
             let fits = |template: &Template| template.spec.name == name && visible(template, scope);
-            let mut found = record::named_in(
-                view,
-                scope,
-                (Index::TemplateByName, Index::TemplateByProjectName),
-                name,
-                fits,
-            )?;
+            let indexes = (Index::TemplateByName, Index::TemplateByProjectName);
+            let mut found = record::named_in(view, scope, indexes, name, fits)?;
             if let Scope::Project(project) = scope {
-                found.extend(record::named(view, Index::TemplatePublicByName, name, |row| {
-                    fits(row) && row.project_id != project
-                })?);
+                let is_foreign = |template: &Template| fits(template) && template.project_id != project;
+                found.extend(record::named(view, Index::TemplatePublicByName, name, is_foreign)?);
             }
             Ok(Found::of(found))
         }
@@ -53,7 +47,7 @@ pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Resul
     match scope {
         Scope::All => record::page(view, Index::TemplateBySerial, &[], page),
         Scope::Project(project) => {
-            merge_with_public(view, (Index::TemplateByProject, project), Index::TemplatePublic, page, |row| {
+            merge_with_public(view, project, Index::TemplateByProject, Index::TemplatePublic, page, |row| {
                 ("", row.serial)
             })
         }
@@ -70,7 +64,8 @@ pub fn list_by_name(
         Scope::All => record::page(view, Index::TemplateByName, &[], page),
         Scope::Project(project) => merge_with_public(
             view,
-            (Index::TemplateByProjectName, project),
+            project,
+            Index::TemplateByProjectName,
             Index::TemplatePublicByName,
             page,
             |row| (&row.spec.name, row.serial),
@@ -82,7 +77,8 @@ pub fn list_by_name(
 /// each suffices.
 fn merge_with_public<P: SortKey>(
     view: &(impl View + ?Sized),
-    (own, project): (Index, &str),
+    project: &str,
+    own: Index,
     public: Index,
     page: &Page<P>,
     sort_key: fn(&Template) -> (&str, u64),
@@ -103,6 +99,7 @@ fn merge_with_public<P: SortKey>(
 
 /// Returns whether any cluster uses the template.
 pub fn referenced(view: &(impl View + ?Sized), id: TemplateId) -> Result<bool, Fault> {
-    Ok(!record::keys_by::<crate::cluster::Cluster>(view, Index::ClusterByTemplate, id.bytes(), 16, 1)?
-        .is_empty())
+    let users =
+        record::keys_by::<crate::cluster::Cluster>(view, Index::ClusterByTemplate, id.bytes(), 16, 1)?;
+    Ok(!users.is_empty())
 }
