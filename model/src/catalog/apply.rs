@@ -16,12 +16,10 @@ use crate::{
 const MAX_ENTRIES: usize = 1000;
 
 fn find(context: &Context<'_>, id: TemplateId) -> Result<Template, Abort> {
-    let found = template::query::by_id(context.tables, id)?
-        .filter(|template| template::query::visible(template, context.scope()));
-    found.map_or_else(
-        || refuse(Class::Missing, "template-missing", format!("template {id} could not be found")),
-        Ok,
-    )
+    match template::query::by_id(context.tables, id)? {
+        Some(template) if template::query::visible(&template, context.scope()) => Ok(template),
+        _ => refuse(Class::Missing, "template-missing", format!("template {id} could not be found")),
+    }
 }
 
 pub(crate) fn set(context: &mut Context<'_>, command: &CatalogSet) -> CommandResult {
@@ -38,7 +36,8 @@ pub(crate) fn set(context: &mut Context<'_>, command: &CatalogSet) -> CommandRes
     if let Some(id) = command.successor {
         let successor = find(context, id)?;
         let next = |id: &TemplateId| all.iter().find(|entry| entry.template == *id)?.successor;
-        if std::iter::successors(Some(id), next).take(MAX_ENTRIES + 1).any(|id| id == template.id) {
+        let mut successors = std::iter::successors(Some(id), next).take(MAX_ENTRIES + 1);
+        if successors.any(|id| id == template.id) {
             return refuse(
                 Class::Invalid,
                 "successor-circular",
@@ -55,16 +54,19 @@ pub(crate) fn set(context: &mut Context<'_>, command: &CatalogSet) -> CommandRes
             );
         }
     }
-    let fleet = previous
-        .filter(|previous| previous.successor == command.successor)
-        .and_then(|previous| previous.fleet.clone());
-    let support = command.support;
-    let successor = command.successor;
-    record::replace(
-        context.tables,
-        previous,
-        &CatalogEntry { template: template.id, revision: context.index, support, successor, fleet },
-    );
+    // A fleet upgrade belongs to one successor.
+    let fleet = match previous {
+        Some(previous) if previous.successor == command.successor => previous.fleet.clone(),
+        _ => None,
+    };
+    let entry = CatalogEntry {
+        template: template.id,
+        revision: context.index,
+        support: command.support,
+        successor: command.successor,
+        fleet,
+    };
+    record::replace(context.tables, previous, &entry);
     context.event(EventDraft::template(&template, "updated").detail(command.support().word()));
     done_to(template.id.bytes(), context.index)
 }
@@ -79,25 +81,30 @@ pub(crate) fn remove(context: &mut Context<'_>, template: TemplateId) -> Result<
         );
         return refuse(Class::Invalid, "template-referenced", message);
     }
-    all.iter()
-        .filter(|entry| entry.template == template)
-        .for_each(|entry| record::delete(context.tables, entry));
+    if let Some(entry) = all.iter().find(|entry| entry.template == template) {
+        record::delete(context.tables, entry);
+    }
     Ok(())
 }
 
 /// Describes a template that has this state.
 fn describe(context: &Context<'_>, template: TemplateId, support: Support) -> Result<Option<String>, Fault> {
-    let describe = |entry: CatalogEntry| {
-        let advice =
-            entry.successor.map(|successor| format!("; its successor is {successor}")).unwrap_or_default();
-        format!("template {template} is {}{advice}", support.word())
+    let Some(entry) = entry(context.tables, template)? else { return Ok(None) };
+    if entry.support() != support {
+        return Ok(None);
+    }
+    let advice = match entry.successor {
+        Some(successor) => format!("; its successor is {successor}"),
+        None => String::new(),
     };
-    Ok(entry(context.tables, template)?.filter(|entry| entry.support() == support).map(describe))
+    Ok(Some(format!("template {template} is {}{advice}", support.word())))
 }
 
 pub(crate) fn ensure_not_expired(context: &Context<'_>, template: TemplateId) -> Result<(), Abort> {
-    describe(context, template, Support::Expired)?
-        .map_or(Ok(()), |message| refuse(Class::Invalid, "template-expired", message))
+    match describe(context, template, Support::Expired)? {
+        Some(message) => refuse(Class::Invalid, "template-expired", message),
+        None => Ok(()),
+    }
 }
 
 pub(crate) fn warn_if_deprecated(

@@ -23,10 +23,8 @@ use crate::{
     command::{ClusterUpgrade, FleetAdvance, FleetSet, WaveMember},
     context::{Abort, CommandResult, Context, check_revision, done_to, refuse},
     event::{EventDraft, Verdict},
-    id::{ClusterId, NodeGroupId, OperationId, TemplateId},
-    meta,
-    nodegroup::{self, NodeGroup},
-    operation,
+    id::{ClusterId, NodeGroupId, TemplateId},
+    meta, nodegroup, operation,
     outcome::Class,
     record::{self, Index},
     tables::{Fault, View},
@@ -54,6 +52,14 @@ pub struct Limits {
     /// all projects.
     #[prost(uint32, tag = "3")]
     pub max_failures: u32,
+}
+
+impl Limits {
+    fn are_valid(&self) -> bool {
+        (1..=self.max_wave).contains(&self.first_wave)
+            && self.max_wave <= MAX_LIMIT
+            && self.max_failures <= MAX_LIMIT
+    }
 }
 
 /// The progress of a fleet upgrade since it was last started.
@@ -163,22 +169,23 @@ impl Fleet {
         let mut wave = self.count_ended(view, wave, isolates)?;
         let mut delayed = self.count_ended(view, delayed, isolates)?;
         // Upgrades that hang in several projects may be the image's fault, and are waited for.
-        let active = BTreeSet::from_iter(
-            wave.iter().chain(&delayed).filter(|open| !open.is_paused).map(|open| &open.project),
-        );
+        let unpaused = wave.iter().chain(&delayed).filter(|open| !open.is_paused);
+        let active: BTreeSet<&String> = unpaused.map(|open| &open.project).collect();
         let is_late = |open: &Open| {
             open.is_paused || (active.len() == 1 && now_ms >= open.accepted_ms.saturating_add(PATIENCE_MS))
         };
         if isolates && wave.iter().all(is_late) && wave.len() + delayed.len() <= MAX_DELAYED {
             delayed.append(&mut wave);
         }
-        [self.wave, self.delayed] = [&wave, &delayed].map(|all| all.iter().map(|open| open.member).collect());
-        self.delayed_projects =
-            Vec::from_iter(BTreeSet::from_iter(delayed.into_iter().map(|open| open.project)));
+        self.wave = wave.iter().map(|open| open.member).collect();
+        self.delayed = delayed.iter().map(|open| open.member).collect();
+        let delayed_projects: BTreeSet<String> = delayed.into_iter().map(|open| open.project).collect();
+        self.delayed_projects = Vec::from_iter(delayed_projects);
+
+        // The failures of the project that has most do not count, so that no tenant can halt the others.
         let excused = self.failures.values().copied().max().unwrap_or_default();
-        if self.state() == State::Running
-            && self.failed.len() > self.limits.max_failures.saturating_add(excused) as usize
-        {
+        let tolerated = self.limits.max_failures.saturating_add(excused) as usize;
+        if self.state() == State::Running && self.failed.len() > tolerated {
             self.set_state(State::Halted);
         }
         Ok(())
@@ -195,15 +202,18 @@ impl Fleet {
         for member in members {
             // An operation that has been pruned from the history leaves no evidence of success.
             let Some(operation) = operation::query::by_id(view, member.operation)? else {
-                match cluster::query::by_id(view, member.cluster)? {
-                    None if isolates => {}
-                    cluster => {
-                        self.fail(member, cluster.filter(|_| isolates).map(|cluster| cluster.project_id))
-                    }
+                let cluster = cluster::query::by_id(view, member.cluster)?;
+                if !isolates {
+                    self.fail(member, None);
+                } else if let Some(cluster) = cluster {
+                    self.fail(member, Some(cluster.project_id));
                 }
                 continue;
             };
-            let group = operation.group.map(|id| nodegroup::query::by_id(view, id)).transpose()?.flatten();
+            let group = match operation.group {
+                Some(id) => nodegroup::query::by_id(view, id)?,
+                None => None,
+            };
             match operation.state() {
                 operation::State::Open => {
                     open.push(Open {
@@ -277,58 +287,66 @@ pub fn eligibility(
     cluster: &Cluster,
     wall_ms: u64,
 ) -> Result<Eligibility, Fault> {
-    let image = |id: Option<TemplateId>| {
-        Ok(id
-            .map(|id| template::query::by_id(view, id))
-            .transpose()?
-            .flatten()
-            .map(|found| found.spec.image_id))
+    let old = image_of(view, entry.template)?;
+    let new = match entry.successor {
+        Some(successor) => image_of(view, successor)?,
+        None => None,
     };
-    let old: Option<String> = image(Some(entry.template))?;
-    let new: Option<String> = image(entry.successor)?;
     let mut groups = nodegroup::query::of_cluster(view, cluster.id)?;
     groups.retain(|group| !group.is_default && !group.leaves());
-    let lags = |group: &&NodeGroup| group.image_id == old && old != new;
-    let group = match groups.iter().find(lags) {
-        _ if cluster.template_id == entry.template => None,
-        Some(group) if Some(cluster.template_id) == entry.successor => Some(group.id),
-        _ => return Ok(Eligibility::Done),
+    let lagging = groups.iter().find(|group| group.image_id == old && old != new);
+    let group = if cluster.template_id == entry.template {
+        None
+    } else if let Some(group) = lagging
+        && Some(cluster.template_id) == entry.successor
+    {
+        Some(group.id)
+    } else {
+        return Ok(Eligibility::Done);
     };
-    let observed = cluster.observed.as_ref();
-    let running = observed.and_then(|observed| KubeVersion::parse(observed.coe_version.as_deref()?));
-    let target = entry.fleet.as_ref().and_then(|fleet| KubeVersion::parse(&fleet.kube_version));
-    Ok(Eligibility::Waiting(
-        match cluster.wanted.labels.get(window::LABEL).and_then(|text| Window::parse(text)) {
-            None => "has no maintenance window",
-            Some(_) if !cluster.permits(cluster::adoption::Need::Whole) => "is being adopted from Magnum",
-            Some(_) if cluster.status().in_progress() => "has an operation in progress",
-            Some(_) if cluster.status().failed() => "has a failed operation",
-            Some(_) if observed.and_then(|observed| observed.health) != Some(Health::Healthy.into()) => {
-                "is not healthy"
-            }
-            Some(_)
-                if running.zip(target).is_none_or(|(from, to)| skew::check_upgrade(from, to).is_err()) =>
-            {
-                "runs an unsuitable version"
-            }
-            Some(_) if group.is_none() && groups.iter().any(|group| group.image_id != old) => {
-                "has a node group with another image"
-            }
-            Some(_) if entry.fleet.as_ref().is_some_and(|fleet| fleet.has_stopped(&cluster.project_id)) => {
-                "is in a project with too many failed upgrades"
-            }
-            Some(_)
-                if entry
-                    .fleet
-                    .as_ref()
-                    .is_some_and(|fleet| fleet.delayed_projects.contains(&cluster.project_id)) =>
-            {
-                "is in a project with a paused or slow upgrade"
-            }
-            Some(window) if !window.admits(wall_ms) => "is outside its window",
-            Some(_) => return Ok(Eligibility::Due(group)),
-        },
-    ))
+
+    let Some(window) = cluster.wanted.labels.get(window::LABEL).and_then(|text| Window::parse(text)) else {
+        return Ok(Eligibility::Waiting("has no maintenance window"));
+    };
+    let fleet = entry.fleet.as_ref();
+    let health = cluster.observed.as_ref().and_then(|observed| observed.health);
+    let reason = if !cluster.permits(cluster::adoption::Need::Whole) {
+        "is being adopted from Magnum"
+    } else if cluster.status().in_progress() {
+        "has an operation in progress"
+    } else if cluster.status().failed() {
+        "has a failed operation"
+    } else if health != Some(Health::Healthy.into()) {
+        "is not healthy"
+    } else if !has_suitable_version(cluster, fleet) {
+        "runs an unsuitable version"
+    } else if group.is_none() && groups.iter().any(|group| group.image_id != old) {
+        "has a node group with another image"
+    } else if fleet.is_some_and(|fleet| fleet.has_stopped(&cluster.project_id)) {
+        "is in a project with too many failed upgrades"
+    } else if fleet.is_some_and(|fleet| fleet.delayed_projects.contains(&cluster.project_id)) {
+        "is in a project with a paused or slow upgrade"
+    } else if !window.admits(wall_ms) {
+        "is outside its window"
+    } else {
+        return Ok(Eligibility::Due(group));
+    };
+    Ok(Eligibility::Waiting(reason))
+}
+
+fn image_of(view: &(impl View + ?Sized), id: TemplateId) -> Result<Option<String>, Fault> {
+    Ok(template::query::by_id(view, id)?.map(|template| template.spec.image_id))
+}
+
+/// Whether the versions of the cluster and of the fleet upgrade are known, and one can follow the other.
+fn has_suitable_version(cluster: &Cluster, fleet: Option<&Fleet>) -> bool {
+    let running = cluster.observed.as_ref().and_then(|observed| observed.coe_version.as_deref());
+    let running = running.and_then(KubeVersion::parse);
+    let target = fleet.and_then(|fleet| KubeVersion::parse(&fleet.kube_version));
+    match (running, target) {
+        (Some(running), Some(target)) => skew::check_upgrade(running, target).is_ok(),
+        _ => false,
+    }
 }
 
 fn find(
@@ -336,30 +354,22 @@ fn find(
     template: TemplateId,
     revision: u64,
 ) -> Result<(CatalogEntry, TemplateId), Abort> {
-    let Some((successor, entry)) =
-        entry(context.tables, template)?.and_then(|entry| Some((entry.successor?, entry)))
-    else {
-        return refuse(
-            Class::Conflict,
-            "successor-missing",
-            format!("the version catalog names no successor of template {template}"),
-        );
-    };
-    check_revision(revision, entry.revision)?;
-    Ok((entry, successor))
+    if let Some(entry) = entry(context.tables, template)?
+        && let Some(successor) = entry.successor
+    {
+        check_revision(revision, entry.revision)?;
+        return Ok((entry, successor));
+    }
+    let message = format!("the version catalog names no successor of template {template}");
+    refuse(Class::Conflict, "successor-missing", message)
 }
 
 fn store(context: &mut Context<'_>, previous: &CatalogEntry, fleet: Fleet) -> CommandResult {
-    let has_failure = previous
-        .fleet
-        .as_ref()
-        .is_some_and(|before| !fleet.failures.is_empty() && before.failures != fleet.failures);
-    if has_failure
-        || previous
-            .fleet
-            .as_ref()
-            .is_none_or(|before| (before.state, before.waves) != (fleet.state, fleet.waves))
-    {
+    let before = previous.fleet.as_ref();
+    let has_failure =
+        before.is_some_and(|before| !fleet.failures.is_empty() && before.failures != fleet.failures);
+    let has_advanced = before.is_none_or(|before| before.state != fleet.state || before.waves != fleet.waves);
+    if has_failure || has_advanced {
         let detail = format!(
             "{}: {} waves, {} succeeded, {} failed",
             fleet.state().word(),
@@ -369,17 +379,11 @@ fn store(context: &mut Context<'_>, previous: &CatalogEntry, fleet: Fleet) -> Co
         );
         let verdict =
             if has_failure || fleet.state() == State::Halted { Verdict::Failure } else { Verdict::Success };
-        context.event(
-            EventDraft::operators("fleet", previous.template.to_string(), "updated")
-                .detail(detail)
-                .verdict(verdict),
-        );
+        let draft = EventDraft::operators("fleet", previous.template.to_string(), "updated");
+        context.event(draft.detail(detail).verdict(verdict));
     }
-    record::replace(
-        context.tables,
-        Some(previous),
-        &CatalogEntry { revision: context.index, fleet: Some(fleet), ..previous.clone() },
-    );
+    let entry = CatalogEntry { revision: context.index, fleet: Some(fleet), ..previous.clone() };
+    record::replace(context.tables, Some(previous), &entry);
     done_to(previous.template.bytes(), context.index)
 }
 
@@ -403,11 +407,7 @@ pub(crate) fn set(context: &mut Context<'_>, command: FleetSet) -> CommandResult
                 "a wave is still running; try again when it has ended",
             );
         }
-        (Some(limits), _)
-            if limits.first_wave == 0
-                || limits.first_wave > limits.max_wave
-                || limits.max_wave.max(limits.max_failures) > MAX_LIMIT =>
-        {
+        (Some(limits), _) if !limits.are_valid() => {
             return refuse(
                 Class::Invalid,
                 "limits-invalid",
@@ -432,13 +432,16 @@ pub(crate) fn advance(context: &mut Context<'_>, command: &FleetAdvance) -> Comm
     let counted = CatalogEntry { fleet: Some(fleet.clone()), ..entry.clone() };
     if fleet.state() == State::Running && fleet.wave.is_empty() {
         for candidate in &command.candidates {
-            if fleet.wave.len() < fleet.wave_size()
-                && start(context, (&counted, successor), candidate.cluster, candidate.operation)?
-            {
+            if fleet.wave.len() >= fleet.wave_size() {
+                break;
+            }
+            if start(context, &counted, successor, candidate)? {
                 fleet.wave.push(*candidate);
             }
         }
-        fleet.waves = fleet.waves.saturating_add((!fleet.wave.is_empty()).into());
+        if !fleet.wave.is_empty() {
+            fleet.waves = fleet.waves.saturating_add(1);
+        }
     }
     store(context, &entry, fleet)
 }
@@ -446,10 +449,11 @@ pub(crate) fn advance(context: &mut Context<'_>, command: &FleetAdvance) -> Comm
 /// Returns whether the cluster was due, and its upgrade has started.
 fn start(
     context: &mut Context<'_>,
-    (entry, template): (&CatalogEntry, TemplateId),
-    id: ClusterId,
-    operation: OperationId,
+    entry: &CatalogEntry,
+    template: TemplateId,
+    candidate: &WaveMember,
 ) -> Result<bool, Fault> {
+    let WaveMember { cluster: id, operation } = *candidate;
     let Some(cluster) = cluster::query::by_id(context.tables, id)? else { return Ok(false) };
     let Eligibility::Due(group) = eligibility(context.tables, entry, &cluster, context.wall_ms)? else {
         return Ok(false);
@@ -469,7 +473,8 @@ fn start(
         ..ClusterUpgrade::default()
     };
     match cluster::upgrade::upgrade(context, &command) {
+        Ok(_) => Ok(true),
+        Err(Abort::Refused(_)) => Ok(false),
         Err(Abort::Fault(fault)) => Err(fault),
-        result => Ok(result.is_ok()),
     }
 }

@@ -55,18 +55,12 @@ fn conclude(
 ) -> Result<(), Fault> {
     let succeeded = end.state == State::Succeeded;
     if operation.rollback_of.is_some() {
-        let (status, reason) = if succeeded {
-            (Status::RollbackComplete, &cluster.status_reason)
-        } else {
-            (Status::RollbackFailed, &end.reason)
-        };
-        return set_final_status(
-            context,
-            cluster,
-            operation,
-            status,
-            &End { reason: reason.clone(), ..end.clone() },
-        );
+        if !succeeded {
+            return set_final_status(context, cluster, operation, Status::RollbackFailed, end);
+        }
+        // The cluster keeps the reason of the failure that caused the rollback.
+        let end = End { reason: cluster.status_reason.clone(), ..end.clone() };
+        return set_final_status(context, cluster, operation, Status::RollbackComplete, &end);
     }
     let status = match (operation.kind(), succeeded) {
         (kind, true) if kind.updates() => Status::UpdateComplete,
@@ -77,7 +71,9 @@ fn conclude(
     };
     if status == Status::UpdateFailed {
         sizes::settle(context, operation)?;
-        if let Some(node_count) = operation.previous_node_count.filter(|_| operation.group_changes.is_empty())
+        // An operation from below cluster version 7 records only the size of its own group.
+        if operation.group_changes.is_empty()
+            && let Some(node_count) = operation.previous_node_count
         {
             resize::set_node_count(context, cluster, operation.group, node_count)?;
         }
@@ -93,10 +89,12 @@ fn set_final_status(
     status: Status,
     end: &End,
 ) -> Result<(), Fault> {
-    let earlier_failure = operation.earlier_failure.clone().filter(|_| end.state == State::Succeeded);
+    let succeeded = end.state == State::Succeeded;
+    let earlier_failure = if succeeded { operation.earlier_failure.clone() } else { None };
+    let cluster_status = if earlier_failure.is_some() { Status::UpdateFailed } else { status };
     let mut cluster = Cluster {
         revision: context.index,
-        status: if earlier_failure.is_some() { Status::UpdateFailed } else { status }.into(),
+        status: cluster_status.into(),
         status_reason: earlier_failure.or_else(|| end.reason.clone()),
         operation: None,
         queued_operation: None,
@@ -104,7 +102,7 @@ fn set_final_status(
         updated_ms: Some(context.wall_ms),
         ..previous.clone()
     };
-    if end.state == State::Succeeded {
+    if succeeded {
         match operation.kind() {
             Kind::ClusterUpgrade => cluster = upgrade::commit(context, cluster, operation)?,
             Kind::ClusterChange => change::commit(context, &mut cluster, operation)?,
@@ -125,19 +123,10 @@ fn set_final_status(
     }
     record::replace(context.tables, Some(previous), &cluster);
     context.changes.push(Change::Cluster(cluster.id));
-    context.event(
-        EventDraft::cluster(&cluster, "status")
-            .of(operation)
-            .because(cluster.status_reason.as_deref())
-            .epoch(end.epoch),
-    );
+    let draft = EventDraft::cluster(&cluster, "status").of(operation);
+    context.event(draft.because(cluster.status_reason.as_deref()).epoch(end.epoch));
     if operation.rollback_of.is_none() && (operation.kind().groups() || !operation.group_changes.is_empty()) {
-        return nodegroup::apply::finish_changes(
-            context,
-            &cluster,
-            end.state == State::Succeeded,
-            end.reason.as_deref(),
-        );
+        return nodegroup::apply::finish_changes(context, &cluster, succeeded, end.reason.as_deref());
     }
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let target = groups.iter().find(|group| resize::is_target(operation.group, group));

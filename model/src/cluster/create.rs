@@ -90,6 +90,7 @@ pub(crate) fn accepted(cluster: &Cluster, operation: OperationId) -> Done {
 /// Creates a cluster.
 pub(crate) fn create(context: &mut Context<'_>, command: &ClusterCreate) -> CommandResult {
     let template = validate(context, command)?;
+    let resolved = if context.is_open(Gate::ResolvedIds) { command.resolved.clone() } else { None };
     let cluster = Cluster {
         id: command.id,
         serial: context.serial(|meta| &mut meta.clusters),
@@ -105,18 +106,17 @@ pub(crate) fn create(context: &mut Context<'_>, command: &ClusterCreate) -> Comm
         status_reason: None,
         operation: Some(command.operation),
         created_ms: context.wall_ms,
-        resolved: command.resolved.clone().filter(|_| context.is_open(Gate::ResolvedIds)),
+        resolved,
         ..Cluster::default()
     };
     record::replace(context.tables, None, &cluster);
     quota::Usage::increment(context.tables, &cluster.project_id)?;
     context.changes.push(Change::Cluster(cluster.id));
     context.event(EventDraft::cluster(&cluster, "created"));
-    for group in
-        [master(context, command, &cluster, &template), worker(context, command, &cluster, &template)]
-    {
-        record::replace(context.tables, None, &group);
-    }
+    let masters = master(context, command, &cluster, &template);
+    let workers = worker(context, command, &cluster, &template);
+    record::replace(context.tables, None, &masters);
+    record::replace(context.tables, None, &workers);
     if let Some(secrets) = &command.secrets {
         cluster_secrets::begin(context, cluster.id, secrets)?;
     }
@@ -170,12 +170,8 @@ fn validate(context: &Context<'_>, command: &ClusterCreate) -> Result<Template, 
         );
     };
     if let Some(secrets) = &command.secrets {
-        cluster_secrets::validate_secrets(
-            context,
-            command.id,
-            secrets,
-            ExpectedCas::Purposes(Purpose::of(&template.spec.coe)),
-        )?;
+        let expected = ExpectedCas::Purposes(Purpose::of(&template.spec.coe));
+        cluster_secrets::validate_secrets(context, command.id, secrets, expected)?;
     }
     ensure_within_quota(context, command)?;
     if template.spec.hidden && !context.actor.all_projects {
@@ -244,7 +240,7 @@ fn worker(
         role: ROLE_WORKER.to_owned(),
         node_count: command.node_count,
         min_node_count: least,
-        max_node_count: command.max_node_count.filter(|_| context.is_open(Gate::Autoscaling)),
+        max_node_count: if context.is_open(Gate::Autoscaling) { command.max_node_count } else { None },
         flavor_id: cluster.wanted.flavor_id.clone(),
         resolved_flavor: cluster.resolved.as_ref().and_then(|ids| ids.flavor.clone()),
         ..group(context, command.worker_group, cluster, template)

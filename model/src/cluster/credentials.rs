@@ -30,7 +30,7 @@ pub(crate) fn rotate(context: &mut Context<'_>, command: &ClusterCredentials) ->
     if let Some(secrets) = &command.secrets {
         validate_secrets(context, command.id, secrets, ExpectedCas::None)?;
     }
-    start(context, command.id, (command.operation, None), command.secrets.as_ref())
+    start(context, command.id, command.operation, None, command.secrets.as_ref())
 }
 
 /// Returns the updated cluster and the number of the new credentials. `old` is the operation being retried.
@@ -47,13 +47,14 @@ pub(crate) fn retry(
     id: OperationId,
     secrets: Option<&Secrets>,
 ) -> CommandResult {
-    start(context, old.cluster, (id, Some(old)), secrets)
+    start(context, old.cluster, id, Some(old), secrets)
 }
 
 fn start(
     context: &mut Context<'_>,
     cluster: ClusterId,
-    (id, old): (OperationId, Option<&Operation>),
+    id: OperationId,
+    old: Option<&Operation>,
     secrets: Option<&Secrets>,
 ) -> CommandResult {
     let previous = visible(context, cluster)?;
@@ -62,11 +63,14 @@ fn start(
     let (counted, credentials) = assign_credentials_number(previous, old);
     let cluster = begin(context, &counted, Status::UpdateInProgress, id);
     set_group_status(context, &cluster, Status::UpdateInProgress, None, |group| group.is_default)?;
+    // The order matters: a delegation raises the number of trustees.
+    let trustor = cluster_secrets::apply::delegate(context, cluster.id, secrets)?;
+    let returns = cluster_secrets::query::trustees(context.tables, cluster.id)? > 1;
     let request = Request {
         retry_of: old.map(|old| old.id),
         credentials,
-        trustor: cluster_secrets::apply::delegate(context, cluster.id, secrets)?,
-        returns: cluster_secrets::query::trustees(context.tables, cluster.id)? > 1,
+        trustor,
+        returns,
         ..Request::new(id, &cluster, Kind::ClusterCredentials, timeout_ms(&cluster.wanted))
     };
     operation::accept(context, request)?;

@@ -34,7 +34,8 @@ pub(crate) fn delete(context: &mut Context<'_>, command: &ClusterDelete) -> Comm
 pub(crate) fn delete_many(context: &mut Context<'_>, command: &ClustersDelete) -> CommandResult {
     let mut number = 0;
     for one in &command.deletes {
-        match guard::ensure(context, one.id, Need::Deletion).and_then(|()| delete(context, one)) {
+        let result = guard::ensure(context, one.id, Need::Deletion).and_then(|()| delete(context, one));
+        match result {
             Ok(_) => number += 1,
             Err(Abort::Refused(_)) => {}
             Err(fault @ Abort::Fault(_)) => return Err(fault),

@@ -229,7 +229,6 @@ impl Record for Cluster {
     }
     fn indexes(&self) -> Vec<(Index, Vec<u8>)> {
         let serial = self.serial.to_be_bytes();
-        let next = self.next_template_id.filter(|next| *next != self.template_id);
         let mut rows = vec![
             (Index::ClusterByProject, text_serial_key(&self.project_id, self.serial)),
             (Index::ClusterByProjectName, texts_serial_key(&self.project_id, &self.wanted.name, self.serial)),
@@ -237,7 +236,11 @@ impl Record for Cluster {
             (Index::ClusterByTemplate, self.template_id.bytes().to_vec()),
             (Index::ClusterBySerial, serial.to_vec()),
         ];
-        rows.extend(next.map(|next| (Index::ClusterByTemplate, next.bytes().to_vec())));
+        if let Some(next) = self.next_template_id
+            && next != self.template_id
+        {
+            rows.push((Index::ClusterByTemplate, next.bytes().to_vec()));
+        }
         rows
     }
 }

@@ -49,19 +49,15 @@ pub(crate) fn lapse(context: &mut Context<'_>, command: &HealthLapse) -> Command
     let mut number = 0;
     for lapsed in &command.clusters {
         let owner = ownership::query::of(context.tables, lapsed.cluster)?;
-        let Some(previous) = query::by_id(context.tables, lapsed.cluster)?
-            .filter(|_| owner.is_some_and(|row| row.epoch == lapsed.epoch))
-        else {
+        let Some(previous) = query::by_id(context.tables, lapsed.cluster)? else { continue };
+        if owner.is_none_or(|row| row.epoch != lapsed.epoch) {
             continue;
-        };
-        let Some(before) = previous
-            .observed
-            .clone()
-            .filter(|seen| seen.health.is_some() && seen.health() != Health::Unknown)
-        else {
+        }
+        let Some(before) = &previous.observed else { continue };
+        if before.health.is_none() || before.health() == Health::Unknown {
             continue;
-        };
-        let mut observed = Observed { at_ms: context.at_ms, ..before };
+        }
+        let mut observed = Observed { at_ms: context.at_ms, ..before.clone() };
         observed.set_health(Health::Unknown);
         observed.health_reason = BTreeMap::from([("api".to_owned(), lapsed.reason.clone())]);
         store_cluster(context, &previous, observed, 0, true);
@@ -83,7 +79,8 @@ fn store_cluster(
     epoch: u64,
     emit_event: bool,
 ) {
-    let health = observed.health.map(|_| observed.health().word());
+    let health = observed.health.is_some().then(|| observed.health().word());
+    let reason = first_problem(context, &observed);
     let cluster = Cluster {
         revision: context.index,
         observed: Some(observed),
@@ -93,17 +90,19 @@ fn store_cluster(
     record::replace(context.tables, Some(previous), &cluster);
     context.changes.push(Change::Cluster(cluster.id));
     if emit_event {
-        let mut parts = cluster.observed.iter().flat_map(|seen| &seen.health_reason);
-        let reason =
-            parts.find(|(_, state)| !matches!(state.as_str(), "ok" | "True")).map(|(part, state)| {
-                if part.ends_with(".Ready") && context.is_open(Gate::ObservedReasons) {
-                    format!("{part}: {state}")
-                } else {
-                    state.clone()
-                }
-            });
         let draft = EventDraft::cluster(&cluster, "observed").because(reason.as_deref()).epoch(epoch);
         context.event(draft.outlook(health));
+    }
+}
+
+/// Describes the first component that is not well.
+fn first_problem(context: &Context<'_>, observed: &Observed) -> Option<String> {
+    let is_well = |state: &str| matches!(state, "ok" | "True");
+    let (part, state) = observed.health_reason.iter().find(|(_, state)| !is_well(state))?;
+    if part.ends_with(".Ready") && context.is_open(Gate::ObservedReasons) {
+        Some(format!("{part}: {state}"))
+    } else {
+        Some(state.clone())
     }
 }
 
@@ -137,8 +136,8 @@ fn observe_groups(context: &mut Context<'_>, cluster: &Cluster, seen: &Observati
     }
     let mut changed = false;
     for previous in nodegroup::query::of_cluster(context.tables, cluster.id)? {
-        if let Some(id) =
-            seen.group_backend_ids.get(&previous.name).filter(|id| previous.backend_id.as_ref() != Some(id))
+        if let Some(id) = seen.group_backend_ids.get(&previous.name)
+            && previous.backend_id.as_ref() != Some(id)
         {
             let group =
                 NodeGroup { revision: context.index, backend_id: Some(id.clone()), ..previous.clone() };
@@ -169,9 +168,10 @@ fn set_group_addresses(
     } else {
         node::query::of_cluster(context.tables, cluster.id)?.into()
     };
-    for previous in
-        nodegroup::query::of_cluster(context.tables, cluster.id)?.into_iter().filter(|group| group.is_default)
-    {
+    for previous in nodegroup::query::of_cluster(context.tables, cluster.id)? {
+        if !previous.is_default {
+            continue;
+        }
         let addresses =
             if previous.role == ROLE_MASTER { &observed.master_addresses } else { &observed.node_addresses };
         let elsewhere =
@@ -220,7 +220,8 @@ fn observe_container(
 fn store(context: &mut Context<'_>, previous: &Container, container: &Container, epoch: u64) {
     record::replace(context.tables, Some(previous), container);
     context.changes.push(Change::Container(container.id, container.cluster));
-    let reason = container.status_reason.as_deref().filter(|_| context.is_open(Gate::ObservedReasons));
+    let reason =
+        if context.is_open(Gate::ObservedReasons) { container.status_reason.as_deref() } else { None };
     context.event(EventDraft::container(container, "observed").because(reason).epoch(epoch));
 }
 
@@ -255,10 +256,16 @@ fn observe_node(
         // The ID belongs to another cluster. Node IDs are derived, so this is the owner's mistake; ignore it.
         return Ok(false);
     }
+    // A failure keeps its start and its healing for as long as the node stays unready.
     let failing = previous.as_ref().filter(|previous| previous.not_ready && seen.not_ready);
+    let not_ready_ms = match failing {
+        Some(previous) => previous.not_ready_ms,
+        // 0 means ready.
+        None if seen.not_ready => context.at_ms.max(1),
+        None => 0,
+    };
     let mut node = Node {
-        not_ready_ms: failing
-            .map_or(if seen.not_ready { context.at_ms.max(1) } else { 0 }, |previous| previous.not_ready_ms),
+        not_ready_ms,
         healed_by: failing.and_then(|previous| previous.healed_by),
         serial: previous.as_ref().map_or(0, |previous| previous.serial),
         revision: previous.as_ref().map_or(0, |previous| previous.revision),

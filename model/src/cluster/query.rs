@@ -27,13 +27,9 @@ pub fn find(
         }
         Ident::Name(name) => {
             let fits = |cluster: &Cluster| cluster.wanted.name == name && scope.sees(&cluster.project_id);
-            Ok(Found::of(record::named_in(
-                view,
-                scope,
-                (Index::ClusterByName, Index::ClusterByProjectName),
-                name,
-                fits,
-            )?))
+            let indexes = (Index::ClusterByName, Index::ClusterByProjectName);
+            let found = record::named_in(view, scope, indexes, name, fits)?;
+            Ok(Found::of(found))
         }
     }
 }

@@ -64,12 +64,15 @@ pub(crate) fn resize(context: &mut Context<'_>, command: &ClusterResize) -> Comm
         retry_of: None,
         rollback: None,
     };
-    submit(context, (&cluster, cluster.clone()), &target)
+    submit(context, &cluster, cluster.clone(), &target)
 }
 
 /// Returns whether `group` is the target of a resize; `None` means `default-worker`.
 pub(crate) fn is_target(target: Option<NodeGroupId>, group: &NodeGroup) -> bool {
-    target.map_or(group.name == DEFAULT_WORKER, |id| group.id == id)
+    match target {
+        Some(id) => group.id == id,
+        None => group.name == DEFAULT_WORKER,
+    }
 }
 
 /// Returns the target node group.
@@ -116,11 +119,12 @@ fn validate_size(group: &NodeGroup, node_count: u32) -> Result<(), Abort> {
 /// Accepts a resize. `cluster` is `previous` with the other changes of the same request.
 pub(crate) fn submit(
     context: &mut Context<'_>,
-    (previous, cluster): (&Cluster, Cluster),
+    previous: &Cluster,
+    cluster: Cluster,
     target: &Target<'_>,
 ) -> CommandResult {
     if !context.is_open(Gate::MergedGroupChanges) {
-        return legacy::resize::lead(context, (previous, cluster), target);
+        return legacy::resize::lead(context, previous, cluster, target);
     }
     let before = group(context, previous, target.group)?;
     validate_size(&before, target.node_count)?;

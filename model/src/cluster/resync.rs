@@ -42,12 +42,8 @@ pub struct Findings {
 }
 
 pub(crate) fn resync(context: &mut Context<'_>, command: ClusterResync) -> CommandResult {
-    let ClusterResync {
-        id,
-        expected_revision,
-        findings: Findings { epoch, rows, groups, image, notes },
-        template,
-    } = command;
+    let ClusterResync { id, expected_revision, findings, template } = command;
+    let Findings { epoch, rows, groups, image, notes } = findings;
     let previous = visible(context, id)?;
     check_revision(expected_revision, previous.revision)?;
     if previous.operation.is_some() {
@@ -73,9 +69,8 @@ pub(crate) fn resync(context: &mut Context<'_>, command: ClusterResync) -> Comma
             None => add_group(context, &cluster, found)?,
         }
     }
-    if let Some(group) =
-        nodegroup::query::of_cluster(context.tables, id)?.into_iter().find(|group| group.is_default)
-    {
+    let stored = nodegroup::query::of_cluster(context.tables, id)?;
+    if let Some(group) = stored.iter().find(|group| group.is_default) {
         let upgrade = Operation {
             template,
             group: Some(group.id),
@@ -116,16 +111,18 @@ fn update_group(context: &mut Context<'_>, cluster: &mut Cluster, previous: &Nod
         group.resolved_image = found.resolved_image;
     }
     if found.resolved_flavor != previous.resolved_flavor {
-        let flavor = (found.flavor_id, found.resolved_flavor);
         if group.is_default {
-            let spec = &mut cluster.wanted;
             let resolved = cluster.resolved.get_or_insert_default();
-            match group.role == ROLE_MASTER {
-                true => (spec.master_flavor_id, resolved.master_flavor) = flavor.clone(),
-                false => (spec.flavor_id, resolved.flavor) = flavor.clone(),
+            if group.role == ROLE_MASTER {
+                cluster.wanted.master_flavor_id.clone_from(&found.flavor_id);
+                resolved.master_flavor.clone_from(&found.resolved_flavor);
+            } else {
+                cluster.wanted.flavor_id.clone_from(&found.flavor_id);
+                resolved.flavor.clone_from(&found.resolved_flavor);
             }
         }
-        (group.flavor_id, group.resolved_flavor) = flavor;
+        group.flavor_id = found.flavor_id;
+        group.resolved_flavor = found.resolved_flavor;
     }
     nodegroup::apply::store(context, previous, group);
 }
@@ -134,8 +131,8 @@ fn add_group(context: &mut Context<'_>, cluster: &Cluster, found: NodeGroup) -> 
     counter::count(context.tables, Resource::NodeGroup, &cluster.project_id)?;
     // No later group may get the serial in these nodes' names. A tenant can choose those names, hence the
     // limit.
-    context.meta.node_groups =
-        context.meta.node_groups.max(found.former_serial.unwrap_or(0).min(u32::MAX.into()));
+    let former_serial = found.former_serial.unwrap_or(0).min(u32::MAX.into());
+    context.meta.node_groups = context.meta.node_groups.max(former_serial);
     let group = NodeGroup {
         serial: context.serial(|meta| &mut meta.node_groups),
         cluster: cluster.id,

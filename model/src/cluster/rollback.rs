@@ -21,7 +21,10 @@ use crate::{
 
 /// Starts the rollback of an operation that has just ended, if it failed and asked for one.
 pub(super) fn follow(context: &mut Context<'_>, ended: &Operation) -> Result<(), Fault> {
-    let (State::Failed, Some(id)) = (ended.state(), ended.rollback) else { return Ok(()) };
+    if ended.state() != State::Failed {
+        return Ok(());
+    }
+    let Some(id) = ended.rollback else { return Ok(()) };
     let Some(cluster) = query::by_id(context.tables, ended.cluster)? else { return Ok(()) };
     let back =
         |change: &GroupChange| GroupChange { node_count: Some(change.previous_node_count), ..change.clone() };
@@ -30,16 +33,21 @@ pub(super) fn follow(context: &mut Context<'_>, ended: &Operation) -> Result<(),
         |change: &&GroupChange| change.node_count.is_some() && change.status() == Status::UpdateInProgress;
     let group_changes: Vec<GroupChange> = ended.group_changes.iter().filter(resized).map(back).collect();
     let mut groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
-    groups.retain(|group| match ended.group_changes.is_empty() {
-        true => ended.previous_node_count.is_some() && is_target(ended.group, group),
-        false => group_changes.iter().any(|change| change.group == group.id),
-    });
-    let taken = record::exists::<Operation>(context.tables, id.bytes())?;
-    let Some(first) = groups.first().filter(|_| !taken) else { return Ok(()) };
+    if ended.group_changes.is_empty() {
+        // An operation from below cluster version 7 records only its own group.
+        groups.retain(|group| ended.previous_node_count.is_some() && is_target(ended.group, group));
+    } else {
+        groups.retain(|group| group_changes.iter().any(|change| change.group == group.id));
+    }
+    if record::exists::<Operation>(context.tables, id.bytes())? {
+        return Ok(());
+    }
+    let Some(first) = groups.first() else { return Ok(()) };
     let half_removed = ended.roll.as_ref().map(|roll| roll.batch.clone()).unwrap_or_default();
-    let waiting = match group_changes.is_empty() {
-        true => legacy::resize::condemned(context, first, (first.node_count, &[]), half_removed)?,
-        false => removal::select(context.tables, cluster.id, &group_changes, half_removed)?,
+    let waiting = if group_changes.is_empty() {
+        legacy::resize::condemned(context, first, first.node_count, &[], half_removed)?
+    } else {
+        removal::select(context.tables, cluster.id, &group_changes, half_removed)?
     };
     let begun = begin(context, &cluster, Status::RollbackInProgress, id);
     // The reason outlasts a successful rollback, to tell why the cluster does not have the requested size.
@@ -48,18 +56,14 @@ pub(super) fn follow(context: &mut Context<'_>, ended: &Operation) -> Result<(),
     let rolled_back = |other: &nodegroup::NodeGroup| groups.iter().any(|group| group.id == other.id);
     set_group_status(context, &cluster, Status::RollbackInProgress, ended.reason.as_deref(), rolled_back)?;
     let same_group = ended.kind().resizes() && is_target(ended.group, first);
+    let kind = if same_group { ended.kind() } else { Kind::ClusterResize };
     let request = Request {
         node_count: Some(first.node_count),
         rollback_of: Some(ended.id),
         group: if same_group { ended.group } else { Some(first.id) },
         roll: (!waiting.is_empty()).then(|| Rollout::new(0, waiting)),
         group_changes,
-        ..Request::new(
-            id,
-            &cluster,
-            if same_group { ended.kind() } else { Kind::ClusterResize },
-            timeout_ms(&cluster.wanted),
-        )
+        ..Request::new(id, &cluster, kind, timeout_ms(&cluster.wanted))
     };
     operation::accept(context, request)
 }

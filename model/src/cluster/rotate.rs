@@ -31,7 +31,7 @@ pub(crate) fn rotate(context: &mut Context<'_>, command: &ClusterRotate) -> Comm
     check_revision(command.expected_revision, cluster.revision)?;
     operation::ensure_unused_id(context, command.operation)?;
     validate_cas(context, &cluster, command.secrets.as_ref())?;
-    let done = start(context, command.id, (command.operation, None))?;
+    let done = start(context, command.id, command.operation, None)?;
     if let Some(secrets) = &command.secrets {
         cluster_secrets::apply::stage_cas(context, command.id, secrets)?;
     }
@@ -53,13 +53,14 @@ fn validate_cas(context: &Context<'_>, cluster: &Cluster, secrets: Option<&Secre
 
 /// Retries a rotation with the same CAs and credentials number.
 pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId) -> CommandResult {
-    start(context, old.cluster, (id, Some(old)))
+    start(context, old.cluster, id, Some(old))
 }
 
 fn start(
     context: &mut Context<'_>,
     cluster: ClusterId,
-    (id, old): (OperationId, Option<&Operation>),
+    id: OperationId,
+    old: Option<&Operation>,
 ) -> CommandResult {
     let previous = visible(context, cluster)?;
     ensure_idle(&previous)?;

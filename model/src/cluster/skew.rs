@@ -35,7 +35,10 @@ impl KubeVersion {
     /// Returns by how many minor versions this is newer than `other`; `None` if it is older or has another
     /// major version.
     pub fn minors_ahead_of(self, other: Self) -> Option<u16> {
-        self.minor.checked_sub(other.minor).filter(|_| self.major == other.major)
+        if self.major != other.major {
+            return None;
+        }
+        self.minor.checked_sub(other.minor)
     }
 }
 

@@ -53,7 +53,7 @@ pub(crate) fn update(context: &mut Context<'_>, command: &ClusterUpdate) -> Comm
             retry_of: None,
             rollback: command.rollback,
         };
-        return submit(context, (&previous, cluster), &target);
+        return submit(context, &previous, cluster, &target);
     }
     if cluster != previous {
         cluster.revision = context.index;

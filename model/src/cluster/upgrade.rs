@@ -54,15 +54,10 @@ pub(crate) fn upgrade(context: &mut Context<'_>, command: &ClusterUpgrade) -> Co
     let waiting = machines(context, &cluster, &group)?;
     // Nodes are compared with the target by their image's text, so a name and its ID would count as two
     // images.
-    let resolved_image = command.resolved_image.clone().filter(|_| group.resolved_image.is_some());
+    let resolved_image = if group.resolved_image.is_some() { command.resolved_image.clone() } else { None };
     let target = Target { group: &group, template: template.id, resolved_image };
-    let done = start(
-        context,
-        &cluster,
-        target,
-        Rollout::new(command.max_batch_size, waiting),
-        (command.operation, None),
-    )?;
+    let roll = Rollout::new(command.max_batch_size, waiting);
+    let done = start(context, &cluster, target, roll, command.operation, None)?;
     context.warn(&cluster, command.warning.as_deref());
     Ok(done)
 }
@@ -79,7 +74,7 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
         roll.resume()
     };
     let target = Target { group: &group, template: template.id, resolved_image: old.resolved_image.clone() };
-    start(context, &cluster, target, Rollout::new(roll.batch_max, waiting), (id, Some(old.id)))
+    start(context, &cluster, target, Rollout::new(roll.batch_max, waiting), id, Some(old.id))
 }
 
 /// Returns the nodes that the retry of `roll` works on.
@@ -95,17 +90,17 @@ pub(super) fn remaining(
 ) -> Result<Vec<Machine>, Fault> {
     let nodes = node::query::of_cluster(context.tables, cluster.id)?;
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
-    let unfinished =
-        roll.resume().into_iter().map(|machine| master::successor(&machine, &nodes).unwrap_or(machine));
-    let surplus = groups
-        .iter()
-        .filter(|group| includes(group))
-        .flat_map(|group| removal::failed_surplus(group, &nodes));
+    let mut machines = Vec::new();
+    for machine in roll.resume() {
+        machines.push(master::successor(&machine, &nodes).unwrap_or(machine));
+    }
+    for group in groups.iter().filter(|group| includes(group)) {
+        let surplus = removal::failed_surplus(group, &nodes);
+        machines.extend(surplus.into_iter().filter_map(Machine::of));
+    }
     let mut listed = BTreeSet::new();
-    Ok(unfinished
-        .chain(surplus.filter_map(Machine::of))
-        .filter(|machine| listed.insert(machine.external_id.clone()))
-        .collect())
+    machines.retain(|machine| listed.insert(machine.external_id.clone()));
+    Ok(machines)
 }
 
 /// Validates the upgrade and returns the target template.
@@ -166,10 +161,12 @@ fn machines(context: &Context<'_>, cluster: &Cluster, target: &NodeGroup) -> Res
 fn start(
     context: &mut Context<'_>,
     previous: &Cluster,
-    Target { group, template, resolved_image }: Target<'_>,
+    target: Target<'_>,
     roll: Rollout,
-    (id, retry_of): (OperationId, Option<OperationId>),
+    id: OperationId,
+    retry_of: Option<OperationId>,
 ) -> CommandResult {
+    let Target { group, template, resolved_image } = target;
     let begun = begin(context, previous, Status::UpdateInProgress, id);
     let cluster = Cluster { next_template_id: Some(template), ..begun.clone() };
     record::replace(context.tables, Some(&begun), &cluster);
@@ -192,20 +189,17 @@ pub(super) fn commit(
     cluster: Cluster,
     operation: &Operation,
 ) -> Result<Cluster, Fault> {
-    let Some(new) =
-        operation.template.map(|id| template::query::by_id(context.tables, id)).transpose()?.flatten()
-    else {
-        return Ok(cluster);
-    };
-    let old = template::query::by_id(context.tables, cluster.template_id)?
-        .map(|template| template.spec)
-        .unwrap_or_default();
+    let Some(id) = operation.template else { return Ok(cluster) };
+    let Some(new) = template::query::by_id(context.tables, id)? else { return Ok(cluster) };
+    let old = template::query::by_id(context.tables, cluster.template_id)?;
+    let old = old.map(|template| template.spec).unwrap_or_default();
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
-    let target = groups.iter().find(|group| Some(group.id) == operation.group).cloned();
+    let target = groups.iter().find(|group| Some(group.id) == operation.group);
     let sets_version = context.is_open(Gate::UpgradedKubeTag);
-    for previous in
-        groups.iter().filter(|group| target.as_ref().is_some_and(|target| is_target(target, group)))
-    {
+    for previous in &groups {
+        if !target.is_some_and(|target| is_target(target, previous)) {
+            continue;
+        }
         let mut group = NodeGroup {
             revision: context.index,
             image_id: Some(new.spec.image_id.clone()),
@@ -218,7 +212,7 @@ pub(super) fn commit(
     let mut cluster = Cluster { template_id: new.id, ..cluster };
     let masters = target.is_some_and(|target| target.is_default);
     relabel(&mut cluster.wanted.labels, &old, &new.spec, sets_version && masters);
-    if let Some(resolved) = cluster.resolved.as_mut().filter(|_| masters) {
+    if masters && let Some(resolved) = &mut cluster.resolved {
         resolved.image.clone_from(&operation.resolved_image);
     }
     Ok(cluster)

@@ -26,12 +26,28 @@ fn day(name: &str) -> Option<u64> {
     (0..).zip(DAYS).find_map(|(number, day)| name.eq_ignore_ascii_case(day).then_some(number))
 }
 
+fn two_digits(text: &str) -> Option<u64> {
+    // `parse` accepts a plus sign.
+    if text.len() != 2 || text.starts_with('+') {
+        return None;
+    }
+    text.parse().ok()
+}
+
 fn minute(time: &str) -> Option<u64> {
-    let number =
-        |digits: &str| digits.parse::<u64>().ok().filter(|_| digits.len() == 2 && !digits.starts_with('+'));
     let (hours, minutes) = time.split_once(':')?;
-    Some(number(hours)? * 60 + number(minutes).filter(|minutes| *minutes < 60)?)
-        .filter(|minute| *minute <= DAY_MINUTES)
+    let hours = two_digits(hours)?;
+    let minutes = two_digits(minutes)?;
+    let minute = hours * 60 + minutes;
+    (minutes < 60 && minute <= DAY_MINUTES).then_some(minute)
+}
+
+/// Parses `HH:MM-HH:MM` into two minutes of the day. Only the end may be `24:00`.
+fn period(times: &str) -> Option<(u64, u64)> {
+    let (start, end) = times.trim().split_once('-')?;
+    let start = minute(start)?;
+    let end = minute(end)?;
+    (start < DAY_MINUTES).then_some((start, end))
 }
 
 impl Window {
@@ -53,18 +69,17 @@ impl Window {
         }
         let (days, times) = text.trim().split_once(' ').unwrap_or(("mon-sun", text.trim()));
         let (first, last) = days.split_once('-').unwrap_or((days, days));
-        let times = times
-            .trim()
-            .split_once('-')
-            .and_then(|(start, end)| minute(start).filter(|start| *start < DAY_MINUTES).zip(minute(end)));
-        let (start_minute, end) =
-            times.ok_or("of the form [DAY[-DAY] ]HH:MM-HH:MM, such as 02:00-05:00 or Sat-Sun 22:00-04:00")?;
+        let (start_minute, end) = period(times)
+            .ok_or("of the form [DAY[-DAY] ]HH:MM-HH:MM, such as 02:00-05:00 or Sat-Sun 22:00-04:00")?;
         let (first_day, last_day) = day(first)
             .zip(day(last))
             .ok_or("on days that are written Mon, Tue, Wed, Thu, Fri, Sat or Sun")?;
         let minutes = if end < start_minute { end + DAY_MINUTES - start_minute } else { end - start_minute };
-        let window = Self { first_day, days: (last_day + 7 - first_day) % 7 + 1, start_minute, minutes };
-        if minutes < SHORTEST_MINUTES { Err("at least an hour long") } else { Ok(window) }
+        if minutes < SHORTEST_MINUTES {
+            return Err("at least an hour long");
+        }
+        let days = (last_day + 7 - first_day) % 7 + 1;
+        Ok(Self { first_day, days, start_minute, minutes })
     }
 
     fn contains(self, unix_ms: u64) -> bool {

@@ -14,7 +14,7 @@ use crate::{
     outcome::{Class, Done},
     record,
     tables::Fault,
-    version::{self, Gate},
+    version::Gate,
 };
 
 /// The CAs that a command must carry.
@@ -60,10 +60,8 @@ pub(crate) fn validate_secrets(
     if !whole || !complete {
         return refuse(Class::Invalid, "authorities-incomplete", Message::CasMissing);
     }
-    if secrets
-        .trustor
-        .as_ref()
-        .is_some_and(|trustor| trustor.token.bytes.is_empty() || trustor.password.bytes.is_empty())
+    if let Some(trustor) = &secrets.trustor
+        && (trustor.token.bytes.is_empty() || trustor.password.bytes.is_empty())
     {
         return refuse(Class::Invalid, "lender-incomplete", Message::TrustorIncomplete);
     }
@@ -127,18 +125,13 @@ pub(crate) fn stage_cas(
     Ok(())
 }
 
-/// Creates the staged CAs active after a successful rotation.
+/// Makes the staged CAs active after a successful rotation.
 pub(crate) fn activate_cas(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
-    if let Some(stored) = query::of(context.tables, cluster)?.filter(|stored| !stored.coming.is_empty()) {
-        put(
-            context,
-            ClusterSecrets {
-                authorities: stored.coming.clone(),
-                coming: Vec::new(),
-                warned_days: None,
-                ..stored
-            },
-        );
+    if let Some(stored) = query::of(context.tables, cluster)?
+        && !stored.coming.is_empty()
+    {
+        let authorities = stored.coming.clone();
+        put(context, ClusterSecrets { authorities, coming: Vec::new(), warned_days: None, ..stored });
     }
     Ok(())
 }
@@ -184,30 +177,24 @@ pub(crate) fn delegated(
 
 fn former_trusts(context: &Context<'_>, stored: &ClusterSecrets, replaced: Option<&Trust>) -> Vec<String> {
     const KEPT: usize = 8;
-    let replaced = replaced.filter(|_| Gate::TenantIsolation.is_open(version::of(&context.meta)));
-    replaced
-        .map(|trust| &trust.trust_id)
-        .into_iter()
-        .chain(&stored.former_trust_ids)
-        .take(KEPT)
-        .cloned()
-        .collect()
+    let mut ids = stored.former_trust_ids.clone();
+    if let Some(replaced) = replaced
+        && context.is_open(Gate::TenantIsolation)
+    {
+        ids.insert(0, replaced.trust_id.clone());
+    }
+    ids.truncate(KEPT);
+    ids
 }
 
 /// Makes the pending trust active, once the nodes have it.
 pub(crate) fn activate_trust(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
-    if let Some(stored) = query::of(context.tables, cluster)?.filter(|stored| stored.pending_trust.is_some())
+    if let Some(stored) = query::of(context.tables, cluster)?
+        && stored.pending_trust.is_some()
     {
         let former_trust_ids = former_trusts(context, &stored, stored.trust.as_ref());
-        put(
-            context,
-            ClusterSecrets {
-                trust: stored.pending_trust.clone(),
-                pending_trust: None,
-                former_trust_ids,
-                ..stored
-            },
-        );
+        let trust = stored.pending_trust.clone();
+        put(context, ClusterSecrets { trust, pending_trust: None, former_trust_ids, ..stored });
     }
     Ok(())
 }
@@ -249,13 +236,10 @@ pub(crate) fn rotate(context: &mut Context<'_>, command: &SecretsRotate) -> Comm
     let mut number = 0;
     for rewrapped in data_keys {
         if let Some(stored) = query::of(context.tables, rewrapped.cluster)?
-            .filter(|stored| stored.generation == rewrapped.generation)
+            && stored.generation == rewrapped.generation
         {
-            record::replace(
-                context.tables,
-                None,
-                &ClusterSecrets { data_key: rewrapped.data_key.clone(), ..stored },
-            );
+            let stored = ClusterSecrets { data_key: rewrapped.data_key.clone(), ..stored };
+            record::replace(context.tables, None, &stored);
             number += 1;
         }
     }

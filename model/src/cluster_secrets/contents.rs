@@ -114,14 +114,20 @@ pub(crate) fn reencrypt(context: &mut Context<'_>, command: SecretsReseal) -> Co
         *encrypted = anew.encrypted;
     }
     let Contents { cluster_secrets, pairs, delegating, containers, workloads } = contents;
-    record::put(
-        context.tables,
-        &ClusterSecrets { data_key, generation: cluster_secrets.generation + 1, ..cluster_secrets },
-    )?;
-    pairs.iter().try_for_each(|pair| record::put(context.tables, pair))?;
-    delegating.iter().try_for_each(|operation| record::put(context.tables, operation))?;
-    containers.iter().try_for_each(|container| record::put(context.tables, container))?;
-    workloads.iter().try_for_each(|workload| record::put(context.tables, workload))?;
+    let generation = cluster_secrets.generation + 1;
+    record::put(context.tables, &ClusterSecrets { data_key, generation, ..cluster_secrets })?;
+    for pair in &pairs {
+        record::put(context.tables, pair)?;
+    }
+    for operation in &delegating {
+        record::put(context.tables, operation)?;
+    }
+    for container in &containers {
+        record::put(context.tables, container)?;
+    }
+    for workload in &workloads {
+        record::put(context.tables, workload)?;
+    }
     context.event(EventDraft::operators("secrets", cluster.to_string(), "resealed"));
     done(context.index)
 }

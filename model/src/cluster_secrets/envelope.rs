@@ -164,9 +164,8 @@ pub(crate) fn validate_key(
     cluster: ClusterId,
     data_key: Option<&DataKey>,
 ) -> Result<(), Abort> {
-    data_key.map_or(Ok(()), |data_key| {
-        apply::validate_secrets(context, cluster, &secrets(data_key), ExpectedCas::None)
-    })
+    let Some(data_key) = data_key else { return Ok(()) };
+    apply::validate_secrets(context, cluster, &secrets(data_key), ExpectedCas::None)
 }
 
 /// Stores a validated data key, if it is the cluster's first.
@@ -175,7 +174,8 @@ pub(crate) fn keep_key(
     cluster: ClusterId,
     data_key: Option<&DataKey>,
 ) -> Result<(), Fault> {
-    data_key.map_or(Ok(()), |data_key| apply::keep(context, cluster, &secrets(data_key)))
+    let Some(data_key) = data_key else { return Ok(()) };
+    apply::keep(context, cluster, &secrets(data_key))
 }
 
 fn secrets(data_key: &DataKey) -> Secrets {

@@ -23,7 +23,8 @@ impl ClusterSecrets {
     /// Returns the threshold that was reached but not yet reported, given that the first CA expires in
     /// `left_s` seconds.
     pub fn warning_due(&self, left_s: i64) -> Option<u32> {
-        DAYS.into_iter().rfind(|days| left_s <= i64::from(*days) * DAY_S).filter(|days| self.is_news(*days))
+        let reached = DAYS.into_iter().rfind(|days| left_s <= i64::from(*days) * DAY_S)?;
+        self.is_news(reached).then_some(reached)
     }
 
     fn is_news(&self, days: u32) -> bool {
@@ -36,7 +37,8 @@ pub(crate) fn warn(context: &mut Context<'_>, command: &CaExpiryWarning) -> Comm
     let CaExpiryWarning { cluster, expected_revision, days } = *command;
     let stored = query::of(context.tables, cluster)?
         .filter(|stored| stored.revision == expected_revision && stored.is_news(days));
-    let Some((stored, cluster)) = stored.zip(cluster::query::by_id(context.tables, cluster)?) else {
+    let cluster = cluster::query::by_id(context.tables, cluster)?;
+    let (Some(stored), Some(cluster)) = (stored, cluster) else {
         return refuse(Class::Precondition, "secrets-changed", Message::CaWarningStale);
     };
     record::put(context.tables, &ClusterSecrets { warned_days: Some(days), ..stored })?;

@@ -50,23 +50,21 @@ pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId)
     if old.kind() == Kind::NodeGroupDelete {
         store(context, &previous, mark_deleting(&previous));
     }
-    start(
-        context,
-        &cluster,
-        running,
-        &Work { kind: old.kind(), group: previous.id, operation: id, retry_of: Some(old.id) },
-    )
+    let work = Work { kind: old.kind(), group: previous.id, operation: id, retry_of: Some(old.id) };
+    start(context, &cluster, running, &work)
 }
 
 /// Returns the running node group change, which a new one supersedes. Refuses if any other operation runs.
 pub(crate) fn gives_way(context: &Context<'_>, cluster: &Cluster) -> Result<Option<Operation>, Abort> {
     operation::ensure_capacity(context, cluster)?;
-    let running =
-        cluster.operation.map(|id| operation::query::by_id(context.tables, id)).transpose()?.flatten();
-    match running.filter(|running| running.kind().groups()) {
-        Some(running) => Ok(Some(running)),
-        None => ensure_idle(cluster).map(|()| None),
+    if let Some(id) = cluster.operation
+        && let Some(running) = operation::query::by_id(context.tables, id)?
+        && running.kind().groups()
+    {
+        return Ok(Some(running));
     }
+    ensure_idle(cluster)?;
+    Ok(None)
 }
 
 /// Starts a change. It supersedes the running one and retries failed creations and deletions.
@@ -108,9 +106,12 @@ fn leaving(
     };
     let mut leaving = running.and_then(|running| running.roll).map(|roll| roll.resume()).unwrap_or_default();
     for node in node::query::of_cluster(context.tables, cluster)? {
-        let machine = Machine::of(&node)
-            .filter(|machine| going(&machine.group) && !leaving.iter().any(|other| other.is(&node)));
-        leaving.extend(machine);
+        if let Some(machine) = Machine::of(&node)
+            && going(&machine.group)
+            && !leaving.iter().any(|other| other.is(&node))
+        {
+            leaving.push(machine);
+        }
     }
     Ok(leaving)
 }

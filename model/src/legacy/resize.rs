@@ -42,20 +42,21 @@ pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId)
         retry_of: Some(old.id),
         rollback: old.rollback,
     };
-    lead(context, (&cluster, cluster.clone()), &target)
+    lead(context, &cluster, cluster.clone(), &target)
 }
 
 /// Starts a resize, superseding a running one. `cluster` is `previous` with the request's other changes.
 pub(crate) fn lead(
     context: &mut Context<'_>,
-    (previous, cluster): (&Cluster, Cluster),
+    previous: &Cluster,
+    cluster: Cluster,
     target: &Target<'_>,
 ) -> CommandResult {
     let running = gives_way(context, previous, target)?;
     let known = group(context, previous, target.group)?;
     let begun =
         running.as_ref().and_then(|running| running.roll.clone()).map(|roll| roll.batch).unwrap_or_default();
-    let condemned = condemned(context, &known, (target.node_count, target.named), begun)?;
+    let condemned = condemned(context, &known, target.node_count, target.named, begun)?;
     supersede(context, previous, "a later change of size took its place", |other| {
         Some(other.id) == previous.operation
     })?;
@@ -103,7 +104,8 @@ fn gives_way(
 pub(crate) fn condemned(
     context: &Context<'_>,
     group: &NodeGroup,
-    (node_count, named): (u32, &[String]),
+    node_count: u32,
+    named: &[String],
     begun: Vec<Machine>,
 ) -> Result<Vec<Machine>, Fault> {
     let mut nodes = node::query::of_cluster(context.tables, group.cluster)?;
@@ -111,7 +113,9 @@ pub(crate) fn condemned(
     let known = nodes.len();
     let mut condemned = begun;
     let condemn = |condemned: &mut Vec<Machine>, node: &Node| {
-        if let Some(machine) = Machine::of(node).filter(|_| !condemned.iter().any(|other| other.is(node))) {
+        if let Some(machine) = Machine::of(node)
+            && !condemned.iter().any(|other| other.is(node))
+        {
             condemned.push(machine);
         }
     };
@@ -121,9 +125,8 @@ pub(crate) fn condemned(
     nodes.sort_by_key(|node| (!node.not_ready, std::cmp::Reverse(node.serial)));
     let wanted = usize::try_from(node_count).unwrap_or(usize::MAX);
     for node in &nodes {
-        let stay = known.saturating_sub(
-            condemned.iter().filter(|machine| nodes.iter().any(|node| machine.is(node))).count(),
-        );
+        let leaving = condemned.iter().filter(|machine| nodes.iter().any(|node| machine.is(node))).count();
+        let stay = known.saturating_sub(leaving);
         if stay <= wanted {
             break;
         }

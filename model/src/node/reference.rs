@@ -39,13 +39,17 @@ pub(crate) fn resolve(
         node::query::of_cluster(view, group.cluster)?.into_iter().partition(in_group);
     let mut live: BTreeMap<String, Vec<usize>> = BTreeMap::new();
     for (index, node) in nodes.iter().enumerate() {
-        aliases(group.cluster, node).into_iter().for_each(|alias| live.entry(alias).or_default().push(index));
+        for alias in aliases(group.cluster, node) {
+            live.entry(alias).or_default().push(index);
+        }
     }
     let ids: BTreeSet<_> = nodes.iter().map(|node| node.id).collect();
-    let gone = removed::of_cluster(view, group.cluster)?
-        .into_iter()
-        .filter(|gone| in_group(&gone.node) && !ids.contains(&gone.node.id));
-    let gone: BTreeSet<String> = gone.flat_map(|gone| aliases(group.cluster, &gone.node)).collect();
+    let mut gone = BTreeSet::new();
+    for removed in removed::of_cluster(view, group.cluster)? {
+        if in_group(&removed.node) && !ids.contains(&removed.node.id) {
+            gone.extend(aliases(group.cluster, &removed.node));
+        }
+    }
 
     let mut selected = BTreeSet::new();
     let mut unobserved = BTreeSet::new();
@@ -55,7 +59,9 @@ pub(crate) fn resolve(
         // address now.
         let reused = gone.contains(&alias) && alias.parse::<IpAddr>().is_ok();
         match live.get(&alias).map(Vec::as_slice) {
-            Some([index]) if !reused => selected.extend([*index]),
+            Some([index]) if !reused => {
+                selected.insert(*index);
+            }
             Some(_) => {
                 let message = format!(
                     "nodes_to_remove: {entry:?} matches more than one current or removed node; use the \
@@ -65,13 +71,16 @@ pub(crate) fn resolve(
             }
             None if gone.contains(&alias) => {}
             None => match alias.parse::<u64>() {
-                Ok(index) if may_have_unobserved_nodes(group) => unobserved.extend([index]),
+                Ok(index) if may_have_unobserved_nodes(group) => {
+                    unobserved.insert(index);
+                }
                 _ => return refuse(Class::Invalid, "node-unknown", unknown(group, entry, &others)),
             },
         }
     }
     let selected = selected.into_iter().filter_map(|index| nodes.get(index)).filter_map(Machine::of);
-    Ok(selected.chain(unobserved.into_iter().map(|index| Machine::unobserved(&group.name, index))).collect())
+    let unobserved = unobserved.into_iter().map(|index| Machine::unobserved(&group.name, index));
+    Ok(selected.chain(unobserved).collect())
 }
 
 /// Returns whether the group's own stack may hold nodes without a record, because its last change is running
@@ -101,9 +110,12 @@ fn split_name(node: &Node) -> Option<(&str, u64)> {
 fn unknown(group: &NodeGroup, entry: &str, others: &[Node]) -> String {
     let alias = normalize(entry);
     // Every group has its own indexes, so an index says nothing about another group.
-    let elsewhere = others
-        .iter()
-        .find(|node| alias.parse::<u64>().is_err() && aliases(group.cluster, node).contains(&alias));
+    let is_index = alias.parse::<u64>().is_ok();
+    let elsewhere = if is_index {
+        None
+    } else {
+        others.iter().find(|node| aliases(group.cluster, node).contains(&alias))
+    };
     let hint = match elsewhere.map(|node| &node.group) {
         Some(Some(other)) => format!("it belongs to node group {other}"),
         Some(None) => "the cluster's driver cannot remove this node".to_owned(),
@@ -132,8 +144,13 @@ fn normalize(entry: &str) -> String {
         .strip_prefix("openstack://")
         .and_then(|rest| rest.split_once('/'))
         .map_or(entry, |(_region, server)| server);
-    (Uuid::try_parse(entry).map(|uuid| uuid.to_string()).ok())
-        .or_else(|| entry.parse::<u64>().map(|index| index.to_string()).ok())
-        .or_else(|| entry.parse::<IpAddr>().map(|address| address.to_string()).ok())
-        .unwrap_or_else(|| entry.to_owned())
+    if let Ok(uuid) = Uuid::try_parse(entry) {
+        uuid.to_string()
+    } else if let Ok(index) = entry.parse::<u64>() {
+        index.to_string()
+    } else if let Ok(address) = entry.parse::<IpAddr>() {
+        address.to_string()
+    } else {
+        entry.to_owned()
+    }
 }

@@ -36,6 +36,7 @@ pub(crate) fn create(context: &mut Context<'_>, command: &NodeGroupCreate) -> Co
     validate(context, &cluster, spec)?;
     let slot = slot(context, &cluster)?;
     counter::charge(context, Resource::NodeGroup, &cluster.project_id)?;
+    let keeps_ids = context.is_open(Gate::ResolvedIds);
     let group = NodeGroup {
         serial: context.serial(|meta| &mut meta.node_groups),
         revision: context.index,
@@ -44,14 +45,14 @@ pub(crate) fn create(context: &mut Context<'_>, command: &NodeGroupCreate) -> Co
         status_reason: None,
         node_addresses: Vec::new(),
         backend_id: None,
-        resolved_image: spec.resolved_image.clone().filter(|_| context.is_open(Gate::ResolvedIds)),
-        resolved_flavor: spec.resolved_flavor.clone().filter(|_| context.is_open(Gate::ResolvedIds)),
+        resolved_image: if keeps_ids { spec.resolved_image.clone() } else { None },
+        resolved_flavor: if keeps_ids { spec.resolved_flavor.clone() } else { None },
         created_ms: context.wall_ms,
         updated_ms: None,
         ..spec.clone()
     };
     let edit = Edit { before: None, after: group, resizes: context.is_open(Gate::ReachedSizes) };
-    let done = submit(context, &cluster, slot, (Kind::NodeGroupCreate, command.operation), edit)?;
+    let done = submit(context, &cluster, slot, Kind::NodeGroupCreate, command.operation, edit)?;
     context.warn(&cluster, command.warning.as_deref());
     Ok(done)
 }
@@ -133,7 +134,7 @@ pub(crate) fn update(context: &mut Context<'_>, command: &NodeGroupUpdate) -> Co
     let slot = slot(context, &cluster)?;
     operation::ensure_unused_id(context, command.operation)?;
     let edit = Edit { before: Some(previous), after: group, resizes: false };
-    let done = submit(context, &cluster, slot, (Kind::NodeGroupUpdate, command.operation), edit)?;
+    let done = submit(context, &cluster, slot, Kind::NodeGroupUpdate, command.operation, edit)?;
     context.warn(&cluster, command.warning.as_deref());
     Ok(done)
 }
@@ -152,7 +153,7 @@ pub(crate) fn delete(context: &mut Context<'_>, command: &NodeGroupDelete) -> Co
     let slot = slot(context, &cluster)?;
     operation::ensure_unused_id(context, command.operation)?;
     let edit = Edit { after: mark_deleting(&previous), before: Some(previous), resizes: false };
-    submit(context, &cluster, slot, (Kind::NodeGroupDelete, command.operation), edit)
+    submit(context, &cluster, slot, Kind::NodeGroupDelete, command.operation, edit)
 }
 
 pub(crate) fn store(context: &mut Context<'_>, previous: &NodeGroup, group: NodeGroup) {
@@ -189,7 +190,8 @@ fn submit(
     context: &mut Context<'_>,
     cluster: &Cluster,
     slot: Slot,
-    (kind, operation): (Kind, OperationId),
+    kind: Kind,
+    operation: OperationId,
     edit: Edit,
 ) -> CommandResult {
     let group = edit.after.clone();
@@ -197,12 +199,8 @@ fn submit(
         let work = Work { kind, group: group.id, operation, retry_of: None };
         return legacy::nodegroup::submit(context, cluster, slot.earlier, &work, edit);
     }
-    change::submit(
-        context,
-        cluster,
-        slot,
-        Submission { edits: vec![edit], ..Submission::new(operation, kind, Some(group.id)) },
-    )?;
+    let submission = Submission { edits: vec![edit], ..Submission::new(operation, kind, Some(group.id)) };
+    change::submit(context, cluster, slot, submission)?;
     Ok(done(&group, context.index, Some(operation)))
 }
 
@@ -213,9 +211,8 @@ pub(crate) fn finish_changes(
     succeeded: bool,
     reason: Option<&str>,
 ) -> Result<(), Fault> {
-    for previous in
-        query::of_cluster(context.tables, cluster.id)?.iter().filter(|group| group.status().in_progress())
-    {
+    let groups = query::of_cluster(context.tables, cluster.id)?;
+    for previous in groups.iter().filter(|group| group.status().in_progress()) {
         let status = match (previous.status(), succeeded) {
             (Status::DeleteInProgress, true) => {
                 remove(context, cluster, previous)?;
@@ -227,11 +224,9 @@ pub(crate) fn finish_changes(
             (_, true) => Status::UpdateComplete,
             (_, false) => Status::UpdateFailed,
         };
-        store(
-            context,
-            previous,
-            NodeGroup { status: status.into(), status_reason: reason.map(str::to_owned), ..previous.clone() },
-        );
+        let group =
+            NodeGroup { status: status.into(), status_reason: reason.map(str::to_owned), ..previous.clone() };
+        store(context, previous, group);
     }
     context.changes.push(Change::Cluster(cluster.id));
     Ok(())

@@ -4,7 +4,7 @@
 //! reconciles all groups in one call, so the request's operation supersedes the running change and inherits
 //! its work: the groups that it changed, their sizes before it, and the nodes that it must remove. Behind any
 //! other operation (an upgrade, a healing, a rotation, a rollback, or a paused change) the request waits in
-//! the [`queue`](super::queue), where later requests are merged with it in the same way.
+//! the [`queue`], where later requests are merged with it in the same way.
 //!
 //! If the merged operation fails, `sizes` sets the size of every group that it resized. A retry repeats all
 //! of its changes.
@@ -26,7 +26,7 @@ use crate::{
     nodegroup::{
         NodeGroup,
         apply::{done, mark_deleting, store},
-        query, removal, sizes,
+        query, queue, removal, sizes,
     },
     operation::{self, Kind, Machine, Operation, Request, Rollout, end::supersede},
     record,
@@ -77,20 +77,28 @@ impl Slot {
         resized: Option<&NodeGroup>,
     ) -> Result<Self, Abort> {
         operation::ensure_capacity(context, cluster)?;
-        let load =
-            |id: Option<OperationId>| id.map_or(Ok(None), |id| operation::query::by_id(context.tables, id));
+        let running = match cluster.operation {
+            Some(id) => operation::query::by_id(context.tables, id)?,
+            None => None,
+        };
         let updating = matches!(cluster.status(), Status::UpdateInProgress | Status::RollbackInProgress);
-        let Some(running) = load(cluster.operation)?.filter(|_| updating) else {
-            return ensure_idle(cluster).map(|()| Self { earlier: None, queued: false });
+        let running = match running {
+            Some(running) if updating => running,
+            _ => {
+                ensure_idle(cluster)?;
+                return Ok(Self { earlier: None, queued: false });
+            }
         };
         let replaces_paused =
             running.kind().resizes() && resized.is_some_and(|group| is_target(running.group, group));
         let merges =
             running.kind().leads() && running.rollback_of.is_none() && (!running.paused() || replaces_paused);
-        Ok(match load(cluster.queued_operation)? {
-            None if merges => Self { earlier: Some(running), queued: false },
-            earlier => Self { earlier, queued: true },
-        })
+        let waiting = queue::of_cluster(context.tables, cluster)?;
+        if merges && waiting.is_none() {
+            Ok(Self { earlier: Some(running), queued: false })
+        } else {
+            Ok(Self { earlier: waiting, queued: true })
+        }
     }
 }
 
@@ -142,7 +150,10 @@ pub(crate) fn submit(
     submission: Submission,
 ) -> Result<Cluster, Fault> {
     let Slot { earlier, queued } = slot;
-    let mut changes = earlier.as_ref().map_or(Ok(Vec::new()), |earlier| changes_of(context, earlier))?;
+    let mut changes = match &earlier {
+        Some(earlier) => changes_of(context, earlier)?,
+        None => Vec::new(),
+    };
     let edited = submission.edits.first().map(|edit| edit.after.id);
     let other_groups = changes.iter().any(|change| Some(change.group) != edited);
     for edit in submission.edits {
@@ -159,29 +170,33 @@ pub(crate) fn submit(
         begin(context, cluster, Status::UpdateInProgress, submission.operation)
     };
     let earlier = earlier.unwrap_or_default();
-    let waiting = removal::select(
-        context.tables,
-        cluster.id,
-        &changes,
-        [removal::pinned(&earlier), submission.remove].concat(),
-    )?;
+    let pinned = [removal::pinned(&earlier), submission.remove].concat();
+    let waiting = removal::select(context.tables, cluster.id, &changes, pinned)?;
     // A resize replaces the options of an earlier resize of its group, but not those that were given for
     // other groups.
     let inherits = other_groups || !submission.kind.resizes();
-    let earlier_max = earlier.roll.as_ref().filter(|_| inherits).map_or(0, |roll| roll.batch_max);
-    let batch_max =
-        [submission.batch_max, earlier_max].into_iter().filter(|max| *max != 0).min().unwrap_or(0);
+    let earlier_max = match &earlier.roll {
+        Some(roll) if inherits => roll.batch_max,
+        _ => 0,
+    };
+    let earlier_rollback = if inherits { earlier.rollback } else { None };
+    // The stricter limit applies; 0 is none.
+    let limits = [submission.batch_max, earlier_max].into_iter().filter(|max| *max != 0);
+    let batch_max = limits.min().unwrap_or(0);
+    // A queued operation selects its nodes again when it starts, and needs its limit then.
+    let has_rollout = !waiting.is_empty() || (queued && batch_max != 0);
     let groups = query::of_cluster(context.tables, cluster.id)?;
-    let reported =
-        groups.iter().find(|group| is_target(submission.group, group)).filter(|_| submission.kind.resizes());
-    let resize = changes.iter().find(|change| reported.is_some_and(|group| group.id == change.group));
+    let resize = match groups.iter().find(|group| is_target(submission.group, group)) {
+        Some(group) if submission.kind.resizes() => changes.iter().find(|change| change.group == group.id),
+        _ => None,
+    };
     let request = Request {
         previous_node_count: resize.map(|change| change.previous_node_count),
         node_count: resize.and_then(|change| change.node_count),
         retry_of: submission.retry_of,
-        rollback: submission.rollback.or(earlier.rollback.filter(|_| inherits)),
+        rollback: submission.rollback.or(earlier_rollback),
         group: submission.group,
-        roll: (!waiting.is_empty() || (queued && batch_max != 0)).then(|| Rollout::new(batch_max, waiting)),
+        roll: has_rollout.then(|| Rollout::new(batch_max, waiting)),
         group_changes: changes,
         queued,
         earlier_failure: earlier.earlier_failure,
@@ -198,15 +213,15 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
     let mut edits = Vec::new();
     for change in changes_of(context, old)? {
         let Some(before) = query::by_id(context.tables, change.group)? else { continue };
-        let node_count = change.node_count.filter(|_| !before.leaves());
+        let node_count = if before.leaves() { None } else { change.node_count };
         let after = NodeGroup { node_count: node_count.unwrap_or(before.node_count), ..before.clone() };
         edits.push(Edit { before: Some(before), after, resizes: node_count.is_some() });
     }
-    let reported = edits
-        .iter()
-        .map(|edit| &edit.after)
-        .find(|group| old.kind().groups() && Some(group.id) == old.group)
-        .cloned();
+    let reported = if old.kind().groups() {
+        edits.iter().find(|edit| Some(edit.after.id) == old.group).map(|edit| edit.after.clone())
+    } else {
+        None
+    };
     let submission = Submission {
         edits,
         remove: removal::pinned(old),
@@ -216,7 +231,10 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
         ..Submission::new(id, old.kind(), old.group)
     };
     let cluster = submit(context, &cluster, slot, submission)?;
-    Ok(reported.map_or_else(|| accepted(&cluster, id), |group| done(&group, context.index, Some(id))))
+    match reported {
+        Some(group) => Ok(done(&group, context.index, Some(id))),
+        None => Ok(accepted(&cluster, id)),
+    }
 }
 
 /// Puts groups whose creation or deletion failed back in progress, because the next call reconciles all
@@ -238,11 +256,8 @@ pub(crate) fn resume_failed(
             status if Some(previous.id) == target && !status.in_progress() => Status::UpdateInProgress,
             _ => continue,
         };
-        store(
-            context,
-            previous,
-            NodeGroup { status: status.into(), status_reason: None, ..previous.clone() },
-        );
+        let group = NodeGroup { status: status.into(), status_reason: None, ..previous.clone() };
+        store(context, previous, group);
     }
     Ok(())
 }
@@ -272,20 +287,28 @@ fn apply_edit(context: &mut Context<'_>, changes: &mut Vec<GroupChange>, edit: E
         Status::CreateInProgress | Status::CreateFailed => Status::CreateInProgress,
         _ => Status::UpdateInProgress,
     };
-    let earlier =
-        changes.iter().position(|change| change.group == after.id).map(|index| changes.remove(index));
-    let first = earlier.unwrap_or_else(|| GroupChange {
-        group: after.id,
-        previous_node_count: before
-            .as_ref()
-            .map_or(if resizes { 0 } else { after.node_count }, |before| before.node_count),
-        previous_status: before.as_ref().map(|before| before.status),
-        ..GroupChange::default()
-    });
-    let node_count = resizes
-        .then_some(after.node_count)
-        .or(first.node_count)
-        .filter(|_| status != Status::DeleteInProgress);
+    let previous_node_count = match &before {
+        Some(before) => before.node_count,
+        None if resizes => 0,
+        None => after.node_count,
+    };
+    // A merged change keeps the size and the status from before the group's first change.
+    let first = match changes.iter().position(|change| change.group == after.id) {
+        Some(index) => changes.remove(index),
+        None => GroupChange {
+            group: after.id,
+            previous_node_count,
+            previous_status: before.as_ref().map(|before| before.status),
+            ..GroupChange::default()
+        },
+    };
+    let node_count = if status == Status::DeleteInProgress {
+        None
+    } else if resizes {
+        Some(after.node_count)
+    } else {
+        first.node_count
+    };
     changes.push(GroupChange { node_count, status: status.into(), ..first });
     let after = NodeGroup { status: status.into(), status_reason: None, ..after };
     match before {

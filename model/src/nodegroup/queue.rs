@@ -39,7 +39,8 @@ pub fn groups_in_effect(view: &(impl View + ?Sized), cluster: &Cluster) -> Resul
 
 /// Returns the cluster's queued operation.
 pub(crate) fn of_cluster(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<Option<Operation>, Fault> {
-    cluster.queued_operation.map_or(Ok(None), |id| operation::query::by_id(view, id))
+    let Some(id) = cluster.queued_operation else { return Ok(None) };
+    operation::query::by_id(view, id)
 }
 
 /// Returns the group before `change`; `None` if the change creates it.
@@ -92,43 +93,38 @@ pub(crate) fn promote(context: &mut Context<'_>, queued: &Operation, ended: &Ope
     let mut group_changes = Vec::new();
     for change in &queued.group_changes {
         let Some(before) = query::by_id(context.tables, change.group)? else { continue };
-        let node_count = change.node_count.unwrap_or(before.node_count);
-        let changed = NodeGroup { node_count, status: change.status, status_reason: None, ..before.clone() };
-        store(context, &before, if change.deletes() { mark_deleting(&before) } else { changed });
+        let after = if change.deletes() {
+            mark_deleting(&before)
+        } else {
+            let node_count = change.node_count.unwrap_or(before.node_count);
+            NodeGroup { node_count, status: change.status, status_reason: None, ..before.clone() }
+        };
+        store(context, &before, after);
         group_changes.push(GroupChange { previous_node_count: before.node_count, ..change.clone() });
     }
     resume_failed(context, cluster.id, None)?;
     let cluster = begin(context, &cluster, Status::UpdateInProgress, queued.id);
     // The operation that ended may have replaced nodes or left a batch half removed, so the surplus is
     // selected again.
-    let half_removed = ended
-        .roll
-        .as_ref()
-        .filter(|_| ended.kind().leads())
-        .map(|roll| roll.batch.clone())
-        .unwrap_or_default();
-    let waiting = removal::select(
-        context.tables,
-        cluster.id,
-        &group_changes,
-        [half_removed, removal::pinned(queued)].concat(),
-    )?;
+    let half_removed = match &ended.roll {
+        Some(roll) if ended.kind().leads() => roll.batch.clone(),
+        _ => Vec::new(),
+    };
+    let pinned = [half_removed, removal::pinned(queued)].concat();
+    let waiting = removal::select(context.tables, cluster.id, &group_changes, pinned)?;
     let batch_max = queued.roll.as_ref().map_or(0, |roll| roll.batch_max);
-    let failure = || {
-        format!(
-            "{} failed: {}",
-            ended.kind().word(),
-            ended.reason.as_deref().unwrap_or("no reason was given")
-        )
+    let earlier_failure = if ended.state() == State::Failed {
+        let reason = ended.reason.as_deref().unwrap_or("no reason was given");
+        Some(format!("{} failed: {reason}", ended.kind().word()))
+    } else {
+        ended.earlier_failure.clone()
     };
     let operation = Operation {
         queued: false,
         deadline_ms: operation::deadline_ms(context, timeout_ms(&cluster.wanted)),
         roll: (!waiting.is_empty()).then(|| Rollout::new(batch_max, waiting)),
         group_changes,
-        earlier_failure: (ended.state() == State::Failed)
-            .then(failure)
-            .or_else(|| ended.earlier_failure.clone()),
+        earlier_failure,
         ..queued.clone()
     };
     record::replace(context.tables, Some(queued), &operation);

@@ -22,11 +22,8 @@ pub(crate) fn pinned(operation: &Operation) -> Vec<Machine> {
     let Some(roll) = &operation.roll else { return Vec::new() };
     // An operation from below cluster version 7 does not record which of its nodes were named.
     let unmarked = operation.group_changes.is_empty();
-    roll.batch
-        .iter()
-        .chain(roll.waiting.iter().filter(|machine| machine.pinned || unmarked))
-        .cloned()
-        .collect()
+    let named = roll.waiting.iter().filter(|machine| machine.pinned || unmarked);
+    roll.batch.iter().chain(named).cloned().collect()
 }
 
 /// Returns the nodes to remove, in order: the pinned ones, then each group's surplus. Nodes that are not
@@ -39,9 +36,13 @@ pub(crate) fn select(
 ) -> Result<Vec<Machine>, Fault> {
     let nodes = node::query::of_cluster(view, cluster)?;
     let mut taken = BTreeSet::new();
-    let pinned = pinned.into_iter().map(|machine| node::reference::observed_since(machine, &nodes));
-    let pinned = pinned.filter(|machine| taken.insert(machine.external_id.clone()));
-    let mut selected: Vec<Machine> = pinned.map(|machine| Machine { pinned: true, ..machine }).collect();
+    let mut selected = Vec::new();
+    for machine in pinned {
+        let machine = node::reference::observed_since(machine, &nodes);
+        if taken.insert(machine.external_id.clone()) {
+            selected.push(Machine { pinned: true, ..machine });
+        }
+    }
     for group in query::of_cluster(view, cluster)? {
         let stays = |node: &&Node| {
             node.group.as_ref() == Some(&group.name)
@@ -52,9 +53,9 @@ pub(crate) fn select(
             // The provisioner shrinks every group to its size. Selecting the surplus of a failed upgrade here
             // gets it drained first.
             let may_have_surged = group.backend_id.is_some() && group.role != ROLE_MASTER;
-            if !may_have_surged
-                && !changes.iter().any(|change| change.group == group.id && change.node_count.is_some())
-            {
+            let is_resized =
+                changes.iter().any(|change| change.group == group.id && change.node_count.is_some());
+            if !may_have_surged && !is_resized {
                 continue;
             }
             staying.sort_by_key(|node| (node.not_ready, node.serial));

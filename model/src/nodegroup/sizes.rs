@@ -23,13 +23,11 @@ pub(crate) fn settle(context: &mut Context<'_>, operation: &Operation) -> Result
         if counts { node::query::of_cluster(context.tables, operation.cluster)? } else { Vec::new() };
     nodes.retain(|node| node.group.is_some());
     for change in &operation.group_changes {
-        let (Some(requested), Some(group)) = (change.node_count, query::by_id(context.tables, change.group)?)
-        else {
-            continue;
-        };
+        let Some(group) = query::by_id(context.tables, change.group)? else { continue };
+        let Some(requested) = change.node_count else { continue };
         let previous = change.previous_node_count;
         let node_count =
-            if nodes.is_empty() { previous } else { reached(&group, &nodes, (previous, requested)) };
+            if nodes.is_empty() { previous } else { reached(&group, &nodes, previous, requested) };
         if !group.leaves() {
             store(context, &group, NodeGroup { node_count, ..group.clone() });
         }
@@ -38,7 +36,7 @@ pub(crate) fn settle(context: &mut Context<'_>, operation: &Operation) -> Result
 }
 
 /// Returns a size between the two. A new node counts once it is ready, and an old one until it is gone.
-fn reached(group: &NodeGroup, nodes: &[Node], (previous, requested): (u32, u32)) -> u32 {
+fn reached(group: &NodeGroup, nodes: &[Node], previous: u32, requested: u32) -> u32 {
     let counts =
         |node: &&Node| node.group.as_ref() == Some(&group.name) && (requested < previous || !node.not_ready);
     let count = u32::try_from(nodes.iter().filter(counts).count()).unwrap_or(u32::MAX);
@@ -52,5 +50,5 @@ pub(crate) fn is_settled(context: &Context<'_>, group: &NodeGroup) -> Result<boo
         return Ok(false);
     }
     let nodes = node::query::of_cluster(context.tables, group.cluster)?;
-    Ok(reached(group, &nodes, (0, group.node_count)) == group.node_count)
+    Ok(reached(group, &nodes, 0, group.node_count) == group.node_count)
 }

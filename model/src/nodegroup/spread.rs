@@ -5,11 +5,15 @@ use std::collections::BTreeMap;
 /// Reorders nodes that are sorted by their claim to stay, so that every prefix is spread as evenly as it can
 /// be. `key` returns a node's class and zone. Lower classes come first, whatever their zones.
 pub fn interleave<'a, T, C: Ord>(nodes: &mut Vec<T>, key: impl Fn(&T) -> (C, Option<&'a str>)) {
-    let mut counts = BTreeMap::new();
-    let mut ranked = Vec::from_iter(nodes.drain(..).map(|node| {
+    let mut counts: BTreeMap<Option<&str>, usize> = BTreeMap::new();
+    let mut ranked = Vec::with_capacity(nodes.len());
+    for node in nodes.drain(..) {
         let (class, zone) = key(&node);
-        ((class, *counts.entry(zone).and_modify(|count| *count += 1).or_insert(0_usize)), node)
-    }));
-    ranked.sort_by(|left, right| left.0.cmp(&right.0));
+        let earlier_in_zone = counts.entry(zone).or_default();
+        let rank = (class, *earlier_in_zone);
+        *earlier_in_zone += 1;
+        ranked.push((rank, node));
+    }
+    ranked.sort_by(|(left, _), (right, _)| left.cmp(right));
     nodes.extend(ranked.into_iter().map(|(_, node)| node));
 }

@@ -134,24 +134,19 @@ fn renew_step(context: &mut Context<'_>, command: &StepBegin, previous: &Operati
     step.begun_ms = context.at_ms;
     step.begun_wall_ms = context.shown_ms();
     step.effect_ms = command.effect_ms;
-    let advanced = command.progress.is_some()
-        && command.progress != step.progress
-        && context.is_open(Gate::StepProgress);
-    let advanced = advanced.then(|| {
+    let has_news = command.progress.is_some() && command.progress != step.progress;
+    let advanced = if has_news && context.is_open(Gate::StepProgress) {
         step.progress.clone_from(&command.progress);
-        step.clone()
-    });
+        Some(step.clone())
+    } else {
+        None
+    };
     record::replace(context.tables, Some(previous), &operation);
     context.changes.push(Change::Operation(operation.id, operation.cluster));
     if let Some(step) = advanced {
         let progress = step.progress.as_deref().unwrap_or_default();
-        context.event(
-            EventDraft::operation(&operation, "step.progress")
-                .step(&step)
-                .because(Some(progress))
-                .detail(progress)
-                .epoch(step.epoch),
-        );
+        let draft = EventDraft::operation(&operation, "step.progress").step(&step);
+        context.event(draft.because(Some(progress)).detail(progress).epoch(step.epoch));
     }
     Ok(done(context, &operation))
 }
@@ -165,10 +160,9 @@ pub(crate) fn step_end(context: &mut Context<'_>, command: &StepEnd) -> CommandR
     validate_observation(&previous, command.epoch, command.seen.as_ref())?;
     let ends = command.ends.map(final_state).transpose()?;
     validate_leftovers(&previous, command, ends)?;
-    let outcome =
-        StepOutcome::try_from(command.outcome).ok().filter(|outcome| *outcome != StepOutcome::Begun);
-    let Some(outcome) = outcome else {
-        return refuse(Class::Invalid, "outcome-invalid", Message::StepOutcomeInvalid);
+    let outcome = match StepOutcome::try_from(command.outcome) {
+        Ok(outcome) if outcome != StepOutcome::Begun => outcome,
+        _ => return refuse(Class::Invalid, "outcome-invalid", Message::StepOutcomeInvalid),
     };
     let mut operation = previous.clone();
     let Some(step) = operation.steps.iter_mut().find(|step| step.name == command.name) else {
@@ -271,11 +265,8 @@ pub(crate) fn end(context: &mut Context<'_>, command: &OperationEnd) -> CommandR
         let observed = apply_observation(context, &operation, command.seen.as_ref())?;
         let reason = command.reason.clone();
         let failure = command.failure();
-        end::end(
-            context,
-            &operation,
-            End { state, failure, reason, epoch: command.epoch, observed, ..End::default() },
-        )?;
+        let result = End { state, failure, reason, epoch: command.epoch, observed, ..End::default() };
+        end::end(context, &operation, result)?;
     } else if operation.state() != state {
         return Err(already_ended(&operation));
     }

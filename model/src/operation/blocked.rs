@@ -35,10 +35,13 @@ pub enum Blocked {
 
 /// Returns why an open operation starts no batch. `None` if it is not blocked or does not run in batches.
 pub fn held(view: &(impl View + ?Sized), operation: &Operation) -> Result<Option<Blocked>, Fault> {
-    if operation.queued && operation.open() {
+    if !operation.open() {
+        return Ok(None);
+    }
+    if operation.queued {
         return Ok(Some(Blocked::Queued));
     }
-    let Some(roll) = operation.roll.as_ref().filter(|_| operation.open()) else { return Ok(None) };
+    let Some(roll) = &operation.roll else { return Ok(None) };
     let nodes = node::query::of_cluster(view, operation.cluster)?;
     Ok(match (roll.pick(&nodes), roll.waiting.first()) {
         (Pick::Paused, _) => Some(Blocked::Paused {
@@ -46,11 +49,15 @@ pub fn held(view: &(impl View + ?Sized), operation: &Operation) -> Result<Option
             waiting: roll.waiting.len(),
         }),
         (Pick::Full, Some(next)) => {
-            let down = roll.down(&nodes, &next.group);
-            let down =
-                nodes.iter().filter(|node| node.external_id.as_deref().is_some_and(|id| down.contains(id)));
-            let down =
-                down.filter_map(|node| node.name.clone().or_else(|| node.external_id.clone())).collect();
+            let down_ids = roll.down(&nodes, &next.group);
+            let mut down = Vec::new();
+            for node in &nodes {
+                if let Some(id) = node.external_id.as_deref()
+                    && down_ids.contains(id)
+                {
+                    down.push(node.name.as_deref().unwrap_or(id).to_owned());
+                }
+            }
             Some(Blocked::Full { group: next.group.clone(), down, most: roll.limit(next) })
         }
         _ => None,

@@ -31,9 +31,8 @@ pub(crate) fn cancel(context: &mut Context<'_>, command: &OperationCancel) -> Co
         State::Cancelled => return Ok(done(context, &operation)),
         _ => return Err(already_ended(&operation)),
     }
-    if operation.kind().removes()
-        || (operation.queued && operation.group_changes.iter().any(GroupChange::deletes))
-    {
+    let has_queued_deletion = operation.queued && operation.group_changes.iter().any(GroupChange::deletes);
+    if operation.kind().removes() || has_queued_deletion {
         let message = Message::DeletionNotCancellable { operation: operation.id };
         return refuse(Class::Conflict, "deletion-final", message);
     }

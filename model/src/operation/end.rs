@@ -49,11 +49,8 @@ pub(crate) fn supersede(
 ) -> Result<(), Fault> {
     for operation in query::open(context.tables, cluster.id)? {
         if which(&operation) {
-            close(
-                context,
-                &operation,
-                &End { state: State::Superseded, reason: Some(reason.to_owned()), ..End::default() },
-            )?;
+            let end = End { state: State::Superseded, reason: Some(reason.to_owned()), ..End::default() };
+            close(context, &operation, &end)?;
         }
     }
     Ok(())
@@ -71,7 +68,9 @@ pub(crate) fn close(context: &mut Context<'_>, previous: &Operation, end: &End) 
     operation.ended_wall_ms = context.shown_ms();
     operation.left.clone_from(&end.left);
     // Wipe the token: a retry brings its own.
-    operation.trustor = operation.trustor.map(|_| Trustor::default());
+    if let Some(trustor) = &mut operation.trustor {
+        *trustor = Trustor::default();
+    }
     if end.epoch != 0 {
         // An operation that its owner ends must have no open step.
         for step in operation.steps.iter_mut().filter(|step| step.outcome() == StepOutcome::Begun) {

@@ -22,7 +22,7 @@ pub(super) fn expire(context: &mut Context<'_>, limit: usize) -> Result<usize, F
     for id in &due {
         // An operation that was queued has a new deadline if the one before it has just ended.
         if let Some(operation) = record::get::<Operation>(context.tables, id)?
-            .filter(|operation| operation.deadline_ms <= context.at_ms)
+            && operation.deadline_ms <= context.at_ms
         {
             let how = overdue(context, &operation)?;
             end(context, &operation, how)?;
@@ -37,11 +37,10 @@ pub(super) fn expire(context: &mut Context<'_>, limit: usize) -> Result<usize, F
 fn overdue(context: &Context<'_>, operation: &Operation) -> Result<End, Fault> {
     let seconds = operation.deadline_ms.saturating_sub(operation.accepted_ms).div_ceil(1000);
     if operation.force && operation.kind() == Kind::ClusterDelete {
-        let cluster = cluster::query::by_id(context.tables, operation.cluster)?;
-        let left = cluster
-            .map(|cluster| leftover::recorded(context, &cluster, false))
-            .transpose()?
-            .unwrap_or_default();
+        let left = match cluster::query::by_id(context.tables, operation.cluster)? {
+            Some(cluster) => leftover::recorded(context, &cluster, false)?,
+            None => Vec::new(),
+        };
         return Ok(End {
             state: State::Succeeded,
             reason: leftover::summary(context, &left),
@@ -49,21 +48,22 @@ fn overdue(context: &Context<'_>, operation: &Operation) -> Result<End, Fault> {
             ..End::default()
         });
     }
-    let (failure, words) = match operation.last_failed_attempt() {
-        Some(trouble) => (trouble.failure(), format!(": {}", trouble.reason)),
-        None => (Failure::Late, String::new()),
-    };
+    let trouble = operation.last_failed_attempt();
+    let failure = trouble.map_or(Failure::Late, |trouble| trouble.failure());
     let awaited =
         if context.is_open(Gate::TimeoutsKeepTheirCause) { awaited(context, operation)? } else { None };
-    let words = awaited.map_or(words, |awaited| format!(": {awaited}"));
-    let reason = Some(format!("timed out after {seconds} s{words}"));
+    let cause = awaited.or_else(|| trouble.map(|trouble| trouble.reason.clone()));
+    let reason = match cause {
+        Some(cause) => format!("timed out after {seconds} s: {cause}"),
+        None => format!("timed out after {seconds} s"),
+    };
     // An at-most-once operation that was started may have run.
     let state = if operation.kind().at_most_once() && operation.open_step().is_some() {
         State::Unknown
     } else {
         State::Failed
     };
-    Ok(End { state, failure, reason, ..End::default() })
+    Ok(End { state, failure, reason: Some(reason), ..End::default() })
 }
 
 fn awaited(context: &Context<'_>, operation: &Operation) -> Result<Option<String>, Fault> {

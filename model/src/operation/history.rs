@@ -60,9 +60,9 @@ pub(crate) fn retain_after_deletion(context: &mut Context<'_>, cluster: ClusterI
 
 /// Deletes the operations that are retained for a cluster which was handed back, and is now adopted again.
 pub(crate) fn forget(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
-    query::of_cluster(context.tables, cluster, usize::MAX)?
-        .iter()
-        .for_each(|operation| record::delete(context.tables, operation));
+    for operation in query::of_cluster(context.tables, cluster, usize::MAX)? {
+        record::delete(context.tables, &operation);
+    }
     Ok(())
 }
 

@@ -109,11 +109,15 @@ fn endpoint(cluster: &Cluster, operations: &[Operation]) -> Option<Leftover> {
     match observed.or(made) {
         Some(id) => Some(Leftover { what: cluster.driver.clone(), name, id }),
         // A call was made, but its result was never recorded.
-        None => step.map(|_| Leftover { what: "unknown".to_owned(), name, id: String::new() }),
+        None if step.is_some() => Some(Leftover { what: "unknown".to_owned(), name, id: String::new() }),
+        None => None,
     }
 }
 
 /// Returns the operation's reason for these leftovers, or `None` if there are none.
 pub(crate) fn summary(context: &Context<'_>, left: &[Leftover]) -> Option<String> {
-    (!left.is_empty()).then(|| context.render(&Message::Leftovers { count: left.len() }))
+    if left.is_empty() {
+        return None;
+    }
+    Some(context.render(&Message::Leftovers { count: left.len() }))
 }

@@ -32,20 +32,20 @@ pub(crate) fn pause(context: &mut Context<'_>, command: &OperationPause) -> Comm
         );
         return refuse(Class::Invalid, "operation-unpausable", message);
     }
-    let roll = previous.roll.as_ref().filter(|_| previous.kind() != Kind::ClusterHeal);
-    let Some(roll) = roll else {
-        let message = Message::NotPausable { kind: previous.kind().word() };
-        return refuse(Class::Invalid, "operation-unpausable", message);
+    let roll = match &previous.roll {
+        Some(roll) if previous.kind() != Kind::ClusterHeal => roll,
+        _ => {
+            let message = Message::NotPausable { kind: previous.kind().word() };
+            return refuse(Class::Invalid, "operation-unpausable", message);
+        }
     };
     if roll.paused == command.paused {
         return Ok(done(context, &previous));
     }
     let last = previous.accepted_ms.saturating_add(LONGEST_MS);
-    let (left_ms, deadline_ms) = if command.paused {
-        (previous.deadline_ms.saturating_sub(context.at_ms), last)
-    } else {
-        (0, context.at_ms.saturating_add(roll.left_ms).min(last))
-    };
+    let left_ms = if command.paused { previous.deadline_ms.saturating_sub(context.at_ms) } else { 0 };
+    let deadline_ms =
+        if command.paused { last } else { context.at_ms.saturating_add(roll.left_ms).min(last) };
     let operation = Operation {
         roll: Some(Rollout { paused: command.paused, left_ms, ..roll.clone() }),
         deadline_ms,

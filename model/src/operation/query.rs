@@ -57,9 +57,8 @@ pub fn open_counts(view: &(impl View + ?Sized)) -> Result<BTreeMap<ClusterId, u3
 pub(crate) fn is_changing(context: &Context<'_>, container: &Container) -> Result<bool, Fault> {
     let changes =
         |operation: &Operation| !(operation.kind().executes() && context.is_open(Gate::ConcurrentExecutes));
-    Ok(open(context.tables, container.cluster)?
-        .iter()
-        .any(|operation| operation.container == Some(container.id) && changes(operation)))
+    let operations = open(context.tables, container.cluster)?;
+    Ok(operations.iter().any(|operation| operation.container == Some(container.id) && changes(operation)))
 }
 
 /// Returns whether an operation is in a scope: that of its cluster's project, or of its container's or

@@ -93,7 +93,8 @@ fn trustor<'s>(
 /// Refuses an operation that is not the latest on its object. A container's creation is compared only with
 /// other creations.
 fn ensure_latest(context: &Context<'_>, old: &Operation) -> Result<(), Abort> {
-    let newer = query::of_cluster(context.tables, old.cluster, usize::MAX)?.into_iter().rev().find(|other| {
+    let operations = query::of_cluster(context.tables, old.cluster, usize::MAX)?;
+    let newer = operations.into_iter().rev().find(|other| {
         other.subject() == old.subject()
             && (old.kind() != Kind::ContainerCreate || other.kind() == old.kind())
     });

@@ -27,10 +27,10 @@ const KEPT: u32 = 3;
 
 /// Returns a snapshot, or refuses.
 pub(crate) fn find(context: &Context<'_>, cluster: ClusterId, id: SnapshotId) -> Result<Snapshot, Abort> {
-    by_id(context.tables, cluster, id)?.map_or_else(
-        || refuse(Class::Missing, "snapshot-missing", format!("snapshot {id} could not be found")),
-        Ok,
-    )
+    match by_id(context.tables, cluster, id)? {
+        Some(snapshot) => Ok(snapshot),
+        None => refuse(Class::Missing, "snapshot-missing", format!("snapshot {id} could not be found")),
+    }
 }
 
 fn event(cluster: &Cluster, snapshot: &Snapshot, action: &'static str, verdict: Verdict) -> EventDraft {
@@ -91,16 +91,14 @@ pub(crate) fn create(context: &mut Context<'_>, command: &SnapshotCreate) -> Com
 
 /// Returns the snapshot that the cluster is being restored from.
 fn in_use(context: &Context<'_>, cluster: &Cluster) -> Result<Option<SnapshotId>, Fault> {
-    let running = cluster.operation.map(|id| operation::query::by_id(context.tables, id)).transpose()?;
-    Ok(running.flatten().and_then(|operation| operation.snapshot))
+    let Some(id) = cluster.operation else { return Ok(None) };
+    let running = operation::query::by_id(context.tables, id)?;
+    Ok(running.and_then(|operation| operation.snapshot))
 }
 
 fn mark_deleting(context: &mut Context<'_>, snapshot: &Snapshot) {
-    record::replace(
-        context.tables,
-        Some(snapshot),
-        &Snapshot { state: State::Deleting.into(), error: None, ..snapshot.clone() },
-    );
+    let marked = Snapshot { state: State::Deleting.into(), error: None, ..snapshot.clone() };
+    record::replace(context.tables, Some(snapshot), &marked);
 }
 
 pub(crate) fn delete(context: &mut Context<'_>, command: &SnapshotDelete) -> CommandResult {
@@ -120,13 +118,17 @@ pub(crate) fn delete(context: &mut Context<'_>, command: &SnapshotDelete) -> Com
 
 /// Marks the snapshots of a cluster that is being deleted. Their key ends with the cluster.
 pub(crate) fn delete_all(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
-    of_cluster(context.tables, cluster)?.iter().for_each(|snapshot| mark_deleting(context, snapshot));
+    for snapshot in of_cluster(context.tables, cluster)? {
+        mark_deleting(context, &snapshot);
+    }
     Ok(())
 }
 
 /// Removes the records that a forced deletion has left.
 pub(crate) fn forget(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
-    of_cluster(context.tables, cluster)?.iter().for_each(|snapshot| record::delete(context.tables, snapshot));
+    for snapshot in of_cluster(context.tables, cluster)? {
+        record::delete(context.tables, &snapshot);
+    }
     Ok(())
 }
 
@@ -134,36 +136,36 @@ pub(crate) fn report(context: &mut Context<'_>, command: SnapshotReport) -> Comm
     ownership::apply::ensure_current(context.tables, command.cluster, command.epoch)?;
     let previous = find(context, command.cluster, command.snapshot)?;
     let cluster = cluster::query::by_id(context.tables, command.cluster)?.unwrap_or_default();
+    let changed = || {
+        let message = format!("snapshot {} has changed since it was read", previous.id);
+        refuse(Class::Conflict, "snapshot-changed", message)
+    };
+    if command.attempts != previous.attempts {
+        return changed();
+    }
     let mut snapshot = previous.clone();
-    let progress = Some(command.progress()).filter(|_| command.attempts == previous.attempts);
-    match (progress, previous.state()) {
-        (Some(SnapshotProgress::Beginning), State::Creating) => {
+    match (command.progress(), previous.state()) {
+        (SnapshotProgress::Beginning, State::Creating) => {
             snapshot.attempts = previous.attempts.saturating_add(1);
             snapshot.created_ms = context.wall_ms;
         }
-        (Some(SnapshotProgress::Stored), State::Creating) if command.contents.is_some() => {
+        (SnapshotProgress::Stored, State::Creating) if command.contents.is_some() => {
             snapshot.state = State::Ready.into();
             snapshot.contents = command.contents;
             context.event(event(&cluster, &snapshot, "stored", Verdict::Success).epoch(command.epoch));
         }
-        (Some(SnapshotProgress::Failed), State::Creating) => {
+        (SnapshotProgress::Failed, State::Creating) => {
             snapshot.state = State::Failed.into();
             snapshot.error = command.error;
             context.event(event(&cluster, &snapshot, "failed", Verdict::Failure).epoch(command.epoch));
         }
-        (Some(SnapshotProgress::Failed), State::Deleting) => snapshot.error = command.error,
-        (Some(SnapshotProgress::Deleted), State::Deleting) => {
+        (SnapshotProgress::Failed, State::Deleting) => snapshot.error = command.error,
+        (SnapshotProgress::Deleted, State::Deleting) => {
             record::delete(context.tables, &previous);
             context.event(event(&cluster, &previous, "deleted", Verdict::Success).epoch(command.epoch));
             return done_to(previous.id.bytes(), context.index);
         }
-        _ => {
-            return refuse(
-                Class::Conflict,
-                "snapshot-changed",
-                format!("snapshot {} has changed since it was read", previous.id),
-            );
-        }
+        _ => return changed(),
     }
     record::replace(context.tables, Some(&previous), &snapshot);
     if snapshot.state != previous.state && snapshot.trigger() != Trigger::Manual {
@@ -174,13 +176,9 @@ pub(crate) fn report(context: &mut Context<'_>, command: SnapshotReport) -> Comm
 
 /// Marks the oldest snapshots with the trigger and the state of `newest`, beyond their retention.
 fn prune(context: &mut Context<'_>, cluster: &Cluster, newest: &Snapshot) -> Result<(), Fault> {
-    let retention = cluster
-        .wanted
-        .labels
-        .get(RETENTION)
-        .and_then(|text| text.trim().parse().ok())
-        .unwrap_or(DEFAULT_RETENTION);
-    let kept = if (newest.trigger(), newest.state()) == (Trigger::Schedule, State::Ready) {
+    let label = cluster.wanted.labels.get(RETENTION);
+    let retention = label.and_then(|text| text.trim().parse().ok()).unwrap_or(DEFAULT_RETENTION);
+    let kept = if newest.trigger() == Trigger::Schedule && newest.state() == State::Ready {
         retention.clamp(1, MAX_RETENTION)
     } else {
         KEPT
@@ -189,10 +187,11 @@ fn prune(context: &mut Context<'_>, cluster: &Cluster, newest: &Snapshot) -> Res
     let in_use = in_use(context, cluster)?;
     let alike = snapshots
         .iter()
-        .filter(|snapshot| (snapshot.trigger, snapshot.state) == (newest.trigger, newest.state));
-    alike
-        .skip(kept as usize)
-        .filter(|snapshot| Some(snapshot.id) != in_use)
-        .for_each(|snapshot| mark_deleting(context, snapshot));
+        .filter(|snapshot| snapshot.trigger == newest.trigger && snapshot.state == newest.state);
+    for snapshot in alike.skip(kept as usize) {
+        if Some(snapshot.id) != in_use {
+            mark_deleting(context, snapshot);
+        }
+    }
     Ok(())
 }

@@ -137,10 +137,10 @@ impl Record for Snapshot {
     }
 
     fn indexes(&self) -> Vec<(Index, Vec<u8>)> {
-        Vec::from_iter(
-            matches!(self.state(), State::Creating | State::Deleting)
-                .then(|| (Index::SnapshotUnfinished, Vec::new())),
-        )
+        match self.state() {
+            State::Creating | State::Deleting => vec![(Index::SnapshotUnfinished, Vec::new())],
+            State::Ready | State::Failed => Vec::new(),
+        }
     }
 }
 
@@ -171,12 +171,8 @@ pub fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<Vec
 
 /// Returns up to `limit` snapshots of all clusters that their owners have to take or to delete.
 pub fn unfinished(view: &(impl View + ?Sized), limit: usize) -> Result<Vec<Snapshot>, Fault> {
-    record::collect(
-        view,
-        record::keys_by::<Snapshot>(view, Index::SnapshotUnfinished, &[], 32, limit)?
-            .iter()
-            .map(Vec::as_slice),
-    )
+    let keys = record::keys_by::<Snapshot>(view, Index::SnapshotUnfinished, &[], 32, limit)?;
+    record::collect(view, keys.iter().map(Vec::as_slice))
 }
 
 /// Whether a cluster in this status has an etcd.
@@ -190,14 +186,15 @@ fn has_etcd(status: Status) -> bool {
 /// Whether the cluster's schedule asks for a snapshot at this log time.
 pub fn is_due(view: &(impl View + ?Sized), cluster: &Cluster, now_ms: u64) -> Result<bool, Fault> {
     let seconds = cluster.wanted.labels.get(INTERVAL).and_then(|text| text.trim().parse::<u32>().ok());
-    let Some(seconds) = seconds.filter(|seconds| *seconds >= MIN_INTERVAL_S && has_etcd(cluster.status()))
-    else {
+    let Some(seconds) = seconds else { return Ok(false) };
+    if seconds < MIN_INTERVAL_S || !has_etcd(cluster.status()) {
         return Ok(false);
-    };
+    }
     let interval_ms = u64::from(seconds) * 1000;
     let snapshots = of_cluster(view, cluster.id)?;
-    Ok(snapshots.iter().find(|snapshot| snapshot.trigger() == Trigger::Schedule).is_none_or(|last| {
-        let pause_ms = if last.state() == State::Failed { interval_ms.min(RETRY_MS) } else { interval_ms };
-        last.state() != State::Creating && now_ms >= last.requested_ms.saturating_add(pause_ms)
-    }))
+    let Some(last) = snapshots.iter().find(|snapshot| snapshot.trigger() == Trigger::Schedule) else {
+        return Ok(true);
+    };
+    let pause_ms = if last.state() == State::Failed { interval_ms.min(RETRY_MS) } else { interval_ms };
+    Ok(last.state() != State::Creating && now_ms >= last.requested_ms.saturating_add(pause_ms))
 }

@@ -31,10 +31,12 @@ pub(crate) fn adopt(context: &mut Context<'_>, command: ClusterAdopt) -> Command
     let ClusterAdopt { cluster: given, groups, secrets, provisioner, rows } = command;
     let adoption =
         given.adoption.clone().map(|adoption| Box::new(Adoption { stage: Stage::Held.into(), ..*adoption }));
+    let serial = match &previous {
+        Some(previous) => previous.serial,
+        None => context.serial(|meta| &mut meta.clusters),
+    };
     let cluster = Cluster {
-        serial: previous
-            .as_ref()
-            .map_or_else(|| context.serial(|meta| &mut meta.clusters), |previous| previous.serial),
+        serial,
         revision: context.index,
         operation: None,
         queued_operation: None,
@@ -54,18 +56,12 @@ pub(crate) fn adopt(context: &mut Context<'_>, command: ClusterAdopt) -> Command
         }
         let serial = context.serial(|meta| &mut meta.node_groups);
         let revision = context.index;
-        record::replace(
-            context.tables,
-            None,
-            &NodeGroup { serial, revision, cluster: cluster.id, status: cluster.status, ..group },
-        );
+        let group = NodeGroup { serial, revision, cluster: cluster.id, status: cluster.status, ..group };
+        record::replace(context.tables, None, &group);
     }
     for row in rows {
-        record::replace(
-            context.tables,
-            None,
-            &LedgerRow { cluster: cluster.id, revision: context.index, ..row },
-        );
+        let row = LedgerRow { cluster: cluster.id, revision: context.index, ..row };
+        record::replace(context.tables, None, &row);
     }
     cluster_secrets::apply::begin(context, cluster.id, &secrets)?;
     let secret = ProvisionerSecret { data_key: secrets.data_key, encrypted: provisioner };
@@ -76,17 +72,14 @@ pub(crate) fn adopt(context: &mut Context<'_>, command: ClusterAdopt) -> Command
 }
 
 /// Returns the records that the command replaces.
-fn validate(
-    context: &Context<'_>,
-    ClusterAdopt { cluster, groups, secrets, .. }: &ClusterAdopt,
-) -> Result<Option<Cluster>, Abort> {
+fn validate(context: &Context<'_>, command: &ClusterAdopt) -> Result<Option<Cluster>, Abort> {
+    let ClusterAdopt { cluster, groups, secrets, .. } = command;
     let previous = query::by_id(context.tables, cluster.id)?;
     let is_held = |previous: &Cluster| {
         previous.adoption.as_ref().is_some_and(|adoption| adoption.stage() == Stage::Held)
     };
-    if previous
-        .as_ref()
-        .is_some_and(|previous| !is_held(previous) || previous.project_id != cluster.project_id)
+    if let Some(previous) = &previous
+        && (!is_held(previous) || previous.project_id != cluster.project_id)
     {
         return refuse(
             Class::Conflict,
@@ -103,9 +96,8 @@ fn validate(
             "an adopted cluster needs its source and a complete status",
         );
     }
-    if template::query::by_id(context.tables, cluster.template_id)?
-        .is_none_or(|template| template.spec.coe != cluster.coe)
-    {
+    let template = template::query::by_id(context.tables, cluster.template_id)?;
+    if template.is_none_or(|template| template.spec.coe != cluster.coe) {
         return refuse(
             Class::Missing,
             "template-missing",
@@ -118,8 +110,9 @@ fn validate(
 }
 
 fn validate_groups(context: &Context<'_>, cluster: &Cluster, groups: &[NodeGroup]) -> Result<(), Abort> {
-    let (names, ids): (BTreeSet<_>, BTreeSet<_>) =
-        groups.iter().map(|group| (group.name.as_str(), group.id)).unzip();
+    let names: BTreeSet<&str> = groups.iter().map(|group| group.name.as_str()).collect();
+    let ids: BTreeSet<_> = groups.iter().map(|group| group.id).collect();
+    let are_distinct = names.len() == groups.len() && ids.len() == groups.len();
     let is_consistent = |group: &NodeGroup| {
         group.is_default == [DEFAULT_MASTER, DEFAULT_WORKER].contains(&group.name.as_str())
             && (group.role == ROLE_MASTER) == (group.name == DEFAULT_MASTER)
@@ -127,7 +120,7 @@ fn validate_groups(context: &Context<'_>, cluster: &Cluster, groups: &[NodeGroup
     let is_complete = names.contains(DEFAULT_MASTER)
         && names.contains(DEFAULT_WORKER)
         && groups.len() <= nodegroup::apply::GROUPS;
-    if !is_complete || names.len().min(ids.len()) < groups.len() || !groups.iter().all(is_consistent) {
+    if !is_complete || !are_distinct || !groups.iter().all(is_consistent) {
         let message = "the node groups must be distinct and not too many, and include default-worker and, \
                        as the only masters, default-master";
         return refuse(Class::Invalid, "nodegroup-invalid", message);
@@ -207,15 +200,16 @@ pub(crate) fn advance(context: &mut Context<'_>, command: &AdoptionMove) -> Comm
             format!("cluster {} has an operation in progress; wait for it, or cancel it", previous.id);
         return refuse(Class::Conflict, "cluster-not-idle", message);
     }
-    // This can still refuse, so it comes before any write.
-    let deletion =
-        ClusterDelete { id: previous.id, operation: command.operation, ..ClusterDelete::default() };
     let done = if to == Stage::Returned {
+        // This can still refuse, so it comes before any write.
+        let deletion =
+            ClusterDelete { id: previous.id, operation: command.operation, ..ClusterDelete::default() };
         delete::delete(context, &deletion)?
     } else {
         done_to(previous.id.bytes(), context.index)?
     };
     let adoption = Some(Box::new(Adoption { stage: to.into(), ..adoption.clone() }));
+    // Read again, because a deletion has changed the record.
     let previous = visible(context, command.id)?;
     let cluster = Cluster { revision: context.index, adoption, ..previous.clone() };
     record::replace(context.tables, Some(&previous), &cluster);

@@ -32,13 +32,19 @@ pub(crate) fn admit(context: &Context<'_>, command: &Command) -> Result<(), Abor
         Command::ClusterChange(command) => (command.id, Need::Whole),
         Command::ClusterRestore(command) => (command.id, Need::Whole),
         Command::ClusterDelete(command) => (command.id, Need::Deletion),
-        Command::OperationRetry(command) => match operation::query::by_id(context.tables, command.operation)?
-        {
-            Some(old) if old.kind() == Kind::ClusterDelete => (old.cluster, Need::Deletion),
-            // An operation that needs more cannot have begun before the commit.
-            Some(old) if matches!(old.subject(), Subject::Cluster) => (old.cluster, Need::Workers),
-            _ => return Ok(()),
-        },
+        Command::OperationRetry(command) => {
+            let Some(old) = operation::query::by_id(context.tables, command.operation)? else {
+                return Ok(());
+            };
+            if old.kind() == Kind::ClusterDelete {
+                (old.cluster, Need::Deletion)
+            } else if old.subject() == Subject::Cluster {
+                // An operation that needs more cannot have begun before the commit.
+                (old.cluster, Need::Workers)
+            } else {
+                return Ok(());
+            }
+        }
         Command::ClusterCredentials(command) if adopted(context, command.id)?.is_some() => {
             return unsupported(
                 "an adopted cluster has no trust; replace the application credential in its Secret \
@@ -46,14 +52,11 @@ pub(crate) fn admit(context: &Context<'_>, command: &Command) -> Result<(), Abor
             );
         }
         Command::SnapshotCreate(command) => {
-            let is_stack = adopted(context, command.cluster)?
-                .and_then(|cluster| cluster.adoption)
-                .is_some_and(|found| found.is_stack());
-            return if is_stack {
-                unsupported("the etcd of a Heat stack of Magnum is out of reach")
-            } else {
-                Ok(())
-            };
+            let adoption = adopted(context, command.cluster)?.and_then(|cluster| cluster.adoption);
+            if adoption.is_some_and(|adoption| adoption.is_stack()) {
+                return unsupported("the etcd of a Heat stack of Magnum is out of reach");
+            }
+            return Ok(());
         }
         _ => return Ok(()),
     };
@@ -63,7 +66,10 @@ pub(crate) fn admit(context: &Context<'_>, command: &Command) -> Result<(), Abor
 /// Refuses unless the cluster permits `need`.
 pub(crate) fn ensure(context: &Context<'_>, id: ClusterId, need: Need) -> Result<(), Abort> {
     let refusal = adopted(context, id)?.and_then(|cluster| cluster.refusal(need));
-    refusal.map_or(Ok(()), |message| refuse(Class::Conflict, "cluster-held", message))
+    match refusal {
+        Some(message) => refuse(Class::Conflict, "cluster-held", message),
+        None => Ok(()),
+    }
 }
 
 fn unsupported(message: &'static str) -> Result<(), Abort> {
@@ -77,9 +83,13 @@ fn adopted(context: &Context<'_>, id: ClusterId) -> Result<Option<Cluster>, Faul
 }
 
 fn group(context: &Context<'_>, id: Option<NodeGroupId>) -> Result<Option<NodeGroup>, Fault> {
-    id.map_or(Ok(None), |id| nodegroup::query::by_id(context.tables, id))
+    let Some(id) = id else { return Ok(None) };
+    nodegroup::query::by_id(context.tables, id)
 }
 
 fn of_group(context: &Context<'_>, id: NodeGroupId, need: Need) -> Result<(), Abort> {
-    group(context, Some(id))?.map_or(Ok(()), |group| ensure(context, group.cluster, need))
+    match nodegroup::query::by_id(context.tables, id)? {
+        Some(group) => ensure(context, group.cluster, need),
+        None => Ok(()),
+    }
 }

@@ -164,8 +164,10 @@ impl Cluster {
 
     /// Returns the message with which an adoption refuses such a request.
     pub fn refusal(&self, need: Need) -> Option<String> {
-        let stage =
-            self.adoption.as_ref().map(|adoption| adoption.stage()).filter(|stage| !stage.permits(need))?;
+        let stage = self.adoption.as_ref()?.stage();
+        if stage.permits(need) {
+            return None;
+        }
         Some(format!("cluster {} is {}: {}", self.id, stage.word(), stage.limits()))
     }
 }
