@@ -71,10 +71,11 @@ pub fn apply_all(
     let mut context = begin(tables, entry)?;
     let mut window = Window::default();
     // A payload that is neither a bundle nor a proposal faults as the latter.
-    let bundled = bundle::unpack(entry.payload).filter(|_| context.is_open(Gate::Bundles));
+    let bundled = if context.is_open(Gate::Bundles) { bundle::unpack(entry.payload) } else { None };
     let (last, others) = bundled.as_deref().and_then(<[_]>::split_last).unwrap_or((&entry.payload, &[]));
     for payload in others {
-        report(payload, apply_proposal(&mut context, &mut window, payload)?);
+        let applied = apply_proposal(&mut context, &mut window, payload)?;
+        report(payload, applied);
     }
     let applied = apply_proposal(&mut context, &mut window, last)?;
     report(last, end(context, window, applied)?);
@@ -152,7 +153,10 @@ fn end(mut context: Context<'_>, mut window: Window, last: Applied) -> Result<Ap
     context.changes = last.changes;
     retention::enforce(&mut context)?;
     record::overwrite(context.tables, &context.meta);
-    context.fault.map_or(Ok(Applied { changes: distinct(context.changes), ..last }), Err)
+    match context.fault {
+        Some(fault) => Err(fault),
+        None => Ok(Applied { changes: distinct(context.changes), ..last }),
+    }
 }
 
 fn distinct(mut changes: Vec<Change>) -> Vec<Change> {
@@ -171,15 +175,20 @@ fn run_idempotent(
     if let Err(rejection) = texts::validate(&context.actor, &command) {
         return Ok(Outcome::refused(context.index, rejection.render(&context.meta)));
     }
-    let stored = key.as_ref().map(|key| key::read(context, key)).transpose()?.flatten();
-    if let Some(outcome) =
-        key.as_ref().zip(stored.as_ref()).and_then(|(key, stored)| stored.replay(context, key))
+    let stored = match &key {
+        Some(key) => key::read(context, key)?,
+        None => None,
+    };
+    if let Some(key) = &key
+        && let Some(stored) = &stored
+        && let Some(outcome) = stored.replay(context, key)
     {
         return Ok(outcome);
     }
-    let answer = version::ensure_raised(&context.meta, min_version)
-        .map_err(Abort::from)
-        .and_then(|()| run(context, command));
+    let answer = match version::ensure_raised(&context.meta, min_version) {
+        Ok(()) => run(context, command),
+        Err(rejection) => Err(Abort::from(rejection)),
+    };
     let outcome = match answer {
         Ok(done) => Outcome::done(context.index, done),
         Err(Abort::Refused(rejection)) => Outcome::refused(context.index, rejection.render(&context.meta)),

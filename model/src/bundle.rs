@@ -64,6 +64,9 @@ pub(crate) fn unpack(mut payload: &[u8]) -> Option<Vec<&[u8]>> {
         payload = rest;
         proposals.push(crate::delimited::take(&mut payload)?);
     }
-    let is_complete = || Proposal::decode(payload).is_ok_and(|end| end.min_version == SINCE);
-    ((1..=PROPOSALS_MAX).contains(&proposals.len()) && is_complete()).then_some(proposals)
+    if !(1..=PROPOSALS_MAX).contains(&proposals.len()) {
+        return None;
+    }
+    let end = Proposal::decode(payload).ok()?;
+    (end.min_version == SINCE).then_some(proposals)
 }

@@ -39,11 +39,18 @@ pub(crate) struct Context<'a> {
     pub(crate) events: u32,
     /// Operations accepted so far by this entry.
     pub(crate) operations: u32,
-    /// Caches the last owner lookup (cluster, epoch, member), because consecutive events nearly always have
-    /// the same owner.
-    pub(crate) reporter: Option<(ClusterId, u64, u64)>,
+    /// Caches the last owner lookup, because consecutive events nearly always have the same owner.
+    pub(crate) reporter: Option<Reporter>,
     /// A fault from a method that cannot return one. It fails the entry.
     pub(crate) fault: Option<Fault>,
+}
+
+/// The member that owns a cluster in an epoch, or 0.
+#[derive(Clone, Copy)]
+pub(crate) struct Reporter {
+    cluster: ClusterId,
+    epoch: u64,
+    member: u64,
 }
 
 /// The reason why a command ends early.
@@ -164,18 +171,25 @@ impl<'a> Context<'a> {
 
     /// Returns the member that owns `cluster` in `epoch`, or 0 if no owner reported the event.
     fn reporter(&mut self, cluster: Option<ClusterId>, epoch: u64) -> u64 {
-        let Some(cluster) = cluster.filter(|_| epoch != 0) else { return 0 };
-        if let Some((.., member)) = self.reporter.filter(|(of, under, _)| (*of, *under) == (cluster, epoch)) {
-            return member;
+        let Some(cluster) = cluster else { return 0 };
+        if epoch == 0 {
+            return 0;
+        }
+        if let Some(last) = self.reporter
+            && last.cluster == cluster
+            && last.epoch == epoch
+        {
+            return last.member;
         }
         let member = match ownership::query::of(self.tables, cluster) {
-            Ok(row) => row.filter(|row| row.epoch == epoch).map_or(0, |row| row.member),
+            Ok(Some(row)) if row.epoch == epoch => row.member,
+            Ok(_) => 0,
             Err(fault) => {
                 self.fault = Some(fault);
                 0
             }
         };
-        self.reporter = Some((cluster, epoch, member));
+        self.reporter = Some(Reporter { cluster, epoch, member });
         member
     }
 
@@ -197,14 +211,8 @@ pub(crate) fn require_revision(expected: u64, present: u64) -> Result<(), Reject
     if expected == present {
         return Ok(());
     }
-    Err(Rejection {
-        revision: present,
-        ..Rejection::new(
-            Class::Precondition,
-            "revision-changed",
-            Message::RevisionChanged { current: present, expected },
-        )
-    })
+    let message = Message::RevisionChanged { current: present, expected };
+    Err(Rejection { revision: present, ..Rejection::new(Class::Precondition, "revision-changed", message) })
 }
 
 /// Like [`require_revision`], but an `expected` of 0 matches any revision.

@@ -47,8 +47,13 @@ pub fn network_driver(coe: &str) -> &'static str {
 /// Parses a boolean in any spelling that Magnum accepts.
 pub fn boolean(text: &str) -> Option<bool> {
     let among = |words: [&str; 6]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
-    (among(["1", "t", "true", "on", "y", "yes"]).then_some(true))
-        .or_else(|| among(["0", "f", "false", "off", "n", "no"]).then_some(false))
+    if among(["1", "t", "true", "on", "y", "yes"]) {
+        Some(true)
+    } else if among(["0", "f", "false", "off", "n", "no"]) {
+        Some(false)
+    } else {
+        None
+    }
 }
 
 /// Generates an object name from two random numbers: a Greek letter, a number from 1 to 24, and the kind.

@@ -78,7 +78,10 @@ impl<B: Deref<Target: View>> Overlay<B> {
             record::replace(context.tables, Some(&previous), &cluster);
         }
         record::overwrite(context.tables, &context.meta);
-        context.fault.map_or(Ok(()), Err)
+        match context.fault {
+            Some(fault) => Err(fault),
+            None => Ok(()),
+        }
     }
 }
 
@@ -100,12 +103,10 @@ impl<B: Deref<Target: View>> View for Overlay<B> {
         let mut own = step();
         let mut going = true;
         self.below.scan(range, &mut |key, value| {
-            while let Some((changed, new)) =
-                own.filter(
-                    |(changed, _)| {
-                        if reverse { changed.as_slice() >= key } else { changed.as_slice() <= key }
-                    },
-                )
+            // The changes up to this key come first, and one with the same key replaces it.
+            let is_reached = |changed: &[u8]| if reverse { changed >= key } else { changed <= key };
+            while let Some((changed, new)) = own
+                && is_reached(changed)
             {
                 own = step();
                 going = going && new.as_ref().is_none_or(|new| visit(changed, new) == Visit::Continue);
@@ -119,7 +120,7 @@ impl<B: Deref<Target: View>> View for Overlay<B> {
             going = visit(key, value) == Visit::Continue;
             if going { Visit::Continue } else { Visit::Stop }
         })?;
-        while let Some((changed, new)) = own.filter(|_| going) {
+        while going && let Some((changed, new)) = own {
             own = step();
             going = new.as_ref().is_none_or(|new| visit(changed, new) == Visit::Continue);
         }

@@ -17,7 +17,11 @@ macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident => $alias:ident),+ $(,)?) => {
         /// Marker types for the kinds of objects that have an [`Id`].
         pub mod kind {
-            $($(#[$doc])* #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)] pub enum $kind {})+
+            $(
+                $(#[$doc])*
+                #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+                pub enum $kind {}
+            )+
         }
         $($(#[$doc])* pub type $alias = Id<kind::$kind>;)+
     };
@@ -148,11 +152,10 @@ impl<K> Message for Id<K> {
         encoding::check_wire_type(WireType::LengthDelimited, wire)?;
         let length = encoding::decode_varint(buf)?;
         #[expect(deprecated, reason = "prost offers no other way to make a decode error by hand")]
-        let bits = buf
-            .try_get_u128()
-            .ok()
-            .filter(|_| length == 16)
-            .ok_or_else(|| DecodeError::new("an id is 16 bytes"))?;
+        let bits = match buf.try_get_u128() {
+            Ok(bits) if length == 16 => bits,
+            _ => return Err(DecodeError::new("an id is 16 bytes")),
+        };
         self.uuid = Uuid::from_u128(bits);
         Ok(())
     }

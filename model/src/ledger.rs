@@ -68,13 +68,11 @@ pub fn row(view: &(impl View + ?Sized), cluster: ClusterId, name: &str) -> Resul
 /// Returns the rows whose names start with `prefix`, ordered by name.
 pub fn rows(view: &(impl View + ?Sized), cluster: ClusterId, prefix: &str) -> Result<Vec<LedgerRow>, Fault> {
     let mut rows = Vec::new();
-    view.scan(
-        KeyRange::prefix(&record::full_key(table::LEDGER, &key(cluster, prefix))),
-        &mut |key, value| {
-            rows.push(record::decode(key, value));
-            Visit::Continue
-        },
-    )?;
+    let range = KeyRange::prefix(&record::full_key(table::LEDGER, &key(cluster, prefix)));
+    view.scan(range, &mut |key, value| {
+        rows.push(record::decode(key, value));
+        Visit::Continue
+    })?;
     rows.into_iter().collect()
 }
 
@@ -91,10 +89,8 @@ pub(crate) fn write(context: &mut Context<'_>, command: LedgerWrite) -> CommandR
             );
         }
         if let Some(expected) = change.expected_revision {
-            require_revision(
-                expected,
-                row(context.tables, cluster, &change.name)?.map_or(0, |row| row.revision),
-            )?;
+            let present = row(context.tables, cluster, &change.name)?.map_or(0, |row| row.revision);
+            require_revision(expected, present)?;
         }
     }
     if let Some(secret) = secret {
@@ -112,7 +108,9 @@ pub(crate) fn write(context: &mut Context<'_>, command: LedgerWrite) -> CommandR
 
 /// Deletes the rows of a deleted cluster.
 pub(crate) fn remove(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
-    rows(context.tables, cluster, "")?.iter().for_each(|row| record::delete(context.tables, row));
+    for row in rows(context.tables, cluster, "")? {
+        record::delete(context.tables, &row);
+    }
     Ok(())
 }
 

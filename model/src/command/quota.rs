@@ -19,7 +19,7 @@ pub struct QuotaSet {
     pub create: Option<bool>,
 }
 
-/// Create a quota that another service held before; refused if the project has one for this resource.
+/// Create a quota that another service had before; refused if the project has one for this resource.
 #[derive(Clone, PartialEq, Message)]
 pub struct QuotaImport {
     /// Keystone project.

@@ -15,7 +15,7 @@ pub struct TemplateCreate {
     pub spec: TemplateSpec,
 }
 
-/// Create a template that another service held before. Only an actor that may change its project can do so.
+/// Create a template that another service had before. Only an actor that may change its project can do so.
 #[derive(Clone, PartialEq, Message)]
 pub struct TemplateImport {
     /// The template's ID; a second one with the same ID is refused.

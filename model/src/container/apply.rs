@@ -132,13 +132,8 @@ fn ensure_volumes_unused(context: &Context<'_>, cluster: ClusterId, volumes: &[V
         return Ok(());
     }
     for container in query::of_cluster(context.tables, cluster, &Page::ALL)? {
-        if let Some(id) = container
-            .spec
-            .volumes
-            .iter()
-            .filter_map(|volume| volume.id.as_ref())
-            .find(|id| asked.contains(id))
-        {
+        let mut used = container.spec.volumes.iter().filter_map(|volume| volume.id.as_ref());
+        if let Some(id) = used.find(|id| asked.contains(id)) {
             return refuse(
                 Class::Conflict,
                 "volume-lent",
@@ -238,10 +233,10 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
     };
     let timeout_ms = old.deadline_ms.saturating_sub(old.accepted_ms);
     if old.kind() == Kind::ContainerCreate {
-        return retry_create(context, old, (container, id), timeout_ms);
+        return retry_create(context, old, container, id, timeout_ms);
     }
     if old.kind() == Kind::ContainerUpdate {
-        return rollout::retry(context, old.id, (container, id), timeout_ms);
+        return rollout::retry(context, old.id, container, id, timeout_ms);
     }
     let act = ContainerAct {
         id: container,
@@ -256,7 +251,8 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
 fn retry_create(
     context: &mut Context<'_>,
     old: &Operation,
-    (container, id): (ContainerId, OperationId),
+    container: ContainerId,
+    id: OperationId,
     timeout_ms: u64,
 ) -> CommandResult {
     let container = visible(context, container)?;
@@ -290,11 +286,9 @@ pub(crate) fn act(context: &mut Context<'_>, command: &ContainerAct) -> CommandR
 
 fn act_as(context: &mut Context<'_>, command: &ContainerAct, retry_of: Option<OperationId>) -> CommandResult {
     let previous = visible(context, command.id)?;
-    let kind = Kind::try_from(command.kind).ok();
-    let Some((kind, wanted)) = kind.and_then(|kind| Some((kind, target_state(kind, previous.wanted())?)))
-    else {
-        return refuse(Class::Invalid, "act-unknown", Message::ContainerActionUnknown);
-    };
+    let unknown = || refuse(Class::Invalid, "act-unknown", Message::ContainerActionUnknown);
+    let Ok(kind) = Kind::try_from(command.kind) else { return unknown() };
+    let Some(wanted) = target_state(kind, previous.wanted()) else { return unknown() };
     if kind == Kind::ContainerExecute && command.command.as_deref().unwrap_or_default().is_empty() {
         return refuse(Class::Invalid, "command-missing", Message::CommandMissing);
     }
@@ -306,59 +300,56 @@ fn act_as(context: &mut Context<'_>, command: &ContainerAct, retry_of: Option<Op
         );
     };
     if previous.wanted() == Wanted::Deleted {
-        match deletion(context, &previous)? {
-            _ if kind != Kind::ContainerDelete => return refuse_deleting(&previous),
-            Some(running) => return Ok(done(&previous, Some(running))),
-            None => {}
+        let running = deletion(context, &previous)?;
+        if kind != Kind::ContainerDelete {
+            return refuse_deleting(&previous);
+        }
+        if running.is_some() {
+            return Ok(done(&previous, running));
         }
     }
     operation::ensure_unused_id(context, command.operation)?;
     if kind != Kind::ContainerDelete {
         operation::ensure_capacity(context, &cluster)?;
     }
-    accept(context, (command, retry_of), &cluster, &previous, (kind, wanted))
+    let request = Request {
+        container: Some(previous.id),
+        command: command.command.clone(),
+        retry_of,
+        ..Request::new(command.operation, &cluster, kind, command.timeout_ms)
+    };
+    accept(context, &previous, wanted, request)
 }
 
 /// Returns the open deletion of the container or of its cluster.
 fn deletion(context: &Context<'_>, container: &Container) -> Result<Option<OperationId>, Fault> {
     let open = operation::query::open(context.tables, container.cluster)?;
-    let deletes = |kind: Kind, whose: Option<ContainerId>| match kind {
-        Kind::ContainerDelete => whose == Some(container.id),
+    let deletes = |operation: &&Operation| match operation.kind() {
+        Kind::ContainerDelete => operation.container == Some(container.id),
         kind => kind == Kind::ClusterDelete,
     };
-    Ok(open
-        .iter()
-        .find(|operation| deletes(operation.kind(), operation.container))
-        .map(|operation| operation.id))
+    Ok(open.iter().find(deletes).map(|operation| operation.id))
 }
 
 fn accept(
     context: &mut Context<'_>,
-    (command, retry_of): (&ContainerAct, Option<OperationId>),
-    cluster: &Cluster,
     previous: &Container,
-    (kind, wanted): (Kind, Wanted),
+    wanted: Wanted,
+    request: Request<'_>,
 ) -> CommandResult {
-    if kind == Kind::ContainerDelete {
-        supersede(context, cluster, "the container is being deleted", |operation| {
+    if request.kind == Kind::ContainerDelete {
+        supersede(context, request.cluster, "the container is being deleted", |operation| {
             operation.container == Some(previous.id)
         })?;
     }
-    let container = Container { wanted: wanted.into(), ..previous.clone() };
-    let container = if container == *previous {
-        container
-    } else {
-        let container = Container { revision: context.index, updated_ms: Some(context.wall_ms), ..container };
+    let mut container = Container { wanted: wanted.into(), ..previous.clone() };
+    if container != *previous {
+        container.revision = context.index;
+        container.updated_ms = Some(context.wall_ms);
         record::replace(context.tables, Some(previous), &container);
-        context.changes.push(Change::Container(container.id, cluster.id));
-        container
-    };
-    let request = Request {
-        container: Some(container.id),
-        command: command.command.clone(),
-        retry_of,
-        ..Request::new(command.operation, cluster, kind, command.timeout_ms)
-    };
+        context.changes.push(Change::Container(container.id, request.cluster.id));
+    }
+    let id = request.id;
     operation::accept(context, request)?;
-    Ok(done(&container, Some(command.operation)))
+    Ok(done(&container, Some(id)))
 }

@@ -24,8 +24,8 @@ pub(crate) fn apply(context: &mut Context<'_>, operation: &Operation, end: &End)
         record::delete(context.tables, &previous);
         counter::release(context.tables, Resource::Container, &previous.project_id)?;
         context.changes.push(Change::Container(previous.id, previous.cluster));
-        context
-            .event(EventDraft::container(&previous, "deleted").of(operation).end(end.state).epoch(end.epoch));
+        let draft = EventDraft::container(&previous, "deleted").of(operation).end(end.state);
+        context.event(draft.epoch(end.epoch));
         return Ok(());
     }
     let mut container = previous.clone();
@@ -48,13 +48,8 @@ pub(crate) fn apply(context: &mut Context<'_>, operation: &Operation, end: &End)
     container.updated_ms = Some(context.wall_ms);
     record::replace(context.tables, Some(&previous), &container);
     context.changes.push(Change::Container(container.id, container.cluster));
-    context.event(
-        EventDraft::container(&container, "status")
-            .of(operation)
-            .end(end.state)
-            .because(end.reason.as_deref())
-            .epoch(end.epoch),
-    );
+    let draft = EventDraft::container(&container, "status").of(operation).end(end.state);
+    context.event(draft.because(end.reason.as_deref()).epoch(end.epoch));
     Ok(())
 }
 

@@ -99,21 +99,19 @@ pub(super) fn assign(
     taken.retain(|(udp, number)| {
         !own.iter().any(|port| port.udp == *udp && port.host_ports().contains(number))
     });
+    // Named ports come first, so that no assigned one takes their numbers.
     let (any, named): (Vec<_>, Vec<_>) = ports.iter_mut().partition(|port| port.host_port == 0);
     for port in named.into_iter().chain(any) {
         let conflict = |port: &Port| port.host_ports().find(|number| taken.contains(&(port.udp, *number)));
         if port.host_port == 0 {
-            // Not always from the first: another program on the host may hold that one.
-            let start = command
-                .id
-                .bytes()
-                .iter()
-                .fold(0, |sum, byte| (sum * 256 + usize::from(*byte)) % ASSIGNED.count());
-            let mut candidates =
-                ASSIGNED.skip(start).chain(ASSIGNED.take(start)).map(|host_port| Port { host_port, ..*port });
-            match candidates
-                .find(|port| port.host_ports().end <= ASSIGNED.end() + 1 && conflict(port).is_none())
-            {
+            // Not always from the first: another program on the host may use that one.
+            let bytes = command.id.bytes().iter();
+            let start = bytes.fold(0, |sum, byte| (sum * 256 + usize::from(*byte)) % ASSIGNED.count());
+            let numbers = ASSIGNED.skip(start).chain(ASSIGNED.take(start));
+            let mut candidates = numbers.map(|host_port| Port { host_port, ..*port });
+            let is_free =
+                |port: &Port| port.host_ports().end <= ASSIGNED.end() + 1 && conflict(port).is_none();
+            match candidates.find(is_free) {
                 Some(free) => *port = free,
                 None => {
                     return refuse(

@@ -27,13 +27,9 @@ pub fn find(
         Ident::Name(name) => {
             let fits =
                 |container: &Container| container.spec.name == name && scope.sees(&container.project_id);
-            Ok(Found::of(record::named_in(
-                view,
-                scope,
-                (Index::ContainerByName, Index::ContainerByProjectName),
-                name,
-                fits,
-            )?))
+            let indexes = (Index::ContainerByName, Index::ContainerByProjectName);
+            let found = record::named_in(view, scope, indexes, name, fits)?;
+            Ok(Found::of(found))
         }
     }
 }

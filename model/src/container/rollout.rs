@@ -46,8 +46,10 @@ impl Container {
             }
             RestartPolicy::Always => true,
         };
-        let backoff_ms =
-            self.heals.checked_sub(1).map_or(0, |doublings| FIRST_BACKOFF_MS << doublings.min(MAX_DOUBLINGS));
+        let backoff_ms = match self.heals {
+            0 => 0,
+            heals => FIRST_BACKOFF_MS << (heals - 1).min(MAX_DOUBLINGS),
+        };
         restarts
             && self.wanted() == Wanted::Running
             && self.engine_id.is_some()
@@ -57,11 +59,12 @@ impl Container {
 
 /// Returns the container's cluster, if it can take this new operation.
 fn admit(context: &Context<'_>, container: &Container, operation: OperationId) -> Result<Cluster, Abort> {
-    let Some(cluster) = cluster::query::by_id(context.tables, container.cluster)?
-        .filter(|_| container.wanted() != Wanted::Deleted)
-    else {
+    let Some(cluster) = cluster::query::by_id(context.tables, container.cluster)? else {
         return refuse_deleting(container);
     };
+    if container.wanted() == Wanted::Deleted {
+        return refuse_deleting(container);
+    }
     if cluster.coe == "mesos" {
         return refuse(
             Class::Invalid,
@@ -91,10 +94,8 @@ fn accept(
     let id = request.id;
     record::replace(context.tables, Some(previous), &container);
     context.changes.push(Change::Container(container.id, container.cluster));
-    context.event(EventDraft::container(
-        &container,
-        if request.kind == Kind::ContainerHeal { "healing" } else { "updating" },
-    ));
+    let action = if request.kind == Kind::ContainerHeal { "healing" } else { "updating" };
+    context.event(EventDraft::container(&container, action));
     operation::accept(context, Request { container: Some(container.id), ..request })?;
     Ok(done(&container, Some(id)))
 }
@@ -109,7 +110,8 @@ pub(crate) fn update(context: &mut Context<'_>, command: &ContainerRollout) -> C
         return refuse(Class::Invalid, "volumes-fixed", Message::VolumesImmutable);
     }
     let own = [&previous.spec.ports[..], &previous.held_ports].concat();
-    let spec = ContainerSpec { ports: port::assign(context, &cluster, target, &own)?, ..target.spec.clone() };
+    let ports = port::assign(context, &cluster, target, &own)?;
+    let spec = ContainerSpec { ports, ..target.spec.clone() };
     weight::ensure_fits(context, cluster.id, spec.weight(), previous.spec.weight())?;
     envelope::validate_key(context, cluster.id, target.data_key.as_ref())?;
     envelope::keep_key(context, cluster.id, target.data_key.as_ref())?;
@@ -118,7 +120,7 @@ pub(crate) fn update(context: &mut Context<'_>, command: &ContainerRollout) -> C
             && matches!(operation.kind(), Kind::ContainerUpdate | Kind::ContainerHeal)
     })?;
     let is_first = previous.rollout.is_none() && context.is_open(Gate::HeldPorts);
-    let held_ports = if is_first { &previous.spec.ports } else { &previous.held_ports }.clone();
+    let held_ports = if is_first { previous.spec.ports.clone() } else { previous.held_ports.clone() };
     let shares_host = target.shares_host || (previous.shares_host && !held_ports.is_empty());
     let container = Container {
         spec,
@@ -128,31 +130,24 @@ pub(crate) fn update(context: &mut Context<'_>, command: &ContainerRollout) -> C
         rollout_failure: None,
         ..previous.clone()
     };
-    accept(
-        context,
-        &previous,
-        container,
-        Request::new(target.operation, &cluster, Kind::ContainerUpdate, target.timeout_ms),
-    )
+    let request = Request::new(target.operation, &cluster, Kind::ContainerUpdate, target.timeout_ms);
+    accept(context, &previous, container, request)
 }
 
 /// Repeats the failed update `old`.
 pub(super) fn retry(
     context: &mut Context<'_>,
     old: OperationId,
-    (container, id): (ContainerId, OperationId),
+    container: ContainerId,
+    id: OperationId,
     timeout_ms: u64,
 ) -> CommandResult {
     let previous = visible(context, container)?;
     let cluster = admit(context, &previous, id)?;
     let request =
         Request { retry_of: Some(old), ..Request::new(id, &cluster, Kind::ContainerUpdate, timeout_ms) };
-    accept(
-        context,
-        &previous,
-        Container { rollout: Some(id), rollout_failure: None, ..previous.clone() },
-        request,
-    )
+    let container = Container { rollout: Some(id), rollout_failure: None, ..previous.clone() };
+    accept(context, &previous, container, request)
 }
 
 /// Queues the creation of the replicas that the owner has found missing.
@@ -178,10 +173,6 @@ pub(crate) fn heal(context: &mut Context<'_>, command: &ContainerHeal) -> Comman
         if context.at_ms.saturating_sub(previous.healed_ms) < BACKOFF_RESET_MS { previous.heals } else { 0 };
     let container =
         Container { heals: recent.saturating_add(1), healed_ms: context.at_ms, ..previous.clone() };
-    accept(
-        context,
-        &previous,
-        container,
-        Request::new(command.operation, &cluster, Kind::ContainerHeal, command.timeout_ms),
-    )
+    let request = Request::new(command.operation, &cluster, Kind::ContainerHeal, command.timeout_ms);
+    accept(context, &previous, container, request)
 }

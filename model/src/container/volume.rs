@@ -63,18 +63,20 @@ pub(crate) fn first_error(volumes: &[Volume], driver: Option<&str>) -> Option<Me
     if volumes.len() > MOST {
         return Some(format!("a container may have {MOST} volumes, not {}", volumes.len()).into());
     }
-    let alone = |(place, volume): (usize, &Volume)| {
+    for (place, volume) in volumes.iter().enumerate() {
         let path = &volume.mount_path;
-        let before = || volumes.iter().take(place);
-        if before().any(|other| other.mount_path == *path) {
+        let before = &volumes[..place];
+        if before.iter().any(|other| other.mount_path == *path) {
             return Some(format!("two volumes cannot have the same mount_path {path:?}").into());
         }
-        if volume.id.is_some() && before().any(|other| other.id == volume.id) {
+        if volume.id.is_some() && before.iter().any(|other| other.id == volume.id) {
             return Some("a volume cannot be mounted twice".into());
         }
-        volume.invalid_field().or_else(|| volume.unsupported_by(driver))
-    };
-    volumes.iter().enumerate().find_map(alone)
+        if let Some(error) = volume.invalid_field().or_else(|| volume.unsupported_by(driver)) {
+            return Some(error);
+        }
+    }
+    None
 }
 
 impl Volume {

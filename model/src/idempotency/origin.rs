@@ -135,11 +135,10 @@ impl Window {
         match newest {
             None => first_of_slot(context.tables, &context.meta, origin),
             Some(newest) if newest < position(origin) => Ok(Lookup::Fresh),
-            Some(_) => Ok(Lookup::Refused(Refusal::new(
-                Class::Broken,
-                "outcome-forgotten",
-                context.render(&Message::OutcomeEvicted),
-            ))),
+            Some(_) => {
+                let message = context.render(&Message::OutcomeEvicted);
+                Ok(Lookup::Refused(Refusal::new(Class::Broken, "outcome-forgotten", message)))
+            }
         }
     }
 
@@ -154,15 +153,19 @@ impl Window {
             // No current member has proposed anything, or the state predates this field.
             meta.latest = latest(*tables)?;
         }
-        let known = meta.latest.binary_search_by_key(&origin.member, |latest| latest.member);
-        let at = known.unwrap_or_else(|between| {
-            meta.latest.insert(between, origin.clone());
-            between
-        });
-        if let Some(latest) = meta.latest.get_mut(at).filter(|latest| position(latest) < position(origin)) {
-            latest.clone_from(origin);
+        match meta.latest.binary_search_by_key(&origin.member, |latest| latest.member) {
+            Ok(at) => {
+                if let Some(latest) = meta.latest.get_mut(at)
+                    && position(latest) < position(origin)
+                {
+                    latest.clone_from(origin);
+                }
+            }
+            Err(at) => meta.latest.insert(at, origin.clone()),
         }
-        if let Some(run) = self.run.as_mut().filter(|run| run.is_followed_by(origin)) {
+        if let Some(run) = &mut self.run
+            && run.is_followed_by(origin)
+        {
             run.following.push(outcome);
             return Ok(());
         }

@@ -70,16 +70,22 @@ impl KeyPage {
 
     fn without(&self, row: &[u8]) -> Self {
         let mut page = Self { suffixes: Vec::new(), ..self.clone() };
-        self.rows().filter(|other| other != row).for_each(|other| page.list(&other));
+        for other in self.rows() {
+            if other != row {
+                page.list(&other);
+            }
+        }
         page
     }
 
     /// Deletes its records, and returns their number.
     fn delete_keys(&self, tables: &mut dyn Tables) -> usize {
-        self.rows().fold(0, |count, row| {
+        let mut count = 0;
+        for row in self.rows() {
             tables.delete(row);
-            count + 1
-        })
+            count += 1;
+        }
+        count
     }
 }
 
@@ -110,11 +116,15 @@ impl Record for KeyQueue {
 /// Stores a key that no page lists, and evicts the oldest page if the project has too many.
 pub(super) fn push(tables: &mut dyn Tables, mut key: IdempotencyRecord) -> Result<(), Fault> {
     let project = key.project_id.as_str();
-    let mut queue = record::get(tables, project.as_bytes())?.unwrap_or_else(|| {
-        let queue = KeyQueue { newest: KeyPage::new(project, 1), oldest: 1, due_ms: key.expires_ms };
-        record::replace(tables, None, &queue);
-        queue
-    });
+    let mut queue = match record::get::<KeyQueue>(tables, project.as_bytes())? {
+        Some(queue) => queue,
+        None => {
+            let queue = KeyQueue { newest: KeyPage::new(project, 1), oldest: 1, due_ms: key.expires_ms };
+            // Writes the index row, which the later overwrite leaves alone.
+            record::replace(tables, None, &queue);
+            queue
+        }
+    };
     if queue.newest.added >= PAGE_KEYS {
         record::overwrite(tables, &queue.newest);
         queue.newest = KeyPage::new(project, queue.newest.number + 1);
@@ -139,11 +149,12 @@ pub(super) fn push(tables: &mut dyn Tables, mut key: IdempotencyRecord) -> Resul
 /// Takes an expired key off its page, which would otherwise delete the key's next record.
 pub(super) fn remove(tables: &mut dyn Tables, key: &IdempotencyRecord) -> Result<(), Fault> {
     let row = full_key(table::IDEMPOTENCY, &key.key());
-    match record::get::<KeyQueue>(tables, key.project_id.as_bytes())?
-        .filter(|queue| queue.newest.number == key.page)
-    {
-        Some(queue) => record::overwrite(tables, &KeyQueue { newest: queue.newest.without(&row), ..queue }),
-        None => {
+    match record::get::<KeyQueue>(tables, key.project_id.as_bytes())? {
+        Some(queue) if queue.newest.number == key.page => {
+            let newest = queue.newest.without(&row);
+            record::overwrite(tables, &KeyQueue { newest, ..queue });
+        }
+        _ => {
             let page = KeyPage::read(tables, &key.project_id, key.page)?;
             record::overwrite(tables, &page.without(&row));
         }
@@ -164,11 +175,8 @@ pub(super) fn expire(tables: &mut dyn Tables, at_ms: u64, limit: usize) -> Resul
                 KeyPage::read(tables, &newest.project_id, number)?
             };
             if page.expires_ms > at_ms || budget == 0 {
-                record::replace(
-                    tables,
-                    Some(&before),
-                    &KeyQueue { oldest: number, due_ms: page.expires_ms, newest: newest.clone() },
-                );
+                let rest = KeyQueue { oldest: number, due_ms: page.expires_ms, newest: newest.clone() };
+                record::replace(tables, Some(&before), &rest);
                 break;
             }
             deleted += page.delete_keys(tables);
@@ -188,8 +196,8 @@ pub(super) fn expire(tables: &mut dyn Tables, at_ms: u64, limit: usize) -> Resul
 
 /// Returns up to `limit` queues that may have an expired page.
 pub(super) fn due(view: &(impl View + ?Sized), at_ms: u64, limit: usize) -> Result<Vec<KeyQueue>, Fault> {
-    let [start, end] =
-        [0, at_ms.saturating_add(1)].map(|ms| index_prefix(Index::KeyQueueByExpiry, &ms.to_be_bytes()));
+    let start = index_prefix(Index::KeyQueueByExpiry, &0_u64.to_be_bytes());
+    let end = index_prefix(Index::KeyQueueByExpiry, &at_ms.saturating_add(1).to_be_bytes());
     let prefix = start.len();
     let mut projects = Vec::new();
     view.scan(KeyRange { start, end, reverse: false }, &mut |row, _| {

@@ -13,14 +13,10 @@ use crate::{
 };
 
 fn find(context: &Context<'_>, number: u64) -> Result<Member, Abort> {
-    let member = record::get(context.tables, &number.to_be_bytes())?;
-    member.ok_or_else(|| {
-        Abort::Refused(Rejection::new(
-            Class::Missing,
-            "member-missing",
-            format!("there is no member {number}"),
-        ))
-    })
+    match record::get(context.tables, &number.to_be_bytes())? {
+        Some(member) => Ok(member),
+        None => refuse(Class::Missing, "member-missing", format!("there is no member {number}")),
+    }
 }
 
 /// Refuses a member that does not support the cluster version, because it would stop at the next entry.

@@ -41,10 +41,12 @@ pub(crate) fn assign(context: &mut Context<'_>, command: &Assign) -> CommandResu
         .iter()
         .map(|member| (member.number, member.incarnation))
         .collect();
-    for assignment in command.assignments.iter().filter(|_| !overtaken) {
-        if running.contains(&(assignment.member, assignment.incarnation)) && assign_one(context, assignment)?
-        {
-            number += 1;
+    if !overtaken {
+        for assignment in &command.assignments {
+            let is_running = running.contains(&(assignment.member, assignment.incarnation));
+            if is_running && assign_one(context, assignment)? {
+                number += 1;
+            }
         }
     }
     Ok(Done { number, revision: context.index, ..Done::default() })
@@ -92,7 +94,7 @@ fn changed(context: &mut Context<'_>, ownership: &Ownership, action: &'static st
 /// Releases a cluster. The row keeps its epoch, for comparison with the next assignment.
 pub(crate) fn release(context: &mut Context<'_>, command: &Release) -> CommandResult {
     ensure_current(context.tables, command.cluster, command.epoch)?;
-    let reason = Some(command.reason()).filter(|reason| reason.planned()).unwrap_or(Reason::Released);
+    let reason = if command.reason().planned() { command.reason() } else { Reason::Released };
     vacate(context, command.cluster, reason)?;
     Ok(Done { object: command.cluster.bytes().to_vec(), revision: context.index, ..Done::default() })
 }
@@ -158,8 +160,10 @@ pub(crate) fn orphan(context: &mut Context<'_>, member: u64) -> Result<(), Fault
     for ownership in query::by_member(context.tables, MemberId(member), usize::MAX)? {
         vacate(context, ownership.cluster, Reason::Removed)?;
     }
-    for ownership in query::all(context.tables)?.iter().filter(|ownership| ownership.pin == member) {
-        set_pin(context, ownership, 0);
+    for ownership in query::all(context.tables)? {
+        if ownership.pin == member {
+            set_pin(context, &ownership, 0);
+        }
     }
     Ok(())
 }

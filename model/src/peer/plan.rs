@@ -1,4 +1,4 @@
-//! Messages for planning and rebalancing. They go to the leader, because only it knows which members hold a
+//! Messages for planning and rebalancing. They go to the leader, because only it knows which members have a
 //! lease.
 
 use prost::Message;

@@ -8,20 +8,22 @@ use crate::{
     outcome::{Class, Done},
     quota::{CLUSTER, Quota, Resource, query},
     record,
-    version::{self, Gate},
+    version::Gate,
 };
 
 fn validate_resource(context: &Context<'_>, resource: &str) -> Result<(), Abort> {
-    match (Resource::named(resource), Gate::QuotasForAllResources.is_open(version::of(&context.meta))) {
-        (Some(Resource::Cluster), _) | (Some(_), true) => Ok(()),
-        (_, false) => {
-            refuse(Class::Invalid, "resource-unknown", format!("there are quotas for {CLUSTER} only"))
-        }
-        (None, true) => {
-            let names = Resource::ALL.map(Resource::name).join(", ");
-            refuse(Class::Invalid, "resource-unknown", format!("the resource must be one of {names}"))
-        }
+    let resource = Resource::named(resource);
+    if resource == Some(Resource::Cluster) {
+        return Ok(());
     }
+    if !context.is_open(Gate::QuotasForAllResources) {
+        return refuse(Class::Invalid, "resource-unknown", format!("there are quotas for {CLUSTER} only"));
+    }
+    if resource.is_none() {
+        let names = Resource::ALL.map(Resource::name).join(", ");
+        return refuse(Class::Invalid, "resource-unknown", format!("the resource must be one of {names}"));
+    }
+    Ok(())
 }
 
 fn draft(quota: &Quota, action: &'static str) -> EventDraft {
@@ -54,7 +56,8 @@ pub(crate) fn set(context: &mut Context<'_>, command: &QuotaSet) -> CommandResul
             updated_ms: None,
         },
     };
-    Ok(store(context, previous.as_ref(), &quota, if previous.is_some() { "updated" } else { "created" }))
+    let action = if previous.is_some() { "updated" } else { "created" };
+    Ok(store(context, previous.as_ref(), &quota, action))
 }
 
 /// Creates a quota with its original timestamps.

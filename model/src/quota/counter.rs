@@ -21,7 +21,7 @@ use crate::{
     record::{self, Record},
     tables::{Fault, Tables, View, Visit, table},
     template::Template,
-    version::{self, Gate},
+    version::Gate,
     workload::Workload,
 };
 
@@ -61,12 +61,14 @@ impl Counter {
 /// Counts a new object, or refuses it if the project has reached its limit. This writes, so it must be the
 /// last check of a command.
 pub(crate) fn charge(context: &mut Context<'_>, resource: Resource, project: &str) -> Result<(), Abort> {
-    if !Gate::QuotasForAllResources.is_open(version::of(&context.meta)) {
+    if !context.is_open(Gate::QuotasForAllResources) {
         return Ok(());
     }
     let mut counter = Counter::read(context.tables, resource, project)?;
     let limit = query::limit(context.tables, project, resource.name())?.or(context.actor.default_quota);
-    if let Some(limit) = limit.filter(|limit| counter.count >= u64::from(*limit)) {
+    if let Some(limit) = limit
+        && counter.count >= u64::from(limit)
+    {
         let name = resource.name();
         let count = counter.count;
         let message = format!("quota exceeded for {name}: the limit is {limit}, and the project has {count}");
@@ -118,7 +120,9 @@ pub(crate) fn recount(view: &(impl View + ?Sized)) -> Result<Vec<Counter>, Fault
     record::each(view, &mut |federation: Federation| count(Resource::Federation, federation.project_id))?;
     let mut parents = Vec::new();
     record::each(view, &mut |group: NodeGroup| {
-        parents.extend((!group.is_default).then_some(group.cluster));
+        if !group.is_default {
+            parents.push(group.cluster);
+        }
         Visit::Continue
     })?;
     for parent in parents {

@@ -41,7 +41,8 @@ pub(crate) fn create(context: &mut Context<'_>, command: &WorkloadCreate) -> Com
     record::replace(context.tables, None, &workload);
     context.changes.push(Change::Workload(workload.id, cluster.id));
     context.event(EventDraft::workload(&workload, "created").verdict(Verdict::Pending));
-    accept(context, &cluster, &workload, Kind::WorkloadCreate, (command.operation, command.timeout_ms, None))
+    let request = Request::new(command.operation, &cluster, Kind::WorkloadCreate, command.timeout_ms);
+    accept(context, &workload, request)
 }
 
 /// Validates the request and returns its cluster.
@@ -130,16 +131,10 @@ fn ensure_not_deleting(workload: &Workload) -> Result<(), Abort> {
     Ok(())
 }
 
-fn accept(
-    context: &mut Context<'_>,
-    cluster: &Cluster,
-    workload: &Workload,
-    kind: Kind,
-    (operation, timeout_ms, retry_of): (OperationId, u64, Option<OperationId>),
-) -> CommandResult {
-    let request = Request::new(operation, cluster, kind, timeout_ms);
-    operation::accept(context, Request { workload: Some(workload.id), retry_of, ..request })?;
-    Ok(done(workload, operation))
+fn accept(context: &mut Context<'_>, workload: &Workload, request: Request<'_>) -> CommandResult {
+    let id = request.id;
+    operation::accept(context, Request { workload: Some(workload.id), ..request })?;
+    Ok(done(workload, id))
 }
 
 fn done(workload: &Workload, operation: OperationId) -> Done {
@@ -157,8 +152,10 @@ pub(crate) fn update(context: &mut Context<'_>, command: &WorkloadUpdate) -> Com
     ensure_not_deleting(&previous)?;
     require_revision(command.expected_revision, previous.revision)?;
     validate_spec(&command.spec)?;
-    let named = |spec: &WorkloadSpec| (spec.kind, spec.namespace.clone(), spec.name.clone());
-    if named(&command.spec) != named(&previous.spec) {
+    let is_renamed = command.spec.kind != previous.spec.kind
+        || command.spec.namespace != previous.spec.namespace
+        || command.spec.name != previous.spec.name;
+    if is_renamed {
         let message = Message::WorkloadRenamed { workload: previous.id };
         return refuse(Class::Invalid, "workload-renamed", message);
     }
@@ -177,7 +174,8 @@ pub(crate) fn update(context: &mut Context<'_>, command: &WorkloadUpdate) -> Com
     record::replace(context.tables, Some(&previous), &workload);
     context.changes.push(Change::Workload(workload.id, workload.cluster));
     context.event(EventDraft::workload(&workload, "updated").verdict(Verdict::Pending));
-    accept(context, &cluster, &workload, Kind::WorkloadUpdate, (command.operation, command.timeout_ms, None))
+    let request = Request::new(command.operation, &cluster, Kind::WorkloadUpdate, command.timeout_ms);
+    accept(context, &workload, request)
 }
 
 /// Returns the pod in which a command is to run.
@@ -237,13 +235,8 @@ fn delete_as(
         operation.workload == Some(previous.id)
     })?;
     let workload = mark_deleting(context, &previous);
-    accept(
-        context,
-        &cluster,
-        &workload,
-        Kind::WorkloadDelete,
-        (command.operation, command.timeout_ms, retry_of),
-    )
+    let request = Request::new(command.operation, &cluster, Kind::WorkloadDelete, command.timeout_ms);
+    accept(context, &workload, Request { retry_of, ..request })
 }
 
 /// Returns the open deletion of the workload or of its cluster.
@@ -290,5 +283,6 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
     ensure_not_deleting(&workload)?;
     let cluster = cluster_of(context, &workload)?;
     operation::ensure_capacity(context, &cluster)?;
-    accept(context, &cluster, &workload, old.kind(), (id, timeout_ms, Some(old.id)))
+    let request = Request::new(id, &cluster, old.kind(), timeout_ms);
+    accept(context, &workload, Request { retry_of: Some(old.id), ..request })
 }

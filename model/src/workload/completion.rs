@@ -21,9 +21,8 @@ pub(crate) fn apply(context: &mut Context<'_>, operation: &Operation, end: &End)
         return Ok(());
     };
     let succeeded = end.state == State::Succeeded;
-    if (succeeded && operation.kind() == Kind::WorkloadDelete)
-        || is_refused(context, &previous, operation, end)?
-    {
+    let is_deleted = succeeded && operation.kind() == Kind::WorkloadDelete;
+    if is_deleted || is_refused(context, &previous, operation, end)? {
         record::delete(context.tables, &previous);
         counter::release(context.tables, previous.spec.kind().into(), &previous.project_id)?;
         context.changes.push(Change::Workload(previous.id, previous.cluster));
@@ -39,13 +38,11 @@ pub(crate) fn apply(context: &mut Context<'_>, operation: &Operation, end: &End)
         return Ok(());
     }
     let mut workload = previous.clone();
-    match (succeeded, end.observed) {
-        (true, true) => {}
-        (true, false) => {
-            workload.set_status(WorkloadStatus::Pending);
-            workload.status_reason = None;
-        }
-        (false, _) => fail(&mut workload, operation.kind(), end),
+    if !succeeded {
+        fail(&mut workload, operation.kind(), end);
+    } else if !end.observed {
+        workload.set_status(WorkloadStatus::Pending);
+        workload.status_reason = None;
     }
     if workload == previous {
         return Ok(());
@@ -73,9 +70,8 @@ fn is_refused(
     if !is_refusal || workload.engine_id.is_some() || !context.is_open(Gate::RefusedWorkloadsAreDeleted) {
         return Ok(false);
     }
-    Ok(operation::query::open(context.tables, workload.cluster)?
-        .iter()
-        .all(|other| other.workload != Some(workload.id)))
+    let open = operation::query::open(context.tables, workload.cluster)?;
+    Ok(open.iter().all(|other| other.workload != Some(workload.id)))
 }
 
 /// Applies a failure. A failed creation or deletion sets the status `Failed`, unless the report has an

@@ -122,9 +122,8 @@ pub struct WorkloadSpec {
 impl WorkloadSpec {
     /// Returns the workload's weight, in bytes.
     pub(crate) fn weight(&self) -> u64 {
-        weight::of(
-            self.manifest.len() + self.envelope.as_ref().map_or(0, |envelope| envelope.contents.bytes.len()),
-        )
+        let encrypted = self.envelope.as_ref().map_or(0, |envelope| envelope.contents.bytes.len());
+        weight::of(self.manifest.len() + encrypted)
     }
 }
 

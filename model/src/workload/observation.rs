@@ -43,11 +43,8 @@ pub(crate) fn apply(
     context.changes.push(Change::Workload(workload.id, workload.cluster));
     // The ready count changes with every pod, so only a new status emits an event.
     if workload.status != previous.status {
-        context.event(
-            EventDraft::workload(&workload, "observed")
-                .because(workload.status_reason.as_deref())
-                .epoch(epoch),
-        );
+        let draft = EventDraft::workload(&workload, "observed");
+        context.event(draft.because(workload.status_reason.as_deref()).epoch(epoch));
     }
     Ok(true)
 }
