@@ -35,16 +35,14 @@ impl Shared {
         id: ClusterId,
         scope: Scope,
     ) -> Result<Option<ClusterView>, Fault> {
-        ClusterView::read(view, id, scope)?
-            .map(|cluster_view| self.with_authorities(view, cluster_view))
-            .transpose()
+        let Some(cluster_view) = ClusterView::read(view, id, scope)? else { return Ok(None) };
+        Ok(Some(self.with_authorities(view, cluster_view)?))
     }
 
     /// Like [`Self::cluster_view`], with [`ClusterView::read_endpoint`].
     pub(crate) fn endpoint_view(&self, view: &dyn View, id: ClusterId) -> Result<Option<ClusterView>, Fault> {
-        ClusterView::read_endpoint(view, id)?
-            .map(|cluster_view| self.with_authorities(view, cluster_view))
-            .transpose()
+        let Some(cluster_view) = ClusterView::read_endpoint(view, id)? else { return Ok(None) };
+        Ok(Some(self.with_authorities(view, cluster_view)?))
     }
 
     fn with_authorities(&self, view: &dyn View, mut cluster_view: ClusterView) -> Result<ClusterView, Fault> {
@@ -54,11 +52,14 @@ impl Shared {
                 .open
                 .iter()
                 .any(|operation| operation.kind() == Kind::ClusterRotate && done(operation, ROTATE));
-            cluster_view.desired.authorities = CertificateAuthorities::new(cluster_secrets::query::of(view, id)?, self.settings.keyring.clone(), rotated)
+            let secrets = cluster_secrets::query::of(view, id)?;
+            // An operation may be the remedy for an expired CA. The polls of an idle cluster report the
+            // expiry.
+            let is_renewing = !cluster_view.open.is_empty();
+            cluster_view.desired.authorities =
+                CertificateAuthorities::new(secrets, self.settings.keyring.clone(), rotated)
                     .with_key_store(self.settings.key_store.clone())
-                    // An operation may be the remedy for an expired CA. The polls of an idle cluster report
-                    // the expiry.
-                    .renewing(!cluster_view.open.is_empty());
+                    .renewing(is_renewing);
             cluster_view.desired.ledger = self.ledger.clone();
         }
         Ok(cluster_view)
@@ -84,7 +85,7 @@ impl Shared {
         let sign = desired.authorities.access(now_ms, LIFETIME);
         let access = self.credentials.of(desired.id, &desired.authorities, now_ms, Box::pin(sign)).await?;
         let tunnel = desired.ledger.store()?.tunnel(desired.id).await?;
-        self.registry
-            .connect(&DesiredCluster { access: Some(access), tunnel, ..desired.clone() }, provisioned)
+        let with_access = DesiredCluster { access: Some(access), tunnel, ..desired.clone() };
+        self.registry.connect(&with_access, provisioned)
     }
 }

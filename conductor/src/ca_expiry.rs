@@ -81,7 +81,11 @@ async fn warn(
     };
     // A refused warning is retried in the next scan.
     if shared.write(Command::CaExpiryWarning(warning)).await?.is_ok() {
-        tracing::warn!(cluster = %cluster_secrets.cluster, within_days = days, "a cluster's CA certificate is expiring");
+        tracing::warn!(
+            cluster = %cluster_secrets.cluster,
+            within_days = days,
+            "a cluster's CA certificate is expiring"
+        );
     }
     Ok(())
 }

@@ -26,17 +26,18 @@ const INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         sleep(INTERVAL).await;
-        if shared.leads() {
-            round(&shared)
-                .await
-                .unwrap_or_else(|error| tracing::debug!(%error, "failed to advance the fleet upgrades"));
+        if shared.leads()
+            && let Err(error) = round(&shared).await
+        {
+            tracing::debug!(%error, "failed to advance the fleet upgrades");
         }
     }
 }
 
 async fn round(shared: &Shared) -> Result<(), TaskError> {
     let entries = catalog::entries(&*shared.view().await?)?;
-    for (entry, fleet) in entries.iter().filter_map(|entry| Some((entry, entry.fleet.as_ref()?))) {
+    for entry in &entries {
+        let Some(fleet) = &entry.fleet else { continue };
         let has_results = fleet.has_results(&*shared.view().await?, shared.handle.now_ms())?;
         let candidates = if fleet.state() == State::Running && fleet.wave.is_empty() {
             candidates(shared, entry, fleet).await?
@@ -47,7 +48,7 @@ async fn round(shared: &Shared) -> Result<(), TaskError> {
             let advance =
                 FleetAdvance { template: entry.template, expected_revision: entry.revision, candidates };
             // After a refusal, the next round reads the entry again.
-            shared.write_in_any_project(Command::FleetAdvance(advance)).await.map(drop)?;
+            drop(shared.write_in_any_project(Command::FleetAdvance(advance)).await?);
         }
     }
     Ok(())

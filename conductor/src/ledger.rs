@@ -101,14 +101,8 @@ impl LedgerStore for RaftLedger {
             None => None,
         };
         let write = Write::system(Command::LedgerWrite(LedgerWrite { cluster, epoch, changes, secret }));
-        match self
-            .handle
-            .write(write, Instant::now() + self.timeout)
-            .await
-            .map_err(failed)?
-            .outcome
-            .into_result()
-        {
+        let written = self.handle.write(write, Instant::now() + self.timeout).await.map_err(failed)?;
+        match written.outcome.into_result() {
             Ok(done) => Ok(done.revision),
             Err(refusal) if matches!(refusal.class(), Class::Stale | Class::Precondition) => {
                 Err(failed(refusal.message))
@@ -127,8 +121,11 @@ impl LedgerStore for RaftLedger {
 
     async fn tunnel(&self, cluster: ClusterId) -> Result<Option<Tunnel>, Error> {
         let row = ledger::row(&*self.view().await?, cluster, ledger::TUNNEL).map_err(failed)?;
-        let simulated = || self.registry.dialer().map(|dialer| Tunnel { cluster, dialer });
-        Ok(row.map(|_| Tunnel { cluster, dialer: self.tunnels.clone() }).or_else(simulated))
+        if row.is_some() {
+            return Ok(Some(Tunnel { cluster, dialer: self.tunnels.clone() }));
+        }
+        let simulated = self.registry.dialer();
+        Ok(simulated.map(|dialer| Tunnel { cluster, dialer }))
     }
 
     async fn trust(&self, cluster: ClusterId) -> Result<Option<Trust>, Error> {

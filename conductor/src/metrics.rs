@@ -246,7 +246,10 @@ impl Metrics {
         self.sink(name, |sink| sink.failures = sink.failures.saturating_add(1));
     }
     pub(crate) fn set_sink_lag(&self, name: &str, lag: u64, lost: u64) {
-        self.sink(name, |sink| (sink.lag, sink.lost) = (Some(lag), Some(lost)));
+        self.sink(name, |sink| {
+            sink.lag = Some(lag);
+            sink.lost = Some(lost);
+        });
     }
     /// Clears the sink gauges when this member stops delivering.
     pub(crate) fn sinks_idle(&self) {

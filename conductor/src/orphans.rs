@@ -28,10 +28,16 @@ use crate::{error::TaskError, shared::Shared};
 /// Most orphans in one report.
 const MAX_SHOWN: usize = 1000;
 
-/// The resources without a record that this member's last polls left in place, by cluster, with the epoch of
-/// the poll.
+/// The resources without a record that this member's last polls left in place, by cluster.
 #[derive(Debug, Default)]
-pub(crate) struct Spared(Mutex<BTreeMap<ClusterId, (u64, Vec<Orphan>)>>);
+pub(crate) struct Spared(Mutex<BTreeMap<ClusterId, SparedList>>);
+
+#[derive(Clone, Debug)]
+struct SparedList {
+    /// The epoch of the poll.
+    epoch: u64,
+    orphans: Vec<Orphan>,
+}
 
 impl Spared {
     /// Replaces a cluster's list.
@@ -40,11 +46,11 @@ impl Spared {
             self.clusters().remove(&cluster);
         } else {
             orphans.truncate(MAX_SHOWN);
-            self.clusters().insert(cluster, (epoch, orphans));
+            self.clusters().insert(cluster, SparedList { epoch, orphans });
         }
     }
 
-    fn clusters(&self) -> MutexGuard<'_, BTreeMap<ClusterId, (u64, Vec<Orphan>)>> {
+    fn clusters(&self) -> MutexGuard<'_, BTreeMap<ClusterId, SparedList>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -54,7 +60,7 @@ async fn spared(shared: &Shared) -> Result<Vec<Orphan>, TaskError> {
     let view = shared.view().await?;
     let lists = shared.spared.clusters().clone();
     let mut current = Vec::new();
-    for (cluster, (epoch, orphans)) in lists {
+    for (cluster, SparedList { epoch, orphans }) in lists {
         match shared.epoch_in(&view, cluster)? {
             Some(owned) if owned == epoch => current.extend(orphans),
             Some(_) => {}

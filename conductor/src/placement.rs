@@ -46,31 +46,34 @@ pub(crate) async fn verify(
         Intent::Create | Intent::Change => shared.registry.query_engine_id(&cluster.driver).await?,
         Intent::Use => shared.registry.engine_id(&cluster.driver).await?,
     };
-    let own = match (own, recorded) {
-        (own, recorded) if own.as_deref() == recorded => return Ok(own),
-        (Some(own), _) => own,
-        (None, recorded) => return Err(wrong_engine(shared, recorded.unwrap_or_default())),
-    };
-    let here = match (backend_id, recorded) {
-        (None, None) if intent == Intent::Create => true,
-        (None, None) => return Ok(None),
-        _ => find(shared, id)
-            .await?
-            .is_some_and(|found| recorded.is_none() || Some(found.as_str()) == backend_id),
-    };
-    match recorded {
-        _ if here => record(shared, id, epoch, own).await.map(Some),
-        Some(recorded) => Err(wrong_engine(shared, recorded)),
-        None if other_engines(shared, &cluster.driver, &own).await.map_err(unavailable)? => {
-            Err(Error::Broken(format!(
-                "the cluster is not on the Docker Engine of member {}, and its engine is not recorded; an \
-                 operator can pin it to the member that created it, or force its deletion",
-                shared.member()
-            )))
-        }
-        // All members share this engine, so the cluster's resources are really gone.
-        None => Ok(None),
+    if own.as_deref() == recorded {
+        return Ok(own);
     }
+    let Some(own) = own else { return Err(wrong_engine(shared, recorded.unwrap_or_default())) };
+    if backend_id.is_none() && recorded.is_none() {
+        // Nothing binds the cluster to an engine until it is created.
+        if intent != Intent::Create {
+            return Ok(None);
+        }
+        return record(shared, id, epoch, own).await.map(Some);
+    }
+    let found = find(shared, id).await?;
+    let is_here = found.is_some_and(|found| recorded.is_none() || Some(found.as_str()) == backend_id);
+    if is_here {
+        return record(shared, id, epoch, own).await.map(Some);
+    }
+    if let Some(recorded) = recorded {
+        return Err(wrong_engine(shared, recorded));
+    }
+    if other_engines(shared, &cluster.driver, &own).await.map_err(unavailable)? {
+        return Err(Error::Broken(format!(
+            "the cluster is not on the Docker Engine of member {}, and its engine is not recorded; an \
+             operator can pin it to the member that created it, or force its deletion",
+            shared.member()
+        )));
+    }
+    // All members share this engine, so the cluster's resources are really gone.
+    Ok(None)
 }
 
 /// The error of a member that does not have the recorded engine.
@@ -108,7 +111,8 @@ async fn other_engines(shared: &Shared, driver: &str, own: &str) -> Result<bool,
 
 async fn record(shared: &Shared, id: ClusterId, epoch: u64, engine: String) -> Result<String, Error> {
     let cluster = read(shared, id).await?;
-    let backend_id = engine_id::join(engine_id::recorded(&cluster).0.unwrap_or_default(), Some(&engine));
+    let (backend_id, _) = engine_id::recorded(&cluster);
+    let backend_id = engine_id::join(backend_id.unwrap_or_default(), Some(&engine));
     // Without a health, apply keeps the stored one.
     let observed =
         Observed { backend_id: Some(backend_id), health: None, ..cluster.observed.unwrap_or_default() };
@@ -119,7 +123,9 @@ async fn record(shared: &Shared, id: ClusterId, epoch: u64, engine: String) -> R
         .map_err(unavailable)?;
     written.map_err(|refusal| unavailable(refusal.message))?;
     // Apply skips the report of a former owner without refusing it.
-    if engine_id::recorded(&read(shared, id).await?).1 != Some(engine.as_str()) {
+    let cluster = read(shared, id).await?;
+    let (_, recorded) = engine_id::recorded(&cluster);
+    if recorded != Some(engine.as_str()) {
         return Err(unavailable(TaskError::Stale));
     }
     Ok(engine)

@@ -32,25 +32,32 @@ pub struct DecryptedSecrets {
     cluster: ClusterId,
     revision: u64,
     wrapped_by: String,
-    /// Field names and values.
-    pub(crate) secrets: Vec<(String, Secret)>,
+    pub(crate) secrets: Vec<NamedSecret>,
+}
+
+/// One of a cluster's secrets.
+#[derive(Debug)]
+pub(crate) struct NamedSecret {
+    pub(crate) field: String,
+    pub(crate) value: Secret,
 }
 
 impl DecryptedSecrets {
     /// Decrypts a cluster's secrets; `None` if it has none.
     pub fn of(view: &dyn View, keyring: &Keyring, cluster: ClusterId) -> Result<Option<Self>, Error> {
         let Some(mut contents) = Contents::of(view, cluster)? else { return Ok(None) };
-        if contents.secrets().map(|(field, encrypted)| field.len() + encrypted.bytes.len()).sum::<usize>()
-            > BYTES_MAX
-        {
+        let size: usize =
+            contents.secrets().map(|(field, encrypted)| field.len() + encrypted.bytes.len()).sum();
+        if size > BYTES_MAX {
             return Err(Error::Large);
         }
         let DataKey { wrapped_by: by, key: Encrypted { bytes } } = contents.cluster_secrets.data_key.clone();
         let key = keyring.data_key(*cluster.bytes(), &Wrapped { by, bytes })?;
-        let secrets = contents
-            .secrets()
-            .map(|(field, encrypted)| key.decrypt(&field, &encrypted.bytes).map(|secret| (field, secret)));
-        let secrets = secrets.collect::<Result<_, _>>()?;
+        let mut secrets = Vec::new();
+        for (field, encrypted) in contents.secrets() {
+            let value = key.decrypt(&field, &encrypted.bytes)?;
+            secrets.push(NamedSecret { field, value });
+        }
         Ok(Some(Self {
             cluster,
             revision: contents.cluster_secrets.revision,
@@ -63,10 +70,11 @@ impl DecryptedSecrets {
     /// since they were read.
     pub fn encrypt(self, keyring: &Keyring) -> Result<SecretsReseal, Error> {
         let (key, wrapped) = keyring.new_data_key(&self.wrapped_by, *self.cluster.bytes())?;
-        let encrypt = |(field, secret): (String, Secret)| {
-            key.encrypt(&field, &secret).map(|bytes| Reencrypted { field, encrypted: Encrypted { bytes } })
-        };
-        let secrets = self.secrets.into_iter().map(encrypt).collect::<Result<_, _>>()?;
+        let mut secrets = Vec::new();
+        for NamedSecret { field, value } in self.secrets {
+            let bytes = key.encrypt(&field, &value)?;
+            secrets.push(Reencrypted { field, encrypted: Encrypted { bytes } });
+        }
         let data_key = DataKey { wrapped_by: wrapped.by, key: Encrypted { bytes: wrapped.bytes } };
         Ok(SecretsReseal { cluster: self.cluster, expected_revision: self.revision, data_key, secrets })
     }

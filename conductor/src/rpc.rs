@@ -1,7 +1,7 @@
 //! Serves RPCs from other members: leases and plans on the leader; live status, logs, executions and booting
 //! nodes on a cluster's owner.
 //!
-//! A member that is not the owner, or holds no lease, returns a retryable error. The caller then looks up the
+//! A member that is not the owner, or has no lease, returns a retryable error. The caller then looks up the
 //! owner again.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -60,6 +60,13 @@ pub(crate) struct PeerService {
     pub(crate) sessions: Arc<Sessions>,
 }
 
+/// A container of a cluster that this member may act for.
+struct OwnedContainer {
+    cluster_view: ClusterView,
+    record: container::Container,
+    worker: Arc<WorkerHandle>,
+}
+
 #[async_trait::async_trait]
 impl CallHandler for PeerService {
     async fn call(&self, from: MemberId, name: &str, body: Bytes) -> Result<Bytes, Refused> {
@@ -69,10 +76,7 @@ impl CallHandler for PeerService {
             method::STATUS => Ok(encode(self.status())),
             method::PLAN => self.plan(&decode(body)?).await.map(encode),
             method::REBALANCE => self.rebalance().await.map(encode),
-            method::STRAYS => orphans::find(&self.shared)
-                .await
-                .map(encode)
-                .map_err(|error| Refused::transient(error.to_string())),
+            method::STRAYS => orphans::find(&self.shared).await.map(encode).map_err(transient),
             method::LOOK_CONTAINER => {
                 self.container_status(decode::<ObserveContainerRequest>(body)?.container).await.map(encode)
             }
@@ -158,18 +162,17 @@ impl PeerService {
         if self.grants.term().is_none() {
             return Err(Refused::transient("this member is not the leader"));
         }
-        preview::plan_for(&self.shared, &self.grants, request).await.map_err(Refused::new)
+        preview::plan_for(&self.shared, &self.grants, request).await.map_err(permanent)
     }
 
     /// Leader only: records a rebalance request in the log, so that it survives a leader change, and returns
     /// the expected moves.
     async fn rebalance(&self) -> Result<PlanResponse, Refused> {
-        let plan = self
-            .plan(&PlanRequest { question: Question::Even.into(), member: 0, limit: MAX_MOVES_SHOWN })
-            .await?;
-        let written = self.shared.write(Command::Balance(Balance::default())).await;
-        let outcome = written.map_err(|error| Refused::transient(error.to_string()))?;
-        outcome.map(|_| plan).map_err(|refusal| Refused::new(refusal.message))
+        let request = PlanRequest { question: Question::Even.into(), member: 0, limit: MAX_MOVES_SHOWN };
+        let plan = self.plan(&request).await?;
+        let outcome = self.shared.write(Command::Balance(Balance::default())).await.map_err(transient)?;
+        outcome.map_err(|refusal| Refused::new(refusal.message))?;
+        Ok(plan)
     }
 
     fn status(&self) -> OwnershipStatus {
@@ -191,48 +194,34 @@ impl PeerService {
     }
 
     async fn view(&self) -> Result<SharedView, Refused> {
-        self.shared.view().await.map_err(|error| Refused::transient(error.to_string()))
+        self.shared.view().await.map_err(transient)
     }
 
     fn cluster_view(&self, view: &SharedView, cluster: ClusterId) -> Result<ClusterView, Refused> {
-        let cluster_view = self
-            .shared
-            .cluster_view(&**view, cluster, Scope::Spec)
-            .map_err(|fault| Refused::new(fault.to_string()))?;
+        let cluster_view = self.shared.cluster_view(&**view, cluster, Scope::Spec).map_err(permanent)?;
         cluster_view.ok_or_else(|| Refused::new(format!("cluster {cluster} not found")))
     }
 
     /// Returns this member's worker for a cluster. Fails unless the member may act for the cluster now.
     fn owned(&self, view: &SharedView, cluster: ClusterId) -> Result<Arc<WorkerHandle>, Refused> {
         let worker = self.handles.of(cluster).ok_or_else(not_the_owner)?;
-        let current =
-            self.shared.epoch_in(view, cluster).map_err(|error| Refused::transient(error.to_string()))?;
+        let current = self.shared.epoch_in(view, cluster).map_err(transient)?;
         let may_act = self.shared.lease.may_act(worker.epoch).is_some() && !worker.park.is_cancelled();
         if current == Some(worker.epoch) && may_act { Ok(worker) } else { Err(not_the_owner()) }
     }
 
-    /// Returns a container's cluster, record and worker.
-    async fn cluster_of(
-        &self,
-        id: ContainerId,
-    ) -> Result<(ClusterView, container::Container, Arc<WorkerHandle>), Refused> {
+    async fn owned_container(&self, id: ContainerId) -> Result<OwnedContainer, Refused> {
         let view = self.view().await?;
-        let container =
-            container::query::by_id(&*view, id).map_err(|fault| Refused::new(fault.to_string()))?;
+        let container = container::query::by_id(&*view, id).map_err(permanent)?;
         let container = container
             .ok_or_else(|| Refused::transient(format!("container {id} not found on this member")))?;
         let worker = self.owned(&view, container.cluster)?;
-        Ok((self.cluster_view(&view, container.cluster)?, container, worker))
+        let cluster_view = self.cluster_view(&view, container.cluster)?;
+        Ok(OwnedContainer { cluster_view, record: container, worker })
     }
 
-    /// Returns a container's engine, record and worker.
-    async fn engine_of(
-        &self,
-        id: ContainerId,
-    ) -> Result<(Arc<dyn Engine>, container::Container, Arc<WorkerHandle>), Refused> {
-        let (cluster_view, container, worker) = self.cluster_of(id).await?;
-        let engine = poll::engine(&self.shared, &cluster_view).await.map_err(|error| to_refusal(&error))?;
-        Ok((engine, container, worker))
+    async fn engine(&self, cluster_view: &ClusterView) -> Result<Arc<dyn Engine>, Refused> {
+        poll::engine(&self.shared, cluster_view).await.map_err(|error| to_refusal(&error))
     }
 
     /// Returns a cluster's engine and worker.
@@ -241,37 +230,36 @@ impl PeerService {
         let worker = self.owned(&view, cluster)?;
         let cluster_view = self.cluster_view(&view, cluster)?;
         drop(view);
-        Ok((poll::engine(&self.shared, &cluster_view).await.map_err(|error| to_refusal(&error))?, worker))
+        Ok((self.engine(&cluster_view).await?, worker))
     }
 
     /// Returns a pod's cluster and name.
     async fn pod(&self, id: WorkloadId) -> Result<(ClusterId, WorkloadName), Refused> {
-        let pod = workload::query::by_id(&*self.view().await?, id)
-            .map_err(|fault| Refused::new(fault.to_string()))?;
+        let pod = workload::query::by_id(&*self.view().await?, id).map_err(permanent)?;
         let pod = pod.ok_or_else(|| Refused::transient(format!("pod {id} not found on this member")))?;
         Ok((pod.cluster, WorkloadName::from(&pod.spec)))
     }
 
     async fn container_status(&self, id: ContainerId) -> Result<ObserveContainerResponse, Refused> {
-        let (cluster_view, record, worker) = self.cluster_of(id).await?;
+        let OwnedContainer { cluster_view, record, worker } = self.owned_container(id).await?;
         // After a retryable refusal, the caller would show the last status as the current one.
         let failed = |error: drivers_core::Error| Refused::new(error.to_string());
         let engine = poll::engine(&self.shared, &cluster_view).await.map_err(failed)?;
         let call = self.shared.caller(record.cluster, worker.epoch, "show").makes(engine.container(id));
         let seen =
             timeout(self.shared.settings.live_read, call).await.map_err(|_| timed_out())?.map_err(failed)?;
-        let seen = seen.map(|seen| seen.expecting(record.spec.replica_count()));
-        let status =
-            seen.as_ref().map_or_else(ObserveContainerResponse::default, |seen| ObserveContainerResponse {
-                exists: true,
-                status: seen.status.into(),
-                reason: seen.reason.clone(),
-                engine_id: Some(seen.external_id.clone()),
-                address: seen.address.clone(),
-                exit_code: seen.exit_code,
-                serving: seen.serving.clone(),
-            });
-        if status.exists && status.status != record.status {
+        let Some(seen) = seen else { return Ok(ObserveContainerResponse::default()) };
+        let seen = seen.expecting(record.spec.replica_count());
+        let status = ObserveContainerResponse {
+            exists: true,
+            status: seen.status.into(),
+            reason: seen.reason,
+            engine_id: Some(seen.external_id),
+            address: seen.address,
+            exit_code: seen.exit_code,
+            serving: seen.serving,
+        };
+        if status.status != record.status {
             worker.request_poll();
         }
         Ok(status)
@@ -289,12 +277,8 @@ impl PeerService {
             .await
             .map_err(|_| timed_out())?
             .map_err(|error| to_refusal(&error))?;
-        if cluster_view
-            .cluster
-            .observed
-            .as_ref()
-            .is_none_or(|observed| observed.health != current.observed.health)
-        {
+        let recorded = cluster_view.cluster.observed.as_ref();
+        if recorded.is_none_or(|recorded| recorded.health != current.observed.health) {
             worker.request_poll();
         }
         Ok(ObserveClusterResponse { observed: current.observed })
@@ -323,18 +307,11 @@ impl PeerService {
         drop(view);
         let survey = async {
             let provisioner = self.shared.registry.provisioner(&desired)?;
-            provisioner
-                .upkeep()
-                .ok_or_else(|| desired.unsupported("resync a cluster"))?
-                .survey(worker.epoch, &desired)
-                .await
+            let upkeep = provisioner.upkeep().ok_or_else(|| desired.unsupported("resync a cluster"))?;
+            upkeep.survey(worker.epoch, &desired).await
         };
-        let findings = self
-            .shared
-            .caller(id, worker.epoch, "show")
-            .makes(survey)
-            .await
-            .map_err(|error| to_refusal(&error))?;
+        let caller = self.shared.caller(id, worker.epoch, "show");
+        let findings = caller.makes(survey).await.map_err(|error| to_refusal(&error))?;
         if desired.adoption.as_ref().is_some_and(|adoption| adoption.stage() == Stage::Held)
             && findings.notes.is_empty()
         {
@@ -353,8 +330,8 @@ impl PeerService {
         let listed = listed.await.map_err(|error| to_refusal(&error))?.unwrap_or_default();
         let recorded = async {
             loop {
-                let nodes = model::node::query::of_cluster(&*self.view().await?, desired.id)
-                    .map_err(|fault| Refused::new(fault.to_string()))?;
+                let nodes =
+                    model::node::query::of_cluster(&*self.view().await?, desired.id).map_err(permanent)?;
                 let ids = BTreeSet::from_iter(nodes.iter().filter_map(|node| node.external_id.as_ref()));
                 if listed.iter().all(|node| ids.contains(&node.external_id)) {
                     return Ok(());
@@ -371,31 +348,27 @@ impl PeerService {
     async fn join(&self, request: &JoinRequest) -> Result<JoinResponse, Refused> {
         let view = self.view().await?;
         let id = request.cluster;
-        let broken = |fault: model::Fault| Refused::new(fault.to_string());
         let worker = self.owned(&view, id)?;
         let mut desired =
-            self.shared.endpoint_view(&*view, id).map_err(broken)?.ok_or_else(not_the_owner)?.desired;
-        desired.groups = nodegroup::query::of_cluster(&*view, id).map_err(broken)?;
+            self.shared.endpoint_view(&*view, id).map_err(permanent)?.ok_or_else(not_the_owner)?.desired;
+        desired.groups = nodegroup::query::of_cluster(&*view, id).map_err(permanent)?;
         drop(view);
         let join = async {
-            self.shared
-                .registry
-                .provisioner(&desired)?
-                .require_nodes(&desired)?
-                .join(worker.epoch, &desired, request)
-                .await
+            let provisioner = self.shared.registry.provisioner(&desired)?;
+            provisioner.require_nodes(&desired)?.join(worker.epoch, &desired, request).await
         };
+        let caller = self.shared.caller(id, worker.epoch, "join");
         let response =
-            timeout(drivers_core::limit::LOOK, self.shared.caller(id, worker.epoch, "join").makes(join))
-                .await
-                .map_err(|_| timed_out())?;
+            timeout(drivers_core::limit::LOOK, caller.makes(join)).await.map_err(|_| timed_out())?;
         response
             .inspect_err(|error| tracing::warn!(cluster = %id, %error, "failed to respond to a booting node"))
             .map_err(|error| to_refusal(&error))
     }
 
     async fn logs(&self, request: LogsRequest) -> Result<ByteStream<Refused>, Refused> {
-        let (engine, container, worker) = self.engine_of(request.container).await?;
+        let OwnedContainer { cluster_view, record: container, worker } =
+            self.owned_container(request.container).await?;
+        let engine = self.engine(&cluster_view).await?;
         let options = LogOptions {
             stdout: !request.no_stdout,
             stderr: !request.no_stderr,
@@ -404,7 +377,7 @@ impl PeerService {
             tail: request.tail,
             since: request.since,
             replica: request.replica,
-            // Followed output is never held, and its reader's pace bounds it.
+            // Followed output is not buffered, and its reader's pace bounds it.
             bytes_max: if request.follow { u64::MAX } else { drivers_core::limit::LOG_BYTES },
         };
         let caller = self.shared.caller(container.cluster, worker.epoch, "logs");
@@ -414,8 +387,8 @@ impl PeerService {
         }
         // The first message ends the caller's wait for a silent container, and the last tells its exit from a
         // lost connection.
-        let [first, last] = [None, Some(Ended::default())]
-            .map(|ended| futures::stream::iter([Ok(Output { ended, ..Output::default() })]));
+        let first = futures::stream::iter([Ok(Output::default())]);
+        let last = futures::stream::iter([Ok(Output { ended: Some(Ended::default()), ..Output::default() })]);
         chunks(logs.map(|logs| first.chain(logs).chain(last).boxed()))
     }
 
@@ -423,20 +396,21 @@ impl PeerService {
         let opened = if let Some(pod) = request.key.pod {
             let (cluster, name) = self.pod(pod).await?;
             let (engine, worker) = self.connect(cluster).await?;
-            self.shared
-                .caller(cluster, worker.epoch, "session")
-                .makes(engine.pod_session(&name, &request))
-                .await
+            let caller = self.shared.caller(cluster, worker.epoch, "session");
+            caller.makes(engine.pod_session(&name, &request)).await
         } else {
-            let (engine, container, worker) = self.engine_of(request.key.container).await?;
-            self.shared
-                .caller(container.cluster, worker.epoch, "session")
-                .makes(engine.session(container.cluster, &request))
-                .await
+            let OwnedContainer { cluster_view, record, worker } =
+                self.owned_container(request.key.container).await?;
+            let engine = self.engine(&cluster_view).await?;
+            let caller = self.shared.caller(record.cluster, worker.epoch, "session");
+            caller.makes(engine.session(record.cluster, &request)).await
         };
-        // The command may have started, so no failure invites another attempt.
-        let failed = |error: drivers_core::Error| futures::stream::iter([Ok(failure(&error))]).boxed();
-        chunks(Ok(opened.map_or_else(failed, |session| self.sessions.add(request.key, session))))
+        let output = match opened {
+            Ok(session) => self.sessions.add(request.key, session),
+            // The command may have started, so no failure invites another attempt.
+            Err(error) => futures::stream::iter([Ok(failure(&error))]).boxed(),
+        };
+        chunks(Ok(output))
     }
 
     async fn pod_logs(&self, request: PodLogsRequest) -> Result<ByteStream<Refused>, Refused> {
@@ -444,22 +418,16 @@ impl PeerService {
         let (engine, worker) = self.connect(cluster).await?;
         let caller = self.shared.caller(cluster, worker.epoch, "logs");
         let options = LogOptions::default();
-        chunks(
-            caller.makes(engine.pod_logs(&name, request.container.as_deref(), &options)).await.map(outputs),
-        )
+        let logs = caller.makes(engine.pod_logs(&name, request.container.as_deref(), &options)).await;
+        chunks(logs.map(outputs))
     }
 
     /// Registers the caller as the receiver of the output. The worker runs the command, at most once.
     async fn execute(&self, request: ExecuteRequest) -> Result<ByteStream<Refused>, Refused> {
         let deadline = Instant::now() + self.shared.settings.live_read;
-        self.shared
-            .handle
-            .wait_applied(request.index, deadline)
-            .await
-            .map_err(|error| Refused::transient(error.to_string()))?;
+        self.shared.handle.wait_applied(request.index, deadline).await.map_err(transient)?;
         let view = self.view().await?;
-        let operation = operation::query::by_id(&*view, request.operation)
-            .map_err(|fault| Refused::new(fault.to_string()))?;
+        let operation = operation::query::by_id(&*view, request.operation).map_err(permanent)?;
         let operation =
             operation.ok_or_else(|| Refused::new(format!("operation {} not found", request.operation)))?;
         if !operation.kind().executes() || !operation.open() || !operation.steps.is_empty() {
@@ -525,6 +493,16 @@ fn chunk(chunk: Result<Output, drivers_core::Error>) -> Result<Bytes, Refused> {
         Err(error) if error.is_final() => Ok(encode(failure(&error))),
         Err(error) => Err(to_refusal(&error)),
     }
+}
+
+/// Puts an error into a response that invites another attempt.
+fn transient(error: impl std::fmt::Display) -> Refused {
+    Refused::transient(error.to_string())
+}
+
+/// Puts an error into a response that invites no other attempt.
+fn permanent(error: impl std::fmt::Display) -> Refused {
+    Refused::new(error.to_string())
 }
 
 fn not_the_owner() -> Refused {

@@ -73,11 +73,8 @@ impl Shared {
         &self,
         command: Command,
     ) -> Result<Result<model::Done, Refusal>, TaskError> {
-        self.submit(Write {
-            actor: Some(Actor { all_projects: true, ..Actor::default() }),
-            ..Write::system(command)
-        })
-        .await
+        let actor = Actor { all_projects: true, ..Actor::default() };
+        self.submit(Write { actor: Some(actor), ..Write::system(command) }).await
     }
 
     async fn submit(&self, write: Write) -> Result<Result<model::Done, Refusal>, TaskError> {

@@ -6,7 +6,7 @@
 //! connects to its API server, replies `ready`, and opens the next connection. All further bytes are TLS
 //! between the owner and the API server.
 //!
-//! No record says which member holds a connection. An owner without one asks the others in turn, and the
+//! No record says which member has a connection. An owner without one asks the others in turn, and the
 //! first that has one relays it.
 
 use std::{
@@ -47,7 +47,15 @@ const CALL: Duration = Duration::from_secs(5);
 const SEARCH: Duration = Duration::from_secs(4);
 const SEARCH_PAUSE: Duration = Duration::from_millis(200);
 
-type Writers = Mutex<BTreeMap<(MemberId, u64), Arc<tokio::sync::Mutex<WriteHalf<BoxedIo>>>>>;
+/// Identifies a relayed connection.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct RelayKey {
+    owner: MemberId,
+    /// The owner's number for it.
+    connection: u64,
+}
+
+type Writers = Mutex<BTreeMap<RelayKey, Arc<tokio::sync::Mutex<WriteHalf<BoxedIo>>>>>;
 
 /// A member's tunnels.
 #[derive(derive_more::Debug)]
@@ -55,16 +63,19 @@ type Writers = Mutex<BTreeMap<(MemberId, u64), Arc<tokio::sync::Mutex<WriteHalf<
 pub struct Tunnels {
     handle: Handle,
     idle: Mutex<BTreeMap<ClusterId, Vec<BoxedIo>>>,
-    /// The connections that are relayed, by owner and the owner's number.
+    /// The connections that are relayed.
     writers: Arc<Writers>,
 }
 
 /// Closes a relayed connection when its owner drops the stream.
-struct Relayed(Arc<Writers>, (MemberId, u64));
+struct Relayed {
+    writers: Arc<Writers>,
+    key: RelayKey,
+}
 
 impl Drop for Relayed {
     fn drop(&mut self) {
-        lock(&self.0).remove(&self.1);
+        lock(&self.writers).remove(&self.key);
     }
 }
 
@@ -81,7 +92,8 @@ async fn send(io: &mut (impl tokio::io::AsyncWrite + Unpin), bytes: &[u8]) -> io
 async fn activate(io: &mut BoxedIo) -> io::Result<bool> {
     let mut reply = [0; READY.len()];
     send(io, b"open\n").await?;
-    io.read_exact(&mut reply).await.map(|_| reply == READY)
+    io.read_exact(&mut reply).await?;
+    Ok(reply == READY)
 }
 
 impl Tunnels {
@@ -96,7 +108,9 @@ impl Tunnels {
     /// Returns the cluster that a master's `CLUSTER.SECRET` opens. It costs one local read.
     pub async fn authenticate(&self, token: &str) -> Option<ClusterId> {
         let (cluster, secret) = token.split_once('.')?;
-        let row = ledger::row(&*self.view().await.ok()?, cluster.parse().ok()?, ledger::TUNNEL).ok()??;
+        let view = self.view().await.ok()?;
+        let cluster = cluster.parse().ok()?;
+        let row = ledger::row(&*view, cluster, ledger::TUNNEL).ok().flatten()?;
         (row.value == ledger::digest(secret).as_bytes()).then_some(row.cluster)
     }
 
@@ -143,26 +157,25 @@ impl Tunnels {
         from: MemberId,
         request: TunnelRequest,
     ) -> Result<ByteStream<Refused>, Refused> {
-        let (reader, writer) = tokio::io::split(
-            self.take(request.cluster).await.ok_or_else(|| Refused::new("this member has no tunnel"))?,
-        );
-        let relayed = Relayed(Arc::clone(&self.writers), (from, request.connection));
-        lock(&self.writers).insert(relayed.1, Arc::new(writer.into()));
+        let io = self.take(request.cluster).await.ok_or_else(|| Refused::new("this member has no tunnel"))?;
+        let (reader, writer) = tokio::io::split(io);
+        let key = RelayKey { owner: from, connection: request.connection };
+        let relayed = Relayed { writers: Arc::clone(&self.writers), key };
+        lock(&self.writers).insert(key, Arc::new(writer.into()));
         let pass = move |read: io::Result<Bytes>| {
             let _kept = &relayed;
             read.map_err(|error| Refused::new(error.to_string()))
         };
-        Ok(stream::iter([Ok(Bytes::from_static(READY))])
-            .chain(ReaderStream::with_capacity(reader, 32 << 10).map(pass))
-            .boxed())
+        let ready = stream::iter([Ok(Bytes::from_static(READY))]);
+        let received = ReaderStream::with_capacity(reader, 32 << 10).map(pass);
+        Ok(ready.chain(received).boxed())
     }
 
     /// Serves [`method::TUNNEL_WRITE`].
     pub(crate) async fn write(&self, from: MemberId, request: TunnelRequest) -> Result<(), Refused> {
-        let writer = lock(&self.writers)
-            .get(&(from, request.connection))
-            .cloned()
-            .ok_or_else(|| Refused::new("the tunnel is closed"))?;
+        let key = RelayKey { owner: from, connection: request.connection };
+        let writer =
+            lock(&self.writers).get(&key).cloned().ok_or_else(|| Refused::new("the tunnel is closed"))?;
         let sent = timeout(CALL, async { send(&mut *writer.lock().await, &request.data).await }).await;
         sent.map_err(io::Error::from)
             .flatten()
@@ -180,7 +193,10 @@ impl Tunnels {
             .await
             .ok()?;
         // A refusal arrives as the stream's first item.
-        timeout(CALL, received.next()).await.ok()??.ok().filter(|first| first == READY)?;
+        let first = timeout(CALL, received.next()).await;
+        if !matches!(first, Ok(Some(Ok(first))) if first == READY) {
+            return None;
+        }
         let sent = sink::unfold(handle, move |handle, data: Bytes| async move {
             handle
                 .call(member, method::TUNNEL_WRITE, request(&data), Instant::now() + CALL)
@@ -197,18 +213,13 @@ impl Tunnels {
 impl Dialer for Tunnels {
     async fn dial(&self, cluster: ClusterId) -> io::Result<Box<dyn Stream>> {
         let end = Instant::now() + SEARCH;
-        let mut others = Vec::from_iter(
-            member::query::all(&*self.view().await?)
-                .map_err(io::Error::other)?
-                .iter()
-                .map(|member| MemberId(member.number)),
-        );
+        let members = member::query::all(&*self.view().await?).map_err(io::Error::other)?;
+        let mut others = Vec::from_iter(members.iter().map(|member| MemberId(member.number)));
         others.retain(|member| *member != self.handle.member());
         // A member that does not respond must not delay every connection.
-        let first = usize::try_from(self.handle.platform().rng.number())
-            .unwrap_or_default()
-            .checked_rem(others.len());
-        others.rotate_left(first.unwrap_or_default());
+        let random = usize::try_from(self.handle.platform().rng.number()).unwrap_or_default();
+        let first = random.checked_rem(others.len()).unwrap_or_default();
+        others.rotate_left(first);
         while Instant::now() < end {
             if let Some(io) = self.take(cluster).await {
                 return Ok(Box::new(io));

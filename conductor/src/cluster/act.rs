@@ -23,7 +23,9 @@ const SOON: Progress<()> = Progress::Working { poll_after: Duration::from_millis
 /// Makes one call for a step that changes no nodes. All of these calls are idempotent.
 pub(crate) async fn call(
     shared: &Shared,
-    (step, kind, job): (&str, Kind, &Job),
+    step: &str,
+    kind: Kind,
+    job: &Job,
     mark: &Mark,
     desired: &DesiredCluster,
 ) -> Result<Effect, Error> {
@@ -31,21 +33,22 @@ pub(crate) async fn call(
         DELEGATE => trust::delegate(shared, job, mark, desired).await,
         RETURN => trust::revoke(shared, job, kind == Kind::ClusterDelete).await,
         _ => {
-            let trust = match job.cluster_secrets.as_ref().filter(|_| passes_trust(kind)) {
-                Some(secrets) => {
+            let trust = match &job.cluster_secrets {
+                Some(secrets) if passes_trust(kind) => {
                     trust::credentials(&shared.registry, shared.settings.keyring.as_ref(), secrets).await?
                 }
-                None => None,
+                _ => None,
             };
             let with_trust = trust.map(|trust| DesiredCluster { trust: Some(trust), ..desired.clone() });
-            provision(shared, (kind, job), mark, with_trust.as_ref().unwrap_or(desired)).await
+            provision(shared, kind, job, mark, with_trust.as_ref().unwrap_or(desired)).await
         }
     }
 }
 
 async fn provision(
     shared: &Shared,
-    (kind, job): (Kind, &Job),
+    kind: Kind,
+    job: &Job,
     mark: &Mark,
     desired: &DesiredCluster,
 ) -> Result<Effect, Error> {
@@ -59,16 +62,19 @@ async fn provision(
     let credentials = || provisioner.credentials().ok_or_else(|| desired.unsupported("replace credentials"));
     match kind {
         Kind::ClusterCreate => provisioned_effect(provisioner.create(mark, desired).await?),
-        Kind::ClusterDelete => match provisioner.delete(mark, desired).await? {
-            Progress::Done(()) if !snapshots::are_deleted(shared, desired.id).await? => {
-                Ok(Effect::from(Progress::Working { poll_after: Duration::from_secs(1) }))
+        Kind::ClusterDelete => {
+            if let Progress::Working { poll_after } = provisioner.delete(mark, desired).await? {
+                return Ok(Effect::again_after(poll_after));
             }
-            Progress::Done(()) if !deposit::delete_keys(shared, desired.id).await? => Ok(Effect::from(SOON)),
-            Progress::Done(()) => {
-                Ok(Effect { reason: provisioner.kept(mark.operation, desired).await, ..Effect::default() })
+            if !snapshots::are_deleted(shared, desired.id).await? {
+                return Ok(Effect::again_after(Duration::from_secs(1)));
             }
-            progress => Ok(Effect::from(progress)),
-        },
+            if !deposit::delete_keys(shared, desired.id).await? {
+                return Ok(Effect::from(SOON));
+            }
+            let reason = provisioner.kept(mark.operation, desired).await;
+            Ok(Effect { reason, ..Effect::default() })
+        }
         Kind::ClusterCredentials if desired.trust.is_some() => {
             Ok(Effect::from(credentials()?.install_trust(mark, desired).await?))
         }
@@ -84,7 +90,7 @@ async fn provision(
 
 pub(super) fn provisioned_effect(progress: Progress<Provisioned>) -> Result<Effect, Error> {
     match progress {
-        Progress::Working { poll_after } => Ok(Effect { again: Some(poll_after), ..Effect::default() }),
+        Progress::Working { poll_after } => Ok(Effect::again_after(poll_after)),
         Progress::Done(Provisioned { phase: Phase::Failed(reason), .. }) => Err(Error::Refused(reason)),
         Progress::Done(provisioned) => Ok(Effect {
             external_id: Some(provisioned.backend_id.clone()),

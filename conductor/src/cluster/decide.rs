@@ -204,8 +204,8 @@ mod tests {
         let noisy = Facts { own: Duration::from_secs(1), ..next };
         assert!(matches!(decide(&Cluster::default(), &resize, &noisy), Next::Wait(_)));
         resize.roll = resize.roll.map(|roll| Rollout { paused: true, ..roll });
-        let held = Facts { node_work: NodeWork::of(&resize, &[]), ..QUIET };
-        assert_eq!(decide(&Cluster::default(), &resize, &held), Next::Wait(BLOCKED_RETRY));
+        let blocked = Facts { node_work: NodeWork::of(&resize, &[]), ..QUIET };
+        assert_eq!(decide(&Cluster::default(), &resize, &blocked), Next::Wait(BLOCKED_RETRY));
         resize.roll = Some(Rollout::default());
         let done = Facts { node_work: NodeWork::of(&resize, &[]), ..QUIET };
         let Next::Step(plan) = decide(&Cluster::default(), &resize, &done) else {

@@ -9,9 +9,12 @@
 
 use drivers_core::{Error, KeyStore};
 use model::{Command, cluster_secrets::Purpose, id::ClusterId, operation::Leftover};
-use secrets::Secret;
 
-use crate::{cluster::decide::target, reencrypt::DecryptedSecrets, shared::Shared};
+use crate::{
+    cluster::decide::target,
+    reencrypt::{DecryptedSecrets, NamedSecret},
+    shared::Shared,
+};
 
 /// Moves all CA keys from the state to Barbican. Returns true if there were none, so that no call was made.
 pub(super) async fn store_keys(shared: &Shared, cluster: ClusterId) -> Result<bool, Error> {
@@ -23,17 +26,18 @@ pub(super) async fn store_keys(shared: &Shared, cluster: ClusterId) -> Result<bo
     let Some(mut decrypted) = decrypted.filter(|decrypted| decrypted.secrets.iter().any(is_key)) else {
         return Ok(true);
     };
-    for secret in &mut decrypted.secrets {
-        if is_key(secret) {
-            let reference = store.deposit(&target(cluster), secret.1.text().unwrap_or_default()).await;
-            secret.1 = reference
-                .map_err(|error| Error::from_openstack("failed to store a CA key in Barbican", &error))?
-                .into();
-        }
+    for secret in decrypted.secrets.iter_mut().filter(|secret| is_key(secret)) {
+        let key = secret.value.text().unwrap_or_default();
+        let reference = store
+            .deposit(&target(cluster), key)
+            .await
+            .map_err(|error| Error::from_openstack("failed to store a CA key in Barbican", &error))?;
+        secret.value = reference.into();
     }
-    let written =
-        shared.write(Command::SecretsReseal(decrypted.encrypt(keyring).map_err(move_failed)?)).await;
-    written.map_err(move_failed)?.map(|_| false).map_err(|refusal| move_failed(refusal.message))
+    let reseal = decrypted.encrypt(keyring).map_err(move_failed)?;
+    let outcome = shared.write(Command::SecretsReseal(reseal)).await.map_err(move_failed)?;
+    outcome.map_err(|refusal| move_failed(refusal.message))?;
+    Ok(false)
 }
 
 /// Deletes one page of the cluster's secrets from Barbican. Returns true if there were none.
@@ -58,9 +62,9 @@ pub(crate) fn leftover(shared: &Shared, cluster: ClusterId) -> Option<Leftover> 
     })
 }
 
-fn is_key((field, secret): &(String, Secret)) -> bool {
-    Purpose::ALL.iter().any(|purpose| purpose.field() == *field)
-        && !secret.text().is_some_and(KeyStore::is_reference)
+fn is_key(secret: &NamedSecret) -> bool {
+    Purpose::ALL.iter().any(|purpose| purpose.field() == secret.field)
+        && !secret.value.text().is_some_and(KeyStore::is_reference)
 }
 
 fn move_failed(why: impl std::fmt::Display) -> Error {

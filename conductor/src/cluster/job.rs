@@ -45,7 +45,10 @@ impl Job {
         let Some(operation) = operation::query::by_id(view, operation.id)? else {
             return Ok(Self::default());
         };
-        let to = operation.template.map(|id| template::query::by_id(view, id)).transpose()?.flatten();
+        let to = match operation.template {
+            Some(id) => template::query::by_id(view, id)?,
+            None => None,
+        };
         let trusts = operation.returns || passes_trust(operation.kind());
         let cluster_secrets =
             if trusts { cluster_secrets::query::of(view, operation.cluster)? } else { None };
@@ -53,15 +56,17 @@ impl Job {
         let cluster = if changes_nodes { cluster::query::by_id(view, operation.cluster)? } else { None };
         let recorded =
             if changes_nodes { node::query::of_cluster(view, operation.cluster)? } else { Vec::new() };
-        let masters = || {
-            Ok::<_, Fault>(
-                nodegroup::query::counts(&nodegroup::query::of_cluster(view, operation.cluster)?).masters,
-            )
+        let changes_master_count = match &operation.target {
+            Some(target) => {
+                let groups = nodegroup::query::of_cluster(view, operation.cluster)?;
+                target.master_count != nodegroup::query::counts(&groups).masters
+            }
+            None => false,
         };
-        let changes_master_count = operation
-            .target
-            .as_ref()
-            .map_or(Ok(false), |target| Ok::<_, Fault>(target.master_count != masters()?))?;
+        let snapshot = match operation.snapshot {
+            Some(id) => snapshot::by_id(view, operation.cluster, id)?,
+            None => None,
+        };
         let roll = operation.roll.unwrap_or_default();
         Ok(Self {
             batch: roll.batch,
@@ -73,11 +78,7 @@ impl Job {
                 ..spec
             }),
             changes_master_count,
-            snapshot: operation
-                .snapshot
-                .map(|id| snapshot::by_id(view, operation.cluster, id))
-                .transpose()?
-                .flatten(),
+            snapshot,
             credentials: operation.credentials,
             trustor: operation.trustor,
             cluster_secrets,

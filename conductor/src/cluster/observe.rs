@@ -140,20 +140,17 @@ async fn observe_endpoint(
     let engine = shared.connect(desired, provisioned).await?;
     let seen = engine.look().await.map_err(|error| with_remedy(shared, desired, provisioned, error))?;
     // The provisioner has just found the cluster on this member's engine.
-    let backend_id = engine_id::join(
-        &provisioned.backend_id,
-        shared.registry.engine_id(&desired.driver).await?.as_deref(),
-    );
+    let own_engine = shared.registry.engine_id(&desired.driver).await?;
+    let backend_id = engine_id::join(&provisioned.backend_id, own_engine.as_deref());
     let mut records = to_records(
         desired.id,
         &Provisioned { backend_id, ..provisioned.clone() },
-        (seen, engine.drains()),
+        seen,
+        engine.drains(),
         kept,
     );
-    add_condition(
-        &mut records.observed,
-        shared.registry.provisioner(desired)?.condition(None, desired).await?.as_ref(),
-    );
+    let condition = shared.registry.provisioner(desired)?.condition(None, desired).await?;
+    add_condition(&mut records.observed, condition.as_ref());
     Ok(records)
 }
 
@@ -175,11 +172,11 @@ fn with_remedy(shared: &Shared, desired: &DesiredCluster, provisioned: &Provisio
         .registry
         .capabilities(&desired.driver)
         .is_some_and(|driver| driver.honours(subject, Setting::Label(LABEL)));
-    let Some(address) =
-        provisioned.api_address.as_deref().filter(|_| has_label && desired.backend_id.is_none())
-    else {
+    let has_responded = desired.backend_id.is_some();
+    if !has_label || has_responded {
         return error;
-    };
+    }
+    let Some(address) = &provisioned.api_address else { return error };
     let explain = |reason: String| {
         format!(
             "{reason}; the nodes are up, but Jeroboam cannot reach the API at {address}. Create the cluster \
@@ -237,7 +234,8 @@ pub(crate) fn from_record(node: &Node) -> Option<ObservedNode> {
 pub(crate) fn to_records(
     cluster: ClusterId,
     provisioned: &Provisioned,
-    (mut seen, lists_all): (ObservedEngine, bool),
+    mut seen: ObservedEngine,
+    lists_all: bool,
     kept: Option<Vec<ObservedNode>>,
 ) -> ObservedCluster {
     let machines = match kept {
@@ -277,7 +275,8 @@ fn drop_deleted_nodes(seen: &mut ObservedEngine, machines: &[ObservedNode]) {
     }
     seen.health_reason.retain(|part, _| !gone.contains(part));
     let healthy = |(part, word): (&String, &String)| {
-        word == if part == "api" || part.starts_with("addon.") { "ok" } else { "True" }
+        let expected = if part == "api" || part.starts_with("addon.") { "ok" } else { "True" };
+        word == expected
     };
     if seen.health.is_some() && seen.health_reason.iter().all(healthy) {
         seen.health = Some(Health::Healthy);
@@ -331,19 +330,21 @@ pub(crate) async fn note(
     records: &ObservedCluster,
 ) -> Option<String> {
     let kept = shared.registry.provisioner(desired).ok()?.kept(operation, desired).await;
-    node_count_note(desired, records).into_iter().chain(kept).reduce(|count, kept| format!("{count}; {kept}"))
+    match (node_count_note(desired, records), kept) {
+        (Some(count), Some(kept)) => Some(format!("{count}; {kept}")),
+        (count, kept) => count.or(kept),
+    }
 }
 
 fn node_count_note(desired: &DesiredCluster, records: &ObservedCluster) -> Option<String> {
     let asked = model::nodegroup::query::counts(&desired.groups).nodes;
     let grouped = records.nodes.iter().any(|node| node.group.is_some());
-    let there = match grouped {
-        true => records.nodes.iter().filter(|node| !node.master).count(),
-        false => records
-            .observed
-            .node_addresses
-            .len()
-            .max(records.nodes.len().saturating_sub(records.observed.master_addresses.len())),
+    let there = if grouped {
+        records.nodes.iter().filter(|node| !node.master).count()
+    } else {
+        let Observed { node_addresses, master_addresses, .. } = &records.observed;
+        let workers = records.nodes.len().saturating_sub(master_addresses.len());
+        node_addresses.len().max(workers)
     };
     if grouped && usize::try_from(asked).is_ok_and(|asked| there > asked) {
         return Some(format!(
@@ -351,12 +352,11 @@ fn node_count_note(desired: &DesiredCluster, records: &ObservedCluster) -> Optio
              remove the rest"
         ));
     }
-    (usize::try_from(asked) != Ok(there)).then(|| {
-        format!(
-            "{asked} nodes were requested, but driver {:?} has {there} and cannot change that",
-            desired.driver
-        )
-    })
+    if usize::try_from(asked) == Ok(there) {
+        return None;
+    }
+    let driver = &desired.driver;
+    Some(format!("{asked} nodes were requested, but driver {driver:?} has {there} and cannot change that"))
 }
 
 #[cfg(test)]
@@ -399,8 +399,7 @@ mod tests {
             };
             let kept = kept.iter().map(|name| node(name, true)).collect();
             let observed =
-                to_records(ClusterId::new(Uuid::from_u128(1)), &provisioned, (seen, true), Some(kept))
-                    .observed;
+                to_records(ClusterId::new(Uuid::from_u128(1)), &provisioned, seen, true, Some(kept)).observed;
             (observed.health == Some(Health::Healthy.into()), observed.health_reason.len())
         };
         assert_eq!(health(&[("a", true), ("b", false)], &["a"]), (true, 3), "b was removed");

@@ -22,13 +22,16 @@ pub(crate) async fn find(shared: &Shared, desired: &DesiredCluster) -> Result<Ve
 /// Fails with the reason of an obstacle that stops this step of `operation`.
 pub(crate) async fn check(
     shared: &Shared,
-    (step, operation): (&str, &Operation),
+    step: &str,
+    operation: &Operation,
     desired: &DesiredCluster,
 ) -> Result<(), Error> {
     if step != ROTATE && !changes_nodes(step) {
         return Ok(());
     }
     let obstacles = find(shared, desired).await?;
-    obstacle::stopping(&obstacles, operation, &desired.groups)
-        .map_or(Ok(()), |obstacle| Err(Error::Refused(obstacle.reason.clone())))
+    match obstacle::stopping(&obstacles, operation, &desired.groups) {
+        Some(obstacle) => Err(Error::Refused(obstacle.reason.clone())),
+        None => Ok(()),
+    }
 }

@@ -42,8 +42,11 @@ pub(super) async fn delegate(
 pub(super) async fn revoke(shared: &Shared, job: &Job, all: bool) -> Result<Effect, Error> {
     if let Some(cluster_secrets) = &job.cluster_secrets {
         let trusts = shared.registry.trusts()?;
-        let used = cluster_secrets.trust.as_ref().map(|trust| trust.turn).filter(|_| !all);
-        for turn in (0..cluster_secrets.trustees).filter(|turn| Some(*turn) != used) {
+        let in_use = cluster_secrets.trust.as_ref().map(|trust| trust.turn);
+        for turn in 0..cluster_secrets.trustees {
+            if !all && Some(turn) == in_use {
+                continue;
+            }
             trusts.revoke(&trustee(cluster_secrets.cluster, turn)).await?;
         }
     }

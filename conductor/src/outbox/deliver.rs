@@ -68,11 +68,8 @@ impl<'a> Delivery<'a> {
     pub(super) async fn run(mut self) {
         let mut changes = self.shared.handle.changes();
         loop {
-            match self.serve(&mut changes).await {
-                Ok(()) => {}
-                Err(error) => {
-                    tracing::debug!(sink = self.sink.name(), %error, "event delivery was interrupted")
-                }
+            if let Err(error) = self.serve(&mut changes).await {
+                tracing::debug!(sink = self.sink.name(), %error, "event delivery was interrupted");
             }
             sleep(self.shared.jittered(Duration::from_millis(500))).await;
         }
@@ -101,9 +98,9 @@ impl<'a> Delivery<'a> {
             model::fault_point!("outbox::delivery::before");
             let taken = timeout(DELIVERY_TIMEOUT, self.sink.take(&events)).await;
             model::fault_point!("outbox::delivery::after", Ok(()));
-            match taken.unwrap_or_else(|_| {
-                Err(SinkError(format!("delivery timed out after {} s", DELIVERY_TIMEOUT.as_secs())))
-            }) {
+            let timed_out =
+                || SinkError(format!("delivery timed out after {} s", DELIVERY_TIMEOUT.as_secs()));
+            match taken.unwrap_or_else(|_| Err(timed_out())) {
                 Ok(records) => {
                     self.failures = 0;
                     self.shared.metrics.sink_delivered(self.sink.name(), records);
@@ -135,7 +132,14 @@ impl<'a> Delivery<'a> {
         self.shared.metrics.sink_failed(self.sink.name());
         let pause = retry::pause(self.failures, None, &*self.shared.rng);
         let first = events.first().map_or_else(String::new, Event::place);
-        tracing::warn!(sink = self.sink.name(), first, attempt = self.failures, ?pause, %error, "failed to deliver events to a sink; will retry");
+        tracing::warn!(
+            sink = self.sink.name(),
+            first,
+            attempt = self.failures,
+            ?pause,
+            %error,
+            "failed to deliver events to a sink; will retry"
+        );
         sleep(pause).await;
     }
 
@@ -145,8 +149,8 @@ impl<'a> Delivery<'a> {
         if let Some(row) = sink::query::by_name(&*self.shared.fresh_view().await?, name)? {
             return Ok(Some(row.cursor));
         }
-        if let Err(refusal) = self.shared.write(Command::SinkOpen(SinkOpen { name: name.to_owned() })).await?
-        {
+        let open = SinkOpen { name: name.to_owned() };
+        if let Err(refusal) = self.shared.write(Command::SinkOpen(open)).await? {
             // Refused until the cluster version supports sinks.
             tracing::debug!(sink = name, reason = refusal.message, "cannot register the sink yet");
             return Ok(None);

@@ -18,10 +18,10 @@ const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs until `stop`.
 pub(crate) async fn run(shared: Arc<Shared>, stop: CancellationToken) {
-    let Some(bounds) = shared.settings.events else { return stop.cancelled().await };
+    let Some((keep, backlog)) = shared.settings.events else { return stop.cancelled().await };
     loop {
         if shared.leads()
-            && let Err(error) = sync_retention(&shared, bounds).await
+            && let Err(error) = sync_retention(&shared, EventsKeep { keep, backlog }).await
         {
             tracing::debug!(%error, "failed to check the event retention");
         }
@@ -32,11 +32,12 @@ pub(crate) async fn run(shared: Arc<Shared>, stop: CancellationToken) {
     }
 }
 
-async fn sync_retention(shared: &Shared, (keep, backlog): (u64, u64)) -> Result<(), TaskError> {
-    if event::bounds(&Meta::read(&*shared.view().await?)?) == (keep, backlog) {
+async fn sync_retention(shared: &Shared, wanted: EventsKeep) -> Result<(), TaskError> {
+    let meta = Meta::read(&*shared.view().await?)?;
+    if event::bounds(&meta) == (wanted.keep, wanted.backlog) {
         return Ok(());
     }
-    if let Err(refusal) = shared.write(Command::EventsKeep(EventsKeep { keep, backlog })).await? {
+    if let Err(refusal) = shared.write(Command::EventsKeep(wanted)).await? {
         tracing::warn!(reason = refusal.message, "the configured event retention was refused");
     }
     Ok(())

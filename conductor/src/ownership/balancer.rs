@@ -35,7 +35,7 @@ use crate::{
     metrics::Bays,
     ownership::{
         cache::StateCache,
-        candidates::{self, prefer_key_holders},
+        candidates::{self, prefer_members_with_key},
         grants::Grants,
         handover::Handovers,
         plan::{Candidate, Goal, LeaseStatus, Plan},
@@ -46,7 +46,7 @@ use crate::{
 /// Delay before planning: too short for users to notice, and it batches a burst of creates into few entries.
 const GATHER: std::time::Duration = std::time::Duration::from_millis(20);
 
-/// Changes that count as one operation of tokio's budget, so that a large backlog does not hold the worker
+/// Changes that count as one operation of tokio's budget, so that a large backlog does not block the worker
 /// thread.
 const CHUNK: usize = 16;
 
@@ -118,7 +118,7 @@ async fn run_loop(shared: &Shared, leader: &LeaderTerm<'_>) -> Result<(), TaskEr
     balancer.cache.reload(&*shared.fresh_view().await?)?;
     loop {
         balancer.plan_and_apply(shared, leader).await?;
-        if !wait_for_changes((shared, leader.grants), &mut balancer, &mut changes).await? {
+        if !wait_for_changes(shared, leader.grants, &mut balancer, &mut changes).await? {
             return Ok(());
         }
     }
@@ -136,7 +136,8 @@ struct Balancer {
 
 /// Waits until there may be something to plan. Returns false if the member has stopped.
 async fn wait_for_changes(
-    (shared, grants): (&Shared, &Grants),
+    shared: &Shared,
+    grants: &Grants,
     balancer: &mut Balancer,
     changes: &mut Changes,
 ) -> Result<bool, TaskError> {
@@ -201,7 +202,8 @@ impl Balancer {
             shared.member(),
             shared.settings.leader_weight,
         );
-        prefer_key_holders(&mut candidates, &self.cache.members, &shared.active_key().await?);
+        let active_key = shared.active_key().await?;
+        prefer_members_with_key(&mut candidates, &self.cache.members, &active_key);
         let patience = shared.settings.lease + shared.settings.margin;
         let clusters = self.cache.entries(patience);
         let mut plan = clusters.plan(&candidates, goal);
@@ -249,11 +251,13 @@ impl Balancer {
     fn readmit_lost(&self, grants: &Grants, candidates: &[Candidate], plan: &Plan) {
         let lost = candidates.iter().filter(|candidate| candidate.lease_status == LeaseStatus::Lost);
         let lost: BTreeSet<MemberId> = lost.map(|candidate| candidate.member).collect();
-        let holders = self.cache.holders(&lost);
-        let taken: BTreeSet<MemberId> = plan.assign.iter().filter_map(|one| one.from).collect();
-        lost.iter()
-            .filter(|member| !holders.contains(member) || !taken.contains(member))
-            .for_each(|member| grants.readmit(*member));
+        let owners = self.cache.owners_among(&lost);
+        let losing: BTreeSet<MemberId> = plan.assign.iter().filter_map(|one| one.from).collect();
+        for member in lost {
+            if !owners.contains(&member) || !losing.contains(&member) {
+                grants.readmit(member);
+            }
+        }
     }
 }
 
@@ -264,7 +268,8 @@ impl Balancer {
 async fn resolve_in_doubt(shared: &Shared, leader: &LeaderTerm<'_>) -> Result<bool, TaskError> {
     if leader.in_doubt.load(Ordering::Relaxed) {
         let barrier = Assign { assignments: Vec::new(), term: leader.term };
-        leader.in_doubt.store(shared.write(Command::Assign(barrier)).await?.is_err(), Ordering::Relaxed);
+        let is_refused = shared.write(Command::Assign(barrier)).await?.is_err();
+        leader.in_doubt.store(is_refused, Ordering::Relaxed);
     }
     Ok(!leader.in_doubt.load(Ordering::Relaxed))
 }
@@ -281,7 +286,11 @@ async fn finalize_upgrade(shared: &Shared) -> Result<(), TaskError> {
 
 /// Marks a rebalance request as fulfilled. Repeating this before the change arrives is harmless.
 async fn finish_rebalance(shared: &Shared, request: u64) -> Result<(), TaskError> {
-    if request != 0 && shared.write(Command::Balance(Balance { fulfilled: request })).await?.is_ok() {
+    if request == 0 {
+        return Ok(());
+    }
+    let fulfilled = Command::Balance(Balance { fulfilled: request });
+    if shared.write(fulfilled).await?.is_ok() {
         tracing::info!(request, "rebalance finished");
     }
     Ok(())

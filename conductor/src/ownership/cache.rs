@@ -48,8 +48,17 @@ pub(crate) struct StateCache {
     clusters: ClusterIndex,
     /// Clusters whose work may have changed since it was computed.
     unweighed: BTreeSet<ClusterId>,
-    /// Clusters of removed members, with their epoch and the time this leader first saw the removal.
-    removed: BTreeMap<ClusterId, (u64, Instant)>,
+    /// The clusters of removed members.
+    removed: BTreeMap<ClusterId, Removal>,
+}
+
+/// The removal of a cluster's owner.
+#[derive(Debug)]
+struct Removal {
+    /// The cluster's epoch.
+    epoch: u64,
+    /// When this leader first saw the removal.
+    noticed: Instant,
 }
 
 impl StateCache {
@@ -66,7 +75,8 @@ impl StateCache {
             owners.insert(row.cluster, row);
             Visit::Continue
         })?;
-        (self.clusters, self.counts) = Default::default();
+        self.clusters = ClusterIndex::default();
+        self.counts = ClusterCounts::default();
         record::each(view, &mut |cluster: Cluster| {
             let row = owners.remove(&cluster.id);
             self.counts.update(cluster.id, Some(&cluster));
@@ -76,7 +86,9 @@ impl StateCache {
         let clusters = &self.clusters;
         self.removed.retain(|id, _| clusters.get(*id).is_some());
         let ids: Vec<ClusterId> = self.clusters.all().map(|entry| entry.cluster).collect();
-        ids.into_iter().for_each(|id| self.note_removal(id));
+        for id in ids {
+            self.note_removal(id);
+        }
         Ok(())
     }
 
@@ -117,9 +129,12 @@ impl StateCache {
                 {
                     return Ok(false);
                 }
-                let work = self.clusters.remove(id).map(|known| known.work);
+                let known = self.clusters.remove(id);
                 if let Some(cluster) = cluster {
-                    let work = work.map_or_else(|| weight(view, id), Ok)?;
+                    let work = match known {
+                        Some(known) => known.work,
+                        None => weight(view, id)?,
+                    };
                     self.clusters.insert(entry(&cluster, row.as_ref(), work));
                 }
                 self.note_removal(id);
@@ -174,9 +189,8 @@ impl StateCache {
             self.removed.remove(&id);
             return;
         };
-        let noted = self.removed.entry(id).or_insert((epoch, Instant::now()));
-        if noted.0 != epoch {
-            *noted = (epoch, Instant::now());
+        if self.removed.get(&id).is_none_or(|removal| removal.epoch != epoch) {
+            self.removed.insert(id, Removal { epoch, noticed: Instant::now() });
         }
         self.clusters.set_wait(id, true);
     }
@@ -184,8 +198,8 @@ impl StateCache {
     /// Returns the planner's input. `patience` is how long a removed member may still act for its former
     /// clusters.
     pub(crate) fn entries(&mut self, patience: Duration) -> &ClusterIndex {
-        for (id, (_, since)) in &self.removed {
-            self.clusters.set_wait(*id, since.elapsed() <= patience);
+        for (id, removal) in &self.removed {
+            self.clusters.set_wait(*id, removal.noticed.elapsed() <= patience);
         }
         &self.clusters
     }
@@ -196,12 +210,12 @@ impl StateCache {
     }
 
     /// Returns those of `members` that still own a cluster.
-    pub(crate) fn holders(&self, members: &BTreeSet<MemberId>) -> BTreeSet<MemberId> {
-        self.clusters.holders(members)
+    pub(crate) fn owners_among(&self, members: &BTreeSet<MemberId>) -> BTreeSet<MemberId> {
+        self.clusters.owners_among(members)
     }
 
     /// Whether the cluster has an owner under this epoch.
-    pub(crate) fn is_held(&self, cluster: ClusterId, epoch: u64) -> bool {
+    pub(crate) fn is_owned(&self, cluster: ClusterId, epoch: u64) -> bool {
         self.clusters.get(cluster).is_some_and(|entry| entry.epoch == epoch && entry.owner.is_some())
     }
 }

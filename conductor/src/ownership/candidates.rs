@@ -37,7 +37,7 @@ fn leader_weight(configured: u32, percent: u32) -> u32 {
 /// Hides a driver of a member without a master key, as long as a member with one can take its clusters.
 /// Without the key a member can neither authenticate to their engines nor read their specs. `active_key` is
 /// empty until the first secret is stored.
-pub(crate) fn prefer_key_holders(
+pub(crate) fn prefer_members_with_key(
     candidates: &mut [Candidate],
     members: &BTreeMap<u64, Member>,
     active_key: &str,
@@ -49,10 +49,10 @@ pub(crate) fn prefer_key_holders(
         return;
     }
     // A silent member counts, because all are silent just after an election.
-    let holders = candidates
+    let with_key = candidates
         .iter()
         .filter(|one| has_key(one) && one.lease_status != LeaseStatus::Lost && !one.draining);
-    let offered: BTreeSet<String> = holders.flat_map(|holder| holder.drivers.iter().cloned()).collect();
+    let offered: BTreeSet<String> = with_key.flat_map(|one| one.drivers.iter().cloned()).collect();
     for candidate in candidates.iter_mut().filter(|candidate| !has_key(candidate)) {
         // A Docker Engine of its own needs its driver too.
         let needed = candidate
@@ -98,12 +98,12 @@ mod tests {
         let heat =
             |candidates: &[Candidate]| {
                 let mut candidates = candidates.to_vec();
-                prefer_key_holders(&mut candidates, &members, "");
+                prefer_members_with_key(&mut candidates, &members, "");
                 assert!(
                     candidates.iter().all(|candidate| candidate.drivers.contains("heat")),
                     "no secret is stored"
                 );
-                prefer_key_holders(&mut candidates, &members, "key");
+                prefer_members_with_key(&mut candidates, &members, "key");
                 assert!(
                     candidates.iter().all(|candidate| candidate.drivers.contains("local")),
                     "each has its own engine"

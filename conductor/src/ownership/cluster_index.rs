@@ -136,7 +136,7 @@ impl ClusterIndex {
     }
 
     /// Returns those of `members` that own a cluster.
-    pub(crate) fn holders(&self, members: &BTreeSet<MemberId>) -> BTreeSet<MemberId> {
+    pub(crate) fn owners_among(&self, members: &BTreeSet<MemberId>) -> BTreeSet<MemberId> {
         self.owners.keys().map(|(member, _)| *member).filter(|member| members.contains(member)).collect()
     }
 
@@ -184,11 +184,13 @@ impl ClusterIndex {
             }
         }
         for entry in self.unsettled.iter().filter_map(|id| self.all.get(id)) {
-            let kept = entry
-                .owner
-                .filter(|owner| settled.contains(owner))
-                .and_then(|(owner, _)| picked.kept.get_mut(&owner));
-            kept.into_iter().for_each(|load| load.take(entry.work));
+            if let Some(owner) = entry.owner
+                && settled.contains(&owner)
+                && let Some(kept) = picked.kept.get_mut(&owner.0)
+            {
+                // It is planned by itself, and must not count twice.
+                kept.take(entry.work);
+            }
         }
         picked.each = each.iter().filter_map(|id| self.all.get(id)).collect();
         picked

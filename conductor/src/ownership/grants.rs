@@ -134,10 +134,12 @@ impl Grants {
             if silence > patience && now.duration_since(since) > patience {
                 last.suspect = true;
             }
-            match (last.suspect, last.leaving || silence > self.lease) {
-                (true, _) => LeaseStatus::Lost,
-                (false, true) => LeaseStatus::Silent,
-                (false, false) => LeaseStatus::Present,
+            if last.suspect {
+                LeaseStatus::Lost
+            } else if last.leaving || silence > self.lease {
+                LeaseStatus::Silent
+            } else {
+                LeaseStatus::Present
             }
         })
     }

@@ -51,7 +51,7 @@ impl Handovers {
         let goes_on =
             |cluster: &ClusterId, requested: &Requested| planned.get(cluster) == Some(&requested.epoch);
         self.requested.retain(|cluster, requested| {
-            cache.is_held(*cluster, requested.epoch) && goes_on(cluster, requested)
+            cache.is_owned(*cluster, requested.epoch) && goes_on(cluster, requested)
         });
         let now = Instant::now();
         let mut quick =

@@ -7,7 +7,7 @@
 //!
 //! While the lease is renewed in time, no cluster can be taken from this member. After it expires any may
 //! have been, and a later grant vouches only for the state at its index. So each unbroken run of grants has a
-//! *generation*: take a [`Hold`], then check the state, then make the call under that hold. A call never
+//! *generation*: take a [`Proof`], then check the state, then make the call under that proof. A call never
 //! outlives its generation.
 //!
 //! [`Lease::guard`] checks the lease before *every* poll of the call's future, so a process that was paused
@@ -28,7 +28,7 @@ use tokio::{
 
 /// The current grant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Held {
+pub struct CurrentGrant {
     /// Expiry time.
     pub until: Instant,
     /// The log index of the grant.
@@ -37,7 +37,7 @@ pub struct Held {
     pub generation: u64,
 }
 
-impl Held {
+impl CurrentGrant {
     /// Returns the remaining time, if the grant covers `epoch`.
     fn covers(self, epoch: u64) -> Option<Duration> {
         let left = self.until.saturating_duration_since(Instant::now());
@@ -48,7 +48,7 @@ impl Held {
 /// Proof that the lease was valid for an epoch. Check ownership in the state after taking it and before
 /// making a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Hold {
+pub struct Proof {
     epoch: u64,
     generation: u64,
 }
@@ -56,7 +56,7 @@ pub struct Hold {
 /// The lease of this incarnation of this member.
 #[derive(Debug)]
 pub struct Lease {
-    held: watch::Sender<Option<Held>>,
+    grant: watch::Sender<Option<CurrentGrant>>,
 }
 
 /// The lease expired during a call. The call was dropped and its effect is unknown.
@@ -66,7 +66,7 @@ pub struct Lapsed;
 
 impl Default for Lease {
     fn default() -> Self {
-        Self { held: watch::Sender::new(None) }
+        Self { grant: watch::Sender::new(None) }
     }
 }
 
@@ -75,9 +75,9 @@ impl Lease {
     /// arrive out of order never shorten the lease.
     pub fn granted(&self, sent: Instant, lease: Duration, index: u64) {
         let now = Instant::now();
-        self.held.send_modify(|held| {
-            let before = held.unwrap_or(Held { until: sent, index: 0, generation: 0 });
-            *held = Some(Held {
+        self.grant.send_modify(|grant| {
+            let before = grant.unwrap_or(CurrentGrant { until: sent, index: 0, generation: 0 });
+            *grant = Some(CurrentGrant {
                 until: before.until.max(sent + lease),
                 index: before.index.max(index),
                 generation: before.generation + u64::from(before.until <= now),
@@ -87,56 +87,63 @@ impl Lease {
 
     /// Gives up the lease: no new call starts, and running calls are dropped.
     pub fn surrender(&self) {
-        self.held.send_modify(|held| *held = held.map(|held| Held { until: Instant::now(), ..held }));
+        self.grant.send_modify(|grant| {
+            if let Some(grant) = grant {
+                grant.until = Instant::now();
+            }
+        });
     }
 
     /// Returns the remaining time if the lease covers `epoch`. The caller must still check that the epoch is
     /// its own.
     pub fn may_act(&self, epoch: u64) -> Option<Duration> {
-        (*self.held.borrow())?.covers(epoch)
+        (*self.grant.borrow())?.covers(epoch)
     }
 
-    /// Returns a hold if the lease covers `epoch`.
-    pub fn hold(&self, epoch: u64) -> Option<Hold> {
-        let generation = (*self.held.borrow())?.generation;
-        let hold = Hold { epoch, generation };
-        self.left_of(hold).map(|_| hold)
+    /// Returns a proof if the lease covers `epoch`.
+    pub fn prove(&self, epoch: u64) -> Option<Proof> {
+        let generation = (*self.grant.borrow())?.generation;
+        let proof = Proof { epoch, generation };
+        self.left_of(proof).is_some().then_some(proof)
     }
 
-    /// Returns a hold's remaining time. Reads the grant only once: between two reads the process could pause
+    /// Returns a proof's remaining time. Reads the grant only once: between two reads the process could pause
     /// and get a new one.
-    fn left_of(&self, hold: Hold) -> Option<Duration> {
-        let held = *self.held.borrow();
-        held.filter(|held| held.generation == hold.generation)?.covers(hold.epoch)
+    fn left_of(&self, proof: Proof) -> Option<Duration> {
+        let grant = (*self.grant.borrow())?;
+        if grant.generation != proof.generation {
+            return None;
+        }
+        grant.covers(proof.epoch)
     }
 
     /// Returns the lease's remaining time, regardless of epoch.
     pub fn left(&self) -> Duration {
-        let held = *self.held.borrow();
-        held.map_or(Duration::ZERO, |held| held.until.saturating_duration_since(Instant::now()))
+        let grant = *self.grant.borrow();
+        grant.map_or(Duration::ZERO, |grant| grant.until.saturating_duration_since(Instant::now()))
     }
 
     /// Waits until this member may act under `epoch`. Cancel safe.
     pub async fn wait(&self, epoch: u64) {
-        let mut held = self.held.subscribe();
+        let mut grant = self.grant.subscribe();
         while self.may_act(epoch).is_none() {
-            if held.changed().await.is_err() {
+            if grant.changed().await.is_err() {
                 return; // the sender lives in self
             }
         }
     }
 
-    /// Runs a backend call while `hold` is valid, and drops it afterwards.
-    pub async fn guard<F: Future>(&self, hold: Hold, call: F) -> Result<F::Output, Lapsed> {
-        let first = self.held.borrow().map_or_else(Instant::now, |held| held.until);
-        let guarded = Guarded { lease: self, hold, alarm: pin!(sleep_until(first)), call: pin!(call) };
+    /// Runs a backend call while `proof` is valid, and drops it afterwards.
+    pub async fn guard<F: Future>(&self, proof: Proof, call: F) -> Result<F::Output, Lapsed> {
+        let first = self.grant.borrow().map_or_else(Instant::now, |grant| grant.until);
+        let guarded = Guarded { lease: self, proof, alarm: pin!(sleep_until(first)), call: pin!(call) };
         guarded.await
     }
 }
 
 struct Guarded<'a, F> {
     lease: &'a Lease,
-    hold: Hold,
+    proof: Proof,
     alarm: Pin<&'a mut Sleep>,
     call: Pin<&'a mut F>,
 }
@@ -148,7 +155,7 @@ impl<F: Future> Future for Guarded<'_, F> {
         let this = &mut *self;
         loop {
             // Check the clock first: after a process pause the timer may not have fired yet.
-            let Some(left) = this.lease.left_of(this.hold) else { return Poll::Ready(Err(Lapsed)) };
+            let Some(left) = this.lease.left_of(this.proof) else { return Poll::Ready(Err(Lapsed)) };
             if this.alarm.as_mut().poll(context).is_pending() {
                 break;
             }
@@ -204,23 +211,23 @@ mod tests {
     async fn guarded_call_stops_at_expiry_and_continues_on_renewal() {
         let lease = std::sync::Arc::new(Lease::default());
         lease.granted(Instant::now(), LEASE, 1);
-        let hold = lease.hold(1).unwrap();
-        assert_eq!(lease.guard(hold, async { 5 }).await, Ok(5));
+        let proof = lease.prove(1).unwrap();
+        assert_eq!(lease.guard(proof, async { 5 }).await, Ok(5));
         let began = Instant::now();
         let renewed = std::sync::Arc::clone(&lease);
         let renewals = tokio::spawn(async move {
             sleep(Duration::from_secs(4)).await;
             renewed.granted(Instant::now(), LEASE, 2);
         });
-        assert_eq!(lease.guard(hold, pending::<()>()).await, Err(Lapsed));
+        assert_eq!(lease.guard(proof, pending::<()>()).await, Err(Lapsed));
         assert_eq!(began.elapsed().as_secs(), 9);
         renewals.await.unwrap();
         // After an expiry another member may have acted, so an earlier call must not continue under the next
         // grant.
         lease.granted(Instant::now(), LEASE, 3);
-        assert_eq!(lease.guard(hold, async { 5 }).await, Err(Lapsed));
-        let hold = lease.hold(1).unwrap();
-        assert_eq!(lease.guard(hold, async { 5 }).await, Ok(5));
+        assert_eq!(lease.guard(proof, async { 5 }).await, Err(Lapsed));
+        let proof = lease.prove(1).unwrap();
+        assert_eq!(lease.guard(proof, async { 5 }).await, Ok(5));
     }
 
     #[tokio::test(start_paused = true)]

@@ -104,7 +104,7 @@ pub struct ClusterEntry {
     pub owner: Option<(MemberId, u64)>,
     /// The reason it was assigned or, without an owner, unassigned.
     pub reason: Reason,
-    /// Whether an unowned cluster's last owner may still hold a lease, because it was removed without
+    /// Whether an unowned cluster's last owner may still have a lease, because it was removed without
     /// releasing.
     pub wait: bool,
 }
@@ -308,17 +308,19 @@ pub(crate) fn plan_partial<'a>(
     goal: Goal,
 ) -> Plan {
     let mut table = LoadTable::of(candidates);
-    kept.iter().for_each(|(owner, load)| table.keep_all(*owner, load));
+    for (owner, load) in kept {
+        table.keep_all(*owner, load);
+    }
     let mut sorted = Sorted::default();
     for entry in entries {
         sorted.sort(&mut table, entry, goal);
     }
     table.fix_total(sorted.coming());
-    let mut plan = Plan { unmet: unmet(&table, &sorted.pinned), ..Plan::default() };
-    (plan.assign, plan.stuck) = place_all(&mut table, std::mem::take(&mut sorted.must_assign));
-    let (handover, stuck) = place_all(&mut table, std::mem::take(&mut sorted.leaving));
-    plan.handover = handover;
-    plan.stuck.extend(stuck);
+    let unmet = unmet(&table, &sorted.pinned);
+    let (assign, mut stuck) = place_all(&mut table, sorted.must_assign);
+    let (handover, cannot_leave) = place_all(&mut table, sorted.leaving);
+    stuck.extend(cannot_leave);
+    let mut plan = Plan { assign, handover, stuck, unmet, loads: Vec::new() };
     if goal >= Goal::Bounded && !plan.recovers() {
         table.fix_total(0);
         plan.handover.extend(balance::moves(&mut table, &sorted.staying, goal));
@@ -330,7 +332,9 @@ pub(crate) fn plan_partial<'a>(
 /// Whether no member exceeds [`BOUND`] after `plan`, so that balancing would move nothing.
 pub(crate) fn is_within_bound(candidates: &[Candidate], plan: &Plan) -> bool {
     let mut table = LoadTable::of(candidates);
-    plan.loads.iter().for_each(|load| table.keep_all(load.candidate.member, &load.after));
+    for load in &plan.loads {
+        table.keep_all(load.candidate.member, &load.after);
+    }
     table.fix_total(0);
     table.most_loaded(BOUND, &[]).is_none()
 }
@@ -348,7 +352,10 @@ fn place_all(
             Ok((to, choice)) => moves.push(table.move_to(entry, to, reason, choice)),
             Err(ineligible) => {
                 let owner = entry.owner.map(|(member, _)| member);
-                if let Some(owner) = owner.filter(|_| !reason.planned()) {
+                // The cluster of a planned move is counted for its owner already.
+                if let Some(owner) = owner
+                    && !reason.planned()
+                {
                     table.keep(owner, entry.work);
                 }
                 stuck.push(Stuck { cluster: entry.cluster, name: entry.name.clone(), owner, ineligible });
@@ -394,15 +401,13 @@ impl<'a> Sorted<'a> {
         }
         let Some(owner) = owner else { return };
         table.keep(owner, entry.work);
-        let Some(member) = table
-            .member(owner)
-            .filter(|member| member.lease_status == LeaseStatus::Present && goal > Goal::Urgent)
-        else {
+        let Some(member) = table.member(owner) else { return };
+        if member.lease_status != LeaseStatus::Present || goal == Goal::Urgent {
             return;
-        };
-        let pinned_elsewhere =
-            entry.pin.filter(|pin| *pin != owner && table.ineligible(*pin, &entry.driver).is_none());
-        if pinned_elsewhere.is_some() {
+        }
+        let is_pinned_elsewhere =
+            entry.pin.is_some_and(|pin| pin != owner && table.ineligible(pin, &entry.driver).is_none());
+        if is_pinned_elsewhere {
             self.leaving.push((entry, Reason::Pinned));
         } else if member.draining {
             self.leaving.push((entry, Reason::Drain));

@@ -11,7 +11,7 @@ use crate::{
     error::TaskError,
     ownership::{
         cache::StateCache,
-        candidates::{self, prefer_key_holders},
+        candidates::{self, prefer_members_with_key},
         grants::Grants,
         plan::{Goal, LeaseStatus, MemberLoad, Move, Plan, plan},
     },
@@ -21,16 +21,22 @@ use crate::{
 /// Most stuck clusters, and most unmet pins, in a response.
 const REMARKS: usize = 1000;
 
+/// The reason why there is no plan.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PreviewError {
+    #[error("member {0} not found")]
+    UnknownMember(MemberId),
+    #[error(transparent)]
+    Unreadable(#[from] TaskError),
+}
+
 /// Returns the plan for the scenario in `request`.
-///
-/// # Errors
-/// Returns a message if the request names an unknown member or the state cannot be read.
 pub(crate) async fn plan_for(
     shared: &Arc<Shared>,
     grants: &Grants,
     request: &PlanRequest,
-) -> Result<PlanResponse, String> {
-    let mut cache = read(shared).await.map_err(|error| error.to_string())?;
+) -> Result<PlanResponse, PreviewError> {
+    let mut cache = read(shared).await?;
     let mut candidates =
         candidates::of(&cache.members, grants, shared.member(), shared.settings.leader_weight);
     let about = MemberId(request.member);
@@ -38,7 +44,7 @@ pub(crate) async fn plan_for(
     let goal = match (request.question(), asked) {
         (Question::Now, _) => Goal::Bounded,
         (Question::Even, _) => Goal::Even,
-        (_, None) => return Err(format!("member {about} not found")),
+        (_, None) => return Err(PreviewError::UnknownMember(about)),
         (Question::Without, Some(member)) => {
             member.lease_status = LeaseStatus::Lost;
             Goal::Urgent
@@ -48,11 +54,8 @@ pub(crate) async fn plan_for(
             Goal::Requested
         }
     };
-    prefer_key_holders(
-        &mut candidates,
-        &cache.members,
-        &shared.active_key().await.map_err(|error| error.to_string())?,
-    );
+    let active_key = shared.active_key().await?;
+    prefer_members_with_key(&mut candidates, &cache.members, &active_key);
     let patience = shared.settings.lease + shared.settings.margin;
     let plan = raft::platform::blocking(|| plan(&candidates, cache.entries(patience).all(), goal));
     Ok(to_response(&plan, usize::try_from(request.limit).unwrap_or(usize::MAX)))
@@ -65,11 +68,9 @@ async fn read(shared: &Arc<Shared>) -> Result<StateCache, TaskError> {
 }
 
 fn to_response(plan: &Plan, limit: usize) -> PlanResponse {
-    let moves = plan
-        .assign
-        .iter()
-        .map(|one| to_planned_move(one, false))
-        .chain(plan.handover.iter().map(|one| to_planned_move(one, true)));
+    let assignments = plan.assign.iter().map(|one| to_planned_move(one, false));
+    let handovers = plan.handover.iter().map(|one| to_planned_move(one, true));
+    let moves = assignments.chain(handovers);
     let stuck = plan.stuck.iter().take(REMARKS);
     let unmet = plan.unmet.iter().take(REMARKS);
     PlanResponse {

@@ -31,16 +31,25 @@ const STALLED_LEASES: u32 = 6;
 /// Measures how long a task waits for a runtime.
 #[derive(Default)]
 struct Watchdog {
-    probe: Option<(AbortOnDropHandle<()>, Instant)>,
+    probe: Option<Probe>,
+}
+
+/// An empty task.
+struct Probe {
+    task: AbortOnDropHandle<()>,
+    spawned: Instant,
 }
 
 impl Watchdog {
     /// Returns the age of the probe that `executor` has not run yet, or starts the next probe.
     fn stalled_for(&mut self, executor: &Executor) -> Duration {
-        if let Some((_, since)) = self.probe.as_ref().filter(|(probe, _)| !probe.is_finished()) {
-            return since.elapsed();
+        if let Some(probe) = &self.probe
+            && !probe.task.is_finished()
+        {
+            return probe.spawned.elapsed();
         }
-        self.probe = Some((AbortOnDropHandle::new(executor.spawn(async {})), Instant::now()));
+        let task = AbortOnDropHandle::new(executor.spawn(async {}));
+        self.probe = Some(Probe { task, spawned: Instant::now() });
         Duration::ZERO
     }
 }
@@ -62,7 +71,9 @@ impl KeyCheck {
         }
         let Ok(key) = shared.active_key().await else { return false };
         let has_key = key.is_empty() || keyring.names().contains(&key);
-        if self.has_key.replace(has_key) != Some(false) && !has_key {
+        let was_reported = self.has_key == Some(false);
+        self.has_key = Some(has_key);
+        if !has_key && !was_reported {
             tracing::error!(
                 key,
                 "this member lacks the master key of the stored secrets, and owns no cluster until it has \
@@ -85,12 +96,12 @@ pub(crate) async fn run(
     let every = shared.settings.lease / 4;
     let mut watchdog = Watchdog::default();
     let mut keys = KeyCheck::default();
-    let mut holds = false;
+    let mut has_lease = false;
     while !stop.is_cancelled() {
         let began = Instant::now();
         let stalled = watchdog.stalled_for(&shared.handle.platform().rest);
         if stalled > shared.settings.lease * STALLED_LEASES {
-            if holds {
+            if has_lease {
                 tracing::error!(?stalled, "the worker threads do not respond, so the lease is not renewed");
             }
         } else if stop.run_until_cancelled(keys.passes(&shared)).await == Some(true)
@@ -98,8 +109,9 @@ pub(crate) async fn run(
         {
             tracing::debug!(%reason, "failed to renew the lease");
         }
-        let held = std::mem::replace(&mut holds, !shared.lease.left().is_zero());
-        if held && !holds {
+        let had_lease = has_lease;
+        has_lease = !shared.lease.left().is_zero();
+        if had_lease && !has_lease {
             shared.metrics.lapsed();
             tracing::warn!("lease expired; this member reconciles no cluster until the leader renews it");
         }

@@ -37,7 +37,10 @@ pub(crate) async fn run(shared: Arc<Shared>, grants: Arc<Grants>, stop: Cancella
             vacant = None;
             continue;
         };
-        let since = vacant.filter(|(of, _)| *of == term).map_or_else(Instant::now, |(_, since)| since);
+        let since = match vacant {
+            Some((known, since)) if known == term => since,
+            _ => Instant::now(),
+        };
         vacant = Some((term, since));
         if let Err(error) = mark_unknown(&shared, &grants, since).await {
             tracing::debug!(%error, "failed to check for clusters with stale health");
@@ -49,9 +52,8 @@ async fn mark_unknown(shared: &Shared, grants: &Grants, since: Instant) -> Resul
     let view = shared.view().await?;
     let lapsed = raft::platform::blocking(|| find_stale(shared, grants, since, &*view))?;
     for batch in lapsed.chunks(BATCH) {
-        if let Err(refusal) =
-            shared.write(Command::HealthLapse(HealthLapse { clusters: batch.to_vec() })).await?
-        {
+        let lapse = HealthLapse { clusters: batch.to_vec() };
+        if let Err(refusal) = shared.write(Command::HealthLapse(lapse)).await? {
             tracing::debug!(reason = refusal.message, "cannot mark stale health as unknown yet");
         }
     }

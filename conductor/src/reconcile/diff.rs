@@ -44,12 +44,14 @@ pub(crate) fn between(
         let has_details = Gate::ContainerDetails.is_open(version);
         for record in container::query::of_cluster(&**view, cluster.id, &Page::ALL)? {
             if record.revision <= seen.before.index && idle(Subject::Container(record.id)) {
-                observation.containers.extend(match &seen.containers {
+                let change = match &seen.containers {
                     Some(containers) => container_diff(&record, containers, has_details),
                     None => failure.and_then(|error| container_unknown(&record, error)),
-                });
+                };
+                observation.containers.extend(change);
                 if version >= version::ROLLOUTS
-                    && seen.containers.as_ref().is_some_and(|found| lost_replicas::is_lost(&record, found))
+                    && let Some(found) = &seen.containers
+                    && lost_replicas::is_lost(&record, found)
                 {
                     lost.push(record);
                 }
@@ -77,22 +79,27 @@ pub(crate) fn between(
         cluster_diff(view, cluster, seen, &mut observation)?;
     } else if rolls || outage.is_some() {
         cluster_diff(view, cluster, seen, &mut observation)?;
-        observation.observed = observation.observed.zip(outage).and_then(|(now, before)| {
-            Some(cluster::Observed {
-                health: Some(now.health?),
-                health_reason: now.health_reason,
-                ..before.clone()
-            })
-            .filter(|new| new != before)
-        });
+        observation.observed = match (observation.observed, outage) {
+            (Some(now), Some(before)) => health_diff(before, now),
+            _ => None,
+        };
         if !rolls {
             observation.nodes = Vec::new();
             observation.nodes_seen = false;
         }
     }
-    let still = observation.containers.is_empty() && observation.workloads.is_empty();
-    let nothing = observation.observed.is_none() && still && !observation.nodes_seen;
-    Ok(((!nothing).then_some(observation), lost))
+    let has_changes = observation.observed.is_some()
+        || observation.nodes_seen
+        || !observation.containers.is_empty()
+        || !observation.workloads.is_empty();
+    Ok((has_changes.then_some(observation), lost))
+}
+
+/// Returns the recorded status with the health of `now`, if that differs.
+fn health_diff(before: &cluster::Observed, now: cluster::Observed) -> Option<cluster::Observed> {
+    let health = Some(now.health?);
+    let changed = cluster::Observed { health, health_reason: now.health_reason, ..before.clone() };
+    (changed != *before).then_some(changed)
 }
 
 /// A container is not known to run while its engine does not respond.
@@ -129,14 +136,10 @@ fn container_diff(
     if has_details && (record.exit_code, &record.serving) != (observation.exit_code, &observation.serving) {
         return Some(observation);
     }
-    let same = record.status == observation.status
-        && record.engine_id == observation.engine_id
-        && record.status_reason == observation.reason;
+    let is_same_status = record.status == observation.status && record.engine_id == observation.engine_id;
     // Keep a failed operation's reason until the status changes.
-    let keeps_reason = record.status == observation.status
-        && record.engine_id == observation.engine_id
-        && observation.reason.is_none();
-    (!same && !keeps_reason).then_some(observation)
+    let has_new_reason = observation.reason.is_some() && observation.reason != record.status_reason;
+    (!is_same_status || has_new_reason).then_some(observation)
 }
 
 fn workload_diff(record: &Workload, seen: &[ObservedWorkload]) -> Option<WorkloadObservation> {
@@ -157,7 +160,7 @@ fn workload_diff(record: &Workload, seen: &[ObservedWorkload]) -> Option<Workloa
     let before = WorkloadObservation {
         id: record.id,
         status: record.status,
-        reason: record.status_reason.clone().filter(|_| !keeps_reason),
+        reason: if keeps_reason { None } else { record.status_reason.clone() },
         engine_id: record.engine_id.clone(),
         host: record.host.clone(),
         address: record.address.clone(),
@@ -173,51 +176,55 @@ fn cluster_diff(
     seen: &PollResult,
     observation: &mut Observation,
 ) -> Result<(), TaskError> {
-    let before = cluster.observed.clone().unwrap_or_default();
-    let mut observed =
-        match (&seen.engine, seen.provisioned.clone().or_else(|| cluster_view::provisioned(cluster))) {
-            (Ok(engine), Some(provisioned)) => {
+    let provisioned = seen.provisioned.clone().or_else(|| cluster_view::provisioned(cluster));
+    let observed = match (&seen.engine, provisioned) {
+        (Ok(engine), Some(provisioned)) => {
+            let nodes = node::query::of_cluster(&**view, cluster.id)?;
+            let kept = machines(&nodes, seen);
+            let mut records =
+                observe::to_records(cluster.id, &provisioned, engine.clone(), seen.lists_all, kept);
+            if let Some(brake) = brake::plan(&**view, cluster, &nodes)?.brake {
+                records.observed.health_reason.insert(brake::HEALTH_KEY.to_owned(), brake.to_string());
+                records.observed.set_health(Health::Unhealthy);
+            }
+            node_diff(&nodes, records.nodes, observation);
+            Some(records.observed)
+        }
+        (Err(error), _) => {
+            // The request that brings the API back must name the master's present server. Nodes keep
+            // their last readiness.
+            if let Some(kept) = &seen.kept {
                 let nodes = node::query::of_cluster(&**view, cluster.id)?;
-                let mut records = observe::to_records(
-                    cluster.id,
-                    &provisioned,
-                    (engine.clone(), seen.lists_all),
-                    machines(&nodes, seen),
-                );
-                if let Some(brake) = brake::plan(&**view, cluster, &nodes)?.brake {
-                    records.observed.health_reason.insert(brake::HEALTH_KEY.to_owned(), brake.to_string());
-                    records.observed.set_health(Health::Unhealthy);
+                let mut records: Vec<Node> =
+                    kept.iter().map(|node| observe::record(cluster.id, node)).collect();
+                for record in &mut records {
+                    record.not_ready |= nodes.iter().any(|old| old.id == record.id && old.not_ready);
                 }
-                node_diff(&nodes, records.nodes, observation);
-                Some(records.observed)
+                node_diff(&nodes, records, observation);
             }
-            (Err(error), _) => {
-                // The request that brings the API back must name the master's present server. Nodes keep their
-                // last readiness.
-                if let Some(kept) = &seen.kept {
-                    let nodes = node::query::of_cluster(&**view, cluster.id)?;
-                    let was_down = |node: &Node| nodes.iter().any(|old| old.id == node.id && old.not_ready);
-                    let records = kept.iter().map(|node| observe::record(cluster.id, node));
-                    node_diff(
-                        &nodes,
-                        records
-                            .map(|node| Node { not_ready: node.not_ready || was_down(&node), ..node })
-                            .collect(),
-                        observation,
-                    );
-                }
-                observe::after_error(cluster, error, seen.connection.is_some() && !seen.timed_out())
-            }
-            (Ok(_), None) => None,
-        };
-    observed.iter_mut().for_each(|observed| observe::add_condition(observed, seen.condition.as_ref()));
-    observation.observed = observed.filter(|observed| {
-        let health = if observed.health.is_none() { before.health } else { observed.health };
-        let reason = if observed.health.is_none() { &before.health_reason } else { &observed.health_reason };
-        cluster::Observed { at_ms: before.at_ms, health, health_reason: reason.clone(), ..observed.clone() }
-            != before
-    });
+            let responded = seen.connection.is_some() && !seen.timed_out();
+            observe::after_error(cluster, error, responded)
+        }
+        (Ok(_), None) => None,
+    };
+    let Some(mut observed) = observed else { return Ok(()) };
+    observe::add_condition(&mut observed, seen.condition.as_ref());
+    let before = cluster.observed.clone().unwrap_or_default();
+    if differs(&before, &observed) {
+        observation.observed = Some(observed);
+    }
     Ok(())
+}
+
+/// Whether a report of `now` would change more than the time of the recorded status.
+fn differs(before: &cluster::Observed, now: &cluster::Observed) -> bool {
+    let mut after = cluster::Observed { at_ms: before.at_ms, ..now.clone() };
+    // Without a health, apply keeps the stored one.
+    if now.health.is_none() {
+        after.health = before.health;
+        after.health_reason.clone_from(&before.health_reason);
+    }
+    after != *before
 }
 
 fn node_diff(recorded: &[Node], seen: Vec<Node>, observation: &mut Observation) {
@@ -229,15 +236,23 @@ fn node_diff(recorded: &[Node], seen: Vec<Node>, observation: &mut Observation) 
 
 /// Returns the nodes in groups, from the provisioner if it was queried and otherwise from the records.
 fn machines(nodes: &[Node], seen: &PollResult) -> Option<Vec<ObservedNode>> {
-    let recorded =
-        || nodes.iter().map(observe::from_record).collect::<Option<Vec<_>>>().filter(|kept| !kept.is_empty());
-    seen.kept.clone().or_else(recorded)
+    if seen.kept.is_some() {
+        return seen.kept.clone();
+    }
+    if nodes.is_empty() {
+        return None;
+    }
+    nodes.iter().map(observe::from_record).collect()
 }
 
 fn alike(old: &Node, new: &Node) -> bool {
-    let shown = |node: &Node| (node.id, node.name.clone(), node.address.clone(), node.image_id.clone());
-    let kept = |node: &Node| {
-        (node.external_id.clone(), node.group.clone(), node.zone.clone(), node.master, node.not_ready)
-    };
-    shown(old) == shown(new) && kept(old) == kept(new)
+    old.id == new.id
+        && old.name == new.name
+        && old.address == new.address
+        && old.image_id == new.image_id
+        && old.external_id == new.external_id
+        && old.group == new.group
+        && old.zone == new.zone
+        && old.master == new.master
+        && old.not_ready == new.not_ready
 }

@@ -31,11 +31,18 @@ pub(crate) struct Effect {
     pub(crate) delegated: Option<DelegatedTrust>,
 }
 
+impl Effect {
+    /// The result of a call that has not finished, and is repeated after `pause`.
+    pub(crate) fn again_after(pause: Duration) -> Self {
+        Self { again: Some(pause), ..Self::default() }
+    }
+}
+
 impl From<Progress<()>> for Effect {
     fn from(progress: Progress<()>) -> Self {
         match progress {
             Progress::Done(()) => Self::default(),
-            Progress::Working { poll_after } => Self { again: Some(poll_after), ..Self::default() },
+            Progress::Working { poll_after } => Self::again_after(poll_after),
         }
     }
 }

@@ -26,15 +26,23 @@ pub(super) async fn heal(
     epoch: u64,
     mut lost: Vec<Container>,
 ) -> Result<(), TaskError> {
-    lost.retain(|record| cluster.operation.is_none() && record.may_heal(shared.handle.now_ms()));
+    if cluster.operation.is_some() {
+        return Ok(());
+    }
+    lost.retain(|record| record.may_heal(shared.handle.now_ms()));
     for Container { id, cluster, .. } in lost.into_iter().take(MAX_REQUESTS) {
         let operation = OperationId::new(shared.handle.platform().id());
         let timeout_ms = defaults::CONTAINER_TIMEOUT_MS;
-        match shared.write(Command::ContainerHeal(ContainerHeal { id, epoch, operation, timeout_ms })).await?
-        {
+        let heal = ContainerHeal { id, epoch, operation, timeout_ms };
+        match shared.write(Command::ContainerHeal(heal)).await? {
             Ok(_) => tracing::warn!(%cluster, container = %id, "creating lost replicas again"),
             Err(refusal) => {
-                tracing::debug!(%cluster, container = %id, %refusal.message, "the healing of a container was refused")
+                tracing::debug!(
+                    %cluster,
+                    container = %id,
+                    %refusal.message,
+                    "the healing of a container was refused"
+                )
             }
         }
     }

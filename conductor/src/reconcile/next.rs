@@ -115,11 +115,10 @@ impl Facts {
 /// Whether the node to be replaced became ready again before healing started. One that a user has named is
 /// replaced in any case, and one that a failed attempt has removed still needs its successor.
 fn recovered(operation: &Operation, nodes: &[Node]) -> bool {
-    let Some(roll) =
-        operation.roll.as_ref().filter(|roll| operation.kind() == Kind::ClusterHeal && roll.batch.is_empty())
-    else {
+    let Some(roll) = &operation.roll else { return false };
+    if operation.kind() != Kind::ClusterHeal || !roll.batch.is_empty() {
         return false;
-    };
+    }
     roll.waiting
         .iter()
         .all(|machine| !machine.pinned && nodes.iter().any(|node| machine.is(node) && !node.not_ready))

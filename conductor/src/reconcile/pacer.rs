@@ -80,10 +80,12 @@ impl<'a> Pacer<'a> {
             progress: Some(progress.chars().take(MAX_PROGRESS).collect()),
             ..self.renewal.clone()
         };
+        if renewal == self.renewal {
+            return;
+        }
         // The step does not depend on this write. After a failure the next report repeats it.
-        if renewal != self.renewal
-            && matches!(self.shared.write(Command::StepBegin(renewal.clone())).await, Ok(Ok(_)))
-        {
+        let written = self.shared.write(Command::StepBegin(renewal.clone())).await;
+        if matches!(written, Ok(Ok(_))) {
             self.renewal = renewal;
         }
     }
@@ -101,13 +103,11 @@ impl<'a> Pacer<'a> {
         if began < self.progress_at {
             return Pending::default();
         }
-        let pending =
-            async { self.shared.registry.provisioner(desired)?.pending(desired, self.kind).await }.await;
-        let pending = pending
-            .inspect_err(
-                |error| tracing::debug!(cluster = %desired.id, %error, "failed to read the progress"),
-            )
-            .unwrap_or_default();
+        let read = async { self.shared.registry.provisioner(desired)?.pending(desired, self.kind).await };
+        let pending = read.await.unwrap_or_else(|error| {
+            tracing::debug!(cluster = %desired.id, %error, "failed to read the progress");
+            Pending::default()
+        });
         if let Some(description) = &pending.description {
             self.report(description).await;
         }

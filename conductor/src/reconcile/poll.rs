@@ -115,9 +115,7 @@ pub(crate) async fn run(
     // An engine that lacks containers or workloads refuses that listing without a network call.
     let (seen, containers) = status_and_containers(&*engine, cluster_view.cluster.id).await;
     let workloads =
-        if seen.is_ok() { Some(bounded(engine.workloads(cluster_view.cluster.id)).await) } else { None };
-    let containers = containers.and_then(Result::ok);
-    let workloads = workloads.and_then(Result::ok);
+        if seen.is_ok() { bounded(engine.workloads(cluster_view.cluster.id)).await.ok() } else { None };
     shared.metrics.polled(seen.is_ok());
     let kept = if seen.is_ok() && cluster_view.needs_node_status() {
         provisioner_nodes(shared, cluster_view).await
@@ -147,28 +145,26 @@ pub(crate) async fn refresh(shared: &Shared, cluster_view: &ClusterView, seen: &
     }
 }
 
-/// `None` if it was not requested.
-type Listing<T> = Option<Result<Vec<T>, Error>>;
-
 /// Limits a read, in case its driver misses its own timeout.
 async fn bounded<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     let bound = drivers_core::limit::LOOK + Duration::from_secs(1);
     timeout(bound, call).await.map_err(|_| observe::timed_out(bound))?
 }
 
-/// A recent status saves a call, but only if the engine responds for this cluster too.
+/// A recent status saves a call, but only if the engine responds for this cluster too. The containers are
+/// `None` if they could not be listed.
 async fn status_and_containers(
     engine: &dyn Engine,
     cluster: ClusterId,
-) -> (Result<ObservedEngine, Error>, Listing<ObservedContainer>) {
+) -> (Result<ObservedEngine, Error>, Option<Vec<ObservedContainer>>) {
     if let Some(recent) = engine.recent_look() {
         return match bounded(engine.containers(cluster)).await {
-            Ok(containers) => (Ok(recent), Some(Ok(containers))),
+            Ok(containers) => (Ok(recent), Some(containers)),
             Err(_) => (bounded(engine.look()).await, None),
         };
     }
     match bounded(engine.look()).await {
-        Ok(status) => (Ok(status), Some(bounded(engine.containers(cluster)).await)),
+        Ok(status) => (Ok(status), bounded(engine.containers(cluster)).await.ok()),
         Err(error) => (Err(error), None),
     }
 }
@@ -194,12 +190,13 @@ async fn connect(
 /// Lists the provisioner's nodes. On failure it returns `None`, and the recorded nodes are used.
 async fn provisioner_nodes(shared: &Shared, cluster_view: &ClusterView) -> Option<Vec<ObservedNode>> {
     let provisioner = shared.registry.provisioner(&cluster_view.desired).ok()?;
-    let nodes = bounded(provisioner.list_nodes(&cluster_view.desired)).await;
-    nodes
-        .inspect_err(
-            |error| tracing::debug!(cluster = %cluster_view.cluster.id, %error, "failed to list the nodes"),
-        )
-        .ok()?
+    match bounded(provisioner.list_nodes(&cluster_view.desired)).await {
+        Ok(nodes) => nodes,
+        Err(error) => {
+            tracing::debug!(cluster = %cluster_view.cluster.id, %error, "failed to list the nodes");
+            None
+        }
+    }
 }
 
 /// Asks the provisioner whether it can replace a master of this cluster.
@@ -223,11 +220,20 @@ pub(crate) async fn announce_epoch(shared: &Shared, cluster_view: &ClusterView) 
     let listed = bounded(asked).await;
     match &listed {
         Ok(Some(found)) => {
-            tracing::info!(cluster = %cluster_view.cluster.id, id = found.backend_id, made_under = found.epoch, "found resources created by a former owner")
+            tracing::info!(
+                cluster = %cluster_view.cluster.id,
+                id = found.backend_id,
+                made_under = found.epoch,
+                "found resources created by a former owner"
+            )
         }
         Ok(None) => {}
         Err(error) => {
-            tracing::debug!(cluster = %cluster_view.cluster.id, %error, "failed to list the cluster's resources")
+            tracing::debug!(
+                cluster = %cluster_view.cluster.id,
+                %error,
+                "failed to list the cluster's resources"
+            )
         }
     }
     listed.is_ok()

@@ -18,7 +18,7 @@ const SLOTS: usize = 128;
 
 /// A poll that takes longer continues without its slot, so that unresponsive backends cannot keep the others
 /// from being polled.
-const HOLD: Duration = Duration::from_secs(1);
+const MAX_SLOT_TIME: Duration = Duration::from_secs(1);
 
 /// The slots shared by all workers of a member.
 #[derive(Debug)]
@@ -46,10 +46,10 @@ impl PollLimiter {
     }
 }
 
-/// Runs `poll`, and releases its slot when it ends or after [`HOLD`].
-pub(crate) async fn hold<F: Future + Unpin>(slot: Option<Slot>, mut poll: F) -> F::Output {
+/// Runs `poll`, and releases its slot when it ends or after [`MAX_SLOT_TIME`].
+pub(crate) async fn run_in_slot<F: Future + Unpin>(slot: Option<Slot>, mut poll: F) -> F::Output {
     if let Some(_slot) = slot
-        && let Ok(output) = timeout(HOLD, &mut poll).await
+        && let Ok(output) = timeout(MAX_SLOT_TIME, &mut poll).await
     {
         return output;
     }

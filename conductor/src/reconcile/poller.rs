@@ -121,7 +121,8 @@ impl Poller {
     /// Brings the next poll forward after a step of an adoption, because the health names its stage.
     pub(crate) fn follow_stage(&mut self, cluster: &Cluster) {
         let stage = cluster.adoption.as_ref().map(|adoption| adoption.stage());
-        if std::mem::replace(&mut self.stage, stage).is_some_and(|before| Some(before) != stage) {
+        let before = std::mem::replace(&mut self.stage, stage);
+        if before.is_some() && before != stage {
             self.schedule.hint(Instant::now(), Duration::ZERO);
         }
     }
@@ -174,12 +175,9 @@ impl Poller {
             return Ok(true);
         }
         let is_idle = cluster_view.cluster.operation.is_none();
-        if is_idle
-            && seen
-                .condition
-                .as_ref()
-                .is_some_and(|condition| Some(condition.revision) != self.agreed_revision)
-        {
+        let has_new_revision =
+            seen.condition.as_ref().is_some_and(|condition| Some(condition.revision) != self.agreed_revision);
+        if is_idle && has_new_revision {
             poll::refresh(&self.shared, cluster_view, &mut seen).await;
         }
         self.compare(cluster_view, &seen, baseline, busy, healer).await?;
@@ -220,9 +218,8 @@ impl Poller {
         let is_held = seen.condition.as_ref().is_some_and(|condition| condition.is_held);
         healer.down =
             poll::unready_nodes(seen).filter(|_| cluster_view.cluster.operation.is_none() && !is_held);
-        let (changes, lost) = diff::between(&view, &cluster, self.handle.epoch, seen, &|subject| {
-            busy.is_some_and(|busy| busy(subject))
-        })?;
+        let is_busy = |subject| busy.is_some_and(|busy| busy(subject));
+        let (changes, lost) = diff::between(&view, &cluster, self.handle.epoch, seen, &is_busy)?;
         self.finish(if changes.is_some() { PollOutcome::Changed } else { unchanged });
         if changes.is_none() && seen.provisioned.is_some() && seen.has_nodes() {
             self.agreed_revision = seen.condition.as_ref().map(|condition| condition.revision);
@@ -273,11 +270,15 @@ impl Poller {
         let caller = self.shared.caller(self.cluster, self.handle.epoch, "look");
         match caller.makes(poll::replaces_masters(&self.shared, cluster_view)).await {
             Ok(replaces_masters) => {
-                (healer.replaces_masters, self.polled_for) =
-                    (replaces_masters, pending.map(|operation| operation.id))
+                healer.replaces_masters = replaces_masters;
+                self.polled_for = pending.map(|operation| operation.id);
             }
             Err(error) => {
-                tracing::debug!(cluster = %self.cluster, %error, "failed to ask whether a master can be replaced")
+                tracing::debug!(
+                    cluster = %self.cluster,
+                    %error,
+                    "failed to ask whether a master can be replaced"
+                )
             }
         }
     }

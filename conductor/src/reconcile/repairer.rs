@@ -57,7 +57,7 @@ impl Repairer {
         let Some(upkeep) = provisioner.as_ref().and_then(|provisioner| provisioner.upkeep()) else {
             return Ok(false);
         };
-        let Some(hold) = shared.lease.hold(epoch) else { return Ok(false) };
+        let Some(proof) = shared.lease.prove(epoch) else { return Ok(false) };
         let is_due = seen.condition.as_ref().is_some_and(|condition| condition.is_due);
         if !self.take_turn(Instant::now(), seen.healthy(), || shared.rng.number()) && !is_due {
             return Ok(false);
@@ -66,16 +66,19 @@ impl Repairer {
         if shared.epoch_in(&view, desired.id)? != Some(epoch) {
             return Err(TaskError::Stale);
         }
-        let whole = shared
-            .cluster_view(&*view, desired.id, Scope::Spec)?
-            .filter(|whole| whole.cluster.operation.is_none());
-        let Some(desired) = whole.as_ref().map(|whole| &whole.desired) else { return Ok(false) };
+        let Some(whole) = shared.cluster_view(&*view, desired.id, Scope::Spec)? else { return Ok(false) };
+        if whole.cluster.operation.is_some() {
+            return Ok(false);
+        }
+        let desired = &whole.desired;
         drop(view);
         let caller = shared.caller(desired.id, epoch, "repair");
-        match Box::pin(shared.lease.guard(hold, caller.makes(upkeep.repair(epoch, desired)))).await {
-            Ok(Ok(results)) => results.iter().for_each(
-                |result| tracing::warn!(cluster = %desired.id, result, "checked the cloud for drift"),
-            ),
+        match Box::pin(shared.lease.guard(proof, caller.makes(upkeep.repair(epoch, desired)))).await {
+            Ok(Ok(results)) => {
+                for result in &results {
+                    tracing::warn!(cluster = %desired.id, result, "checked the cloud for drift");
+                }
+            }
             Ok(Err(error)) => {
                 tracing::warn!(cluster = %desired.id, %error, "failed to check the cloud for drift")
             }

@@ -97,7 +97,11 @@ impl RateLimiter {
         self.0.retain(|_, refilled| *refilled > now);
         let refilled = self.0.entry(observation.cluster).or_insert(now);
         if *refilled >= now + BURST {
-            tracing::warn!(cluster = %observation.cluster, bytes, "the cluster's status changes too fast; a later poll records it");
+            tracing::warn!(
+                cluster = %observation.cluster,
+                bytes,
+                "the cluster's status changes too fast; a later poll records it"
+            );
             return false;
         }
         *refilled += Duration::from_secs(bytes.div_ceil(RATE) as u64);
@@ -112,9 +116,9 @@ fn entries(observations: Vec<Observation>) -> Vec<Observe> {
     for observation in observations {
         let size = observation.encoded_len();
         bytes += size;
-        match entries.last_mut().filter(|_| bytes <= BATCH_BYTES) {
-            Some(entry) => entry.observations.push(observation),
-            None => {
+        match entries.last_mut() {
+            Some(entry) if bytes <= BATCH_BYTES => entry.observations.push(observation),
+            _ => {
                 entries.push(Observe { observations: vec![observation] });
                 bytes = size;
             }
@@ -133,8 +137,9 @@ impl Reporter {
                 first = self.receiver.recv() => first,
             };
             let Some(first) = first else { return };
-            sleep(if first.0.containers.is_empty() && first.0.workloads.is_empty() { GATHER } else { SOON })
-                .await;
+            let (observation, _) = &first;
+            let is_awaited = !observation.containers.is_empty() || !observation.workloads.is_empty();
+            sleep(if is_awaited { SOON } else { GATHER }).await;
             let mut batch = vec![first];
             while batch.len() < BATCH
                 && let Ok(more) = self.receiver.try_recv()

@@ -2,9 +2,9 @@
 //!
 //! 1. Write `StepBegin` under the epoch, so that a successor knows a resource may exist. If it is refused as
 //!    stale, the worker stops.
-//! 2. Take a [`Hold`](crate::ownership::lease::Hold) on the lease, *then* check in the state that the epoch
+//! 2. Take a [`Proof`](crate::ownership::lease::Proof) of the lease, *then* check in the state that the epoch
 //!    is still current.
-//! 3. Call the backend under that hold. If the lease expires or the operation ends, the call is dropped,
+//! 3. Call the backend under that proof. If the lease expires or the operation ends, the call is dropped,
 //!    which counts as a timeout.
 //! 4. Write `StepEnd` under the epoch, retrying for as long as this member owns the cluster, so that no
 //!    response is lost.
@@ -109,13 +109,12 @@ impl Step {
             () = lost.cancelled() => Err(TaskError::Stale),
             attempt = span.scope(self.attempt()) => attempt,
         };
-        let attempt = attempt.map(|(attempt_result, failure)| {
-            failure.into_iter().for_each(|reason| span.fail(reason));
-            attempt_result
-        });
+        if let Ok((_, Some(reason))) = &attempt {
+            span.fail(reason);
+        }
         span.end_with(&attempt);
         match attempt {
-            Ok(attempt_result) => attempt_result,
+            Ok((attempt_result, _)) => attempt_result,
             Err(TaskError::Stale) => AttemptResult { stale: true, ..AttemptResult::DONE },
             Err(error) => {
                 tracing::debug!(%error, "a step was interrupted");
@@ -174,8 +173,8 @@ impl Step {
 
     /// Makes the step's call under the lease; `None` if there was no lease and nothing was sent.
     async fn call(&self, step: &'static str) -> Result<Option<CallResult>, TaskError> {
-        let Some(hold) = self.shared.lease.hold(self.epoch) else { return Ok(None) };
-        // Read after taking the hold, so the state is at least as new as the grant. The hold covers only what
+        let Some(proof) = self.shared.lease.prove(self.epoch) else { return Ok(None) };
+        // Read after taking the proof, so the state is no older than the grant. The proof covers only what
         // this state assigns to the epoch.
         let view = self.shared.view().await?;
         if self.shared.epoch_in(&view, self.cluster)? != Some(self.epoch) {
@@ -186,7 +185,7 @@ impl Step {
         let caller = self.shared.caller(self.cluster, self.epoch, step).at(self.operation.id, step);
         // Boxed: a client library's future is large, and every enclosing future would include it.
         let call_backend = Box::pin(self.call_backend(step, &job));
-        let guarded = self.shared.lease.guard(hold, caller.makes(call_backend));
+        let guarded = self.shared.lease.guard(proof, caller.makes(call_backend));
         let response = tokio::select! {
             biased;
             () = self.overtaken.cancelled() => CallResult::Dropped("the operation ended during the call"),
@@ -209,7 +208,7 @@ impl Step {
         let mut pacer = Pacer::new(&self.shared, self.operation.kind(), self.intent(true));
         self.verify_engine(step).await?;
         if let Act::Cluster(desired) = &self.act {
-            cluster::obstacles::check(&self.shared, (step, &self.operation), desired).await?;
+            cluster::obstacles::check(&self.shared, step, &self.operation, desired).await?;
         }
         if let Some(desired) = self.changes_nodes(step) {
             let effect =
@@ -219,23 +218,16 @@ impl Step {
         loop {
             let effect = match &self.act {
                 Act::Cluster(desired) => {
-                    cluster::act::call(&self.shared, (step, self.operation.kind(), job), &mark, desired)
-                        .await?
+                    cluster::act::call(&self.shared, step, self.operation.kind(), job, &mark, desired).await?
                 }
                 Act::Container { engine, desired, container } => {
                     let home = ContainerHost { shared: &self.shared, cluster: desired, engine };
-                    workload::act::call_container(
-                        &home,
-                        &mark,
-                        (step, &self.operation),
-                        container,
-                        &mut pacer,
-                    )
-                    .await?
+                    workload::act::call_container(&home, &mark, step, &self.operation, container, &mut pacer)
+                        .await?
                 }
                 Act::Execute(execute) => execute.call(&mark, &self.operation).await?,
                 Act::Workload { engine, workload } => {
-                    workload::act::call_workload((&self.shared, engine), &mark, &self.operation, workload)
+                    workload::act::call_workload(&self.shared, engine, &mark, &self.operation, workload)
                         .await?
                 }
             };
@@ -285,7 +277,7 @@ impl Step {
     /// gets its sizes.
     async fn release_nodes(&self) -> Option<Vec<Node>> {
         let desired = self.changes_nodes(self.plan.name)?;
-        let hold = self.shared.lease.hold(self.epoch)?;
+        let proof = self.shared.lease.prove(self.epoch)?;
         let job = self.job_to_release().await.ok()??;
         let mark = Mark { cluster: self.cluster, epoch: self.epoch, operation: self.operation.id };
         let caller = self
@@ -294,13 +286,17 @@ impl Step {
             .at(self.operation.id, self.plan.name);
         let release =
             Box::pin(timeout(limit::CHANGE, cluster::nodes::release(&self.shared, &job, &mark, desired)));
-        let error = match self.shared.lease.guard(hold, caller.makes(release)).await {
+        let error = match self.shared.lease.guard(proof, caller.makes(release)).await {
             Ok(Ok(Ok(nodes))) => return nodes,
             Ok(Ok(Err(error))) => error.to_string(),
             Ok(Err(_)) => "timed out".to_owned(),
             Err(_) => "the owner's lease expired".to_owned(),
         };
-        tracing::warn!(cluster = %self.cluster, error, "failed to clean up the nodes of an unfinished operation");
+        tracing::warn!(
+            cluster = %self.cluster,
+            error,
+            "failed to clean up the nodes of an unfinished operation"
+        );
         None
     }
 
@@ -317,10 +313,10 @@ impl Step {
         let kind = self.operation.kind();
         let residual = in_doubt::residual(kind, self.shared.settings.tail);
         let (mut end, attempt_result) = match response {
-            CallResult::Returned(Ok(effect)) => (
-                self.with_observation(self.succeeded(&effect), effect.provisioned).await,
-                AttemptResult::DONE,
-            ),
+            CallResult::Returned(Ok(effect)) => {
+                let end = self.succeeded(&effect);
+                (self.with_observation(end, effect.provisioned).await, AttemptResult::DONE)
+            }
             CallResult::Returned(Err(Error::Gone(_)))
                 if matches!(kind, Kind::ContainerDelete | Kind::WorkloadDelete) =>
             {
@@ -332,18 +328,16 @@ impl Step {
                     self.end_forced(&mut end).await;
                 }
                 // Polls skip the container during these retries, which may last minutes.
-                if let (Kind::ContainerCreate, None, Some(id)) = (kind, end.ends, self.operation.container) {
+                if kind == Kind::ContainerCreate
+                    && end.ends.is_none()
+                    && let Some(id) = self.operation.container
+                {
                     let containers = vec![ContainerObservation {
                         id,
                         reason: Some(error.to_string()),
                         ..ContainerObservation::default()
                     }];
-                    end.seen = Some(Observation {
-                        cluster: self.cluster,
-                        epoch: self.epoch,
-                        containers,
-                        ..Observation::default()
-                    });
+                    end.seen = Some(Observation { containers, ..self.empty_observation() });
                 }
                 (end, attempt_result)
             }
@@ -355,21 +349,24 @@ impl Step {
             }
         };
         if end.outcome() != StepOutcome::Done && (end.ends.is_some() || self.overtaken.is_cancelled()) {
-            let observation = |nodes| Observation {
-                cluster: self.cluster,
-                epoch: self.epoch,
-                nodes,
-                nodes_seen: true,
-                ..Observation::default()
+            let nodes = self.release_nodes().await;
+            end.seen = match nodes {
+                Some(nodes) if end.ends.is_some() => {
+                    Some(Observation { nodes, nodes_seen: true, ..self.empty_observation() })
+                }
+                _ => None,
             };
-            end.seen = self.release_nodes().await.filter(|_| end.ends.is_some()).map(observation);
         }
         if kind == Kind::ContainerUpdate && end.ends == Some(State::Failed.into()) {
             end.seen = Box::pin(self.observe_container()).await;
         }
-        let failure = end.reason.clone().filter(|_| end.outcome() != StepOutcome::Done);
+        let failure = if end.outcome() == StepOutcome::Done { None } else { end.reason.clone() };
         self.report(end).await?;
         Ok((attempt_result, failure))
+    }
+
+    fn empty_observation(&self) -> Observation {
+        Observation { cluster: self.cluster, epoch: self.epoch, ..Observation::default() }
     }
 
     fn end(&self, outcome: StepOutcome, reason: Option<String>, ends: Option<State>) -> StepEnd {
@@ -391,8 +388,8 @@ impl Step {
         let Act::Cluster(desired) = &self.act else { return };
         end.ends = Some(State::Succeeded.into());
         if self.operation.returns && self.plan.name != cluster::decide::RETURN {
-            end.returned =
-                matches!(self.call(cluster::decide::RETURN).await, Ok(Some(CallResult::Returned(Ok(_)))));
+            let revoked = self.call(cluster::decide::RETURN).await;
+            end.returned = matches!(revoked, Ok(Some(CallResult::Returned(Ok(_)))));
         }
         let left = async {
             placement::verify(&self.shared, self.cluster, self.epoch, Intent::Use).await?;
@@ -401,7 +398,11 @@ impl Step {
         match Box::pin(left).await {
             Ok(left) => end.left = left,
             Err(error) => {
-                tracing::warn!(cluster = %self.cluster, %error, "failed to list the leftovers of a forced deletion; using the records");
+                tracing::warn!(
+                    cluster = %self.cluster,
+                    %error,
+                    "failed to list the leftovers of a forced deletion; using the records"
+                );
                 end.leftovers_unknown = true;
             }
         }
@@ -415,21 +416,20 @@ impl Step {
     async fn observe_container(&self) -> Option<Observation> {
         let Act::Container { engine, container, .. } = &self.act else { return None };
         let caller = self.shared.caller(self.cluster, self.epoch, "finish").at(self.operation.id, "finish");
-        let seen = self
-            .overtaken
-            .run_until_cancelled(caller.makes(engine.container(container.id)))
-            .await?
-            .ok()??;
+        let call = caller.makes(engine.container(container.id));
+        let Some(Ok(Some(seen))) = self.overtaken.run_until_cancelled(call).await else { return None };
         let containers = vec![workload::act::container_observation(container, &seen)];
-        Some(Observation { cluster: self.cluster, epoch: self.epoch, containers, ..Observation::default() })
+        Some(Observation { containers, ..self.empty_observation() })
     }
 
     /// Observes a created or updated cluster, so that one entry ends both step and operation. On failure the
     /// worker observes it again.
     async fn with_observation(&self, mut end: StepEnd, provisioned: Option<Box<Provisioned>>) -> StepEnd {
-        let (Act::Cluster(desired), Some(provisioned), None) = (&self.act, provisioned, end.ends) else {
+        let Act::Cluster(desired) = &self.act else { return end };
+        let Some(provisioned) = provisioned else { return end };
+        if end.ends.is_some() {
             return end;
-        };
+        }
         let caller = self.shared.caller(self.cluster, self.epoch, "finish").at(self.operation.id, "finish");
         let call = Box::pin(caller.makes(cluster::observe::endpoint(&self.shared, desired, &provisioned)));
         let observed = tokio::select! {
@@ -445,7 +445,11 @@ impl Step {
                 end.ends = Some(State::Succeeded.into());
             }
             Err(error) => {
-                tracing::debug!(cluster = %self.cluster, %error, "failed to observe the cluster after its step; will retry")
+                tracing::debug!(
+                    cluster = %self.cluster,
+                    %error,
+                    "failed to observe the cluster after its step; will retry"
+                )
             }
         }
         end
@@ -465,19 +469,17 @@ impl Step {
             .iter()
             .find(|step| step.name == cluster::decide::DELETE && step.outcome() == StepOutcome::Done);
         let reason = effect.reason.clone().or_else(|| deletion?.reason.clone());
-        let mut end =
-            self.end(StepOutcome::Done, reason, (last && !needs_observation).then_some(State::Succeeded));
+        let ends = (last && !needs_observation).then_some(State::Succeeded);
+        let mut end = self.end(StepOutcome::Done, reason, ends);
         end.external_id.clone_from(&effect.external_id);
         end.delegated.clone_from(&effect.delegated);
         if effect.seen.is_some() || effect.workload.is_some() || effect.nodes.is_some() {
             end.seen = Some(Observation {
-                cluster: self.cluster,
-                epoch: self.epoch,
                 containers: effect.seen.iter().cloned().collect(),
                 workloads: effect.workload.iter().cloned().collect(),
                 nodes: effect.nodes.clone().unwrap_or_default(),
                 nodes_seen: effect.nodes.is_some(),
-                ..Observation::default()
+                ..self.empty_observation()
             });
         }
         if let Some(caller) = self.act.caller() {
@@ -526,8 +528,8 @@ impl Step {
     /// Whether the next attempt would start after the operation's deadline. The operation then fails with the
     /// last error.
     fn too_late(&self, pause: Duration) -> bool {
-        let then =
-            self.shared.handle.now_ms().saturating_add(u64::try_from(pause.as_millis()).unwrap_or(u64::MAX));
+        let pause_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
+        let then = self.shared.handle.now_ms().saturating_add(pause_ms);
         self.operation.deadline_ms != 0 && then >= self.operation.deadline_ms
     }
 
@@ -550,7 +552,12 @@ impl Step {
                     return Ok(());
                 }
                 Ok(Err(refusal)) => {
-                    tracing::warn!(operation = %self.operation.id, step = self.plan.name, %refusal.message, "the step's outcome was refused");
+                    tracing::warn!(
+                        operation = %self.operation.id,
+                        step = self.plan.name,
+                        %refusal.message,
+                        "the step's outcome was refused"
+                    );
                     return Ok(());
                 }
                 Err(TaskError::Log(error)) if error.retryable() => {

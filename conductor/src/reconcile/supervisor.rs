@@ -43,10 +43,16 @@ pub(crate) struct Supervisor {
     pub(crate) renew_now: Arc<Notify>,
 }
 
+/// Identifies a worker that has ended.
+struct WorkerExit {
+    cluster: ClusterId,
+    epoch: u64,
+}
+
 impl Supervisor {
     /// Runs the workers until `stop`, then shuts them down gracefully.
     pub(crate) async fn run(self, stop: CancellationToken) -> Result<(), Error> {
-        let mut workers: JoinSet<(ClusterId, u64)> = JoinSet::new();
+        let mut workers: JoinSet<WorkerExit> = JoinSet::new();
         let mut changes = self.shared.handle.changes();
         let mut resync_at = Instant::now();
         let mut sweep_at = Instant::now();
@@ -57,18 +63,27 @@ impl Supervisor {
                 () = sleep_until(resync_at) => {
                     let every = self.shared.settings.resync;
                     let failed = tolerate(self.resync(&mut workers).await)?;
-                    resync_at = Instant::now() + if failed { every / 10 } else { self.shared.jittered(every) };
+                    let wait = if failed { every / 10 } else { self.shared.jittered(every) };
+                    resync_at = Instant::now() + wait;
                 }
                 () = sleep_until(sweep_at), if !unswept.is_empty() => {
-                    unswept.drain(unswept.len().saturating_sub(SWEEP_BATCH)..).for_each(|cluster| self.wake(cluster));
+                    let remaining = unswept.len().saturating_sub(SWEEP_BATCH);
+                    for cluster in unswept.drain(remaining..) {
+                        self.wake(cluster);
+                    }
                     sweep_at = Instant::now() + SWEEP_INTERVAL;
                 }
                 Some(ended) = workers.join_next() => {
-                    let (cluster, epoch) = ended.map_err(|error| Error::Task(error.to_string()))?;
-                    self.ended(cluster, epoch, &mut workers).await?;
+                    let exit = ended.map_err(|error| Error::Task(error.to_string()))?;
+                    self.ended(exit.cluster, exit.epoch, &mut workers).await?;
                 }
                 changed = changes.recv() => match changed {
-                    Changed::Some(committed) => if self.follow(&committed, &mut workers).await? { resync_at = Instant::now() },
+                    Changed::Some(committed) => {
+                        let needs_resync = self.follow(&committed, &mut workers).await?;
+                        if needs_resync {
+                            resync_at = Instant::now();
+                        }
+                    }
                     Changed::Lagged => {
                         resync_at = Instant::now();
                         tolerate(self.wake_busy().await)?;
@@ -84,11 +99,7 @@ impl Supervisor {
 
     /// Wakes the affected workers and handles changed assignments. Returns true if a read failed and a resync
     /// is needed.
-    async fn follow(
-        &self,
-        committed: &Committed,
-        workers: &mut JoinSet<(ClusterId, u64)>,
-    ) -> Result<bool, Error> {
+    async fn follow(&self, committed: &Committed, workers: &mut JoinSet<WorkerExit>) -> Result<bool, Error> {
         let mut assigned = Vec::new();
         for change in &committed.changes {
             match change {
@@ -114,9 +125,10 @@ impl Supervisor {
     /// Wakes the workers of clusters with an open operation.
     async fn wake_busy(&self) -> Result<(), TaskError> {
         let view = self.shared.view().await?;
-        raft::platform::blocking(|| operation::query::open_counts(&*view))?
-            .into_keys()
-            .for_each(|cluster| self.wake(cluster));
+        let open = raft::platform::blocking(|| operation::query::open_counts(&*view))?;
+        for cluster in open.into_keys() {
+            self.wake(cluster);
+        }
         Ok(())
     }
 
@@ -139,7 +151,7 @@ impl Supervisor {
     async fn sync_clusters(
         &self,
         clusters: &[ClusterId],
-        workers: &mut JoinSet<(ClusterId, u64)>,
+        workers: &mut JoinSet<WorkerExit>,
     ) -> Result<(), TaskError> {
         let view = self.shared.view().await?;
         for cluster in clusters {
@@ -153,7 +165,7 @@ impl Supervisor {
         Ok(())
     }
 
-    async fn resync(&self, workers: &mut JoinSet<(ClusterId, u64)>) -> Result<(), TaskError> {
+    async fn resync(&self, workers: &mut JoinSet<WorkerExit>) -> Result<(), TaskError> {
         let view = self.shared.view().await?;
         raft::platform::blocking(|| {
             let mine = ownership::query::by_member(&*view, self.shared.member(), usize::MAX)?;
@@ -163,7 +175,11 @@ impl Supervisor {
                     self.sync_worker(&view, row.cluster, workers)?;
                 }
             }
-            running.into_keys().try_for_each(|cluster| self.sync_worker(&view, cluster, workers))
+            // The remaining workers have lost their clusters.
+            for cluster in running.into_keys() {
+                self.sync_worker(&view, cluster, workers)?;
+            }
+            Ok(())
         })
     }
 
@@ -172,7 +188,7 @@ impl Supervisor {
         &self,
         view: &SharedView,
         cluster: ClusterId,
-        workers: &mut JoinSet<(ClusterId, u64)>,
+        workers: &mut JoinSet<WorkerExit>,
     ) -> Result<(), TaskError> {
         let epoch = self.shared.epoch_in(view, cluster)?;
         match (self.handles.of(cluster), epoch) {
@@ -185,7 +201,7 @@ impl Supervisor {
         Ok(())
     }
 
-    fn start(&self, cluster: ClusterId, epoch: u64, workers: &mut JoinSet<(ClusterId, u64)>) {
+    fn start(&self, cluster: ClusterId, epoch: u64, workers: &mut JoinSet<WorkerExit>) {
         tracing::info!(%cluster, epoch, "this member owns the cluster now");
         let handle = Arc::new(WorkerHandle::new(epoch));
         self.handles.locked(|handles| handles.insert(cluster, Arc::clone(&handle)));
@@ -203,7 +219,7 @@ impl Supervisor {
         let worker = Worker::new(Arc::clone(&self.shared), poller, self.throttle.clone(), cluster, handle);
         workers.spawn(async move {
             worker.run().await;
-            (cluster, epoch)
+            WorkerExit { cluster, epoch }
         });
     }
 
@@ -213,30 +229,36 @@ impl Supervisor {
         &self,
         cluster: ClusterId,
         epoch: u64,
-        workers: &mut JoinSet<(ClusterId, u64)>,
+        workers: &mut JoinSet<WorkerExit>,
     ) -> Result<(), Error> {
         tracing::info!(%cluster, epoch, "stopped reconciling the cluster");
         self.handles.locked(|handles| handles.remove(&cluster));
         self.shared.metrics.set_owned(self.handles.locked(|handles| handles.len()));
         let Ok(view) = self.shared.view().await else { return Ok(()) };
-        if self.shared.epoch_in(&view, cluster).is_ok_and(|now| now.is_some_and(|now| now != epoch)) {
+        if let Ok(Some(current)) = self.shared.epoch_in(&view, cluster)
+            && current != epoch
+        {
             tolerate(self.sync_worker(&view, cluster, workers))?;
         }
         Ok(())
     }
 
     /// Stops all workers: waits for running steps up to the configured limit, then drops the rest.
-    async fn park(&self, mut workers: JoinSet<(ClusterId, u64)>) {
+    async fn park(&self, mut workers: JoinSet<WorkerExit>) {
         let until = Instant::now() + self.shared.settings.stop;
         let all = self.handles.locked(|handles| handles.values().cloned().collect::<Vec<_>>());
-        all.iter().for_each(|handle| handle.park.cancel());
+        for handle in &all {
+            handle.park.cancel();
+        }
         while let Ok(Some(_)) = timeout_at(until, workers.join_next()).await {}
         if !workers.is_empty() {
             tracing::warn!(
                 workers = workers.len(),
                 "timed out waiting for running steps; their clusters move when the lease expires"
             );
-            all.iter().for_each(|handle| handle.lost.cancel());
+            for handle in &all {
+                handle.lost.cancel();
+            }
             while workers.join_next().await.is_some() {}
         }
         self.handles.locked(BTreeMap::clear);

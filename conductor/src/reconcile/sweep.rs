@@ -46,6 +46,14 @@ enum Suspect<'a> {
     Workload(&'a ObservedWorkload),
 }
 
+/// A suspect's name and origin.
+struct Description {
+    what: String,
+    /// The epoch under which it was created.
+    made_under: u64,
+    operation: OperationId,
+}
+
 impl Suspect<'_> {
     /// Whether it has a record now.
     fn recorded(&self, view: &SharedView) -> Result<bool, TaskError> {
@@ -55,20 +63,25 @@ impl Suspect<'_> {
         })
     }
 
-    /// Returns its name, and the epoch and operation that created it.
-    fn describe(&self) -> (String, u64, OperationId) {
+    fn describe(&self) -> Description {
         match self {
-            Self::Container(seen) => {
-                (format!("container {}", seen.id), seen.epoch, seen.operation.unwrap_or_default())
-            }
-            Self::Workload(seen) => (seen.name.to_string(), seen.epoch, seen.operation.unwrap_or_default()),
+            Self::Container(seen) => Description {
+                what: format!("container {}", seen.id),
+                made_under: seen.epoch,
+                operation: seen.operation.unwrap_or_default(),
+            },
+            Self::Workload(seen) => Description {
+                what: seen.name.to_string(),
+                made_under: seen.epoch,
+                operation: seen.operation.unwrap_or_default(),
+            },
         }
     }
 
     /// Whether it may stem from the writes that a restore has lost: an earlier owner created it, for an
     /// operation that the state lacks.
     fn may_be_newer_than_backup(&self, view: &SharedView, epoch: u64) -> Result<bool, TaskError> {
-        let (_, made_under, operation) = self.describe();
+        let Description { made_under, operation, .. } = self.describe();
         Ok(made_under != epoch
             && !self.recorded(view)?
             && operation::query::by_id(&**view, operation)?.is_none())
@@ -141,10 +154,11 @@ pub(crate) async fn remove_orphans(
     let suspects = suspects(cluster_view, seen)?;
     let found = !suspects.is_empty();
     let suspects = spare(shared, cluster_view, epoch, seen, suspects).await?;
-    let Some(provisioned) = cluster_view.provisioned().filter(|_| !suspects.is_empty()) else {
+    if suspects.is_empty() {
         return Ok(found);
-    };
-    let Some(hold) = shared.lease.hold(epoch) else { return Ok(found) };
+    }
+    let Some(provisioned) = cluster_view.provisioned() else { return Ok(found) };
+    let Some(proof) = shared.lease.prove(epoch) else { return Ok(found) };
     let view = shared.fresh_view().await?;
     if shared.epoch_in(&view, cluster_view.cluster.id)? != Some(epoch) {
         return Err(TaskError::Stale);
@@ -155,10 +169,10 @@ pub(crate) async fn remove_orphans(
         if removed >= MAX_REMOVALS || orphan.recorded(&view)? {
             continue;
         }
-        let (what, made_under, operation) = orphan.describe();
+        let Description { what, made_under, operation } = orphan.describe();
         let mark = Mark { cluster: cluster_view.cluster.id, epoch, operation };
         model::fault_point!("sweep::orphan::before");
-        let swept = shared.lease.guard(hold, orphan.remove(&*engine, &mark)).await;
+        let swept = shared.lease.guard(proof, orphan.remove(&*engine, &mark)).await;
         model::fault_point!("sweep::orphan::after", Ok(found));
         match swept {
             Ok(Ok(())) => {

@@ -78,7 +78,8 @@ impl Watches {
             let others = state.wanted.get(&endpoint).map_or(0, |one| one.clusters);
             if others == 0 {
                 if state.wanted.len() >= self.limit {
-                    if !std::mem::replace(&mut state.has_warned, true) {
+                    if !state.has_warned {
+                        state.has_warned = true;
                         tracing::warn!(
                             limit = self.limit,
                             "conductor.watches is reached; further clusters are only polled"
@@ -117,20 +118,16 @@ impl Watches {
                 () = self.changed.notified() => {}
                 Some(ended) = streams.join_next() => check_exit(ended)?,
             }
-            for endpoint in self.locked(|state| std::mem::take(&mut state.changed)) {
-                match self.engine(&endpoint) {
-                    Some(engine) => {
-                        let start = || {
-                            streams.spawn(listen(
-                                Arc::clone(&shared),
-                                Arc::clone(&handles),
-                                Arc::clone(&self),
-                                engine,
-                            ))
-                        };
-                        open.entry(endpoint).or_insert_with(start);
-                    }
-                    None => open.remove(&endpoint).into_iter().for_each(|stream| stream.abort()),
+            let changed = self.locked(|state| std::mem::take(&mut state.changed));
+            for endpoint in changed {
+                if let Some(engine) = self.engine(&endpoint) {
+                    open.entry(endpoint).or_insert_with(|| {
+                        let stream =
+                            listen(Arc::clone(&shared), Arc::clone(&handles), Arc::clone(&self), engine);
+                        streams.spawn(stream)
+                    });
+                } else if let Some(stream) = open.remove(&endpoint) {
+                    stream.abort();
                 }
             }
         }

@@ -23,6 +23,7 @@ use model::{
     id::{ClusterId, OperationId},
     operation::{self, Failure, Kind, Operation, State, StepOutcome, Subject},
     peer::{Ended, Output},
+    workload::Workload,
 };
 use raft::{Reading, handle::SharedView};
 use tokio::{
@@ -66,11 +67,33 @@ fn about(subject: Subject) -> Option<About> {
     }
 }
 
+/// Returns the container or the pod that an operation names.
+fn place(operation: &Operation, workload: Option<&Workload>) -> Option<Place> {
+    match operation.container {
+        Some(container) => Some(Place::Container(container)),
+        None => workload.map(|workload| Place::Pod((&workload.spec).into())),
+    }
+}
+
 struct Running {
     operation: OperationId,
     step_target: String,
     overtaken: CancellationToken,
     task: tokio::task::Id,
+}
+
+/// The result of a step's task.
+struct StepExit {
+    subject: Subject,
+    operation: OperationId,
+    result: AttemptResult,
+}
+
+/// An operation's backoff.
+struct Pause {
+    until: Instant,
+    /// The number of its pauses so far.
+    count: u32,
 }
 
 struct InDoubtCall {
@@ -98,11 +121,11 @@ pub(crate) struct Worker {
     handle: Arc<WorkerHandle>,
     /// Start of this worker, which is never before the start of its epoch.
     began: Instant,
-    jobs: JoinSet<(Subject, OperationId, AttemptResult)>,
+    jobs: JoinSet<StepExit>,
     running: BTreeMap<Subject, Running>,
-    /// The steps of executes whose commands have started. They hold up nothing.
+    /// The steps of executes whose commands have started. They block nothing.
     commands: BTreeMap<OperationId, Running>,
-    pauses: BTreeMap<OperationId, (Instant, u32)>,
+    pauses: BTreeMap<OperationId, Pause>,
     in_doubt_calls: Vec<InDoubtCall>,
     /// The last iteration did nothing for lack of a lease.
     awaits_lease: bool,
@@ -199,7 +222,7 @@ impl Worker {
         Box::pin(self.release()).await;
     }
 
-    /// Waits for a startup permit, so that clusters with open operations start first. The caller holds it
+    /// Waits for a startup permit, so that clusters with open operations start first. The caller keeps it
     /// until the first poll ends.
     async fn startup_permit(&self) -> Option<Permit> {
         tokio::select! {
@@ -228,9 +251,8 @@ impl Worker {
     /// Frees the subjects of the executes that have started.
     fn detach_commands(&mut self) {
         let started = self.handle.take_started();
-        for (subject, running) in
-            self.running.extract_if(.., |_, running| started.contains(&running.operation))
-        {
+        let detached = self.running.extract_if(.., |_, running| started.contains(&running.operation));
+        for (subject, running) in detached {
             if let Some(about) = about(subject) {
                 self.handle.set_acting(about, false);
             }
@@ -239,13 +261,10 @@ impl Worker {
     }
 
     /// Handles the end of a step. Returns false if the epoch is over.
-    fn on_step_end(
-        &mut self,
-        ended: Result<(Subject, OperationId, AttemptResult), tokio::task::JoinError>,
-    ) -> bool {
+    fn on_step_end(&mut self, ended: Result<StepExit, tokio::task::JoinError>) -> bool {
         self.detach_commands();
         let command = match &ended {
-            Ok((_, operation, _)) => Some(*operation),
+            Ok(exit) => Some(exit.operation),
             Err(error) => self
                 .commands
                 .values()
@@ -254,15 +273,17 @@ impl Worker {
         };
         // The engine has answered the call that started a command, so nothing is in doubt, however it has
         // ended.
-        if command.is_some_and(|operation| self.commands.remove(&operation).is_some()) {
-            return !ended.is_ok_and(|(_, _, attempt_result)| attempt_result.stale);
+        if let Some(operation) = command
+            && self.commands.remove(&operation).is_some()
+        {
+            return !ended.is_ok_and(|exit| exit.result.stale);
         }
-        let (target, operation, attempt_result) = match ended {
-            Ok(ended) => ended,
-            Err(error) => match self.on_step_panic(&error) {
-                Some(ended) => ended,
-                None => return false,
-            },
+        let exit = match ended {
+            Ok(exit) => Some(exit),
+            Err(error) => self.on_step_panic(&error),
+        };
+        let Some(StepExit { subject: target, operation, result: attempt_result }) = exit else {
+            return false;
         };
         let step_target = self.running.remove(&target).map(|running| running.step_target).unwrap_or_default();
         if let Some(about) = about(target) {
@@ -284,18 +305,22 @@ impl Worker {
 
     /// Handles a panic in a step's task. Its call is treated as in doubt and retried with backoff; the
     /// cluster's other work continues.
-    fn on_step_panic(&self, error: &tokio::task::JoinError) -> Option<(Subject, OperationId, AttemptResult)> {
+    fn on_step_panic(&self, error: &tokio::task::JoinError) -> Option<StepExit> {
         tracing::error!(cluster = %self.cluster, error = error as &dyn std::error::Error, "a step panicked");
         let (target, running) = self.running.iter().find(|(_, running)| running.task == error.id())?;
-        let times = self.pauses.get(&running.operation).map_or(0, |(_, times)| *times);
-        let pause = retry::pause(times + 1, None, &*self.shared.rng);
+        let pause = retry::pause(self.pause_count(running.operation) + 1, None, &*self.shared.rng);
         let residual = in_doubt::residual(Kind::ContainerStop, self.shared.settings.tail);
-        Some((*target, running.operation, AttemptResult { pause, in_doubt: Some(residual), stale: false }))
+        let result = AttemptResult { pause, in_doubt: Some(residual), stale: false };
+        Some(StepExit { subject: *target, operation: running.operation, result })
+    }
+
+    fn pause_count(&self, operation: OperationId) -> u32 {
+        self.pauses.get(&operation).map_or(0, |pause| pause.count)
     }
 
     fn pause(&mut self, operation: OperationId, pause: Duration) {
-        let times = self.pauses.get(&operation).map_or(0, |(_, times)| *times) + 1;
-        self.pauses.insert(operation, (Instant::now() + pause, times));
+        let count = self.pause_count(operation) + 1;
+        self.pauses.insert(operation, Pause { until: Instant::now() + pause, count });
     }
 
     /// Runs one iteration and returns when the next is due; `None` if the cluster is gone.
@@ -329,14 +354,11 @@ impl Worker {
             if slot.is_none() && self.idle && !requested {
                 return Ok(Some(self.poller.due()));
             }
-            if poll_limiter::hold(slot, pin!(self.poll(&cluster_view))).await? {
+            if poll_limiter::run_in_slot(slot, pin!(self.poll(&cluster_view))).await? {
                 // The view is outdated after the poll. That matters only to operations and healing; any
                 // change wakes this worker anyway.
-                return Ok(Some(if self.idle && cluster_view.nodes.is_empty() {
-                    self.poller.due()
-                } else {
-                    Instant::now()
-                }));
+                let can_wait = self.idle && cluster_view.nodes.is_empty();
+                return Ok(Some(if can_wait { self.poller.due() } else { Instant::now() }));
             }
         } else {
             drop(slot);
@@ -353,9 +375,8 @@ impl Worker {
     async fn poll(&mut self, cluster_view: &ClusterView) -> Result<bool, TaskError> {
         let running = &self.running;
         let busy: &(dyn Fn(Subject) -> bool + Sync) = &|subject| running.contains_key(&subject);
-        self.poller
-            .poll(cluster_view, (!self.idle || !running.is_empty()).then_some(busy), &mut self.healer)
-            .await
+        let has_work = !self.idle || !running.is_empty();
+        self.poller.poll(cluster_view, has_work.then_some(busy), &mut self.healer).await
     }
 
     /// Reads the records for an iteration; `None` if the cluster is gone.
@@ -389,9 +410,8 @@ impl Worker {
     async fn heal(&mut self, view: &SharedView, cluster_view: &ClusterView) -> Result<Instant, TaskError> {
         let ClusterView { cluster, nodes, .. } = cluster_view;
         let now_ms = self.shared.handle.now_ms();
-        let Some((due_ms, action)) =
-            self.healer.next(&brake::plan(&**view, cluster, nodes)?, cluster, nodes, now_ms)
-        else {
+        let plan = brake::plan(&**view, cluster, nodes)?;
+        let Some((due_ms, action)) = self.healer.next(&plan, cluster, nodes, now_ms) else {
             return Ok(self.poller.due());
         };
         if due_ms > now_ms {
@@ -402,14 +422,8 @@ impl Worker {
         self.healer.down = None;
         let written = match action {
             Action::Replace(node) => {
-                self.shared
-                    .write(Command::ClusterHeal(ClusterHeal {
-                        id: self.cluster,
-                        epoch: self.handle.epoch,
-                        node,
-                        operation,
-                    }))
-                    .await?
+                let heal = ClusterHeal { id: self.cluster, epoch: self.handle.epoch, node, operation };
+                self.shared.write(Command::ClusterHeal(heal)).await?
             }
             Action::Retry(failed, _) => {
                 let retry = OperationRetry { operation: failed, retry: operation, secrets: None };
@@ -417,13 +431,10 @@ impl Worker {
             }
             Action::Refill(group, node_count) => {
                 // The revision keeps this from undoing a user's resize.
-                let id = self.cluster;
-                let expected_revision = cluster.revision;
-                let group = Some(group);
                 let resize = ClusterResize {
-                    id,
-                    expected_revision,
-                    group,
+                    id: self.cluster,
+                    expected_revision: cluster.revision,
+                    group: Some(group),
                     node_count,
                     operation,
                     ..ClusterResize::default()
@@ -434,7 +445,12 @@ impl Worker {
         match written {
             Ok(_) => tracing::warn!(cluster = %self.cluster, ?action, "replacing a failed node"),
             Err(refusal) => {
-                tracing::debug!(cluster = %self.cluster, ?action, %refusal.message, "node replacement was refused")
+                tracing::debug!(
+                    cluster = %self.cluster,
+                    ?action,
+                    %refusal.message,
+                    "node replacement was refused"
+                )
             }
         }
         Ok(self.poller.due())
@@ -471,13 +487,9 @@ impl Worker {
             let reason = ended
                 .and_then(|operation| operation.reason.clone())
                 .unwrap_or_else(|| "operation not found".to_owned());
+            let ended = Ended { reason: Some(reason), failure, ..Ended::default() };
             // A caller that has gone can read the reason from the operation.
-            caller
-                .try_send(Output {
-                    ended: Some(Ended { reason: Some(reason), failure, ..Ended::default() }),
-                    ..Output::default()
-                })
-                .ok();
+            caller.try_send(Output { ended: Some(ended), ..Output::default() }).ok();
         }
     }
 
@@ -494,12 +506,14 @@ impl Worker {
         let is_aside = |operation: &Operation| {
             operation.kind().executes() && (is_full || self.commands.contains_key(&operation.id))
         };
-        let first = cluster_view
-            .open
-            .iter()
-            .filter(|operation| !is_aside(operation))
-            .filter(|operation| seen.insert(operation.subject()));
-        first.filter(|operation| !self.running.contains_key(&operation.subject())).collect()
+        let mut runnable = Vec::new();
+        for operation in cluster_view.open.iter().filter(|operation| !is_aside(operation)) {
+            let is_first = seen.insert(operation.subject());
+            if is_first && !self.running.contains_key(&operation.subject()) {
+                runnable.push(operation);
+            }
+        }
+        runnable
     }
 
     /// Decides on one operation and acts if it may. Returns when to check again.
@@ -509,8 +523,10 @@ impl Worker {
         operation: &Operation,
     ) -> Result<Instant, TaskError> {
         let now = Instant::now();
-        if let Some((until, _)) = self.pauses.get(&operation.id).filter(|(until, _)| *until > now) {
-            return Ok(*until);
+        if let Some(pause) = self.pauses.get(&operation.id)
+            && pause.until > now
+        {
+            return Ok(pause.until);
         }
         // The backoff is in the log, so it also binds later owners.
         let backoff_ms = operation.retry_ms().saturating_sub(self.shared.handle.now_ms());
@@ -521,7 +537,7 @@ impl Worker {
             return Ok(self.poller.due()); // woken when a step ends
         }
         if is_pending_master_replacement(operation) {
-            // The records may be minutes old, and a second master that has failed since must hold the
+            // The records may be minutes old, and a second master that has failed since must block the
             // replacement.
             if !self.poller.require_poll_for(operation.id) {
                 return self.await_poll(operation).await;
@@ -529,12 +545,9 @@ impl Worker {
             if !self.healer.replaces_masters {
                 let reason = "the masters of this cluster cannot admit a new one, so no node was changed; \
                               create a new cluster instead";
-                self.end(
-                    operation,
-                    State::Failed,
-                    EndDetails { reason: Some(reason.to_owned()), failure: Failure::Refused, seen: None },
-                )
-                .await?;
+                let details =
+                    EndDetails { reason: Some(reason.to_owned()), failure: Failure::Refused, seen: None };
+                self.end(operation, State::Failed, details).await?;
                 return Ok(now);
             }
         }
@@ -555,12 +568,8 @@ impl Worker {
                 Ok(self.poller.due())
             }
             Next::End(state, reason) => {
-                self.end(
-                    operation,
-                    state,
-                    EndDetails { reason: (!reason.is_empty()).then_some(reason), ..EndDetails::default() },
-                )
-                .await?;
+                let reason = (!reason.is_empty()).then_some(reason);
+                self.end(operation, state, EndDetails { reason, ..EndDetails::default() }).await?;
                 Ok(now)
             }
             Next::Finish => self.finish(cluster_view, operation).await,
@@ -627,7 +636,8 @@ impl Worker {
         if let Some(about) = about(target) {
             self.handle.set_acting(about, true);
         }
-        let task = self.jobs.spawn(async move { (target, id, step.run().await) }).id();
+        let run = async move { StepExit { subject: target, operation: id, result: step.run().await } };
+        let task = self.jobs.spawn(run).id();
         self.running.insert(target, Running { operation: id, step_target, overtaken, task });
         Ok(())
     }
@@ -641,10 +651,7 @@ impl Worker {
         let container = operation.container.and_then(|container| cluster_view.containers.get(&container));
         let workload = operation.workload.and_then(|workload| cluster_view.workloads.get(&workload));
         if operation.kind().executes()
-            && let Some(place) = operation
-                .container
-                .map(Place::Container)
-                .or_else(|| Some(Place::Pod((&workload?.spec).into())))
+            && let Some(place) = place(operation, workload)
         {
             let engine = poll::engine(&self.shared, cluster_view).await?;
             let worker = Arc::clone(&self.handle);
@@ -675,7 +682,7 @@ impl Worker {
         operation: &Operation,
         error: &drivers_core::Error,
     ) -> Result<(), TaskError> {
-        let times = self.pauses.get(&operation.id).map_or(0, |(_, times)| *times);
+        let times = self.pause_count(operation.id);
         let pause = retry::pause(times + 1, error.retry_after(), &*self.shared.rng);
         // This error is not recorded, so the deadline's own reason would lack it.
         let is_last = operation.subject() == Subject::Cluster
@@ -693,17 +700,13 @@ impl Worker {
     /// Lets a master's replacement wait for the next poll. If that comes too late, it fails with a cause,
     /// which the deadline would lack.
     async fn await_poll(&self, operation: &Operation) -> Result<Instant, TaskError> {
-        if deadline::is_near(
-            operation,
-            self.shared.handle.now_ms(),
-            self.poller.due().saturating_duration_since(Instant::now()),
-        ) {
-            let reason = Some(
-                "timed out waiting for the state of the other masters: the cluster's API does not respond"
-                    .to_owned(),
-            );
-            self.end(operation, State::Failed, EndDetails { reason, failure: Failure::Late, seen: None })
-                .await?;
+        let now_ms = self.shared.handle.now_ms();
+        let wait = self.poller.due().saturating_duration_since(Instant::now());
+        if deadline::is_near(operation, now_ms, wait) {
+            let reason = "timed out waiting for the state of the other masters: the cluster's API does not \
+                          respond";
+            let details = EndDetails { reason: Some(reason.to_owned()), failure: Failure::Late, seen: None };
+            self.end(operation, State::Failed, details).await?;
         }
         Ok(self.poller.due())
     }
@@ -725,12 +728,8 @@ impl Worker {
                     cluster::observe::note(&self.shared, operation.id, &cluster_view.desired, &observed)
                         .await;
                 let seen = observed.observation(self.cluster, self.handle.epoch);
-                self.end(
-                    operation,
-                    State::Succeeded,
-                    EndDetails { reason, seen: Some(seen), ..EndDetails::default() },
-                )
-                .await?;
+                let details = EndDetails { reason, seen: Some(seen), ..EndDetails::default() };
+                self.end(operation, State::Succeeded, details).await?;
             }
             Err(error) => self.on_unreachable(operation, &error).await?,
         }
@@ -751,7 +750,11 @@ impl Worker {
                 self.shared.metrics.ended(operation.kind(), state, took);
             }
             Err(refusal) => {
-                tracing::debug!(operation = %operation.id, %refusal.message, "the operation's end was refused")
+                tracing::debug!(
+                    operation = %operation.id,
+                    %refusal.message,
+                    "the operation's end was refused"
+                )
             }
         }
         if state == State::Unknown {
@@ -775,7 +778,11 @@ impl Worker {
                 tracing::info!(cluster = %self.cluster, epoch = self.handle.epoch, "released the cluster")
             }
             Err(error) => {
-                tracing::debug!(cluster = %self.cluster, %error, "failed to release the cluster; it moves when the lease expires")
+                tracing::debug!(
+                    cluster = %self.cluster,
+                    %error,
+                    "failed to release the cluster; it moves when the lease expires"
+                )
             }
         }
     }

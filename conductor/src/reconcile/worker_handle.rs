@@ -87,8 +87,10 @@ impl WorkerHandle {
     pub(crate) fn request_handover(&self, reason: i32) {
         let now = Instant::now();
         self.handover(|handover| {
-            let since =
-                handover.filter(|handover| handover.until > now).map_or(now, |handover| handover.since);
+            let since = match handover {
+                Some(earlier) if earlier.until > now => earlier.since,
+                _ => now,
+            };
             *handover = Some(HandoverRequest { reason, since, until: now + REQUEST_TTL });
         });
         self.wake.notify_one();
@@ -284,7 +286,7 @@ mod tests {
         assert_eq!(
             handle.paused_until(),
             Some(began + (FIRST_PAUSE + WORK) + FIRST_PAUSE * 2),
-            "each hold is longer than the one before"
+            "each pause is longer than the one before"
         );
         advance(REQUEST_TTL).await;
         assert!(

@@ -54,42 +54,49 @@ pub(crate) async fn request(
     snapshot: SnapshotId,
     trigger: Trigger,
 ) -> Result<(), String> {
-    let written = shared
-        .write_in_any_project(Command::SnapshotCreate(SnapshotCreate {
-            cluster,
-            snapshot,
-            trigger: trigger.into(),
-        }))
-        .await;
-    written.map_err(|error| error.to_string())?.map(drop).map_err(|refusal| refusal.message)
+    let create = SnapshotCreate { cluster, snapshot, trigger: trigger.into() };
+    match shared.write_in_any_project(Command::SnapshotCreate(create)).await {
+        Ok(Ok(_)) => Ok(()),
+        Ok(Err(refusal)) => Err(refusal.message),
+        Err(error) => Err(error.to_string()),
+    }
 }
 
 async fn schedule(shared: &Shared) {
-    let round = async || {
-        let owned = ownership::query::by_member(&*shared.view().await?, shared.member(), usize::MAX)?;
-        for row in owned.iter().filter(|row| shared.is_mine(row)) {
-            let is_due = {
-                let view = shared.view().await?;
-                cluster::query::by_id(&*view, row.cluster)?
-                    .map_or(Ok(false), |cluster| snapshot::is_due(&*view, &cluster, shared.handle.now_ms()))?
-            };
-            if is_due
-                && let Err(error) =
-                    request(shared, row.cluster, shared.handle.platform().id().into(), Trigger::Schedule)
-                        .await
-            {
-                tracing::warn!(cluster = %row.cluster, error, "failed to request a scheduled snapshot");
-            }
-            tokio::task::yield_now().await;
-        }
-        Ok::<(), TaskError>(())
-    };
     while has_store(shared) {
         sleep(SCHEDULE_TICK).await;
-        round()
-            .await
-            .unwrap_or_else(|error| tracing::debug!(%error, "failed to check the schedules of snapshots"));
+        if let Err(error) = request_due(shared).await {
+            tracing::debug!(%error, "failed to check the schedules of snapshots");
+        }
     }
+}
+
+/// Requests the scheduled snapshots that are due for this member's clusters.
+async fn request_due(shared: &Shared) -> Result<(), TaskError> {
+    let owned = ownership::query::by_member(&*shared.view().await?, shared.member(), usize::MAX)?;
+    for row in owned.iter().filter(|row| shared.is_mine(row)) {
+        if is_due(shared, row.cluster).await? {
+            let id = shared.handle.platform().id().into();
+            if let Err(error) = request(shared, row.cluster, id, Trigger::Schedule).await {
+                tracing::warn!(cluster = %row.cluster, error, "failed to request a scheduled snapshot");
+            }
+        }
+        tokio::task::yield_now().await;
+    }
+    Ok(())
+}
+
+async fn is_due(shared: &Shared, cluster: ClusterId) -> Result<bool, TaskError> {
+    let view = shared.view().await?;
+    let Some(cluster) = cluster::query::by_id(&*view, cluster)? else { return Ok(false) };
+    Ok(snapshot::is_due(&*view, &cluster, shared.handle.now_ms())?)
+}
+
+/// A snapshot of one of this member's clusters that has to be taken or deleted.
+struct Unfinished {
+    snapshot: Snapshot,
+    epoch: u64,
+    claim: Claim,
 }
 
 async fn work(shared: &Shared) {
@@ -111,16 +118,18 @@ async fn work(shared: &Shared) {
             .inspect_err(|error| tracing::debug!(%error, "failed to list the unfinished snapshots"))
             .unwrap_or_default();
         loop {
-            waiting.retain(|(snapshot, ..)| {
+            waiting.retain(|Unfinished { snapshot, .. }| {
                 !claims.contains_key(&snapshot.cluster) && !pauses.contains_key(&snapshot.cluster)
             });
-            let Some(index) = slots::next(claims.values(), waiting.iter().map(|(.., claim)| claim)) else {
+            let Some(index) = slots::next(claims.values(), waiting.iter().map(|one| &one.claim)) else {
                 break;
             };
-            let (snapshot, epoch, claim) = waiting.remove(index);
+            let Unfinished { snapshot, epoch, claim } = waiting.remove(index);
             claims.insert(snapshot.cluster, claim);
             running.push(async move {
-                (snapshot.cluster, Box::pin(advance(shared, snapshot, epoch)).await.unwrap_or(RETRY_PAUSE))
+                let cluster = snapshot.cluster;
+                let pause = Box::pin(advance(shared, snapshot, epoch)).await.unwrap_or(RETRY_PAUSE);
+                (cluster, pause)
             });
         }
     }
@@ -128,16 +137,16 @@ async fn work(shared: &Shared) {
 
 /// Returns those that an operation waits for, then those to delete, which make room, then the other ones to
 /// take; the oldest first. Deletions that have failed come last.
-async fn own_unfinished(shared: &Shared) -> Result<Vec<(Snapshot, u64, Claim)>, TaskError> {
+async fn own_unfinished(shared: &Shared) -> Result<Vec<Unfinished>, TaskError> {
     let view = shared.view().await?;
     let mut own = Vec::new();
     for snapshot in snapshot::unfinished(&*view, MAX_UNFINISHED)? {
         let Some(epoch) = shared.epoch_in(&view, snapshot.cluster)? else { continue };
         let project = cluster::query::by_id(&*view, snapshot.cluster)?.unwrap_or_default().project_id;
-        let is_awaited = (snapshot.state(), snapshot.trigger()) == (State::Creating, Trigger::MasterChange);
-        own.push((snapshot, epoch, Claim { project, is_awaited }));
+        let is_awaited = snapshot.state() == State::Creating && snapshot.trigger() == Trigger::MasterChange;
+        own.push(Unfinished { snapshot, epoch, claim: Claim { project, is_awaited } });
     }
-    own.sort_by_key(|(snapshot, _, claim)| {
+    own.sort_by_key(|Unfinished { snapshot, claim, .. }| {
         (!claim.is_awaited, snapshot.error.is_some(), snapshot.state() == State::Creating, snapshot.serial)
     });
     Ok(own)
@@ -160,17 +169,12 @@ async fn advance(shared: &Shared, mut snapshot: Snapshot, epoch: u64) -> Result<
             error,
         }))
     };
-    let Some(hold) = shared.lease.hold(epoch) else { return Ok(TICK) };
+    let Some(proof) = shared.lease.prove(epoch) else { return Ok(TICK) };
     let takes = snapshot.state() == State::Creating;
     if takes && snapshot.attempts >= ATTEMPTS {
-        return report(
-            &snapshot,
-            SnapshotProgress::Failed,
-            None,
-            Some("it was interrupted too often".to_owned()),
-        )
-        .await
-        .map(|_| TICK);
+        let error = "it was interrupted too often".to_owned();
+        drop(report(&snapshot, SnapshotProgress::Failed, None, Some(error)).await?);
+        return Ok(TICK);
     }
     if takes {
         if report(&snapshot, SnapshotProgress::Beginning, None, None).await?.is_err() {
@@ -179,19 +183,28 @@ async fn advance(shared: &Shared, mut snapshot: Snapshot, epoch: u64) -> Result<
         snapshot.attempts += 1;
     }
     let call = shared.caller(snapshot.cluster, epoch, "snapshot").makes(Box::pin(call(shared, &snapshot)));
-    let Ok(result) = shared.lease.guard(hold, call).await else { return Ok(TICK) };
+    let Ok(result) = shared.lease.guard(proof, call).await else { return Ok(TICK) };
     match result {
         Ok(Some(contents)) => {
-            report(&snapshot, SnapshotProgress::Stored, Some(contents), None).await.map(|_| Duration::ZERO)
+            drop(report(&snapshot, SnapshotProgress::Stored, Some(contents), None).await?);
+            Ok(Duration::ZERO)
         }
-        Ok(None) => report(&snapshot, SnapshotProgress::Deleted, None, None).await.map(|_| Duration::ZERO),
+        Ok(None) => {
+            drop(report(&snapshot, SnapshotProgress::Deleted, None, None).await?);
+            Ok(Duration::ZERO)
+        }
         Err(error) => {
-            tracing::warn!(cluster = %snapshot.cluster, snapshot = %snapshot.id, %error, takes, "failed to take or to delete a snapshot");
-            let error = Some(error)
-                .filter(|error| !takes || error.is_final() || snapshot.attempts >= ATTEMPTS)
-                .map(|error| error.to_string());
-            if error.is_some() && error != snapshot.error {
-                report(&snapshot, SnapshotProgress::Failed, None, error).await.map(drop)?;
+            tracing::warn!(
+                cluster = %snapshot.cluster,
+                snapshot = %snapshot.id,
+                %error,
+                takes,
+                "failed to take or to delete a snapshot"
+            );
+            let takes_again = takes && !error.is_final() && snapshot.attempts < ATTEMPTS;
+            let error = Some(error.to_string());
+            if !takes_again && error != snapshot.error {
+                drop(report(&snapshot, SnapshotProgress::Failed, None, error).await?);
             }
             Ok(if takes { RETRY_PAUSE } else { DELETION_PAUSE })
         }
@@ -205,11 +218,14 @@ async fn call(shared: &Shared, snapshot: &Snapshot) -> Result<Option<Contents>, 
     let desired = view.ok_or_else(|| Error::Gone("the cluster is gone".to_owned()))?.desired;
     let provisioner = shared.registry.provisioner(&desired)?;
     let snapshots = provisioner.snapshots().ok_or_else(|| desired.unsupported("take snapshots"))?;
-    match snapshot.state() {
-        State::Creating => take(shared, snapshots, &desired, snapshot).await.map(Some),
-        _ if snapshot.attempts == 0 || (snapshot.contents.is_none() && !snapshots.has_store()) => Ok(None),
-        _ => snapshots.delete_snapshot(&desired, snapshot).await.map(|()| None),
+    if snapshot.state() == State::Creating {
+        return take(shared, snapshots, &desired, snapshot).await.map(Some);
     }
+    let has_no_objects = snapshot.attempts == 0 || (snapshot.contents.is_none() && !snapshots.has_store());
+    if !has_no_objects {
+        snapshots.delete_snapshot(&desired, snapshot).await?;
+    }
+    Ok(None)
 }
 
 /// Makes one attempt within the project's quota. Failed attempts count against no quota, so their objects are
@@ -221,11 +237,17 @@ async fn take(
     snapshot: &Snapshot,
 ) -> Result<Contents, Error> {
     let discard = async |attempts| {
-        if attempts > 0
-            && let Err(error) =
-                snapshots.delete_snapshot(desired, &Snapshot { attempts, ..snapshot.clone() }).await
-        {
-            tracing::warn!(cluster = %desired.id, snapshot = %snapshot.id, %error, "a failed attempt stays in the store until its snapshot is deleted");
+        if attempts == 0 {
+            return;
+        }
+        let failed = Snapshot { attempts, ..snapshot.clone() };
+        if let Err(error) = snapshots.delete_snapshot(desired, &failed).await {
+            tracing::warn!(
+                cluster = %desired.id,
+                snapshot = %snapshot.id,
+                %error,
+                "a failed attempt stays in the store until its snapshot is deleted"
+            );
         }
     };
     discard(snapshot.attempts.saturating_sub(1)).await;
@@ -245,7 +267,8 @@ async fn take(
 pub(crate) async fn are_deleted(shared: &Shared, cluster: ClusterId) -> Result<bool, Error> {
     let read = async { Ok::<_, TaskError>(snapshot::of_cluster(&*shared.view().await?, cluster)?) };
     let left = read.await.map_err(|error| Error::Broken(error.to_string()))?;
-    left.iter()
-        .find_map(|snapshot| snapshot.error.clone())
-        .map_or(Ok(left.is_empty()), |error| Err(Error::Broken(error)))
+    if let Some(error) = left.iter().find_map(|snapshot| snapshot.error.clone()) {
+        return Err(Error::Broken(error));
+    }
+    Ok(left.is_empty())
 }

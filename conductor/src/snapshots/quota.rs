@@ -19,7 +19,8 @@ pub(super) async fn check(shared: &Shared, snapshot: &Snapshot, bytes: u64) -> R
     let (quota, _) = shared.settings.snapshot_quota;
     // A full quota must not block an upgrade.
     let limit = if snapshot.trigger() == Trigger::MasterChange { quota.saturating_mul(2) } else { quota };
-    match used(shared, snapshot).await.map_err(|error| Error::Broken(error.to_string()))? {
+    let used = used(shared, snapshot).await.map_err(|error| Error::Broken(error.to_string()))?;
+    match used {
         Some(used) if used.saturating_add(bytes) > limit => Err(Error::Refused(format!(
             "the snapshot does not fit into the project's quota of {} MiB, of which {} MiB are used; delete \
              snapshots, or ask the operator to raise drivers.openstack.snapshot_quota_bytes",

@@ -1,4 +1,4 @@
-//! Shares a member's work on snapshots among projects. A tenant's etcd can hold a slot for half an hour.
+//! Shares a member's work on snapshots among projects. A tenant's etcd can occupy a slot for half an hour.
 
 /// The snapshots at a time that operations wait for, and the same number of others.
 const SLOTS: usize = 4;
@@ -12,15 +12,15 @@ pub(super) struct Claim {
     pub(super) is_awaited: bool,
 }
 
-/// Returns the position of the claim to start: the first of the projects that hold the fewest slots.
+/// Returns the position of the claim to start: the first of the projects that use the fewest slots.
 pub(super) fn next<'a>(
     running: impl Iterator<Item = &'a Claim> + Clone,
     waiting: impl Iterator<Item = &'a Claim>,
 ) -> Option<usize> {
     let rank = |(index, claim): (usize, &Claim)| {
         let alike = running.clone().filter(|other| other.is_awaited == claim.is_awaited);
-        let held = alike.clone().filter(|other| other.project == claim.project).count();
-        (alike.count() < SLOTS && held < PER_PROJECT).then_some((!claim.is_awaited, held, index))
+        let used = alike.clone().filter(|other| other.project == claim.project).count();
+        (alike.count() < SLOTS && used < PER_PROJECT).then_some((!claim.is_awaited, used, index))
     };
     waiting.enumerate().filter_map(rank).min().map(|(.., index)| index)
 }

@@ -25,7 +25,8 @@ use crate::{
 pub(crate) async fn call_container(
     home: &ContainerHost<'_>,
     mark: &Mark,
-    (step, operation): (&str, &Operation),
+    step: &str,
+    operation: &Operation,
     container: &Container,
     pacer: &mut Pacer<'_>,
 ) -> Result<Effect, Error> {
@@ -44,11 +45,10 @@ pub(crate) async fn call_container(
             Box::pin(rollout::converge(home, mark, kind, container, pacer)).await?
         }
         Kind::ContainerCreate => {
-            match home.with_volumes(mark, &encryption::decrypted(home.shared, container).await?).await? {
+            let decrypted = encryption::decrypted(home.shared, container).await?;
+            match home.with_volumes(mark, &decrypted).await? {
                 Progress::Done(desired) => engine.create(mark, &desired).await?,
-                Progress::Working { poll_after } => {
-                    return Ok(Effect { again: Some(poll_after), ..Effect::default() });
-                }
+                Progress::Working { poll_after } => return Ok(Effect::again_after(poll_after)),
             }
         }
         Kind::ContainerStart => engine.start(mark, id).await?,
@@ -81,7 +81,8 @@ pub(crate) fn container_observation(record: &Container, seen: &ObservedContainer
 
 /// Makes one call for an operation on a workload.
 pub(crate) async fn call_workload(
-    (shared, engine): (&Shared, &Arc<dyn Engine>),
+    shared: &Shared,
+    engine: &Arc<dyn Engine>,
     mark: &Mark,
     operation: &Operation,
     workload: &Workload,
@@ -90,18 +91,15 @@ pub(crate) async fn call_workload(
     if operation.kind() == Kind::WorkloadDelete {
         return Ok(engine.withdraw(mark, workload.id, &name).await?.into());
     }
-    Ok(
-        match engine
-            .apply(mark, &DesiredWorkload::read(&encryption::decrypted(shared, workload).await?)?)
-            .await?
-        {
-            Progress::Done(seen) => {
-                let seen = workload_observation(&seen);
-                Effect { external_id: seen.engine_id.clone(), workload: Some(seen), ..Effect::default() }
-            }
-            Progress::Working { poll_after } => Effect { again: Some(poll_after), ..Effect::default() },
-        },
-    )
+    let decrypted = encryption::decrypted(shared, workload).await?;
+    let desired = DesiredWorkload::read(&decrypted)?;
+    match engine.apply(mark, &desired).await? {
+        Progress::Done(seen) => {
+            let seen = workload_observation(&seen);
+            Ok(Effect { external_id: seen.engine_id.clone(), workload: Some(seen), ..Effect::default() })
+        }
+        Progress::Working { poll_after } => Ok(Effect::again_after(poll_after)),
+    }
 }
 
 /// Converts an observed workload to its report.

@@ -27,17 +27,17 @@ const PAGE: usize = 32;
 const BETWEEN_PAGES: Duration = Duration::from_millis(50);
 
 /// Returns the record with its confidential parts.
-pub(crate) async fn decrypted<H: Holder>(shared: &Shared, holder: &H) -> Result<H, drivers_core::Error> {
+pub(crate) async fn decrypted<H: Holder>(shared: &Shared, record: &H) -> Result<H, drivers_core::Error> {
     let failed = |error: &dyn std::fmt::Display| {
         drivers_core::Error::Broken(format!("failed to decrypt the spec: {error}"))
     };
-    let mut holder = holder.clone();
-    if holder.spec().envelope().is_none() {
-        return Ok(holder);
+    let mut record = record.clone();
+    if record.spec().envelope().is_none() {
+        return Ok(record);
     }
     // Read again, because the cluster's data key may have been replaced since.
     let view = shared.view().await.map_err(|error| failed(&error))?;
-    let current = record::get::<H>(&*view, &holder.key())
+    let current = record::get::<H>(&*view, &record.key())
         .map_err(|error| failed(&error))?
         .ok_or_else(|| failed(&"it has been deleted"))?;
     spec::decrypt(&*view, shared.settings.keyring.as_ref(), current).map_err(|error| failed(&error))
@@ -54,8 +54,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             let is_complete = scan(&shared)
                 .await
                 .inspect_err(|error| tracing::debug!(%error, "failed to scan for specs in plain text"));
-            due =
-                Instant::now() + if is_complete.unwrap_or(false) { AFTER_COMPLETE } else { AFTER_INCOMPLETE };
+            let wait = if is_complete.unwrap_or(false) { AFTER_COMPLETE } else { AFTER_INCOMPLETE };
+            due = Instant::now() + wait;
         }
     }
 }
@@ -82,12 +82,12 @@ async fn scan_list<H: Holder>(
     let mut page = Page::first(PAGE);
     let mut is_complete = true;
     while shared.leads() {
-        let holders = list(&*shared.view().await?, &page)?;
-        let Some((_, serial, _)) = holders.last().map(Holder::place) else { return Ok(is_complete) };
+        let records = list(&*shared.view().await?, &page)?;
+        let Some((_, serial, _)) = records.last().map(Holder::place) else { return Ok(is_complete) };
         page.after = Some(serial);
-        for mut holder in holders {
-            if holder.spec().has_plaintext() {
-                is_complete &= encrypt(shared, holder).await?;
+        for mut record in records {
+            if record.spec().has_plaintext() {
+                is_complete &= encrypt(shared, record).await?;
             }
         }
         sleep(BETWEEN_PAGES).await;
@@ -96,19 +96,22 @@ async fn scan_list<H: Holder>(
 }
 
 /// Returns whether the spec is encrypted now. It is not if it has changed meanwhile.
-async fn encrypt<H: Holder>(shared: &Shared, mut holder: H) -> Result<bool, TaskError> {
-    let (cluster, _, expected_revision) = holder.place();
-    let object = holder.key();
+async fn encrypt<H: Holder>(shared: &Shared, mut record: H) -> Result<bool, TaskError> {
+    let (cluster, _, expected_revision) = record.place();
+    let object = record.key();
     let keys = spec::data_key(&*shared.view().await?, shared.settings.keyring.as_ref(), cluster);
-    let data_key =
-        keys.and_then(|(key, data_key)| spec::encrypt(&key, &object, holder.spec()).map(|()| data_key));
-    let data_key =
-        data_key.inspect_err(|error| tracing::warn!(%cluster, %error, "failed to encrypt a stored spec"));
-    let (Ok(data_key), Some(envelope)) = (data_key, holder.spec().envelope().take()) else {
-        return Ok(false);
+    let encrypted = keys.and_then(|(key, data_key)| {
+        spec::encrypt(&key, &object, record.spec())?;
+        Ok(data_key)
+    });
+    let data_key = match encrypted {
+        Ok(data_key) => data_key,
+        Err(error) => {
+            tracing::warn!(%cluster, %error, "failed to encrypt a stored spec");
+            return Ok(false);
+        }
     };
-    Ok(shared
-        .write(Command::SpecEncrypt(SpecEncrypt { object, expected_revision, data_key, envelope }))
-        .await?
-        .is_ok())
+    let Some(envelope) = record.spec().envelope().take() else { return Ok(false) };
+    let command = Command::SpecEncrypt(SpecEncrypt { object, expected_revision, data_key, envelope });
+    Ok(shared.write(command).await?.is_ok())
 }

@@ -1,6 +1,6 @@
 //! The call of an execute, in a container or a pod.
 //!
-//! An execute holds its place in its object's queue only until the engine has started the command. Its
+//! An execute keeps its place in its object's queue only until the engine has started the command. Its
 //! operation stays open until the command ends.
 
 use std::{sync::Arc, time::Duration};

@@ -12,14 +12,15 @@ pub(super) fn interrupted(operation: &Operation) -> Option<Next> {
         .steps
         .iter()
         .find(|step| matches!(step.outcome(), StepOutcome::Begun | StepOutcome::Unknown))?;
-    operation.kind().at_most_once().then(|| {
-        let words = format!(
-            "interrupted in epoch {}; it may or may not have run, and is not retried because it runs at \
-             most once",
-            begun.epoch
-        );
-        Next::End(State::Unknown, words)
-    })
+    if !operation.kind().at_most_once() {
+        return None;
+    }
+    let words = format!(
+        "interrupted in epoch {}; it may or may not have run, and is not retried because it runs at most \
+         once",
+        begun.epoch
+    );
+    Some(Next::End(State::Unknown, words))
 }
 
 /// Waits for a caller to read an execute's output, and fails the operation on timeout.

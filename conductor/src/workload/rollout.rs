@@ -49,8 +49,12 @@ pub(super) async fn converge(
     let mut container = encryption::decrypted(home.shared, container).await?;
     let only_heals = kind != Kind::ContainerUpdate;
     let is_proven = container.is_settled();
+    let previous = container.spec.previous.take();
     // Healing must not spread an update that has failed.
-    if let Some(previous) = container.spec.previous.take().filter(|_| only_heals && !is_proven) {
+    if let Some(previous) = previous
+        && only_heals
+        && !is_proven
+    {
         container.spec = ContainerSpec {
             name: container.spec.name.clone(),
             replicas: container.spec.replicas,
@@ -61,27 +65,28 @@ pub(super) async fn converge(
     let pauses = kind == Kind::ContainerUpdate && container.wanted() == Wanted::Paused;
     let starts = kind != Kind::ContainerStart && should_run(home, &container).await?;
     loop {
-        let pause =
-            match home.engine.converge(mark, &desired, Rollout { starts, is_proven, only_heals }).await? {
-                Converging::Done(seen) if pauses && seen.status == ContainerStatus::Running => {
-                    return match home.engine.pause(mark, seen.id).await {
-                        // The engine cannot pause, as the queued request will tell its user.
-                        Err(Error::Refused(_)) => Ok(*seen),
-                        paused => paused,
-                    };
-                }
-                Converging::Done(seen) => return Ok(*seen),
-                Converging::Changed => STEP_INTERVAL,
-                Converging::Waiting(_) if starts && !should_run(home, &container).await? => {
-                    return Err(Error::State(
-                        "the container was stopped before all replicas were ready".to_owned(),
-                    ));
-                }
-                Converging::Waiting(reason) => {
-                    pacer.report(&reason).await;
-                    POLL_INTERVAL
-                }
-            };
+        let converging =
+            home.engine.converge(mark, &desired, Rollout { starts, is_proven, only_heals }).await?;
+        let pause = match converging {
+            Converging::Done(seen) if pauses && seen.status == ContainerStatus::Running => {
+                return match home.engine.pause(mark, seen.id).await {
+                    // The engine cannot pause, as the queued request will tell its user.
+                    Err(Error::Refused(_)) => Ok(*seen),
+                    paused => paused,
+                };
+            }
+            Converging::Done(seen) => return Ok(*seen),
+            Converging::Changed => STEP_INTERVAL,
+            Converging::Waiting(_) if starts && !should_run(home, &container).await? => {
+                return Err(Error::State(
+                    "the container was stopped before all replicas were ready".to_owned(),
+                ));
+            }
+            Converging::Waiting(reason) => {
+                pacer.report(&reason).await;
+                POLL_INTERVAL
+            }
+        };
         pacer.called(Some(pause)).await?;
     }
 }

@@ -40,11 +40,14 @@ struct Input {
 pub(crate) struct Sessions(Mutex<BTreeMap<SessionKey, Arc<tokio::sync::Mutex<Input>>>>);
 
 /// Removes a session when its stream is dropped.
-struct Registration(Arc<Sessions>, SessionKey);
+struct Registration {
+    sessions: Arc<Sessions>,
+    key: SessionKey,
+}
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        self.0.lock().remove(&self.1);
+        self.sessions.lock().remove(&self.key);
     }
 }
 
@@ -60,9 +63,9 @@ impl Sessions {
         key: SessionKey,
         Session { input, output, exit }: Session,
     ) -> BoxStream<'static, Result<Output, Error>> {
-        self.lock()
-            .insert(key.clone(), Arc::new(Input { writer: input, offset: 0, is_closed: false }.into()));
-        let registration = Registration(Arc::clone(self), key);
+        let input = Input { writer: input, offset: 0, is_closed: false };
+        self.lock().insert(key.clone(), Arc::new(input.into()));
+        let registration = Registration { sessions: Arc::clone(self), key };
         let output = output
             .map(|chunk| chunk.map(|chunk| Output { data: chunk.data, stderr: chunk.stderr, ended: None }));
         let end = stream::once(async move {
@@ -106,8 +109,10 @@ impl Input {
             };
         }
         while !rest.is_empty() {
-            let count = Some(self.writer.write(rest).await?).filter(|count| *count > 0);
-            let count = count.ok_or_else(|| Error::Gone("the command takes no more input".to_owned()))?;
+            let count = self.writer.write(rest).await?;
+            if count == 0 {
+                return Err(Error::Gone("the command takes no more input".to_owned()));
+            }
             self.offset += count as u64;
             rest = rest.get(count..).unwrap_or_default();
         }

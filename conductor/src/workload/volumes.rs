@@ -29,7 +29,7 @@ impl ContainerHost<'_> {
         mark: &Mark,
         container: &Container,
     ) -> Result<Progress<DesiredContainer>, Error> {
-        let publish_address = self.shared.settings.publish_address.filter(|_| container.shares_host);
+        let publish_address = if container.shares_host { self.shared.settings.publish_address } else { None };
         let desired = DesiredContainer { publish_address, ..container.into() };
         if !desired.spec.attaches() {
             return Ok(Progress::Done(desired));
@@ -49,7 +49,7 @@ impl ContainerHost<'_> {
                     desired.spec.volumes.into_iter().filter_map(|volume| volume.id).collect();
                 Effect { external_id: Some(ids.join(" ")), ..Effect::default() }
             }
-            Progress::Working { poll_after } => Effect { again: Some(poll_after), ..Effect::default() },
+            Progress::Working { poll_after } => Effect::again_after(poll_after),
         })
     }
 

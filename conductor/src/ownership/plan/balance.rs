@@ -14,7 +14,12 @@ use model::{MemberId, id::ClusterId, ownership::Reason};
 use super::{BOUND, Choice, ClusterEntry, EVEN, Goal, Move, SETTLED, load_table::LoadTable};
 
 /// Sort key of a member's clusters.
-type Rank = (u64, Reverse<u64>, ClusterId);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    work: u64,
+    epoch: Reverse<u64>,
+    cluster: ClusterId,
+}
 
 /// The movable clusters of each member.
 type Stock<'a> = BTreeMap<MemberId, BTreeMap<Rank, &'a ClusterEntry>>;
@@ -28,7 +33,8 @@ pub(super) fn moves(table: &mut LoadTable<'_>, staying: &[&ClusterEntry], goal: 
     let mut stock: Stock<'_> = BTreeMap::new();
     for entry in staying {
         if let Some((owner, _)) = entry.owner {
-            stock.entry(owner).or_default().insert((entry.work, Reverse(entry.epoch), entry.cluster), entry);
+            let rank = Rank { work: entry.work, epoch: Reverse(entry.epoch), cluster: entry.cluster };
+            stock.entry(owner).or_default().insert(rank, entry);
         }
     }
     let mut moves = Vec::new();
@@ -73,7 +79,7 @@ fn pick(
         }
     }
     others.iter().find_map(|to| {
-        let improving = clusters.iter().take_while(|((work, ..), _)| table.improves(most_loaded, *to, *work));
+        let improving = clusters.iter().take_while(|(rank, _)| table.improves(most_loaded, *to, rank.work));
         let mut fitting = improving.filter(|(_, entry)| table.ineligible(*to, &entry.driver).is_none());
         fitting.next().map(|(rank, _)| (*rank, *to))
     })
@@ -81,5 +87,5 @@ fn pick(
 
 /// Returns the lowest rank with this work.
 fn floor(work: u64) -> Rank {
-    (work, Reverse(u64::MAX), ClusterId::new(uuid::Uuid::nil()))
+    Rank { work, epoch: Reverse(u64::MAX), cluster: ClusterId::new(uuid::Uuid::nil()) }
 }

@@ -138,13 +138,14 @@ impl<'a> LoadTable<'a> {
     }
 
     fn fixed_owner(&self, entry: &ClusterEntry) -> Option<(MemberId, Choice)> {
-        let can = |member: &MemberId| self.ineligible(*member, &entry.driver).is_none();
-        let own = entry.owner.map(|(member, _)| (member, Choice::Own));
-        entry
-            .pin
-            .map(|pin| (pin, Choice::Pin))
-            .filter(|(pin, _)| can(pin))
-            .or_else(|| own.filter(|(own, _)| can(own)))
+        let is_eligible = |member: MemberId| self.ineligible(member, &entry.driver).is_none();
+        if let Some(pin) = entry.pin
+            && is_eligible(pin)
+        {
+            return Some((pin, Choice::Pin));
+        }
+        let (owner, _) = entry.owner?;
+        is_eligible(owner).then_some((owner, Choice::Own))
     }
 
     /// Chooses the next owner of a cluster.
@@ -207,16 +208,16 @@ impl<'a> LoadTable<'a> {
         choice: Choice,
     ) -> Move {
         let from = entry.owner.map(|(member, _)| member);
-        // A cluster that must be assigned was not counted for its last owner.
-        let kept = reason.planned() && from.is_some();
-        if let Some(row) = from.filter(|_| kept).and_then(|from| self.members.get_mut(&from)) {
-            row.now.take(entry.work);
+        if let Some(row) = from.and_then(|from| self.members.get_mut(&from)) {
+            if reason.planned() {
+                row.now.take(entry.work);
+            } else {
+                // A cluster that must be assigned was not counted for its last owner.
+                row.before.add(entry.work);
+            }
         }
         if let Some(row) = self.members.get_mut(&to) {
             row.now.add(entry.work);
-        }
-        if let Some(row) = from.filter(|_| !kept).and_then(|from| self.members.get_mut(&from)) {
-            row.before.add(entry.work);
         }
         Move {
             cluster: entry.cluster,

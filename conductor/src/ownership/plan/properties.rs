@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::{
-    tests::{held, member, new},
+    tests::{member, new, owned_by},
     *,
 };
 use crate::ownership::cluster_index::ClusterIndex;
@@ -14,7 +14,11 @@ const DRIVERS: [&str; 2] = ["local", "heat"];
 
 fn candidates() -> impl Strategy<Value = Vec<Candidate>> {
     let one = (
-        prop_oneof![6 => Just(LeaseStatus::Present), 1 => Just(LeaseStatus::Silent), 1 => Just(LeaseStatus::Lost)],
+        prop_oneof![
+            6 => Just(LeaseStatus::Present),
+            1 => Just(LeaseStatus::Silent),
+            1 => Just(LeaseStatus::Lost),
+        ],
         prop_oneof![Just(50_u32), Just(100), Just(0), Just(300)],
         any::<bool>(),
         prop_oneof![5 => Just(false), 1 => Just(true)],
@@ -56,7 +60,7 @@ fn entries(most: usize) -> impl Strategy<Value = Vec<ClusterEntry>> {
     proptest::collection::vec(one, 0..most).prop_map(|all| {
         let number = |(index, (owner, work, driver, pin, zone, wait)): (usize, Drawn)| {
             let number = u128::try_from(index).unwrap_or(0);
-            let base = owner.map_or_else(|| new(number), |owner| held(number, owner));
+            let base = owner.map_or_else(|| new(number), |owner| owned_by(number, owner));
             let wait = wait && owner.is_none();
             ClusterEntry {
                 work,
@@ -133,7 +137,11 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     #[test]
-    fn incremental_plan_matches_full_plan(members in candidates(), entries in entries(60), goal in 0..4_usize) {
+    fn incremental_plan_matches_full_plan(
+        members in candidates(),
+        entries in entries(60),
+        goal in 0..4_usize,
+    ) {
         let goal = [Goal::Urgent, Goal::Requested, Goal::Bounded, Goal::Even][goal];
         let mut kept: ClusterIndex = entries.iter().cloned().collect();
         prop_assert_eq!(kept.plan(&members, goal), plan(&members, &entries, goal));
@@ -158,13 +166,17 @@ proptest! {
     }
 
     #[test]
-    fn plan_is_independent_of_input_order(members in candidates(), entries in entries(60), goal in 0..4_usize) {
+    fn plan_is_independent_of_input_order(
+        members in candidates(),
+        entries in entries(60),
+        goal in 0..4_usize,
+    ) {
         let goal = [Goal::Urgent, Goal::Requested, Goal::Bounded, Goal::Even][goal];
         let planned = plan(&members, &entries, goal);
-        let (mut other_members, mut other_holdings) = (members.clone(), entries.clone());
+        let (mut other_members, mut other_entries) = (members.clone(), entries.clone());
         other_members.reverse();
-        other_holdings.reverse();
-        let other = plan(&other_members, &other_holdings, goal);
+        other_entries.reverse();
+        let other = plan(&other_members, &other_entries, goal);
         prop_assert_eq!(&planned.assign, &other.assign);
         prop_assert_eq!(&planned.handover, &other.handover);
         prop_assert_eq!(&planned.loads, &other.loads);
@@ -177,11 +189,17 @@ proptest! {
             let entry = entries.iter().find(|entry| entry.cluster == one.cluster).unwrap();
             prop_assert!(is_able(&members, one.to, &entry.driver), "{one:?}");
             prop_assert!(!entry.wait && one.epoch == entry.epoch);
-            prop_assert_eq!(one.incarnation, members.iter().find(|member| member.member == one.to).unwrap().incarnation);
+            prop_assert_eq!(
+                one.incarnation,
+                members.iter().find(|member| member.member == one.to).unwrap().incarnation
+            );
         }
         for stuck in &planned.stuck {
             let entry = entries.iter().find(|entry| entry.cluster == stuck.cluster).unwrap();
-            prop_assert!(!members.iter().any(|member| is_able(&members, member.member, &entry.driver)), "{stuck:?}");
+            prop_assert!(
+                !members.iter().any(|member| is_able(&members, member.member, &entry.driver)),
+                "{stuck:?}"
+            );
         }
     }
 
@@ -189,7 +207,11 @@ proptest! {
     fn only_live_owners_are_asked_to_hand_over(members in candidates(), entries in entries(60)) {
         let planned = plan(&members, &entries, Goal::Even);
         let goes_on = |entry: &ClusterEntry| entry.owner.is_some_and(|(owner, incarnation)| {
-            members.iter().any(|member| member.member == owner && member.incarnation == incarnation && member.lease_status != LeaseStatus::Lost)
+            members.iter().any(|member| {
+                member.member == owner
+                    && member.incarnation == incarnation
+                    && member.lease_status != LeaseStatus::Lost
+            })
         });
         let mut seen = BTreeSet::new();
         for (moves, asked) in [(&planned.assign, false), (&planned.handover, true)] {
@@ -197,7 +219,9 @@ proptest! {
                 prop_assert!(seen.insert(one.cluster), "{} moves twice", one.cluster);
                 let entry = entries.iter().find(|entry| entry.cluster == one.cluster).unwrap();
                 prop_assert_eq!(goes_on(entry), asked, "{:?}", one);
-                prop_assert!(Some(one.to) != entry.owner.map(|(owner, _)| owner) || one.reason == Reason::Restarted);
+                prop_assert!(
+                    Some(one.to) != entry.owner.map(|(owner, _)| owner) || one.reason == Reason::Restarted
+                );
             }
         }
     }
@@ -211,7 +235,9 @@ proptest! {
             let owner = entry.owner.map(|(owner, _)| owner);
             let explained = planned.unmet.iter().any(|unmet| unmet.cluster == entry.cluster);
             let owner_waits = owner.is_some_and(|owner| {
-                members.iter().all(|member| member.member != owner || member.lease_status == LeaseStatus::Silent)
+                members
+                    .iter()
+                    .all(|member| member.member != owner || member.lease_status == LeaseStatus::Silent)
             });
             prop_assert!(owner == Some(pin) || explained || owner_waits, "{entry:?}");
             prop_assert!(!explained || !is_able(&members, pin, &entry.driver));
@@ -232,12 +258,14 @@ proptest! {
 
     #[test]
     fn max_load_is_within_the_bound_if_a_single_move_can_help((members, entries) in peaceful(120)) {
-        let then: Vec<ClusterEntry> = settled(&members, entries).into_iter().filter(|entry| entry.owner.is_some()).collect();
+        let then: Vec<ClusterEntry> =
+            settled(&members, entries).into_iter().filter(|entry| entry.owner.is_some()).collect();
         let loads = loads(&members, &then);
         let total: u64 = loads.values().sum();
         let count = u64::try_from(members.len()).unwrap();
         for (worst, load) in loads.iter().filter(|(_, load)| **load * count * 100 > BOUND * total) {
-            let lightest = then.iter().filter(|entry| entry.owner == Some((*worst, 1))).map(|entry| entry.work).min().unwrap();
+            let owned = then.iter().filter(|entry| entry.owner == Some((*worst, 1)));
+            let lightest = owned.map(|entry| entry.work).min().unwrap();
             let least = loads.values().min().unwrap();
             prop_assert!(least + lightest >= *load, "{load} could give {lightest} to the one with {least}");
         }
@@ -254,9 +282,11 @@ proptest! {
 
     #[test]
     fn balance_uses_the_fewest_moves(counts in proptest::collection::vec(0_u64..40, 2..6)) {
-        let members: Vec<Candidate> = (1..).zip(&counts).map(|(number, _)| member(number, LeaseStatus::Present)).collect();
+        let members: Vec<Candidate> =
+            (1..).zip(&counts).map(|(number, _)| member(number, LeaseStatus::Present)).collect();
         let owners = (1..).zip(&counts).flat_map(|(owner, count)| (0..*count).map(move |_| owner));
-        let entries: Vec<ClusterEntry> = (0..).zip(owners).map(|(number, owner)| held(number, owner)).collect();
+        let entries: Vec<ClusterEntry> =
+            (0..).zip(owners).map(|(number, owner)| owned_by(number, owner)).collect();
         let planned = plan(&members, &entries, Goal::Bounded);
         let (total, size) = (counts.iter().sum::<u64>(), u64::try_from(counts.len()).unwrap());
         // With equal clusters, each member above the limit must give up its excess, and no plan needs fewer

@@ -39,7 +39,7 @@ pub(super) fn new(number: u128) -> ClusterEntry {
     }
 }
 
-pub(super) fn held(number: u128, owner: u64) -> ClusterEntry {
+pub(super) fn owned_by(number: u128, owner: u64) -> ClusterEntry {
     ClusterEntry {
         epoch: 10 + u64::try_from(number).unwrap_or(0),
         owner: Some((MemberId(owner), 1)),
@@ -92,7 +92,7 @@ fn only_a_lost_members_clusters_move() {
     let mut members = three();
     members[2].lease_status = LeaseStatus::Lost;
     let entries: Vec<_> =
-        (0..9).map(|number| held(number, 1 + u64::try_from(number % 3).unwrap_or(0))).collect();
+        (0..9).map(|number| owned_by(number, 1 + u64::try_from(number % 3).unwrap_or(0))).collect();
     let plan = plan(&members, &entries, Goal::Bounded);
     assert_eq!(plan.assign.len(), 3);
     assert!(
@@ -107,7 +107,7 @@ fn only_a_lost_members_clusters_move() {
 fn silent_member_keeps_its_clusters_and_gets_no_more() {
     let mut members = three();
     members[2].lease_status = LeaseStatus::Silent;
-    let plan = plan(&members, &[held(1, 3), new(2), new(3)], Goal::Urgent);
+    let plan = plan(&members, &[owned_by(1, 3), new(2), new(3)], Goal::Urgent);
     assert_eq!(counts(&plan), BTreeMap::from([(1, 1), (2, 1)]));
 }
 
@@ -115,7 +115,7 @@ fn silent_member_keeps_its_clusters_and_gets_no_more() {
 fn restarted_member_regains_its_clusters_under_a_new_epoch() {
     let mut members = three();
     members[0].incarnation = 2;
-    let plan = plan(&members, &[held(1, 1), held(2, 1), held(3, 2)], Goal::Urgent);
+    let plan = plan(&members, &[owned_by(1, 1), owned_by(2, 1), owned_by(3, 2)], Goal::Urgent);
     assert_eq!(plan.assign.len(), 2);
     for one in &plan.assign {
         assert_eq!(
@@ -130,7 +130,7 @@ fn restarted_member_without_a_lease_loses_its_clusters() {
     let mut members = three();
     members[0].incarnation = 2;
     members[0].lease_status = LeaseStatus::Silent;
-    let plan = plan(&members, &[held(1, 1)], Goal::Urgent);
+    let plan = plan(&members, &[owned_by(1, 1)], Goal::Urgent);
     assert_eq!(plan.assign[0].to.0, 2);
 }
 
@@ -159,7 +159,7 @@ fn a_member_without_the_driver_gets_none() {
     members[2].draining = true;
     let planned = plan(&members, &[new(1)], Goal::Urgent);
     assert_eq!(planned.stuck[0].ineligible, Ineligible::Mixed);
-    let other = ClusterEntry { driver: "none".to_owned(), ..held(2, 2) };
+    let other = ClusterEntry { driver: "none".to_owned(), ..owned_by(2, 2) };
     members[1].lease_status = LeaseStatus::Lost;
     let planned = plan(&members, &[other], Goal::Urgent);
     assert_eq!(
@@ -176,7 +176,7 @@ fn a_member_without_the_driver_gets_none() {
 fn drain_uses_handover_not_reassignment() {
     let mut members = three();
     members[0].draining = true;
-    let entries = [held(1, 1), held(2, 1), held(3, 2)];
+    let entries = [owned_by(1, 1), owned_by(2, 1), owned_by(3, 2)];
     let planned = plan(&members, &entries, Goal::Requested);
     assert!(planned.assign.is_empty());
     assert_eq!(routes(&planned.handover), [(Some(1), 3, Reason::Drain), (Some(1), 2, Reason::Drain)]);
@@ -190,19 +190,19 @@ fn drain_uses_handover_not_reassignment() {
 fn draining_all_members_moves_nothing() {
     let mut members = three();
     members.iter_mut().for_each(|member| member.draining = true);
-    let planned = plan(&members, &[held(1, 1)], Goal::Bounded);
+    let planned = plan(&members, &[owned_by(1, 1)], Goal::Bounded);
     assert!(planned.is_empty());
     assert_eq!(planned.stuck[0].ineligible, Ineligible::Draining);
 }
 
 #[test]
 fn balance_stops_once_even() {
-    let entries: Vec<_> = (0..6).map(|number| held(number, 1)).collect();
+    let entries: Vec<_> = (0..6).map(|number| owned_by(number, 1)).collect();
     let planned = plan(&three(), &entries, Goal::Bounded);
     assert_eq!(planned.handover.len(), 4);
     assert!(planned.balances());
     assert!(plan(&three(), &entries, Goal::Requested).is_empty());
-    let even = [held(1, 1), held(2, 1), held(3, 2), held(4, 3)];
+    let even = [owned_by(1, 1), owned_by(2, 1), owned_by(3, 2), owned_by(4, 3)];
     assert!(plan(&three(), &even, Goal::Even).is_empty(), "one more is not worth a move");
 }
 
@@ -211,7 +211,7 @@ fn no_moves_within_the_bound_unless_requested() {
     // 11, 10 and 9 of 10: the worst has 1.1 times the mean.
     let entries: Vec<_> = (0..30)
         .map(|number| {
-            held(
+            owned_by(
                 number,
                 if number < 11 {
                     1
@@ -230,9 +230,14 @@ fn no_moves_within_the_bound_unless_requested() {
 
 #[test]
 fn lightest_sufficient_cluster_moves_and_newest_breaks_ties() {
-    let heavy = |number, work| ClusterEntry { work, ..held(number, 1) };
-    let entries =
-        [heavy(1, 100), heavy(2, 40), heavy(3, 40), heavy(4, 20), ClusterEntry { work: 100, ..held(5, 2) }];
+    let heavy = |number, work| ClusterEntry { work, ..owned_by(number, 1) };
+    let entries = [
+        heavy(1, 100),
+        heavy(2, 40),
+        heavy(3, 40),
+        heavy(4, 20),
+        ClusterEntry { work: 100, ..owned_by(5, 2) },
+    ];
     let planned = plan(&three()[..2], &entries, Goal::Bounded);
     // 200 against 100, mean 150: 35 must go, 65 may come.
     assert_eq!(planned.handover.iter().map(|one| one.cluster).collect::<Vec<_>>(), [id(3)]);
@@ -240,8 +245,11 @@ fn lightest_sufficient_cluster_moves_and_newest_breaks_ties() {
 
 #[test]
 fn a_pin_is_obeyed() {
-    let planned =
-        plan(&three(), &[pinned(new(1), 3), pinned(held(2, 1), 2), pinned(held(3, 3), 3)], Goal::Requested);
+    let planned = plan(
+        &three(),
+        &[pinned(new(1), 3), pinned(owned_by(2, 1), 2), pinned(owned_by(3, 3), 3)],
+        Goal::Requested,
+    );
     assert_eq!((planned.assign[0].to.0, planned.assign[0].choice), (3, Choice::Pin));
     assert_eq!(routes(&planned.handover), [(Some(1), 2, Reason::Pinned)]);
     assert!(planned.unmet.is_empty());
@@ -249,8 +257,9 @@ fn a_pin_is_obeyed() {
 
 #[test]
 fn pinned_clusters_do_not_move_for_balance() {
-    let entries: Vec<_> =
-        (0..6).map(|number| if number < 4 { pinned(held(number, 1), 1) } else { held(number, 1) }).collect();
+    let entries: Vec<_> = (0..6)
+        .map(|number| if number < 4 { pinned(owned_by(number, 1), 1) } else { owned_by(number, 1) })
+        .collect();
     let planned = plan(&three(), &entries, Goal::Even);
     assert_eq!(planned.handover.len(), 2, "the two that are free");
 }
@@ -260,7 +269,8 @@ fn a_pin_to_a_member_that_cannot_serve_is_explained() {
     let mut members = three();
     members[1].draining = true;
     members[2].drivers.clear();
-    let entries = [pinned(held(1, 1), 2), pinned(new(2), 3), pinned(held(3, 1), 9), pinned(held(4, 2), 2)];
+    let entries =
+        [pinned(owned_by(1, 1), 2), pinned(new(2), 3), pinned(owned_by(3, 1), 9), pinned(owned_by(4, 2), 2)];
     let planned = plan(&members, &entries, Goal::Requested);
     assert_eq!(planned.assign[0].to.0, 1, "somebody serves it meanwhile");
     assert_eq!(routes(&planned.handover), [(Some(2), 1, Reason::Drain)], "a drain is stronger than a pin");
@@ -295,7 +305,7 @@ fn less_loaded_zone_wins_ties() {
     members[0].zone = "a".to_owned();
     members[1].zone = "a".to_owned();
     members[2].zone = "b".to_owned();
-    let planned = plan(&members, &[held(1, 1), new(2)], Goal::Urgent);
+    let planned = plan(&members, &[owned_by(1, 1), new(2)], Goal::Urgent);
     assert_eq!(counts(&planned), BTreeMap::from([(3, 1)]));
 }
 
@@ -328,7 +338,11 @@ fn a_plan_explains_itself() {
     members[0].zone = "north".to_owned();
     members[1].draining = true;
     members[2].lease_status = LeaseStatus::Lost;
-    let planned = plan(&members, &[held(1, 1), held(2, 2), held(3, 3), held(4, 3), new(5)], Goal::Bounded);
+    let planned = plan(
+        &members,
+        &[owned_by(1, 1), owned_by(2, 2), owned_by(3, 3), owned_by(4, 3), new(5)],
+        Goal::Bounded,
+    );
     let uuid = |number| id(number).to_string();
     let expected = format!(
         "member  zone        weight  bays            work            share of the mean
@@ -371,7 +385,7 @@ fn on_engine(entry: ClusterEntry, engine: &str) -> ClusterEntry {
 #[test]
 fn a_cluster_moves_only_between_members_with_its_engine() {
     let mut members = with_engines(["a", "b", "a"]);
-    let entries: Vec<ClusterEntry> = (1..=9).map(|number| on_engine(held(number, 1), "a")).collect();
+    let entries: Vec<ClusterEntry> = (1..=9).map(|number| on_engine(owned_by(number, 1), "a")).collect();
     let targets = |moves: &[Move]| moves.iter().map(|one| one.to.0).collect::<BTreeSet<_>>();
     assert_eq!(targets(&plan(&members, &entries, Goal::Even).handover), BTreeSet::from([3]));
     members[0].lease_status = LeaseStatus::Lost;
@@ -384,7 +398,7 @@ fn a_cluster_moves_only_between_members_with_its_engine() {
 #[test]
 fn a_pin_to_a_member_with_another_engine_is_not_obeyed() {
     let planned =
-        plan(&with_engines(["a", "b", "a"]), &[on_engine(pinned(held(1, 1), 2), "a")], Goal::Requested);
+        plan(&with_engines(["a", "b", "a"]), &[on_engine(pinned(owned_by(1, 1), 2), "a")], Goal::Requested);
     assert!(planned.is_empty());
     assert_eq!(planned.unmet[0].ineligible, Ineligible::Driver("local@a".to_owned()));
 }
@@ -393,7 +407,7 @@ fn a_pin_to_a_member_with_another_engine_is_not_obeyed() {
 fn a_cluster_whose_engine_is_missing_gets_an_owner_until_the_engine_is_back() {
     let members = with_engines(["b", "b", "b"]);
     assert_eq!(plan(&members, &[on_engine(new(1), "a")], Goal::Urgent).assign.len(), 1);
-    let owned = [on_engine(held(1, 1), "a")];
+    let owned = [on_engine(owned_by(1, 1), "a")];
     assert!(plan(&members, &owned, Goal::Bounded).is_empty());
     let back = plan(&with_engines(["b", "b", "a"]), &owned, Goal::Bounded).handover;
     assert_eq!(
@@ -406,10 +420,10 @@ fn a_cluster_whose_engine_is_missing_gets_an_owner_until_the_engine_is_back() {
 fn the_balance_check_of_a_balanced_group_still_finds_a_cluster_on_the_wrong_engine() {
     let members = with_engines(["a", "a", "b"]);
     let entries = (0..30).map(|number| {
-        on_engine(held(number.into(), number % 3 + 1), if number % 3 == 2 { "b" } else { "a" })
+        on_engine(owned_by(number.into(), number % 3 + 1), if number % 3 == 2 { "b" } else { "a" })
     });
     let mut index: ClusterIndex = entries.collect();
     assert!(index.plan(&members, Goal::Bounded).is_empty());
-    index.insert(on_engine(held(0, 1), "b"));
+    index.insert(on_engine(owned_by(0, 1), "b"));
     assert_eq!(routes(&index.plan(&members, Goal::Bounded).handover), [(Some(1), 3, Reason::Balance)]);
 }
