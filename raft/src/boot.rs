@@ -164,12 +164,15 @@ impl Member {
             }
         }
         let finished = async {
-            while shared.write.pending.load().0 > 0 {
+            while shared.write.pending.load().writes > 0 {
                 sleep(Duration::from_millis(5)).await;
             }
         };
         if timeout(limit, finished).await.is_err() {
-            tracing::warn!(writes = shared.write.pending.load().0, "writes were still pending at shutdown");
+            tracing::warn!(
+                writes = shared.write.pending.load().writes,
+                "writes were still pending at shutdown"
+            );
         }
         self.end().await;
     }
@@ -195,7 +198,10 @@ impl Member {
             shared.store.state.flush().await
         };
         if let Err(error) = flushed.await {
-            tracing::warn!(%error, "failed to flush the data directory at shutdown; the next start replays the log");
+            tracing::warn!(
+                %error,
+                "failed to flush the data directory at shutdown; the next start replays the log"
+            );
         }
     }
 }
@@ -264,10 +270,9 @@ async fn start_on_runtime(boot: Boot, tasks: Arc<Tasks>, admission: Admission) -
         Arc::new(MemberCore { shared: shared.clone(), raft, peers, snapshots, started: Instant::now() });
     let alone =
         core.raft.with_raft_state(|state| state.membership_state.effective().nodes().count() == 1).await;
-    rebootstrap::establish_founding(
-        &core,
-        admission == Admission::Founding || admission == Admission::Settled && alone == Ok(true),
-    )?;
+    let is_founder =
+        admission == Admission::Founding || (admission == Admission::Settled && alone == Ok(true));
+    rebootstrap::establish_founding(&core, is_founder)?;
     let server = PeerServer {
         cluster: identity.cluster,
         member: identity.member,
@@ -280,7 +285,8 @@ async fn start_on_runtime(boot: Boot, tasks: Arc<Tasks>, admission: Admission) -
     spawn_tasks(&core, accept(Arc::new(server), listener));
     let member = Member { handle: Handle::new(core.clone()) };
     let member = if admission == Admission::Pending { member } else { participate(member).await? };
-    if let Some(recorded) = core.addresses(identity.member).filter(|recorded| recorded.peer != addresses.peer)
+    if let Some(recorded) = core.addresses(identity.member)
+        && recorded.peer != addresses.peer
     {
         let advice = format!("jeroboam member set-address {} {}", identity.member, addresses.peer);
         tracing::warn!(
@@ -289,7 +295,13 @@ async fn start_on_runtime(boot: Boot, tasks: Arc<Tasks>, admission: Admission) -
         );
     }
     let incarnation = shared.incarnation();
-    tracing::info!(member = %identity.member, cluster = %identity.cluster, incarnation, peer = addresses.peer, "the member is up");
+    tracing::info!(
+        member = %identity.member,
+        cluster = %identity.cluster,
+        incarnation,
+        peer = addresses.peer,
+        "the member is up"
+    );
     Ok(member)
 }
 
@@ -374,13 +386,14 @@ async fn follow_leadership(core: Arc<MemberCore>) {
             (current.current_leader.map(MemberId), current.vote.leader_id.term)
         };
         // A member that is removed or in conflict has no leader, so it forwards nothing and gets no lease.
-        let excluded = *removed.borrow_and_update() | (*phase.borrow_and_update() == Phase::Conflict);
-        let leader = leader.filter(|_| !excluded);
+        let is_removed = *removed.borrow_and_update();
+        let is_in_conflict = *phase.borrow_and_update() == Phase::Conflict;
+        let leader = if is_removed || is_in_conflict { None } else { leader };
         if leader == Some(own) {
             core.shared.write.clock.lead(term);
         }
         core.shared.liveness.leadership.send_if_modified(|known| {
-            if (known.leader, known.term) == (leader, term) {
+            if known.leader == leader && known.term == term {
                 return false;
             }
             *known = Leadership { leader, term, since: Instant::now() };

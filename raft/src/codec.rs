@@ -275,10 +275,8 @@ pub(crate) fn decode_entry(bytes: Bytes) -> Result<Entry, DecodeError> {
 
 /// Decodes a stored membership. `None` gives the empty membership.
 pub(crate) fn decode_membership(bytes: Option<&[u8]>) -> Result<StoredMembership, DecodeError> {
-    bytes.map_or_else(
-        || Ok(StoredMembership::default()),
-        |bytes| decode::<StoredMembershipRecord>("membership", bytes)?.try_into(),
-    )
+    let Some(bytes) = bytes else { return Ok(StoredMembership::default()) };
+    decode::<StoredMembershipRecord>("membership", bytes)?.try_into()
 }
 
 /// Encodes a stored membership.
@@ -288,7 +286,8 @@ pub(crate) fn encode_membership(stored: &StoredMembership) -> Bytes {
 
 /// Decodes the applied mark. `None` means that nothing was applied yet.
 pub(crate) fn decode_applied(bytes: Option<&[u8]>) -> Result<AppliedRecord, DecodeError> {
-    bytes.map_or_else(|| Ok(AppliedRecord::default()), |bytes| decode("applied mark", bytes))
+    let Some(bytes) = bytes else { return Ok(AppliedRecord::default()) };
+    decode("applied mark", bytes)
 }
 
 #[cfg(test)]

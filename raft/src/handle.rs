@@ -129,12 +129,11 @@ impl Handle {
     /// [`Error::NoLeader`] if this member is not the leader, or cannot confirm that in time.
     pub async fn confirm_leadership(&self, deadline: Instant) -> Result<u64, Error> {
         self.core.ensure_running()?;
-        let confirmed =
-            tokio::time::timeout_at(deadline, crate::read::reader::confirm_leadership(&self.core)).await;
-        confirmed
-            .ok()
-            .flatten()
-            .ok_or(Error::NoLeader { retry_after: self.core.shared.settings.election_max })
+        let round = crate::read::reader::confirm_leadership(&self.core);
+        match tokio::time::timeout_at(deadline, round).await {
+            Ok(Some(index)) => Ok(index),
+            Ok(None) | Err(_) => Err(Error::NoLeader { retry_after: self.core.shared.settings.election_max }),
+        }
     }
 
     /// Waits until this member has applied `index`.
@@ -248,7 +247,7 @@ impl Handle {
         membership::create_token(&self.core, life, deadline).await
     }
 
-    /// Reports which members hold back an upgrade, according to `view`.
+    /// Reports which members block an upgrade, according to `view`.
     ///
     /// # Errors
     /// [`Error::Storage`].

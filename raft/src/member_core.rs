@@ -48,7 +48,10 @@ impl MemberCore {
 
     /// Fails if this member has stopped.
     pub(crate) fn ensure_running(&self) -> Result<(), Error> {
-        self.shared.fatal.get().map_or(Ok(()), |reason| Err(Error::Fatal(reason)))
+        match self.shared.fatal.get() {
+            Some(reason) => Err(Error::Fatal(reason)),
+            None => Ok(()),
+        }
     }
 
     /// Returns the error for a request that was dropped because the member stopped.

@@ -33,11 +33,9 @@ pub struct Recovered {
 /// [`Error::Storage`].
 pub fn recorded_addresses(store: &Store) -> Result<Option<Addresses>, Error> {
     let member = store.identity().member;
-    Ok(memberships(store)?
-        .iter()
-        .rev()
-        .find_map(|membership| membership.get_node(&member))
-        .map(|node| node.addresses.clone()))
+    let memberships = memberships(store)?;
+    let node = memberships.iter().rev().find_map(|membership| membership.get_node(&member));
+    Ok(node.map(|node| node.addresses.clone()))
 }
 
 /// Returns whether a stopped member would lead alone, under a membership from before the log entry `index`.
@@ -47,12 +45,13 @@ pub fn recorded_addresses(store: &Store) -> Result<Option<Addresses>, Error> {
 pub fn leads_alone_before(store: &Store, index: u64) -> Result<bool, Error> {
     let is_older = |membership: &StoredMembership| index_of(membership.log_id().as_ref()) < index;
     // Most starts need not read the log.
-    if !is_older(&decode_membership(store.state.membership().as_deref()).map_err(Error::storage)?) {
+    let applied = decode_membership(store.state.membership().as_deref()).map_err(Error::storage)?;
+    if !is_older(&applied) {
         return Ok(false);
     }
-    Ok(memberships(store)?
-        .last()
-        .is_some_and(|last| is_older(last) && last.voter_ids().eq([store.identity().member])))
+    let own = store.identity().member;
+    let memberships = memberships(store)?;
+    Ok(memberships.last().is_some_and(|last| is_older(last) && last.voter_ids().eq([own])))
 }
 
 /// Returns the state's membership, and then those in the log, which may be far ahead of the flushed state.
@@ -64,9 +63,8 @@ fn memberships(store: &Store) -> Result<Vec<StoredMembership>, Error> {
         let Some((last, _)) = entries.last() else { return Ok(found) };
         next = last + 1;
         for (_, bytes) in entries {
-            if let Entry { log_id, payload: Payload::Membership(membership) } =
-                decode_entry(bytes).map_err(Error::storage)?
-            {
+            let Entry { log_id, payload } = decode_entry(bytes).map_err(Error::storage)?;
+            if let Payload::Membership(membership) = payload {
                 found.push(StoredMembership::new(Some(log_id), membership));
             }
         }
@@ -80,10 +78,8 @@ fn memberships(store: &Store) -> Result<Vec<StoredMembership>, Error> {
 /// [`Error::Storage`].
 pub fn last_term(store: &Store) -> Result<u64, Error> {
     let applied = read_applied(store.state.applied()).map_err(Error::storage)?.log_id.map(LogId::from);
-    Ok(log_store::last_log_id(&store.log)
-        .map_err(Error::storage)?
-        .max(applied)
-        .map_or(0, |last| last.leader_id.term))
+    let logged = log_store::last_log_id(&store.log).map_err(Error::storage)?;
+    Ok(logged.max(applied).map_or(0, |last| last.leader_id.term))
 }
 
 /// Turns a stopped member into the only voter of a new Raft group, after a permanent loss of quorum.
@@ -111,13 +107,13 @@ pub async fn recover(mut store: Store, addresses: Addresses, cluster: Uuid) -> R
     let Some(last) = last else {
         return Err(Error::Refused(String::from("this member has nothing to recover: its log is empty")));
     };
-    let vote: Option<Vote> = store
-        .log
-        .vote()
-        .map(|bytes| crate::codec::decode::<crate::codec::VoteRecord>("vote", bytes).map(Into::into))
-        .transpose()
-        .map_err(Error::storage)?;
-    let term = vote.map_or(0, |vote| vote.leader_id.term).max(last.leader_id.term) + 1;
+    let voted_term = match store.log.vote() {
+        Some(bytes) => {
+            crate::codec::decode::<crate::codec::VoteRecord>("vote", bytes).map_err(Error::storage)?.term
+        }
+        None => 0,
+    };
+    let term = voted_term.max(last.leader_id.term) + 1;
     let log_id = LogId::new(LeaderId { term, node_id: member }, last.index + 1);
     let voters = vec![[member].into()];
     let membership =

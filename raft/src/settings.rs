@@ -23,13 +23,13 @@ pub struct Settings {
     pub max_proposals: usize,
     /// The leader appends this many waiting proposals without further delay. Default 64.
     pub batch_entries: usize,
-    /// Maximum time that the leader holds a proposal to append it together with others. Default 20 ms.
+    /// Maximum time that the leader delays a proposal to append it together with others. Default 20 ms.
     pub batch_delay: Duration,
     /// Maximum time that a request waits for a leader to be known. Default 3 s.
     pub leader_wait: Duration,
     /// Entries kept in the log behind the applied one, for followers that lag. Default 50,000.
     pub keep_entries: u64,
-    /// Minimum number of entries per purge. Default 5,000.
+    /// Minimum number of entries per purge. Default 20,000.
     pub purge_step: u64,
     /// Interval between checks for a snapshot and a purge. Default 5 s.
     pub purge_interval: Duration,

@@ -28,7 +28,7 @@ pub(crate) struct Identity {
 }
 
 /// A member's state, by subsystem. Created before the Raft instance, because the log store and the state
-/// machine hold it too.
+/// machine need it too.
 #[derive(derive_more::Debug)]
 #[debug("Shared({identity:?}, ..)")]
 pub(crate) struct Shared {

@@ -128,15 +128,14 @@ pub struct Status {
 impl Status {
     /// Returns the active alarms, in words.
     pub fn alarms(&self) -> Vec<String> {
-        let losses = self.losses.iter().map(ToString::to_string);
-        let space = self
-            .space_alarm
-            .then(|| "a member's disk is nearly full; creates and updates are refused".to_owned());
-        let diverged = self
-            .diverged
-            .iter()
-            .map(|other| format!("the state digests of members {} and {other} differ", self.member));
-        losses.chain(space).chain(diverged).collect()
+        let mut alarms: Vec<String> = self.losses.iter().map(ToString::to_string).collect();
+        if self.space_alarm {
+            alarms.push("a member's disk is nearly full; creates and updates are refused".to_owned());
+        }
+        for other in &self.diverged {
+            alarms.push(format!("the state digests of members {} and {other} differ", self.member));
+        }
+        alarms
     }
 }
 
@@ -164,7 +163,7 @@ pub(crate) fn of(core: &MemberCore) -> Status {
     let metrics = core.raft.metrics().borrow_watched().clone();
     let membership = &metrics.membership_config;
     let identity = shared.identity;
-    let (pending_writes, pending_bytes) = shared.write.pending.load();
+    let pending = shared.write.pending.load();
     let fatal = shared.fatal.get().is_some() || metrics.running_state.is_err();
     let leads = metrics.state == ServerState::Leader;
     let quorum_age = if leads {
@@ -174,29 +173,22 @@ pub(crate) fn of(core: &MemberCore) -> Status {
     };
     let (voters, learners) = split(membership);
     let unready = readiness::unready(core);
-    let heard = shared.liveness.quorum.silence().unwrap_or_else(|| core.started.elapsed())
-        < shared.liveness.timing.outage()
-        || readiness::leads_alone(core);
+    let silence = shared.liveness.quorum.silence().unwrap_or_else(|| core.started.elapsed());
+    let heard = silence < shared.liveness.timing.outage() || readiness::leads_alone(core);
+    let is_member = |member: MemberId| membership.get_node(&member.0).is_some();
+    let mut diverged = shared.store.checkpoints.mismatched();
+    diverged.retain(|member| is_member(*member));
     Status {
         member: identity.member,
         cluster: identity.cluster,
         incarnation: shared.incarnation(),
         role: if fatal { Role::Stopped } else { role(metrics.state) },
         term: metrics.current_term,
-        leader: metrics.current_leader.filter(|_| heard).map(MemberId),
+        leader: if heard { metrics.current_leader.map(MemberId) } else { None },
         unready,
         space_alarm: shared.store.space.is_raised(),
-        losses: shared
-            .store
-            .losses
-            .all(|member| member == identity.member || membership.get_node(&member.0).is_some()),
-        diverged: shared
-            .store
-            .checkpoints
-            .mismatched()
-            .into_iter()
-            .filter(|member| membership.get_node(&member.0).is_some())
-            .collect(),
+        losses: shared.store.losses.all(|member| member == identity.member || is_member(member)),
+        diverged,
         compared: shared.store.checkpoints.compared(),
         latency: shared.liveness.timing.latency(),
         applied: shared.read.progress.applied(),
@@ -217,8 +209,8 @@ pub(crate) fn of(core: &MemberCore) -> Status {
             || metrics.membership_config.log_id() != metrics.committed_membership_config.log_id(),
         peers: if leads { peers(core) } else { BTreeMap::new() },
         quorum_age,
-        pending_writes,
-        pending_bytes,
+        pending_writes: pending.writes,
+        pending_bytes: pending.bytes,
         proposals: core.proposals(),
         log_ms: shared.write.clock.now_ms(),
         counters: shared.counters.snapshot(),
@@ -238,11 +230,10 @@ const fn role(state: ServerState) -> Role {
 type AddressBook = BTreeMap<MemberId, Addresses>;
 
 fn split(membership: &StoredMembership) -> (AddressBook, AddressBook) {
-    let (voters, learners): (BTreeMap<_, _>, BTreeMap<_, _>) = membership
+    membership
         .nodes()
         .map(|(id, node)| (MemberId(*id), node.addresses.clone()))
-        .partition(|(id, _)| membership.voter_ids().any(|voter| voter == id.0));
-    (voters, learners)
+        .partition(|(id, _)| membership.voter_ids().any(|voter| voter == id.0))
 }
 
 fn peers(core: &MemberCore) -> BTreeMap<MemberId, PeerStatus> {

@@ -33,7 +33,8 @@ impl Backup {
     pub async fn begin(handle: &Handle, deadline: Instant) -> Result<Self, Error> {
         let shared = &handle.core.shared;
         let created_ms = shared.platform.wall.now_ms();
-        handle.wait_applied(handle.read_index(deadline).await?, deadline).await?;
+        let index = handle.read_index(deadline).await?;
+        handle.wait_applied(index, deadline).await?;
         let view = shared.store.state.view().map_err(Error::storage)?;
         let meta = Meta::read(&*view).map_err(Error::storage)?;
         let header = Header {

@@ -93,9 +93,8 @@ impl NewGroup {
             ));
         }
         let last = backup.last_member;
-        let member = self.member.unwrap_or(MemberId(
-            (last / MEMBER_GAP).saturating_add(1).saturating_mul(MEMBER_GAP).saturating_add(1),
-        ));
+        let next_thousand = (last / MEMBER_GAP).saturating_add(1).saturating_mul(MEMBER_GAP);
+        let member = self.member.unwrap_or(MemberId(next_thousand.saturating_add(1)));
         if member.0 <= last || member.0 >= MAX_EXACT {
             return refuse(format!(
                 "the restored member's number must be above {last}, the last one in the backup, and below \
@@ -146,9 +145,9 @@ pub async fn restore(
         log_id: Some(log_id.into()),
         at_ms: model::meta::log_time(&transaction).map_err(Error::storage)?,
     };
-    let membership =
-        Membership::new(vec![[member.0].into()], BTreeMap::from([(member.0, group.addresses.into())]))
-            .map_err(Error::storage)?;
+    let voters = vec![[member.0].into()];
+    let nodes = BTreeMap::from([(member.0, group.addresses.into())]);
+    let membership = Membership::new(voters, nodes).map_err(Error::storage)?;
     let membership = encode_membership(&StoredMembership::new(Some(log_id), membership));
     directory
         .state

@@ -92,11 +92,10 @@ impl RaftView {
     /// of that at about the same moment, so they take turns by their numbers.
     fn early_attempt(&self, core: &MemberCore, attempted: Option<Instant>) -> Option<Instant> {
         let shared = &core.shared;
-        let refused = shared
-            .liveness
-            .probe
-            .refused_since(self.refreshed)
-            .filter(|refused| attempted.is_none_or(|at| at < *refused))?;
+        let refused = shared.liveness.probe.refused_since(self.refreshed)?;
+        if attempted.is_some_and(|at| at >= refused) {
+            return None;
+        }
         let turn = self
             .membership
             .voter_ids()
@@ -129,13 +128,15 @@ async fn time_elections(core: &MemberCore) -> Result<(), Error> {
         || min + ((max - min) / 1024) * u32::try_from(shared.platform.rng.number() % 1024).unwrap_or(0);
     let mut timeout = draw();
     let mut attempted = None;
+    // The last term that is known to have had a leader. The backoff counts the terms since.
     let mut led_term = None;
     let mut campaigned = false;
     shared.store.repair.checked().await;
     // An error means that Raft has stopped, which is reported elsewhere.
     while let Ok(view) = RaftView::of(core).await {
         let term = view.vote.leader_id.term;
-        if view.vote.committed && led_term.replace(term) != Some(term) {
+        if view.vote.committed && led_term != Some(term) {
+            led_term = Some(term);
             // Otherwise the members that lost the last race would keep their long timeouts.
             timeout = draw();
         }
@@ -151,8 +152,8 @@ async fn time_elections(core: &MemberCore) -> Result<(), Error> {
         let failed = term.saturating_sub(*led_term.get_or_insert(term) + 1);
         let backoff = 1 << u32::try_from(failed).map_or(DOUBLINGS, |failed| failed.min(DOUBLINGS));
         let lease_end = view.lease_end(core);
-        let due =
-            lease_end.max(attempted.unwrap_or(lease_end)) + shared.liveness.timing.scale(timeout) * backoff;
+        let waiting_since = lease_end.max(attempted.unwrap_or(lease_end));
+        let due = waiting_since + shared.liveness.timing.scale(timeout) * backoff;
         let due = view.early_attempt(core, attempted).map_or(due, |early| early.min(due));
         let only_voter = view.membership.voter_ids().eq([shared.identity.member.0]);
         let alone = only_voter && attempted.is_none() && view.state != ServerState::Candidate;
@@ -172,18 +173,23 @@ async fn time_elections(core: &MemberCore) -> Result<(), Error> {
         timeout = draw();
         attempted = Some(began);
         // The leader's next heartbeat may be waiting for this member's own fsync, and so would its vote.
-        if (alone || shared.liveness.timing.disk_wait().is_none()) && wins_pre_vote(core, &view).await? {
-            let unchanged =
-                RaftView::of(core).await.is_ok_and(|now| now.vote == view.vote && !now.has_live_leader(core));
-            if unchanged
-                && !std::mem::replace(&mut campaigned, true)
-                && shared.store.survey.may_have_used_terms()
-            {
-                led_term = Some(skip_terms(core, term).await);
-            }
-            if unchanged && core.raft.trigger().elect(false).await.is_err() {
-                break;
-            }
+        if !alone && shared.liveness.timing.disk_wait().is_some() {
+            continue;
+        }
+        if !wins_pre_vote(core, &view).await? {
+            continue;
+        }
+        let unchanged =
+            RaftView::of(core).await.is_ok_and(|now| now.vote == view.vote && !now.has_live_leader(core));
+        if !unchanged {
+            continue;
+        }
+        if !campaigned && shared.store.survey.may_have_used_terms() {
+            led_term = Some(skip_terms(core, term).await);
+        }
+        campaigned = true;
+        if core.raft.trigger().elect(false).await.is_err() {
+            break;
         }
     }
     Ok(())
@@ -195,8 +201,8 @@ async fn time_elections(core: &MemberCore) -> Result<(), Error> {
 /// ids of the forgotten ones, and a member that holds those would see no conflict.
 async fn skip_terms(core: &MemberCore, term: u64) -> u64 {
     let shared = &core.shared;
-    let term =
-        term + SKIPPED_TERMS.start + shared.platform.rng.number() % (SKIPPED_TERMS.end - SKIPPED_TERMS.start);
+    let extra = shared.platform.rng.number() % (SKIPPED_TERMS.end - SKIPPED_TERMS.start);
+    let term = term + SKIPPED_TERMS.start + extra;
     // If Raft has stopped, the timer notices next.
     raise_vote(core, LeaderId { term, node_id: shared.identity.member.0 }).await.unwrap_or(());
     term
@@ -223,10 +229,9 @@ async fn wins_pre_vote(core: &MemberCore, view: &RaftView) -> Result<bool, Error
             return Ok(false);
         };
         shared.liveness.timing.round_trip(began.elapsed());
-        // The first response shows how long one takes. A dead voter must not hold up the next attempt.
-        deadline = deadline.min(
-            Instant::now() + began.elapsed().max(shared.liveness.timing.scale(shared.settings.election_min)),
-        );
+        // The first response shows how long one takes. A dead voter must not delay the next attempt.
+        let patience = began.elapsed().max(shared.liveness.timing.scale(shared.settings.election_min));
+        deadline = deadline.min(Instant::now() + patience);
         let response = VoteResponse::<Types>::from(response);
         if response.vote_granted {
             granted.insert(voter);

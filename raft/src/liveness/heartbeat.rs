@@ -11,11 +11,8 @@ use tokio::time::{MissedTickBehavior, interval};
 use crate::{member_core::MemberCore, types::index_of};
 
 pub(crate) fn is_only_voter(core: &MemberCore) -> bool {
-    core.raft.server_metrics().borrow_watched().membership_config.voter_ids().eq([core
-        .shared
-        .identity
-        .member
-        .0])
+    let own = core.shared.identity.member.0;
+    core.raft.server_metrics().borrow_watched().membership_config.voter_ids().eq([own])
 }
 
 /// On a leader, returns the time since a quorum last acknowledged or elected it.
@@ -49,8 +46,10 @@ pub(crate) async fn run(core: Arc<MemberCore>) {
         let committed = index_of(core.raft.metrics().borrow_watched().local_committed.as_ref());
         shared.liveness.quorum.record(committed, shared.read.progress.applied(), age);
         let trouble = age.max(shared.liveness.timing.disk_wait().unwrap_or_default());
-        if !yields(trouble, shared.liveness.timing.lease()) && core.raft.trigger().heartbeat().await.is_err()
-        {
+        if yields(trouble, shared.liveness.timing.lease()) {
+            continue;
+        }
+        if core.raft.trigger().heartbeat().await.is_err() {
             return;
         }
     }
@@ -60,10 +59,9 @@ pub(crate) async fn run(core: Arc<MemberCore>) {
 /// electing another. So it alternates between silence, long enough for an election, and heartbeats, in case
 /// it is the only possible leader.
 fn yields(trouble: Duration, lease: Duration) -> bool {
-    trouble
-        .checked_sub(lease * 2)
-        .and_then(|lost| lost.as_nanos().checked_div((lease * 3).as_nanos()))
-        .is_some_and(|slot| slot % 2 == 0)
+    let Some(overdue) = trouble.checked_sub(lease * 2) else { return false };
+    let slot = overdue.as_nanos().checked_div((lease * 3).as_nanos());
+    slot.is_some_and(|slot| slot % 2 == 0)
 }
 
 #[cfg(test)]

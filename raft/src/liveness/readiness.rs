@@ -89,12 +89,8 @@ pub(crate) fn unready(core: &MemberCore) -> Option<Unready> {
         unless_lost(Unready::Repairing)
     } else if recent(shared.liveness.quorum.age(shared.read.progress.applied())) || leads_alone(core) {
         // The connection for reads shares its threads with the requests, so it gets more time.
-        if shared
-            .liveness
-            .writes
-            .failed_at(outage)
-            .or_else(|| shared.liveness.reads.failed_at(outage * 2))
-            .is_some()
+        if shared.liveness.writes.failed_at(outage).is_some()
+            || shared.liveness.reads.failed_at(outage * 2).is_some()
         {
             return Some(Unready::OneWayLink);
         }

@@ -1,6 +1,6 @@
 //! Timeouts that follow the measured round trips and fsync times.
 //!
-//! The configured timeouts are lower bounds. They hold while the latency is at most half of `election_min`,
+//! The configured timeouts are lower bounds. They apply while the latency is at most half of `election_min`,
 //! and grow in proportion beyond that. The latency is a median, so one pause does not slow the next failover.
 
 use std::{

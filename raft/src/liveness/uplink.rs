@@ -42,14 +42,10 @@ impl Uplink {
             if let Some(addresses) = core.addresses(leader) {
                 self.since().get_or_insert_with(Instant::now);
                 let to = Destination { member: leader, address: &addresses.peer, purpose };
-                match Box::pin(core.peers.unary(
-                    to,
-                    method::PRE_VOTE,
-                    request.clone(),
-                    core.shared.settings.rpc_timeout(),
-                ))
-                .await
-                {
+                let within = core.shared.settings.rpc_timeout();
+                let response =
+                    Box::pin(core.peers.unary(to, method::PRE_VOTE, request.clone(), within)).await;
+                match response {
                     Ok(_) => *self.since() = None,
                     Err(error) => tracing::debug!(%leader, %error, "failed to call the leader"),
                 }
@@ -79,6 +75,7 @@ pub(crate) async fn run(core: Arc<MemberCore>) {
             _ = leadership.changed() => {}
             _ = watch => {}
         }
-        (*liveness.writes.since(), *liveness.reads.since()) = (None, None);
+        *liveness.writes.since() = None;
+        *liveness.reads.since() = None;
     }
 }

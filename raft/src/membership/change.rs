@@ -1,6 +1,10 @@
 //! Executes membership changes on the leader, and forwards them there from other members.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use model::{MemberId, command, outcome::Class};
@@ -62,23 +66,16 @@ pub(crate) async fn change(core: &Arc<MemberCore>, change: Change, deadline: Ins
     let mut last = None;
     while Instant::now() < deadline {
         let leader = core.shared.liveness.leadership.borrow().leader;
-        let error = match leader {
-            None => ChangeError::NotLeader,
-            Some(member) if member == core.shared.identity.member => {
-                match execute(core, &change, deadline).await {
-                    Ok(()) => return Ok(()),
-                    Err(error) => error,
-                }
-            }
-            Some(member) => match forward_change(core, member, &change, deadline).await {
-                Ok(()) => return Ok(()),
-                Err(error) => error,
-            },
+        let result = match leader {
+            None => Err(ChangeError::NotLeader),
+            Some(member) if member == core.shared.identity.member => execute(core, &change, deadline).await,
+            Some(member) => forward_change(core, member, &change, deadline).await,
         };
-        match error {
-            ChangeError::Refused(reason) => return Err(Error::Refused(reason)),
-            ChangeError::Later(reason) => last = Some(reason),
-            ChangeError::NotLeader => {}
+        match result {
+            Ok(()) => return Ok(()),
+            Err(ChangeError::Refused(reason)) => return Err(Error::Refused(reason)),
+            Err(ChangeError::Later(reason)) => last = Some(reason),
+            Err(ChangeError::NotLeader) => {}
         }
         sleep(RETRY_INTERVAL.min(deadline.saturating_duration_since(Instant::now()))).await;
     }
@@ -100,10 +97,9 @@ async fn forward_change(
         .unary(to, method::CHANGE, request, within)
         .await
         .map_err(|error| ChangeError::Later(error.to_string()))?;
-    from_response(
-        wire::read("change response", response)
-            .map_err(|status| ChangeError::Later(status.message().to_owned()))?,
-    )
+    let response = wire::read("change response", response)
+        .map_err(|status| ChangeError::Later(status.message().to_owned()))?;
+    from_response(response)
 }
 
 fn encode_change(change: &Change, within: Duration) -> ChangeRequest {
@@ -177,7 +173,8 @@ pub(crate) async fn serve_change(core: &Arc<MemberCore>, body: Bytes) -> Result<
     let deadline = Instant::now() + Duration::from_millis(request.within_ms.min(600_000));
     let change = decode_change(request)
         .ok_or_else(|| Status::invalid_argument("unknown kind of membership change"))?;
-    Ok(wire::encode(&to_response(execute(core, &change, deadline).await)))
+    let result = execute(core, &change, deadline).await;
+    Ok(wire::encode(&to_response(result)))
 }
 
 /// Executes a change locally. Fails unless this member is the leader.
@@ -216,7 +213,7 @@ pub(super) struct MembershipView {
     /// Members that responded recently.
     reachable: BTreeSet<u64>,
     /// Each member's matched index.
-    matched: Vec<(u64, u64)>,
+    matched: BTreeMap<u64, u64>,
     last: u64,
 }
 
@@ -254,11 +251,14 @@ impl MembershipView {
     }
 
     fn ensure_member(&self, member: MemberId) -> Result<(), ChangeError> {
-        self.node(member).map(drop).ok_or_else(|| ChangeError::refused(format!("{member} is not a member")))
+        if self.node(member).is_none() {
+            return Err(ChangeError::refused(format!("{member} is not a member")));
+        }
+        Ok(())
     }
 
     fn lag(&self, member: MemberId) -> u64 {
-        let matched = self.matched.iter().find(|(id, _)| *id == member.0).map_or(0, |(_, matched)| *matched);
+        let matched = self.matched.get(&member.0).copied().unwrap_or(0);
         self.last.saturating_sub(matched)
     }
 
@@ -304,9 +304,9 @@ async fn set_address(
 ) -> Result<(), ChangeError> {
     view.ensure_member(member)?;
     match view.stored.nodes().find(|(_, node)| node.addresses.peer == peer) {
-        Some((holder, _)) if *holder == member.0 => return Ok(()),
-        Some((holder, _)) => {
-            return Err(ChangeError::refused(format!("{peer} is the address of member {holder}")));
+        Some((other, _)) if *other == member.0 => return Ok(()),
+        Some((other, _)) => {
+            return Err(ChangeError::refused(format!("{peer} is the address of member {other}")));
         }
         None => {}
     }
@@ -422,8 +422,8 @@ fn departure(view: &MembershipView, member: MemberId, instead: Option<MemberId>)
     ])
 }
 
-/// Takes the remaining steps of a change that this leader or an earlier one has begun. The caller holds the
-/// lock for changes.
+/// Takes the remaining steps of a change that this leader or an earlier one has begun. The caller has locked
+/// `changing`.
 pub(super) async fn finish(core: &Arc<MemberCore>, deadline: Instant) -> Result<(), ChangeError> {
     let view = MembershipView::of(core);
     let voters = view.stored.get_joint_config();
@@ -432,6 +432,7 @@ pub(super) async fn finish(core: &Arc<MemberCore>, deadline: Instant) -> Result<
         return Err(ChangeError::NotLeader);
     }
     if voters.len() > 1 {
+        // An empty change ends the joint configuration.
         raft_change(core, ChangeMembers::AddVoterIds(BTreeSet::new())).await?;
     }
     for (member, _) in view.stored.nodes().filter(|(_, node)| node.leaving) {
@@ -534,13 +535,8 @@ async fn hand_over(
 async fn resign_after(core: Arc<MemberCore>, term: u64, limit: Duration) {
     let mut leadership = core.shared.liveness.leadership.subscribe();
     let own = core.shared.identity.member;
-    if tokio::time::timeout(
-        limit,
-        leadership.wait_for(|current| (current.term, current.leader) != (term, Some(own))),
-    )
-    .await
-    .is_err()
-    {
+    let ended = leadership.wait_for(|current| current.term != term || current.leader != Some(own));
+    if tokio::time::timeout(limit, ended).await.is_err() {
         tracing::warn!(term, "the leadership transfer has failed; stepping down");
         // If Raft has stopped, the task that watches it stops the member.
         raise_vote(&core, LeaderId { term: term + 1, node_id: own.0 }).await.unwrap_or(());
@@ -548,13 +544,9 @@ async fn resign_after(core: Arc<MemberCore>, term: u64, limit: Duration) {
 }
 
 fn best_successor(view: &MembershipView) -> Option<MemberId> {
-    let candidates = view
-        .stored
-        .get_joint_config()
-        .last()?
-        .iter()
-        .map(|id| MemberId(*id))
-        .filter(|id| *id != view.own && view.reachable.contains(&id.0));
+    let voters = view.stored.get_joint_config().last()?;
+    let candidates =
+        voters.iter().map(|id| MemberId(*id)).filter(|id| *id != view.own && view.reachable.contains(&id.0));
     candidates.min_by_key(|id| view.lag(*id))
 }
 
@@ -570,8 +562,9 @@ pub(crate) async fn transfer_leader(
     }
     change(core, Change::Transfer(to), deadline).await?;
     let mut leadership = core.shared.liveness.leadership.subscribe();
-    let changed = leadership.wait_for(|current| {
-        current.leader.is_some() && (to.is_none() && current.leader != before || current.leader == to)
+    let changed = leadership.wait_for(|current| match to {
+        Some(_) => current.leader == to,
+        None => current.leader.is_some() && current.leader != before,
     });
     match timeout_at(deadline, changed).await {
         Ok(_) => Ok(()),

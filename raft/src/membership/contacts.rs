@@ -10,7 +10,11 @@ use tokio::sync::watch;
 const MAX_CONTACTS: usize = 256;
 
 /// A member and its peer address.
-pub(crate) type Contact = (MemberId, String);
+#[derive(Clone, Debug)]
+pub(crate) struct Contact {
+    pub(crate) member: MemberId,
+    pub(crate) address: String,
+}
 
 /// A list that only grows. It is `None` unless a join is in progress.
 #[derive(Debug, Default)]
@@ -29,14 +33,13 @@ impl Contacts {
 
     pub(crate) fn add(&self, member: MemberId, address: &str) {
         self.0.send_if_modified(|contacts| {
-            let Some(contacts) = contacts.as_mut().filter(|contacts| contacts.len() < MAX_CONTACTS) else {
+            let Some(contacts) = contacts else { return false };
+            let is_known = contacts.iter().any(|known| known.member == member && known.address == address);
+            if is_known || contacts.len() >= MAX_CONTACTS {
                 return false;
-            };
-            let new = !contacts.iter().any(|known| (known.0, known.1.as_str()) == (member, address));
-            if new {
-                contacts.push((member, address.to_owned()));
             }
-            new
+            contacts.push(Contact { member, address: address.to_owned() });
+            true
         });
     }
 }

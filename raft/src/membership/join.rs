@@ -75,14 +75,10 @@ pub(crate) async fn join_member(
         version_max: model::version::VERSION,
         ..member
     };
-    let written = core
-        .write(Write::system(command::Command::MemberJoin(command::MemberJoin { member })), deadline)
-        .await?;
-    written
-        .outcome
-        .into_result()
-        .map(|done| MemberId(done.number))
-        .map_err(|refusal| Error::Refused(refusal.message))
+    let command = command::Command::MemberJoin(command::MemberJoin { member });
+    let written = core.write(Write::system(command), deadline).await?;
+    let done = written.outcome.into_result().map_err(|refusal| Error::Refused(refusal.message))?;
+    Ok(MemberId(done.number))
 }
 
 /// Serves a join request: any member checks the token, and the leader adds the learner.
@@ -169,11 +165,13 @@ pub(crate) async fn ask_to_join(
 ) -> Result<(), Error> {
     let contacts = &core.shared.membership.contacts;
     let mut known = contacts.open();
-    token.contacts.iter().for_each(|(member, address)| contacts.add(*member, address));
+    for (member, address) in &token.contacts {
+        contacts.add(*member, address);
+    }
     let attempt = async |contact: Contact, at: Instant| {
         sleep_until(at).await;
-        let result =
-            Box::pin(ask(core, token, &contact, own, deadline.min(Instant::now() + ATTEMPT_TIMEOUT))).await;
+        let until = deadline.min(Instant::now() + ATTEMPT_TIMEOUT);
+        let result = Box::pin(ask(core, token, &contact, own, until)).await;
         (contact, result)
     };
     let mut attempts = FuturesUnordered::new();
@@ -183,9 +181,14 @@ pub(crate) async fn ask_to_join(
         tokio::select! {
             biased;
             Ok(()) = known.changed() => {
-                let new: Vec<Contact> = known.borrow_and_update().iter().flatten().skip(asked).cloned().collect();
+                let new: Vec<Contact> =
+                    known.borrow_and_update().iter().flatten().skip(asked).cloned().collect();
                 asked += new.len();
-                attempts.extend(new.into_iter().filter(|(member, _)| *member != token.member).map(|contact| attempt(contact, Instant::now())));
+                for contact in new {
+                    if contact.member != token.member {
+                        attempts.push(attempt(contact, Instant::now()));
+                    }
+                }
             }
             Some((contact, result)) = attempts.next() => match result {
                 Ok(()) | Err(Error::Refused(_)) => break result,
@@ -198,7 +201,10 @@ pub(crate) async fn ask_to_join(
                 }
             },
             () = sleep_until(deadline) => {
-                break Err(if attempts.is_empty() { Error::Refused(String::from("the join token lists no member to contact")) } else { last });
+                if attempts.is_empty() {
+                    break Err(Error::Refused(String::from("the join token lists no member to contact")));
+                }
+                break Err(last);
             }
         }
     };
@@ -210,7 +216,7 @@ pub(crate) async fn ask_to_join(
 async fn ask(
     core: &MemberCore,
     token: &JoinToken,
-    (member, address): &Contact,
+    Contact { member, address }: &Contact,
     own: &Addresses,
     deadline: Instant,
 ) -> Result<(), Error> {
@@ -238,7 +244,9 @@ async fn ask(
     };
     let response: ChangeResponse =
         wire::read("join response", response).map_err(|status| Error::NotNow(status.message().to_owned()))?;
-    response.members.iter().for_each(|(member, address)| contacts.add(MemberId(*member), address));
+    for (member, address) in &response.members {
+        contacts.add(MemberId(*member), address);
+    }
     from_response(response).map_err(|error| match error {
         ChangeError::NotLeader => Error::NoLeader { retry_after: RETRY_INTERVAL },
         ChangeError::Refused(reason) => Error::Refused(reason),

@@ -43,7 +43,8 @@ pub(crate) async fn log_removal(core: Arc<MemberCore>) {
     if removed.wait_for(|removed| *removed).await.is_ok() {
         tracing::error!(
             member = %core.shared.identity.member,
-            "this member was removed from the Raft group and serves no requests; stop it, and rejoin with a new token and an empty data directory"
+            "this member was removed from the Raft group and serves no requests; stop it, and rejoin with a \
+             new token and an empty data directory"
         );
     }
 }

@@ -41,10 +41,9 @@ impl Removal {
 /// Returns the error for a request from a removed member.
 pub(crate) fn refusal(member: MemberId) -> Status {
     let mut headers = MetadataMap::new();
-    if let (Ok(name), Ok(value)) = (
-        MetadataKey::<Ascii>::from_bytes(REMOVED.as_str().as_bytes()),
-        MetadataValue::try_from(member.to_string()),
-    ) {
+    if let Ok(name) = MetadataKey::<Ascii>::from_bytes(REMOVED.as_str().as_bytes())
+        && let Ok(value) = MetadataValue::try_from(member.to_string())
+    {
         headers.insert(name, value);
     }
     Status::with_metadata(

@@ -5,7 +5,7 @@ use crate::membership::contacts::Contacts;
 /// The membership's part of the member's state. The membership itself is in openraft.
 #[derive(Default)]
 pub(crate) struct MembershipState {
-    /// Held by the leader during a change, so that changes run one at a time.
+    /// Locked by the leader during a change, so that changes run one at a time.
     pub(crate) changing: tokio::sync::Mutex<()>,
     pub(crate) contacts: Contacts,
 }

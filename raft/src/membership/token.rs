@@ -50,6 +50,27 @@ impl JoinToken {
     pub(crate) const fn secret(&self) -> &Bytes {
         &self.secret
     }
+
+    fn parse(text: &str) -> Option<Self> {
+        let encoded = text.trim().strip_prefix(TOKEN_PREFIX)?;
+        let bytes = BASE64.decode(encoded).ok()?;
+        let record = TokenRecord::decode(bytes.as_slice()).ok()?;
+        if record.secret.len() != SECRET_BYTES {
+            return None;
+        }
+        let founding = match &record.founding {
+            Some(founding) => Some(Uuid::from_slice(founding).ok()?),
+            None => None,
+        };
+        let contacts = record.contacts.into_iter().map(|(member, address)| (MemberId(member), address));
+        Some(Self {
+            cluster: Uuid::from_slice(&record.cluster).ok()?,
+            member: MemberId(record.member),
+            founding,
+            contacts: contacts.collect(),
+            secret: record.secret,
+        })
+    }
 }
 
 /// Formats the whole token, including its secret.
@@ -70,22 +91,7 @@ impl FromStr for JoinToken {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
-        let decoded = text.trim().strip_prefix(TOKEN_PREFIX).and_then(|text| BASE64.decode(text).ok());
-        let record = decoded.and_then(|bytes| TokenRecord::decode(bytes.as_slice()).ok());
-        let token = record.and_then(|record| {
-            Some(Self {
-                cluster: Uuid::from_slice(&record.cluster).ok()?,
-                member: MemberId(record.member),
-                founding: record.founding.map(|founding| Uuid::from_slice(&founding)).transpose().ok()?,
-                contacts: record
-                    .contacts
-                    .into_iter()
-                    .map(|(member, address)| (MemberId(member), address))
-                    .collect(),
-                secret: (record.secret.len() == SECRET_BYTES).then_some(record.secret)?,
-            })
-        });
-        token.ok_or_else(|| {
+        Self::parse(text).ok_or_else(|| {
             Error::Refused(String::from(
                 "this is not a join token; create one with `jeroboam member add` on a running member",
             ))

@@ -24,15 +24,9 @@ pub(crate) fn status(core: &MemberCore, view: &dyn View) -> Result<Upgrade, Erro
     let outdated = |member: &&Member| {
         if member.is_invitation() { core.is_member(member.id()) } else { member.version_max < VERSION }
     };
-    Ok(Upgrade {
-        cluster_version: model::meta::cluster_version(view).map_err(Error::storage)?,
-        outdated: member::query::all(view)
-            .map_err(Error::storage)?
-            .iter()
-            .filter(outdated)
-            .map(Member::id)
-            .collect(),
-    })
+    let cluster_version = model::meta::cluster_version(view).map_err(Error::storage)?;
+    let members = member::query::all(view).map_err(Error::storage)?;
+    Ok(Upgrade { cluster_version, outdated: members.iter().filter(outdated).map(Member::id).collect() })
 }
 
 /// Raises the cluster version to [`VERSION`] and returns the previous one.
@@ -62,13 +56,11 @@ pub(crate) async fn finalize(
         // same verdict. So they are rewritten with a command that old programs know. A member that has
         // started meanwhile has a higher incarnation, and wins.
         let members = member::query::all(&*view).map_err(Error::storage)?;
-        for invitation in
-            members.into_iter().filter(|member| member.is_invitation() && member.version_max < VERSION)
-        {
-            write(Command::MemberStarted(MemberStarted {
-                member: Member { version_max: VERSION, ..invitation },
-            }))
-            .await?;
+        for member in members {
+            if member.is_invitation() && member.version_max < VERSION {
+                let member = Member { version_max: VERSION, ..member };
+                write(Command::MemberStarted(MemberStarted { member })).await?;
+            }
         }
     }
     write(Command::RaiseVersion(RaiseVersion { version: VERSION })).await?;

@@ -23,10 +23,16 @@ pub(crate) struct Progress {
     waiting: Mutex<Waiting>,
 }
 
+/// Orders the waiters.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct WaiterKey {
+    index: u64,
+    arrival: u64,
+}
+
 #[derive(Default)]
 struct Waiting {
-    /// Keyed by index, then by arrival.
-    reached: BTreeMap<(u64, u64), Reached>,
+    reached: BTreeMap<WaiterKey, Reached>,
     /// The arrival number of the next waiter.
     next_id: u64,
 }
@@ -52,7 +58,7 @@ impl Progress {
             let mut waiting = self.waiting();
             self.applied.store(index, Ordering::Release);
             let later = match index.checked_add(1) {
-                Some(next) => waiting.reached.split_off(&(next, 0)),
+                Some(next) => waiting.reached.split_off(&WaiterKey { index: next, arrival: 0 }),
                 None => BTreeMap::new(),
             };
             std::mem::replace(&mut waiting.reached, later)
@@ -64,7 +70,7 @@ impl Progress {
 
     /// Calls `reached` with the applied index once `index` is applied, possibly immediately. Returns the
     /// waiter's key if it has to wait.
-    pub(crate) fn when(&self, index: u64, reached: Reached) -> Option<(u64, u64)> {
+    pub(crate) fn when(&self, index: u64, reached: Reached) -> Option<WaiterKey> {
         let mut waiting = self.waiting();
         let applied = self.applied.load(Ordering::Acquire);
         if applied >= index {
@@ -72,7 +78,7 @@ impl Progress {
             reached(applied);
             return None;
         }
-        let key = (index, waiting.next_id);
+        let key = WaiterKey { index, arrival: waiting.next_id };
         waiting.next_id += 1;
         waiting.reached.insert(key, reached);
         Some(key)
@@ -81,13 +87,9 @@ impl Progress {
     /// Waits until `index` is applied. Returns `false` if it never will be. Cancel safe.
     pub(crate) async fn reached(&self, index: u64) -> bool {
         let (sender, receiver) = oneshot::channel();
-        let key = self.when(
-            index,
-            Box::new(move |_| {
-                // The receiver is gone if its deadline has passed.
-                sender.send(()).unwrap_or(());
-            }),
-        );
+        // The receiver is gone if its deadline has passed.
+        let wake = move |_| sender.send(()).unwrap_or(());
+        let key = self.when(index, Box::new(wake));
         let _guard = RemoveOnDrop { progress: self, key };
         receiver.await.is_ok()
     }
@@ -96,7 +98,7 @@ impl Progress {
 /// Removes a cancelled waiter.
 struct RemoveOnDrop<'a> {
     progress: &'a Progress,
-    key: Option<(u64, u64)>,
+    key: Option<WaiterKey>,
 }
 
 impl Drop for RemoveOnDrop<'_> {

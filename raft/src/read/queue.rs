@@ -49,13 +49,15 @@ impl ReadQueue {
     /// Queues a read of the index.
     pub(crate) fn index(&self) -> Result<oneshot::Receiver<Result<u64, Error>>, Error> {
         let (response, receiver) = oneshot::channel();
-        self.push(Waiting::Index(response)).map(|()| receiver)
+        self.push(Waiting::Index(response))?;
+        Ok(receiver)
     }
 
     /// Queues a read of the state.
     pub(crate) fn state(&self) -> Result<oneshot::Receiver<Result<Reading, Error>>, Error> {
         let (response, receiver) = oneshot::channel();
-        self.push(Waiting::State(response)).map(|()| receiver)
+        self.push(Waiting::State(response))?;
+        Ok(receiver)
     }
 
     fn queue(&self) -> MutexGuard<'_, Vec<Waiting>> {

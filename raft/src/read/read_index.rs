@@ -53,8 +53,14 @@ struct LeaderClaim {
     index: u64,
     /// One set of voters, or two during a change.
     voters: Vec<BTreeSet<u64>>,
-    /// The other voters and their addresses.
-    others: Vec<(u64, String)>,
+    /// The other voters.
+    others: Vec<Voter>,
+}
+
+#[derive(Clone, Debug)]
+struct Voter {
+    id: u64,
+    address: String,
 }
 
 impl LeaderClaim {
@@ -69,15 +75,20 @@ impl LeaderClaim {
         let others: BTreeSet<u64> = voters.iter().flatten().copied().filter(|voter| *voter != own).collect();
         let others = others
             .into_iter()
-            .filter_map(|voter| Some((voter, membership.get_node(&voter)?.addresses.peer.clone())))
+            .filter_map(|id| Some(Voter { id, address: membership.get_node(&id)?.addresses.peer.clone() }))
             .collect();
         Some(Self { vote, index: committed.index, voters, others })
     }
 
     /// Returns the members that count as acknowledged before any request is sent.
     fn acks(&self, own: u64, follower: Option<FollowerVote>) -> BTreeSet<u64> {
-        let follows = follower.filter(|follower| follower.vote.leader_id == self.vote.leader_id);
-        follows.map(|follower| follower.member).into_iter().chain([own]).collect()
+        let mut acks = BTreeSet::from([own]);
+        if let Some(follower) = follower
+            && follower.vote.leader_id == self.vote.leader_id
+        {
+            acks.insert(follower.member);
+        }
+        acks
     }
 }
 
@@ -132,21 +143,25 @@ async fn confirmed(
     }
     let rounds = &core.shared.read.rounds;
     let last_quorum = &*rounds.last_quorum() | &acks;
-    let unasked = claim.others.iter().filter(|(voter, _)| !acks.contains(voter));
-    let (first, others): (Vec<_>, Vec<_>) = unasked.partition(|(voter, _)| last_quorum.contains(voter));
+    let unasked = claim.others.iter().filter(|voter| !acks.contains(&voter.id));
+    let (first, others): (Vec<_>, Vec<_>) = unasked.partition(|voter| last_quorum.contains(&voter.id));
     let (sender, mut responses) = mpsc::channel(claim.others.len().max(1));
-    first.into_iter().for_each(|voter| ask(core, claim.vote, voter.clone(), deadline, sender.clone()));
+    for voter in first {
+        ask(core, claim.vote, voter.clone(), deadline, sender.clone());
+    }
     let hedge = (core.shared.liveness.timing.usual_round_trip() * 3).clamp(HEDGE_MIN, HEDGE_MAX);
     if majority(&claim.voters, &last_quorum)
         && await_quorum(claim, &mut acks, &mut responses, Instant::now() + hedge).await
     {
         return true;
     }
-    others.into_iter().for_each(|voter| ask(core, claim.vote, voter.clone(), deadline, sender.clone()));
+    for voter in others {
+        ask(core, claim.vote, voter.clone(), deadline, sender.clone());
+    }
     drop(sender);
     let confirmed = await_quorum(claim, &mut acks, &mut responses, deadline).await;
     *rounds.last_quorum() = acks;
-    rounds.idle_streams().retain(|voter, _| claim.others.iter().any(|(other, _)| other == voter));
+    rounds.idle_streams().retain(|voter, _| claim.others.iter().any(|other| other.id == *voter));
     confirmed
 }
 
@@ -169,7 +184,7 @@ async fn await_quorum(
 fn ask(
     core: &MemberCore,
     vote: Vote,
-    (voter, address): (u64, String),
+    Voter { id: voter, address }: Voter,
     deadline: Instant,
     acks: mpsc::Sender<u64>,
 ) {

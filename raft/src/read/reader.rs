@@ -92,13 +92,11 @@ async fn local_round(core: &Arc<MemberCore>) -> Option<u64> {
 async fn remote_round(core: &MemberCore, leader: MemberId, idle: &mut Option<RpcStream>) -> Option<u64> {
     // Read the vote after taking the reads, so that it counts for all of them. Without a vote, the leader
     // asks the other voters.
-    let vote = core
-        .shared
-        .store
-        .log
-        .vote()
-        .filter(|_| core.shared.store.repair.trusts_vote())
-        .and_then(|bytes| codec::decode("vote", bytes).ok());
+    let store = &core.shared.store;
+    let vote = match store.log.vote() {
+        Some(bytes) if store.repair.trusts_vote() => codec::decode("vote", bytes).ok(),
+        _ => None,
+    };
     let request = wire::encode(&ReadIndexRequest { vote });
     let (stream, ReadIndexResponse { index }) = match idle.take() {
         Some(stream) => stream.ask(request).await?,
@@ -108,14 +106,8 @@ async fn remote_round(core: &MemberCore, leader: MemberId, idle: &mut Option<Rpc
                 address: &core.addresses(leader)?.peer,
                 purpose: Purpose::Read,
             };
-            Box::pin(RpcStream::open(
-                &core.peers,
-                to,
-                method::READ_INDEX,
-                request,
-                core.shared.settings.rpc_timeout(),
-            ))
-            .await?
+            let within = core.shared.settings.rpc_timeout();
+            Box::pin(RpcStream::open(&core.peers, to, method::READ_INDEX, request, within)).await?
         }
     };
     *idle = Some(stream);

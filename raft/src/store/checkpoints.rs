@@ -39,6 +39,13 @@ impl Checkpoints {
         self.reached.notify_one();
     }
 
+    /// Returns the digest of the checkpoint at this log index, if it is still kept.
+    pub(super) fn digest_at(&self, index: u64) -> Option<Bytes> {
+        let state = self.state();
+        let (_, digest) = state.digests.iter().find(|(at, _)| *at == index)?;
+        Some(digest.clone())
+    }
+
     pub(crate) fn mismatched(&self) -> BTreeSet<MemberId> {
         self.state().mismatched.clone()
     }

@@ -44,13 +44,11 @@ async fn reclaim(core: &MemberCore) -> Result<(), Error> {
     }
     purge(core, true, shared.settings.keep_entries.min(KEEP_WHEN_LOW)).await?;
     // A compaction copies the remaining entries, so it waits until the purge has taken effect.
-    if shared
-        .store
-        .log
-        .purged()
-        .is_some_and(|purged| shared.store.log.last_index().saturating_sub(purged.index) <= KEEP_WHEN_LOW * 2)
+    let log = &shared.store.log;
+    if let Some(purged) = log.purged()
+        && log.last_index().saturating_sub(purged.index) <= KEEP_WHEN_LOW * 2
     {
-        shared.store.log.compact().await.map_err(Error::storage)?;
+        log.compact().await.map_err(Error::storage)?;
     }
     Ok(())
 }
@@ -71,11 +69,12 @@ pub(super) async fn purge(core: &MemberCore, force: bool, keep: u64) -> Result<(
     let in_entries = |proposals: u64| {
         if bundled == 0 { proposals } else { proposals.saturating_mul(entries).div_ceil(entries + bundled) }
     };
-    let is_due =
-        applied >= before.saturating_add(if force { 1 } else { in_entries(shared.settings.purge_step) });
+    let least = if force { 1 } else { in_entries(shared.settings.purge_step) };
+    let is_due = applied >= before.saturating_add(least);
     // A few entries say little about the size of those before them.
-    let [step, keep] = [shared.settings.purge_step, keep]
-        .map(|proposals| if is_due && !force { in_entries(proposals) } else { proposals });
+    let scaled = |proposals: u64| if is_due && !force { in_entries(proposals) } else { proposals };
+    let step = if force { 1 } else { scaled(shared.settings.purge_step) };
+    let keep = scaled(keep);
     if is_due {
         shared.store.bundled.store(0, Ordering::Relaxed);
         // Building flushes the state, which can be slow. The timeout keeps a hung disk from blocking this
@@ -88,7 +87,7 @@ pub(super) async fn purge(core: &MemberCore, force: bool, keep: u64) -> Result<(
     let durable = index_of(metrics.snapshot.as_ref()).min(flushed).min(shared.read.progress.applied());
     let target = durable.saturating_sub(keep);
     let purged = index_of(metrics.purged.as_ref());
-    if target >= purged.saturating_add(if force { 1 } else { step }) {
+    if target >= purged.saturating_add(step) {
         tracing::info!(purged, target, durable, "purging old log entries");
         core.raft.trigger().purge_log(target).await.map_err(fatal)?;
     }

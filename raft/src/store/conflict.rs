@@ -51,7 +51,11 @@ pub(crate) fn check_snapshot(
     history: &LeaderHistory,
 ) -> Result<(), Status> {
     check(shared, leader, |committed| {
-        Ok(history.excludes(committed) || last.map_or(Ok(false), |last| differs(shared, committed, last))?)
+        if history.excludes(committed) {
+            return Ok(true);
+        }
+        let Some(last) = last else { return Ok(false) };
+        differs(shared, committed, last)
     })
 }
 
@@ -73,28 +77,26 @@ fn check(
         }
         let member = leader.leader_id.node_id;
         let term = leader.leader_id.term;
-        declare(
-            shared,
-            &format!(
-                "member {member} leads term {term} without entry {}, which is committed here",
-                committed.index
-            ),
-        );
+        let index = committed.index;
+        let reason =
+            format!("member {member} leads term {term} without entry {index}, which is committed here");
+        declare(shared, &reason);
     }
     Err(Status::failed_precondition(Unready::Conflict.as_str()))
 }
 
 /// Whether a log with the entry `theirs` cannot hold this member's `committed` one.
 fn differs(shared: &Shared, committed: LogId, theirs: LogId) -> Result<bool, Error> {
-    if theirs.leader_id == committed.leader_id
-        || theirs.index >= committed.index
-        || contradicts(committed, theirs)
-    {
-        return Ok(contradicts(committed, theirs));
+    if contradicts(committed, theirs) {
+        return Ok(true);
+    }
+    if theirs.leader_id == committed.leader_id || theirs.index >= committed.index {
+        return Ok(false);
     }
     let own = shared.store.log.present(theirs.index..theirs.index + 1, 1).map_err(Error::storage)?.pop();
     // A purged entry cannot be compared. The leader goes on to later ones.
-    own.map_or(Ok(false), |(_, bytes)| Ok(decode_entry(bytes).map_err(Error::storage)?.log_id != theirs))
+    let Some((_, bytes)) = own else { return Ok(false) };
+    Ok(decode_entry(bytes).map_err(Error::storage)?.log_id != theirs)
 }
 
 /// Takes this member out of Raft, now and at every later start.

@@ -32,15 +32,7 @@ const ATTEMPTS: u32 = 8;
 /// Responds to another member's request for a digest.
 pub(crate) fn serve(core: &MemberCore, body: Bytes) -> Result<Bytes, Status> {
     let wire::DigestRequest { index } = wire::read("digest request", body)?;
-    let digest = core
-        .shared
-        .store
-        .checkpoints
-        .state()
-        .digests
-        .iter()
-        .find(|(at, _)| *at == index)
-        .map(|(_, digest)| digest.clone());
+    let digest = core.shared.store.checkpoints.digest_at(index);
     Ok(wire::encode(&wire::DigestResponse { digest }))
 }
 
@@ -74,7 +66,7 @@ async fn compare(core: &MemberCore, index: u64, own: &Bytes) {
     let membership = || core.raft.server_metrics().borrow_watched().membership_config.clone();
     let mut unknown: BTreeSet<u64> =
         membership().nodes().map(|(id, _)| *id).filter(|id| *id != shared.identity.member.0).collect();
-    let mut holders: BTreeMap<Bytes, BTreeSet<u64>> = BTreeMap::new();
+    let mut members_by_digest: BTreeMap<Bytes, BTreeSet<u64>> = BTreeMap::new();
     for attempt in 0..ATTEMPTS {
         if unknown.is_empty() {
             return;
@@ -95,11 +87,10 @@ async fn compare(core: &MemberCore, index: u64, own: &Bytes) {
                 "state digest mismatch: this member and the other hold different data"
             );
             state.mismatched.insert(MemberId(member));
-            holders.entry(digest).or_default().insert(member);
+            members_by_digest.entry(digest).or_default().insert(member);
         }
-        if let Some(quorum) =
-            holders.values().find(|holders| majority(membership().get_joint_config(), holders))
-        {
+        let is_quorum = |members: &&BTreeSet<u64>| majority(membership().get_joint_config(), members);
+        if let Some(quorum) = members_by_digest.values().find(is_quorum) {
             let reason =
                 format!("its state at entry {index} differs from the one that members {quorum:?} agree on");
             if let Err(error) = shared.store.directory().fence(&reason) {
@@ -119,9 +110,7 @@ async fn compare(core: &MemberCore, index: u64, own: &Bytes) {
 async fn ask(core: &MemberCore, member: MemberId, index: u64) -> Option<Bytes> {
     let to = Destination { member, address: &core.addresses(member)?.peer, purpose: Purpose::General };
     let request = wire::encode(&wire::DigestRequest { index });
-    let response =
-        Box::pin(core.peers.unary(to, method::DIGEST, request, core.shared.settings.rpc_timeout()))
-            .await
-            .ok()?;
+    let within = core.shared.settings.rpc_timeout();
+    let response = Box::pin(core.peers.unary(to, method::DIGEST, request, within)).await.ok()?;
     wire::read::<wire::DigestResponse>("digest response", response).ok()?.digest
 }

@@ -61,11 +61,8 @@ impl LogStore {
     }
 
     fn vote(&self) -> io::Result<Option<Vote>> {
-        self.log
-            .vote()
-            .map(|bytes| codec::decode::<VoteRecord>("vote", bytes).map(Into::into))
-            .transpose()
-            .map_err(Into::into)
+        let Some(bytes) = self.log.vote() else { return Ok(None) };
+        Ok(Some(codec::decode::<VoteRecord>("vote", bytes)?.into()))
     }
 }
 
@@ -90,7 +87,8 @@ pub(crate) fn mark(id: LogId) -> Mark {
 }
 
 pub(crate) fn decode_mark(mark: Option<Mark>) -> io::Result<Option<LogId>> {
-    mark.map(|mark| decode_log_id(&mark.id)).transpose().map_err(Into::into)
+    let Some(mark) = mark else { return Ok(None) };
+    Ok(Some(decode_log_id(&mark.id)?))
 }
 
 /// Returns the id of the last entry, or of the last purged one if the log is empty.

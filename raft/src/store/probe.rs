@@ -125,15 +125,15 @@ impl<'a> Prober<'a> {
                 each(report);
                 false
             };
-            let reports =
-                self.ask(Instant::now() + self.core.shared.settings.rpc_timeout(), never_enough).await?;
+            let deadline = Instant::now() + self.core.shared.settings.rpc_timeout();
+            let reports = self.ask(deadline, never_enough).await?;
             let reported = reports
                 .values()
                 .filter_map(|report| decode_membership(report.details.membership.as_deref()).ok());
-            match reported
+            let newest = reported
                 .filter(|reported| reported.log_id() > self.membership.log_id())
-                .max_by_key(|reported| *reported.log_id())
-            {
+                .max_by_key(|reported| *reported.log_id());
+            match newest {
                 Some(newer) => self.membership = Arc::new(newer),
                 None => return Ok(reports),
             }

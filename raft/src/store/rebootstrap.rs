@@ -44,7 +44,8 @@ pub(crate) fn detect(core: &MemberCore, from: MemberId) -> bool {
         return false;
     }
     // Only a group that has never assigned a second member id can have no former member that still calls.
-    if !shared.store.state.view().is_ok_and(|view| Meta::read(&*view).is_ok_and(|meta| meta.members <= 1)) {
+    let Ok(view) = shared.store.state.view() else { return false };
+    if !Meta::read(&*view).is_ok_and(|meta| meta.members <= 1) {
         return false;
     }
     let reason = format!(
@@ -53,9 +54,8 @@ pub(crate) fn detect(core: &MemberCore, from: MemberId) -> bool {
          member, empty this directory, and join with a token from `jeroboam member add` instead of \
          bootstrapping. For a new Raft group, stop the old members first and empty this directory"
     );
-    if let Err(error) =
-        shared.store.directory().mark_for_repair(&Repair { reason: reason.clone(), certain: true })
-    {
+    let repair = Repair { reason: reason.clone(), certain: true };
+    if let Err(error) = shared.store.directory().mark_for_repair(&repair) {
         tracing::error!(%error, "failed to mark the data directory");
     }
     shared.fail(&reason);

@@ -160,7 +160,7 @@ async fn find_floor(core: &MemberCore, known_loss: bool) -> Result<Floor, Error>
         let mut reports = prober.round(|_| ()).await?;
         // A member that has not finished its own check cannot say whether it is intact.
         reports.retain(|_, report| !report.details.checking);
-        match judge((own.0, known_loss), prober.membership.get_joint_config(), &reports) {
+        match judge(own.0, known_loss, prober.membership.get_joint_config(), &reports) {
             Verdict::Bounded(floor) => return Ok(floor),
             Verdict::Unbounded => note_loss(core, own, Some(Loss::Quorum)),
             Verdict::Incomplete if Instant::now() >= reminder => {
@@ -187,7 +187,7 @@ async fn find_floor(core: &MemberCore, known_loss: bool) -> Result<Floor, Error>
 /// the highest vote must be among the reports, because it alone knows of acknowledgements that it is still
 /// collecting. Failing that, reports from all voters suffice, unless the damaged ones form a quorum. Copied
 /// directories without a known loss may form one: that is how a Raft group is moved.
-fn judge((own, known_loss): (u64, bool), voters: &[BTreeSet<u64>], reports: &Reports) -> Verdict {
+fn judge(own: u64, known_loss: bool, voters: &[BTreeSet<u64>], reports: &Reports) -> Verdict {
     let vote = reports.values().map(|report| report.position.vote.leader_id).max();
     let last = reports.values().filter_map(|report| report.position.last).max();
     let heard = |member: u64| member == own || reports.contains_key(&member);
@@ -239,7 +239,7 @@ mod tests {
             };
             (peer, Report { position, details })
         });
-        match judge((1, own == Damaged), &[(1..=size).collect()], &reports.collect()) {
+        match judge(1, own == Damaged, &[(1..=size).collect()], &reports.collect()) {
             Verdict::Bounded(floor) => Ok(index_of(floor.last.as_ref())),
             other => Err(other),
         }

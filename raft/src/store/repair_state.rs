@@ -48,7 +48,13 @@ impl RepairState {
 
     /// Moves to another phase. Only an operator ends a conflict.
     pub(super) fn advance(&self, next: Phase) {
-        self.0.send_if_modified(|phase| *phase != Phase::Conflict && std::mem::replace(phase, next) != next);
+        self.0.send_if_modified(|phase| {
+            if *phase == Phase::Conflict || *phase == next {
+                return false;
+            }
+            *phase = next;
+            true
+        });
     }
 
     pub(crate) fn is_intact(&self) -> bool {

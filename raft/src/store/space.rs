@@ -47,7 +47,8 @@ impl SpaceAlarm {
         *self.measurement.lock().unwrap_or_else(PoisonError::into_inner) = Some((space, reserve));
         let was_low = self.is_low();
         // The margin keeps the alarm from flapping.
-        let low = space.available < if was_low { reserve + reserve / 8 } else { reserve };
+        let needed = if was_low { reserve + reserve / 8 } else { reserve };
+        let low = space.available < needed;
         self.low.store(low, Ordering::Relaxed);
         match (was_low, low) {
             (false, true) => {
@@ -103,7 +104,7 @@ impl SpaceAlarm {
         let reports = self.reports();
         let voters =
             reports.followers.iter().filter(|(member, _)| reports.voters.contains(member)).map(|(_, at)| at);
-        self.is_low() && !reports.learner || voters.chain(&reports.leader).any(|at| at.elapsed() < REPORT)
+        (self.is_low() && !reports.learner) || voters.chain(&reports.leader).any(|at| at.elapsed() < REPORT)
     }
 }
 

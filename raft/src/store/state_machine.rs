@@ -116,9 +116,11 @@ impl StateMachine {
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
         let before = batch.applied.log_id.replace(log_id.into()).map(LogId::from);
-        batch.leader_changes.extend(
-            before.filter(|before| before.leader_id != log_id.leader_id).map(|before| (before, log_id)),
-        );
+        if let Some(before) = before
+            && before.leader_id != log_id.leader_id
+        {
+            batch.leader_changes.push((before, log_id));
+        }
         batch.entries += 1;
         match entry.payload {
             Payload::Blank => {}
@@ -162,13 +164,14 @@ impl StateMachine {
             shared.fatal.set(format!("entry {index} cannot be applied: {fault}"));
             io::Error::other(fault)
         })?;
-        match committed.last_mut().filter(|last| last.changes.len() < NOTIFICATION_CHANGES) {
-            _ if changes.is_empty() => {}
-            Some(last) => {
-                last.index = index;
-                last.changes.extend(changes);
+        if !changes.is_empty() {
+            match committed.last_mut() {
+                Some(last) if last.changes.len() < NOTIFICATION_CHANGES => {
+                    last.index = index;
+                    last.changes.extend(changes);
+                }
+                _ => committed.push(Committed { index, changes, everything: false }),
             }
-            None => committed.push(Committed { index, changes, everything: false }),
         }
         batch.bundled += proposals - 1;
         Ok(())
@@ -222,8 +225,14 @@ impl StateMachine {
         }
         let mark = self.shared.store.state.membership();
         let mut history = LeaderHistory::decode_mark(mark.as_deref())?;
-        leader_changes.into_iter().for_each(|(before, after)| history.push(before, after));
-        Ok(Some(history.encode_mark(&membership.map_or_else(|| decode_membership(mark.as_deref()), Ok)?)))
+        for (before, after) in leader_changes {
+            history.push(before, after);
+        }
+        let membership = match membership {
+            Some(membership) => membership,
+            None => decode_membership(mark.as_deref())?,
+        };
+        Ok(Some(history.encode_mark(&membership)))
     }
 
     /// Copies a snapshot from another store, as if it had been received.
@@ -255,8 +264,8 @@ impl StateMachine {
             self.apply_entry(&mut batch, entry)?;
             let checkpoint = period(&batch) != before;
             batch.responders.extend(responder);
-            if checkpoint || batch.entries + batch.bundled >= BATCH || batch.transaction.size() >= BATCH_BYTES
-            {
+            let is_full = batch.entries + batch.bundled >= BATCH || batch.transaction.size() >= BATCH_BYTES;
+            if checkpoint || is_full {
                 let full = std::mem::replace(&mut batch, self.begin());
                 self.commit(full)?;
                 if checkpoint {

@@ -109,12 +109,15 @@ async fn survey(core: &MemberCore) -> Result<(), Error> {
             .filter(|(_, report)| report.position.last < committed)
             .map(|(id, _)| *id)
             .collect();
-        lacking.extend((Position::read(shared)?.last < committed).then_some(own.0));
-        let heard_holder = prober
+        if Position::read(shared)?.last < committed {
+            lacking.insert(own.0);
+        }
+        let some_voter_has_it = prober
             .membership
             .voter_ids()
             .any(|voter| (voter == own.0 || reports.contains_key(&voter)) && !lacking.contains(&voter));
-        if !heard_holder && !lacking.is_empty() && majority(prober.membership.get_joint_config(), &lacking) {
+        let quorum_lacks_it = !lacking.is_empty() && majority(prober.membership.get_joint_config(), &lacking);
+        if quorum_lacks_it && !some_voter_has_it {
             note_loss(core, own, Some(Loss::Quorum));
         }
         sleep(shared.settings.election_min).await;

@@ -144,18 +144,17 @@ impl Peers {
     pub(crate) fn new(parts: PeersParts) -> Self {
         let PeersParts { platform, tls, cluster, member, advertised, connect_within, max_message } = parts;
         let removal = Removal::new(member);
-        let (founding, open, addresses) = Default::default();
         Self {
             platform,
             tls,
             cluster,
-            founding,
+            founding: OnceLock::new(),
             member,
             advertised,
             connect_within,
             max_message,
-            open,
-            addresses,
+            open: Mutex::default(),
+            addresses: Mutex::default(),
             removal,
         }
     }
@@ -171,8 +170,8 @@ impl Peers {
         // No member has this id, so the certificate or the refusal names the right one.
         let nobody = MemberId(0);
         if self.tls.is_some() {
-            let (group, member) =
-                tls::presented_member(&connect::open(self.target(nobody, address.into())).await.err()?)?;
+            let error = connect::open(self.target(nobody, address.into())).await.err()?;
+            let (group, member) = tls::presented_member(&error)?;
             return Some(if group == self.cluster {
                 Occupant::Member(member)
             } else {
@@ -182,10 +181,11 @@ impl Peers {
         let to = Destination { member: nobody, address, purpose: Purpose::General };
         let refusal =
             self.unary(to, method::JOIN, Bytes::new(), self.connect_within).await.err()?.to_string();
-        match refusal.rsplit_once(WRONG_GROUP) {
-            Some((_, group)) => group.parse().ok().map(Occupant::OtherGroup),
-            None => refusal.rsplit_once(WRONG_RECIPIENT)?.1.parse().ok().map(MemberId).map(Occupant::Member),
+        if let Some((_, group)) = refusal.rsplit_once(WRONG_GROUP) {
+            return Some(Occupant::OtherGroup(group.parse().ok()?));
         }
+        let (_, member) = refusal.rsplit_once(WRONG_RECIPIENT)?;
+        Some(Occupant::Member(MemberId(member.parse().ok()?)))
     }
 
     fn target(&self, member: MemberId, address: Arc<str>) -> Target {
@@ -256,8 +256,8 @@ impl Peers {
         let mut request = Request::new(message);
         let headers = request.metadata_mut();
         let mut set = |name: &HeaderName, value: &str| {
-            if let (Ok(name), Ok(value)) =
-                (MetadataKey::<Ascii>::from_bytes(name.as_str().as_bytes()), MetadataValue::try_from(value))
+            if let Ok(name) = MetadataKey::<Ascii>::from_bytes(name.as_str().as_bytes())
+                && let Ok(value) = MetadataValue::try_from(value)
             {
                 headers.insert(name, value);
             }

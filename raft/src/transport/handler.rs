@@ -17,7 +17,7 @@ pub type ByteStream<E> = BoxStream<'static, Result<Bytes, E>>;
 pub struct Refused {
     /// The error message.
     pub reason: String,
-    /// Whether a retry may succeed, for example after a leader change or once a lease is held.
+    /// Whether a retry may succeed, for example after a leader change or once a lease is granted.
     pub retryable: bool,
 }
 

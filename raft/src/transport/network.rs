@@ -8,7 +8,6 @@ use std::{future::Future, io, sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures::{
     Stream, StreamExt,
-    future::OptionFuture,
     stream::{self, BoxStream},
 };
 use model::MemberId;
@@ -136,19 +135,14 @@ impl Connection {
         request.clock = Some(self.shared.write.clock.reading()).filter(|clock| clock.running);
         let request = wire::encode(&request);
         let began = Instant::now();
-        let (exchange, opened) = match self
-            .heartbeats
-            .take()
-            .filter(|(_, opened)| opened.elapsed() < HEARTBEAT_STREAM_LIFE)
-        {
+        let reusable = self.heartbeats.take().filter(|(_, opened)| opened.elapsed() < HEARTBEAT_STREAM_LIFE);
+        let (exchange, opened) = match reusable {
             Some((stream, opened)) => (stream.ask(request).await, opened),
             None => {
                 let within = self.shared.settings.rpc_timeout();
-                (
-                    RpcStream::open(&self.peers, self.destination(), method::APPEND_STREAM, request, within)
-                        .await,
-                    began,
-                )
+                let to = self.destination();
+                let exchange = RpcStream::open(&self.peers, to, method::APPEND_STREAM, request, within).await;
+                (exchange, began)
             }
         };
         let (stream, response) = exchange
@@ -211,8 +205,10 @@ impl RaftNetworkV2<Types> for Connection {
                 self.address = address;
             }
             if self.purpose == Purpose::Heartbeat {
-                let response =
-                    OptionFuture::from(input.next().await.map(|request| self.heartbeat(request))).await;
+                let response = match input.next().await {
+                    Some(request) => Some(self.heartbeat(request).await),
+                    None => None,
+                };
                 return Ok(stream::iter(response).boxed() as BoxStream<'s, _>);
             }
             let shared = self.shared.clone();
@@ -232,12 +228,10 @@ impl RaftNetworkV2<Types> for Connection {
             let to = self.to;
             let responses = responses.map(move |response| match response {
                 Ok(bytes) => self.append_result(read("append response", bytes)?),
-                Err(status) => Err(NetworkError::from_string(format!(
-                    "member {to}: {}: {}",
-                    status.code(),
-                    status.message()
-                ))
-                .into()),
+                Err(status) => {
+                    let reason = format!("member {to}: {}: {}", status.code(), status.message());
+                    Err(NetworkError::from_string(reason).into())
+                }
             });
             let responses: BoxStream<'s, _> = responses.boxed();
             Ok(responses)

@@ -102,9 +102,11 @@ pub(crate) async fn pre_vote(core: &MemberCore, from: MemberId, body: Bytes) -> 
     let is_probe = request.probe;
     let loss = request.loss();
     core.shared.write.clock.compare(request.clock);
-    let mut response =
-        wire::VoteResponse::from(election::pre_vote(core, &request.into()).await.map_err(fatal)?);
-    response.probe = is_probe.then(|| probe::serve(core, from, loss)).transpose().map_err(fatal)?;
+    let response = election::pre_vote(core, &request.into()).await.map_err(fatal)?;
+    let mut response = wire::VoteResponse::from(response);
+    if is_probe {
+        response.probe = Some(probe::serve(core, from, loss).map_err(fatal)?);
+    }
     response.clock = Some(core.shared.write.clock.reading());
     Ok(wire::encode(&response))
 }

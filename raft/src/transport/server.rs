@@ -135,9 +135,11 @@ impl ConnectionService {
         let from = text(&FROM).and_then(|id| id.parse().ok()).map(MemberId);
         if text(&CLUSTER).and_then(|id| Uuid::parse_str(id).ok()) != Some(server.cluster) {
             // Without certificates, a second bootstrap generates a new group id.
-            if let (None, Some("1"), Some(from), Some(core)) =
-                (&server.tls, text(&TO), from, server.core.upgrade())
+            if server.tls.is_none()
+                && text(&TO) == Some("1")
                 && is_raft(path)
+                && let Some(from) = from
+                && let Some(core) = server.core.upgrade()
             {
                 rebootstrap::detect(&core, from);
             }
@@ -149,19 +151,18 @@ impl ConnectionService {
         let from = from
             .filter(|from| *from != server.member)
             .ok_or_else(|| Status::invalid_argument("the request names no valid sender"))?;
-        if server.tls.is_some()
-            && !self
-                .certificate
-                .as_ref()
-                .is_some_and(|certificate| tls::is_for(certificate, server.cluster, from))
-        {
+        let is_senders = |certificate| tls::is_for(certificate, server.cluster, from);
+        if server.tls.is_some() && !self.certificate.as_ref().is_some_and(is_senders) {
             return Err(Status::unauthenticated(format!(
                 "the client certificate was not issued for member {from}"
             )));
         }
         let Some(core) = server.core.upgrade() else { return Ok(from) };
         let founding = text(&FOUNDING).and_then(|id| Uuid::parse_str(id).ok());
-        if founding.zip(core.peers.founding().get()).is_some_and(|(theirs, own)| theirs != *own) {
+        if let Some(theirs) = founding
+            && let Some(own) = core.peers.founding().get()
+            && theirs != *own
+        {
             return Err(rebootstrap::refuse_other_group(&core, from, is_raft(path)));
         }
         if let Some(address) = text(&ADDRESS) {

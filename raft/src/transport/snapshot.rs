@@ -164,7 +164,8 @@ fn higher_vote(core: &MemberCore, vote: Vote) -> Option<Vote> {
 }
 
 async fn next(messages: &mut Streaming<Bytes>) -> Result<Option<SnapshotPart>, Status> {
-    messages.next().await.transpose()?.map(|bytes| wire::read("snapshot part", bytes)).transpose()
+    let Some(message) = messages.next().await else { return Ok(None) };
+    wire::read("snapshot part", message?).map(Some)
 }
 
 async fn write(incoming: &mut Incoming, chunk: SnapshotChunk) -> Result<(), Status> {

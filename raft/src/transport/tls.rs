@@ -157,7 +157,9 @@ pub(crate) fn presented_member(error: &std::io::Error) -> Option<(Uuid, MemberId
         return None;
     };
     presented.iter().find_map(|name| {
-        let (member, rest) = name.split_once("member-")?.1.split_once('.')?;
-        Some((rest.get(..uuid::fmt::Hyphenated::LENGTH)?.parse().ok()?, MemberId(member.parse().ok()?)))
+        let (_, name) = name.split_once("member-")?;
+        let (member, rest) = name.split_once('.')?;
+        let group = rest.get(..uuid::fmt::Hyphenated::LENGTH)?;
+        Some((group.parse().ok()?, MemberId(member.parse().ok()?)))
     })
 }

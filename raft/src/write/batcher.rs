@@ -47,9 +47,8 @@ impl Queue {
 pub(crate) fn run(core: Arc<MemberCore>) -> impl Future<Output = ()> {
     let receiver = core.shared.write.queue.receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
     async move {
-        let Some(mut batcher) = receiver.map(|receiver| Batcher::new(receiver, &core.shared.settings)) else {
-            return;
-        };
+        let Some(receiver) = receiver else { return };
+        let mut batcher = Batcher::new(receiver, &core.shared.settings);
         let mut may_bundle = false;
         while let Some((batch, round)) = batcher.next().await {
             may_bundle = may_bundle || (batch.len() > 1 && knows_bundles(&core));
@@ -63,9 +62,9 @@ pub(crate) fn run(core: Arc<MemberCore>) -> impl Future<Output = ()> {
                 let command = take_command(at_ms, &mut proposals);
                 let round = round.clone();
                 let responder = ProposalResponder::new(move |rejection| {
-                    proposals.iter().for_each(|proposal| {
-                        proposal.proposer.completed(proposal.origin.sequence, rejection)
-                    });
+                    for proposal in &proposals {
+                        proposal.proposer.completed(proposal.origin.sequence, rejection);
+                    }
                     drop(round);
                 });
                 if core.raft.client_write_ff(command, Some(responder)).await.is_err() {
@@ -80,9 +79,8 @@ pub(crate) fn run(core: Arc<MemberCore>) -> impl Future<Output = ()> {
 /// Whether the applied state allows bundles. Any new entry follows that state in the log, and the cluster
 /// version is never lowered.
 fn knows_bundles(core: &MemberCore) -> bool {
-    let version =
-        core.shared.store.state.view().ok().and_then(|view| model::meta::cluster_version(&*view).ok());
-    version.is_some_and(|version| Gate::Bundles.is_open(version))
+    let Ok(view) = core.shared.store.state.view() else { return false };
+    model::meta::cluster_version(&*view).is_ok_and(|version| Gate::Bundles.is_open(version))
 }
 
 /// Moves the proposals' payloads into one entry.
@@ -144,7 +142,9 @@ impl<T> Batcher<T> {
             tokio::select! {
                 // The end comes first, so that a writer that has already returned is not counted twice.
                 biased;
-                _ = &mut self.round_end, if matches!(self.round, Round::InFlight { .. }) => self.end_round(batch.len()),
+                _ = &mut self.round_end, if matches!(self.round, Round::InFlight { .. }) => {
+                    self.end_round(batch.len());
+                }
                 received = self.queue.recv_many(&mut batch, RECEIVE) => {
                     if received == 0 {
                         return None;
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_round_that_hangs_holds_nothing_beyond_the_delay_or_a_full_batch() {
+    async fn a_round_that_hangs_delays_nothing_beyond_the_delay_or_a_full_batch() {
         assert_eq!(batches(&[0, 1, 9, 20, 21, 22, 23], 60_000).await, [(0, 1), (11, 2), (23, 4)]);
     }
 }

@@ -161,12 +161,13 @@ impl Dispatcher {
         }
         self.backoff_until = None;
         match &self.link {
-            Link::None | Link::Opening { .. } => {
-                if matches!(self.link, Link::None) && self.leadership.borrow().leader.is_some() {
+            Link::None => {
+                if self.leadership.borrow().leader.is_some() {
                     self.relink();
                 }
                 Ok(())
             }
+            Link::Opening { .. } => Ok(()),
             Link::Own => self.send_to_own(),
             Link::Stream { .. } => {
                 self.send_over_stream();
@@ -200,12 +201,8 @@ impl Dispatcher {
                     footprint: write.footprint,
                 })
                 .collect();
-            drop(
-                permit.send(wire::encode(&ForwardRequest {
-                    incarnation: self.shared().incarnation(),
-                    commands,
-                })),
-            );
+            let request = ForwardRequest { incarnation: self.shared().incarnation(), commands };
+            drop(permit.send(wire::encode(&request)));
             model::fault_point!("raft::forward::sent", self.broken("it was cut"));
         }
     }

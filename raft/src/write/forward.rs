@@ -107,11 +107,13 @@ async fn receive(
             return Err(Status::unavailable(format!("member {from} is leaving the Raft group")));
         }
         let ForwardRequest { incarnation, commands } = wire::read("forward request", message?)?;
-        let commands = commands
-            .into_iter()
+        let to_outgoing = |command: wire::ForwardCommand| Outgoing {
+            sequence: command.sequence,
             // A slice would pin the connection's whole read buffer as long as the entry is kept.
-            .map(|command| Outgoing { sequence: command.sequence, payload: Bytes::copy_from_slice(&command.payload), footprint: command.footprint })
-            .collect();
+            payload: Bytes::copy_from_slice(&command.payload),
+            footprint: command.footprint,
+        };
+        let commands = commands.into_iter().map(to_outgoing).collect();
         let author = Author { member: from.0, incarnation };
         proposer::propose(core, author, commands, &proposer)
             .map_err(|error| Status::unavailable(error.to_string()))?;

@@ -31,6 +31,12 @@ use crate::{
     },
 };
 
+/// An encoded proposal without its origin.
+struct Encoded {
+    bytes: Vec<u8>,
+    footprint: Footprint,
+}
+
 impl MemberCore {
     /// Encodes the command at once, so that the future does not hold it.
     pub(crate) fn write(
@@ -42,8 +48,7 @@ impl MemberCore {
         async move { self.submit(encoded?, deadline).await }
     }
 
-    /// Returns the proposal without its origin.
-    fn encode(&self, write: Write) -> Result<(Vec<u8>, Footprint), Error> {
+    fn encode(&self, write: Write) -> Result<Encoded, Error> {
         let shared = &self.shared;
         self.ensure_running()?;
         let Write { command, actor, key } = write;
@@ -66,24 +71,21 @@ impl MemberCore {
         if encoded.len() > limit {
             return Err(Error::TooLarge { size: encoded.len(), limit });
         }
-        Ok((encoded, footprint))
+        Ok(Encoded { bytes: encoded, footprint })
     }
 
-    async fn submit(
-        &self,
-        (encoded, footprint): (Vec<u8>, Footprint),
-        deadline: Instant,
-    ) -> Result<Written, Error> {
+    async fn submit(&self, encoded: Encoded, deadline: Instant) -> Result<Written, Error> {
         let shared = &self.shared;
         incarnation::verify(self, deadline).await?;
-        let (sequence, response) = shared.write.pending.accept(footprint, |sequence| {
+        let (sequence, response) = shared.write.pending.accept(encoded.footprint, |sequence| {
             let origin = Some(ModelOrigin {
                 member: shared.identity.member.0,
                 incarnation: shared.incarnation(),
                 sequence,
             });
+            let head = record::encode(&Proposal { origin, ..Proposal::default() });
             // Concatenated protobuf messages decode as one.
-            Ok(Bytes::from([record::encode(&Proposal { origin, ..Proposal::default() }), encoded].concat()))
+            Ok(Bytes::from([head, encoded.bytes].concat()))
         })?;
         // A cancelled write must not be resent forever.
         let guard = ForgetOnDrop { shared, sequence };

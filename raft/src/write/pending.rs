@@ -52,6 +52,13 @@ pub(crate) struct Bounds {
     pub(crate) span: usize,
 }
 
+/// The number of pending writes and their total bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Load {
+    pub(crate) writes: usize,
+    pub(crate) bytes: usize,
+}
+
 /// The table of pending writes.
 #[derive(Debug)]
 pub(crate) struct Pending {
@@ -90,7 +97,7 @@ impl Pending {
         {
             return Err(Error::Overloaded { retry_after: std::time::Duration::from_millis(100) });
         }
-        let sequence = table.first + table.slots.len() as u64;
+        let sequence = table.next_sequence();
         let payload = encode(sequence)?;
         let (response, receiver) = oneshot::channel();
         table.taken += 1;
@@ -103,8 +110,7 @@ impl Pending {
     /// and does no harm.
     pub(crate) fn issued(&self, sequence: u64, payload: &[u8]) -> bool {
         let mut table = self.table();
-        sequence < table.first + table.slots.len() as u64
-            && table.slot(sequence).is_none_or(|slot| slot.payload == *payload)
+        sequence < table.next_sequence() && table.slot(sequence).is_none_or(|slot| slot.payload == *payload)
     }
 
     /// Completes a write whose entry was applied.
@@ -167,7 +173,7 @@ impl Pending {
             table.cursor = table.cursor.max(table.first);
             let sequence = if let Some(retry) = table.retries.pop() {
                 retry
-            } else if table.cursor < table.first + table.slots.len() as u64 {
+            } else if table.cursor < table.next_sequence() {
                 table.cursor += 1;
                 table.cursor - 1
             } else {
@@ -188,13 +194,12 @@ impl Pending {
     /// Whether there is anything to be sent.
     pub(crate) fn has_unsent(&self) -> bool {
         let table = self.table();
-        !table.retries.is_empty() || table.cursor.max(table.first) < table.first + table.slots.len() as u64
+        !table.retries.is_empty() || table.cursor.max(table.first) < table.next_sequence()
     }
 
-    /// Returns the number of pending writes and their total bytes.
-    pub(crate) fn load(&self) -> (usize, usize) {
+    pub(crate) fn load(&self) -> Load {
         let table = self.table();
-        (table.taken, table.bytes)
+        Load { writes: table.taken, bytes: table.bytes }
     }
 
     /// Fails every pending write, because the member has stopped.
@@ -214,6 +219,10 @@ impl Pending {
 }
 
 impl Table {
+    fn next_sequence(&self) -> u64 {
+        self.first + self.slots.len() as u64
+    }
+
     fn position(&self, sequence: u64) -> Option<usize> {
         usize::try_from(sequence.checked_sub(self.first)?).ok()
     }
@@ -276,7 +285,7 @@ mod tests {
         assert_eq!(first.await.unwrap().unwrap().index, 9);
         assert_eq!(pending.relink(), 1);
         assert_eq!(sequences(&pending.take_unsent(10, 1_000)), [two]);
-        assert_eq!(pending.load(), (1, 2));
+        assert_eq!(pending.load(), Load { writes: 1, bytes: 2 });
     }
 
     #[tokio::test]
