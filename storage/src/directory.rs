@@ -133,17 +133,15 @@ impl DataDirectory {
 
     /// Finishes creating a directory. The first open sets incarnation 1.
     pub(crate) fn finish(disk: &dyn Disk, cluster: Uuid, member: u64) -> Result<(), Error> {
-        write(
-            disk,
-            &Identity {
-                format: Format::NEWEST,
-                cluster,
-                founding: None,
-                member,
-                incarnation: 0,
-                fenced: None,
-            },
-        )?;
+        let identity = Identity {
+            format: Format::NEWEST,
+            cluster,
+            founding: None,
+            member,
+            incarnation: 0,
+            fenced: None,
+        };
+        write(disk, &identity)?;
         disk.remove(paths::CREATING)
     }
 
@@ -235,13 +233,13 @@ fn check(directory: &Arc<str>, found: &Identity, expect: Expect) -> Result<(), E
 }
 
 fn wipe(disk: &dyn Disk) -> Result<(), Error> {
-    let names = disk.list("")?;
-    names
-        .iter()
-        .filter(|name| {
-            is_ours(name) || [paths::REPAIR, paths::CONFLICT, paths::VERIFY].contains(&name.as_str())
-        })
-        .try_for_each(|name| disk.remove(name))
+    for name in disk.list("")? {
+        let is_marker = [paths::REPAIR, paths::CONFLICT, paths::VERIFY].contains(&name.as_str());
+        if is_ours(&name) || is_marker {
+            disk.remove(&name)?;
+        }
+    }
+    Ok(())
 }
 
 fn is_ours(name: &str) -> bool {
@@ -266,7 +264,9 @@ fn write(disk: &dyn Disk, identity: &Identity) -> Result<(), Error> {
         ("member", identity.member.to_string()),
         ("incarnation", identity.incarnation.to_string()),
     ];
-    values.extend(identity.founding.map(|founding| ("founding", founding.to_string())));
+    if let Some(founding) = identity.founding {
+        values.push(("founding", founding.to_string()));
+    }
     if let Some(reason) = &identity.fenced {
         values.push(("fenced", reason.clone()));
     }
@@ -284,14 +284,15 @@ fn parse(
     let format = u32::try_from(number("format")?).map_err(|_| damaged("its format is too large".into()))?;
     // Check the format first: in a newer one the other fields may mean something else.
     let format = Format::check(format, what)?;
+    let cluster = text("cluster")?.parse().map_err(|_| damaged("its cluster is not a uuid".into()))?;
+    let founding = match values.get("founding") {
+        Some(text) => Some(text.parse().map_err(|_| damaged("its founding is not a uuid".into()))?),
+        None => None,
+    };
     Ok(Identity {
         format,
-        cluster: text("cluster")?.parse().map_err(|_| damaged("its cluster is not a uuid".into()))?,
-        founding: values
-            .get("founding")
-            .map(|text| text.parse())
-            .transpose()
-            .map_err(|_| damaged("its founding is not a uuid".into()))?,
+        cluster,
+        founding,
         member: number("member")?,
         incarnation: number("incarnation")?,
         fenced: values.get("fenced").cloned(),

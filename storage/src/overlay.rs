@@ -19,7 +19,8 @@ use crate::error::Error;
 #[derive(Debug, Default)]
 pub(crate) struct Overlay {
     rows: BTreeMap<Key<'static>, Option<Bytes>>,
-    gaps: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The deleted ranges.
+    gaps: Vec<std::ops::Range<Vec<u8>>>,
 }
 
 /// A key that sorts as its bytes do. Most comparisons end at the head, without following a pointer.
@@ -39,11 +40,11 @@ impl<'a> Key<'a> {
 
 /// Returns the first bytes of a key, padded with zeros. A lower head means a lower key.
 pub(crate) fn head(key: &[u8]) -> u64 {
-    u64::from_be_bytes(
-        key.first_chunk()
-            .copied()
-            .unwrap_or_else(|| std::array::from_fn(|at| key.get(at).copied().unwrap_or(0))),
-    )
+    let bytes = match key.first_chunk() {
+        Some(bytes) => *bytes,
+        None => std::array::from_fn(|at| key.get(at).copied().unwrap_or(0)),
+    };
+    u64::from_be_bytes(bytes)
 }
 
 /// The result of looking up a key.
@@ -65,7 +66,7 @@ impl Overlay {
     /// Deletes a range.
     pub(crate) fn delete_range(&mut self, start: &[u8], end: &[u8]) {
         self.rows.extract_if(Key::new(start.to_vec())..Key::new(end.to_vec()), |_, _| true).for_each(drop);
-        self.gaps.push((start.to_vec(), end.to_vec()));
+        self.gaps.push(start.to_vec()..end.to_vec());
     }
 
     /// Applies a batch's changes to the family `of`.
@@ -168,6 +169,6 @@ impl Overlay {
     }
 
     fn hides(&self, key: &[u8]) -> bool {
-        self.gaps.iter().any(|(start, end)| start.as_slice() <= key && key < end.as_slice())
+        self.gaps.iter().any(|gap| gap.start.as_slice() <= key && key < gap.end.as_slice())
     }
 }

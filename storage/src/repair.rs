@@ -41,11 +41,6 @@ pub(crate) fn mark(disk: &dyn Disk, repair: &Repair) -> Result<(), Error> {
     if read(disk)?.is_some_and(|existing| existing.certain || !repair.certain) {
         return Ok(());
     }
-    disk.replace(
-        paths::REPAIR,
-        &checksummed::encode(
-            TITLE,
-            &[("reason", repair.reason.clone()), ("certain", repair.certain.to_string())],
-        ),
-    )
+    let values = [("reason", repair.reason.clone()), ("certain", repair.certain.to_string())];
+    disk.replace(paths::REPAIR, &checksummed::encode(TITLE, &values))
 }

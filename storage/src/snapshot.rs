@@ -82,14 +82,25 @@ struct Inner {
 #[derive(Default)]
 struct Registry {
     snapshots: BTreeMap<String, Arc<SnapshotInner>>,
-    /// Old state directories, each with a token that lives while it has readers.
-    retired: Vec<(String, Weak<()>)>,
+    retired: Vec<Retired>,
     last_serial: u64,
 }
 
+/// An old state directory.
+struct Retired {
+    directory: String,
+    /// Lives while the directory has readers.
+    in_use: Weak<()>,
+}
+
 impl Registry {
+    fn next_serial(&mut self) -> u64 {
+        self.last_serial += 1;
+        self.last_serial
+    }
+
     fn newest(&self) -> Option<&Arc<SnapshotInner>> {
-        self.snapshots.values().max_by_key(|held| (held.listing.applied.index, held.serial))
+        self.snapshots.values().max_by_key(|snapshot| (snapshot.listing.applied.index, snapshot.serial))
     }
 }
 
@@ -103,10 +114,8 @@ impl Snapshots {
             let path = listing_path(listed);
             match read_listing(&*disk, &path) {
                 Ok(listing) => {
-                    registry.snapshots.insert(
-                        listed.to_owned(),
-                        Arc::new(SnapshotInner { name: listed.to_owned(), listing, serial: 0 }),
-                    );
+                    let snapshot = SnapshotInner { name: listed.to_owned(), listing, serial: 0 };
+                    registry.snapshots.insert(listed.to_owned(), Arc::new(snapshot));
                 }
                 Err(error) => {
                     // A snapshot is only a copy, and can be rebuilt.
@@ -115,10 +124,10 @@ impl Snapshots {
                 }
             }
         }
-        for name in
-            names.iter().filter(|name| !name.ends_with(LISTING) && !registry.snapshots.contains_key(*name))
-        {
-            disk.remove(&directory_path(name))?;
+        for name in &names {
+            if !name.ends_with(LISTING) && !registry.snapshots.contains_key(name) {
+                disk.remove(&directory_path(name))?;
+            }
         }
         let snapshots = Self(Arc::new(Inner { disk, state, incarnation, registry: Mutex::new(registry) }));
         snapshots.prune()?;
@@ -127,7 +136,7 @@ impl Snapshots {
 
     /// The newest snapshot.
     pub fn latest(&self) -> Option<Snapshot> {
-        lock(&self.0.registry).newest().map(|held| Snapshot(held.clone()))
+        lock(&self.0.registry).newest().map(|snapshot| Snapshot(snapshot.clone()))
     }
 
     /// Computes [`StateView::digest`] on the disk's I/O thread.
@@ -147,14 +156,8 @@ impl Snapshots {
             let Some(mark) = live.applied() else {
                 return Err(Error::Refused("cannot build a snapshot of an empty state".into()));
             };
-            let (name, serial) = {
-                let mut registry = lock(&this.0.registry);
-                registry.last_serial += 1;
-                (
-                    format!("{:020}-{}-{}", mark.index, this.0.incarnation, registry.last_serial),
-                    registry.last_serial,
-                )
-            };
+            let serial = lock(&this.0.registry).next_serial();
+            let name = format!("{:020}-{}-{serial}", mark.index, this.0.incarnation);
             let files = live.engine.checkpoint(&directory_path(&name)).await?;
             // After the checkpoint, so that the flushed mark covers the entries that were applied meanwhile.
             // Otherwise the log would keep them until the next snapshot.
@@ -172,10 +175,10 @@ impl Snapshots {
                 drop(checkpoint);
                 disk.replace(&listing_path(&name), &listing.encode())?;
                 model::fault_point!("storage::snapshot::listed");
-                let held = Arc::new(SnapshotInner { name: name.clone(), listing, serial });
-                lock(&this.0.registry).snapshots.insert(name, held.clone());
+                let snapshot = Arc::new(SnapshotInner { name: name.clone(), listing, serial });
+                lock(&this.0.registry).snapshots.insert(name, snapshot.clone());
                 this.prune()?;
-                Ok(Snapshot(held))
+                Ok(Snapshot(snapshot))
             })
             .await
         }
@@ -193,10 +196,10 @@ impl Snapshots {
         }
         let path = format!("{}/{file}", directory_path(snapshot.name()));
         let disk = self.0.disk.clone();
-        let held = snapshot.clone();
+        let in_use = snapshot.clone();
         on_disk(&self.0.disk, move || {
             let bytes = disk.read(&path, offset, max)?.ok_or(no_file);
-            drop(held);
+            drop(in_use);
             bytes
         })
     }
@@ -207,16 +210,9 @@ impl Snapshots {
     /// [`Error::Snapshot`] when the state is newer already.
     pub fn receive(&self, listing: Listing) -> Result<Incoming, Error> {
         self.refuse_older(&listing)?;
-        let serial = {
-            let mut registry = lock(&self.0.registry);
-            registry.last_serial += 1;
-            registry.last_serial
-        };
-        Ok(Incoming::new(
-            self.0.disk.clone(),
-            format!("{}/{}-{serial}", paths::INCOMING, listing.applied.index),
-            listing,
-        ))
+        let serial = lock(&self.0.registry).next_serial();
+        let path = format!("{}/{}-{serial}", paths::INCOMING, listing.applied.index);
+        Ok(Incoming::new(self.0.disk.clone(), path, listing))
     }
 
     /// Replaces the state with a received snapshot. On return the switch is durable, and new views see the
@@ -258,7 +254,7 @@ impl Snapshots {
         pointer::write(&**disk, &fresh)?;
         model::fault_point!("storage::switch::after");
         let in_use = state.replace(live);
-        lock(&self.0.registry).retired.push((old, in_use));
+        lock(&self.0.registry).retired.push(Retired { directory: old, in_use });
         self.sweep()
     }
 
@@ -275,12 +271,11 @@ impl Snapshots {
     fn prune(&self) -> Result<(), Error> {
         let gone: Vec<String> = {
             let mut registry = lock(&self.0.registry);
-            let newest = registry.newest().map(|held| held.name.clone());
-            let gone = registry
-                .snapshots
-                .values()
-                .filter(|held| Some(&held.name) != newest.as_ref() && Arc::strong_count(held) == 1);
-            let gone: Vec<String> = gone.map(|held| held.name.clone()).collect();
+            let newest = registry.newest().map(|snapshot| snapshot.name.clone());
+            let gone = registry.snapshots.values().filter(|snapshot| {
+                Some(&snapshot.name) != newest.as_ref() && Arc::strong_count(snapshot) == 1
+            });
+            let gone: Vec<String> = gone.map(|snapshot| snapshot.name.clone()).collect();
             for name in &gone {
                 registry.snapshots.remove(name);
             }
@@ -295,16 +290,12 @@ impl Snapshots {
 
     /// Removes old state directories that have no readers left.
     fn sweep(&self) -> Result<(), Error> {
-        let gone: Vec<String> = {
-            let mut registry = lock(&self.0.registry);
-            let (idle, busy) = std::mem::take(&mut registry.retired)
-                .into_iter()
-                .partition(|(_, in_use)| in_use.strong_count() == 0);
-            registry.retired = busy;
-            let idle: Vec<(String, Weak<()>)> = idle;
-            idle.into_iter().map(|(directory, _)| directory).collect()
-        };
-        gone.iter().try_for_each(|directory| self.0.disk.remove(directory))
+        let is_unused = |retired: &mut Retired| retired.in_use.strong_count() == 0;
+        let unused: Vec<Retired> = lock(&self.0.registry).retired.extract_if(.., is_unused).collect();
+        for retired in unused {
+            self.0.disk.remove(&retired.directory)?;
+        }
+        Ok(())
     }
 }
 

@@ -69,9 +69,9 @@ impl Live {
     /// Checks an engine's format and reads its marks. Everything in a freshly opened engine is durable.
     pub(crate) fn open(engine: Arc<dyn Engine>) -> Result<Arc<Self>, Error> {
         let stored = engine.get(Family::Meta, FORMAT)?;
-        let number =
-            stored.as_deref().and_then(|bytes| bytes.first_chunk::<4>().copied()).map(u32::from_be_bytes);
-        Format::check(number.ok_or_else(|| Error::corrupt("the state", "it has no format"))?, "the state")?;
+        let number = stored.as_deref().and_then(|bytes| bytes.first_chunk::<4>().copied());
+        let number = number.ok_or_else(|| Error::corrupt("the state", "it has no format"))?;
+        Format::check(u32::from_be_bytes(number), "the state")?;
         let applied = decode_applied(engine.get(Family::Meta, APPLIED)?)?;
         let membership = engine.get(Family::Meta, MEMBERSHIP)?;
         let metadata = Metadata {

@@ -22,16 +22,17 @@ pub(super) fn length(bytes: &[u8]) -> io::Result<u32> {
 }
 
 fn checksum(kind: u8, length: u32, payload: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c_append(crc32c::crc32c(&[kind]), &length.to_be_bytes()), payload)
+    let mut crc = crc32c::crc32c(&[kind]);
+    crc = crc32c::crc32c_append(crc, &length.to_be_bytes());
+    crc32c::crc32c_append(crc, payload)
 }
 
 /// Writes a frame and returns its size.
 pub(super) fn write(output: &mut impl Write, kind: u8, payload: &[u8]) -> io::Result<u64> {
     let length = length(payload)?;
-    output.write_all(
-        &[&[kind], &length.to_be_bytes()[..], payload, &checksum(kind, length, payload).to_be_bytes()]
-            .concat(),
-    )?;
+    let checksum = checksum(kind, length, payload);
+    let frame = [&[kind], &length.to_be_bytes()[..], payload, &checksum.to_be_bytes()].concat();
+    output.write_all(&frame)?;
     Ok(u64::from(length) + OVERHEAD)
 }
 

@@ -104,10 +104,10 @@ impl<R: Read> Reader<R> {
 
 /// Splits a length-prefixed key or value off `rest`.
 fn take_part<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], Error> {
-    let split = rest
-        .split_first_chunk()
-        .and_then(|(length, tail)| tail.split_at_checked(u32::from_be_bytes(*length).try_into().ok()?));
-    let (part, tail) = split.ok_or_else(|| damaged("a row is incomplete"))?;
+    let incomplete = || damaged("a row is incomplete");
+    let (length, tail) = rest.split_first_chunk().ok_or_else(incomplete)?;
+    let length = usize::try_from(u32::from_be_bytes(*length)).map_err(|_| incomplete())?;
+    let (part, tail) = tail.split_at_checked(length).ok_or_else(incomplete)?;
     *rest = tail;
     Ok(part)
 }

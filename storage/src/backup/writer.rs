@@ -27,7 +27,8 @@ pub fn write(view: &StateView, header: Header, output: impl Write) -> Result<Sum
         written = writer.add(key, value);
         if written.is_ok() { Visit::Continue } else { Visit::Stop }
     })?;
-    written.and_then(|()| writer.finish(header)).map_err(failed)
+    written.map_err(failed)?;
+    writer.finish(header).map_err(failed)
 }
 
 struct Writer<W> {

@@ -92,16 +92,14 @@ impl Log {
         let purged = read_mark(&*engine, PURGED)?;
         let first = purged.as_ref().map_or(0, |mark| mark.index + 1);
         let span = check_entries(&*engine, first)?;
-        if let (Some(span), Some(_)) = (&span, &purged)
-            && *span.start() != first
-        {
-            return Err(Error::Hole { missing: first });
-        }
-        // Without a purge Raft's logs begin at 0 or 1, never later.
-        if let (Some(span), None) = (&span, &purged)
-            && *span.start() > 1
-        {
-            return Err(Error::Hole { missing: 1 });
+        if let Some(span) = &span {
+            if purged.is_some() && *span.start() != first {
+                return Err(Error::Hole { missing: first });
+            }
+            // Without a purge Raft's logs begin at 0 or 1, never later.
+            if purged.is_none() && *span.start() > 1 {
+                return Err(Error::Hole { missing: 1 });
+            }
         }
         let state = State {
             vote: engine.get(Family::Meta, VOTE)?,
@@ -131,7 +129,9 @@ impl Log {
             expected = Some(index + 1);
             batch.put(Family::Rows, &index.to_be_bytes(), entry);
         }
-        if let Some((first, _)) = entries.first().filter(|_| !state.has_entries) {
+        if !state.has_entries
+            && let Some((first, _)) = entries.first()
+        {
             state.first = *first;
         }
         for (index, entry) in entries {
@@ -218,9 +218,10 @@ impl Log {
         loop {
             let (kept, newer, cuts) = {
                 let state = lock(&self.state);
-                if let Some(upto) = state
-                    .purged_index()
-                    .filter(|upto| !clip && range.start <= *upto && range.start < range.end)
+                if !clip
+                    && !range.is_empty()
+                    && let Some(upto) = state.purged_index()
+                    && range.start <= upto
                 {
                     return Err(Error::Purged { upto });
                 }
@@ -326,11 +327,8 @@ impl Log {
 
     /// Returns the last saved log time, or 0.
     pub fn clock(&self) -> Result<u64, Error> {
-        Ok(self
-            .engine
-            .get(Family::Meta, CLOCK)?
-            .and_then(|bytes| bytes.first_chunk().copied())
-            .map_or(0, u64::from_be_bytes))
+        let Some(stored) = self.engine.get(Family::Meta, CLOCK)? else { return Ok(0) };
+        Ok(stored.first_chunk().copied().map_or(0, u64::from_be_bytes))
     }
 
     /// Returns the purge mark. The log begins after it.
@@ -431,15 +429,18 @@ fn check_entries(engine: &dyn Engine, first: u64) -> Result<Option<RangeInclusiv
             fault = Some(Error::corrupt("the log", "a key is not an index"));
             return Visit::Stop;
         };
-        span = match span.take() {
-            None => Some(index..=index),
-            Some(span) if index == span.end() + 1 => Some(*span.start()..=index),
-            Some(span) => {
-                fault = Some(Error::Hole { missing: span.end() + 1 });
-                Some(span)
-            }
-        };
-        if fault.is_some() { Visit::Stop } else { Visit::Continue }
+        if let Some(span) = &span
+            && index != span.end() + 1
+        {
+            fault = Some(Error::Hole { missing: span.end() + 1 });
+            return Visit::Stop;
+        }
+        let lowest = span.as_ref().map_or(index, |span| *span.start());
+        span = Some(lowest..=index);
+        Visit::Continue
     })?;
-    fault.map_or(Ok(span), Err)
+    match fault {
+        Some(error) => Err(error),
+        None => Ok(span),
+    }
 }

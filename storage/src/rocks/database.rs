@@ -86,9 +86,8 @@ impl Database {
         how: &rocksdb::WriteOptions,
     ) -> Result<(), Error> {
         // RocksDB adds a tag and two lengths to each change.
-        let mut all = WriteBatch::with_capacity_bytes(
-            batches.clone().map(|batch| batch.size() + 8 * batch.len() + 16).sum(),
-        );
+        let bytes = batches.clone().map(|batch| batch.size() + 8 * batch.len() + 16).sum();
+        let mut all = WriteBatch::with_capacity_bytes(bytes);
         let meta = self.family(Family::Meta)?;
         let rows = self.family(Family::Rows)?;
         let pick = |family| if family == Family::Meta { meta } else { rows };

@@ -35,7 +35,7 @@ impl RocksDisk {
     /// Opens a directory, creating it if necessary, and locks it against other processes.
     ///
     /// # Errors
-    /// [`Error::Locked`] if another process holds the lock; [`Error::Io`] if the directory cannot be created
+    /// [`Error::Locked`] if another process has locked it; [`Error::Io`] if the directory cannot be created
     /// or locked.
     pub fn open(root: impl Into<PathBuf>) -> Result<Arc<Self>, Error> {
         let root = root.into();
@@ -76,12 +76,13 @@ impl Disk for RocksDisk {
     fn engine(&self, location: &str, kind: Kind, open: Open) -> Result<Arc<dyn Engine>, Error> {
         let path = self.path(location);
         let (database, watermark) = if location == paths::LOG && kind == Kind::Log && open != Open::ReadOnly {
-            self.open_log(&path, open).map(|(database, watermark)| (database, Some(watermark)))?
+            let (database, watermark) = self.open_log(&path, open)?;
+            (database, Some(watermark))
         } else {
             (Database::open(&path, kind, open, &self.cache, &self.corruption)?, None)
         };
         if open == Open::Create {
-            path.parent().map_or(Ok(()), files::sync_directory)?;
+            files::sync_parent(&path)?;
         }
         let core = Core::new(database, kind, self.io_thread.clone(), self.root.clone(), self.lock.clone());
         Ok(Arc::new(Rocks::start(core, open != Open::ReadOnly, watermark)?))
@@ -101,7 +102,7 @@ impl Disk for RocksDisk {
 
     fn replace(&self, path: &str, bytes: &[u8]) -> Result<(), Error> {
         let path = self.path(path);
-        path.parent().map_or(Ok(()), files::make_directory)?;
+        files::make_parent(&path)?;
         files::replace(&path, bytes)
     }
 
@@ -112,10 +113,10 @@ impl Disk for RocksDisk {
     fn rename(&self, from: &str, to: &str) -> Result<(), Error> {
         let from = self.path(from);
         let to = self.path(to);
-        to.parent().map_or(Ok(()), files::make_directory)?;
+        files::make_parent(&to)?;
         fs::rename(&from, &to).map_err(files::failed("renaming", &from))?;
-        from.parent().map_or(Ok(()), files::sync_directory)?;
-        to.parent().map_or(Ok(()), files::sync_directory)
+        files::sync_parent(&from)?;
+        files::sync_parent(&to)
     }
 
     fn remove(&self, path: &str) -> Result<(), Error> {

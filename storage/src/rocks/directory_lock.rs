@@ -11,7 +11,7 @@ use crate::rocks::files;
 
 const LOCK: &str = "LOCK";
 
-/// Holds `flock` on the directory's `LOCK` file until it is dropped.
+/// Locks the directory's `LOCK` file with `flock` until it is dropped.
 pub(crate) struct DirectoryLock(File);
 
 impl DirectoryLock {
@@ -28,10 +28,10 @@ impl DirectoryLock {
         match flock(&file, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => {}
             Err(rustix::io::Errno::WOULDBLOCK) => {
-                let holder = fs::read_to_string(&path).unwrap_or_default();
+                let process = fs::read_to_string(&path).unwrap_or_default();
                 return Err(Error::Locked {
                     directory: root.display().to_string().into(),
-                    holder: holder.trim().into(),
+                    holder: process.trim().into(),
                 });
             }
             Err(error) => return Err(Error::io(format!("locking {}", path.display()), &error.into())),

@@ -26,8 +26,20 @@ pub(crate) fn make_directory(path: &Path) -> Result<(), Error> {
 }
 
 /// Syncs a directory's entries.
-pub(crate) fn sync_directory(path: &Path) -> Result<(), Error> {
+fn sync_directory(path: &Path) -> Result<(), Error> {
     File::open(path).and_then(|directory| directory.sync_all()).map_err(failed("syncing the directory", path))
+}
+
+/// Creates the directory in which `path` lies.
+pub(crate) fn make_parent(path: &Path) -> Result<(), Error> {
+    let Some(parent) = path.parent() else { return Ok(()) };
+    make_directory(parent)
+}
+
+/// Syncs the entry of `path` in its directory.
+pub(crate) fn sync_parent(path: &Path) -> Result<(), Error> {
+    let Some(parent) = path.parent() else { return Ok(()) };
+    sync_directory(parent)
 }
 
 /// Syncs every file of a directory, the directory, and its own entry in its parent.
@@ -39,7 +51,7 @@ pub(crate) fn sync_all(path: &Path) -> Result<(), Error> {
         }
     }
     sync_directory(path)?;
-    path.parent().map_or(Ok(()), sync_directory)
+    sync_parent(path)
 }
 
 /// Replaces a file atomically: syncs the new content, renames it into place, and syncs the directory.
@@ -48,7 +60,7 @@ pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     let mut file = File::create(&fresh).map_err(failed("writing", &fresh))?;
     file.write_all(bytes).and_then(|()| file.sync_all()).map_err(failed("writing", &fresh))?;
     fs::rename(&fresh, path).map_err(failed("replacing", path))?;
-    path.parent().map_or(Ok(()), sync_directory)
+    sync_parent(path)
 }
 
 /// Reads at most `max` bytes from `offset`. Returns `None` if the file does not exist.
@@ -68,9 +80,7 @@ pub(crate) fn read(path: &Path, offset: u64, max: usize) -> Result<Option<Bytes>
 
 /// Appends to a file.
 pub(crate) fn append(path: &Path, bytes: &[u8]) -> Result<(), Error> {
-    if let Some(parent) = path.parent() {
-        make_directory(parent)?;
-    }
+    make_parent(path)?;
     let mut file =
         OpenOptions::new().create(true).append(true).open(path).map_err(failed("writing", path))?;
     file.write_all(bytes).map_err(failed("writing", path))

@@ -156,9 +156,7 @@ impl Engine for Rocks {
         }
         let target = self.core.root.join(location);
         self.on_io_thread(move |core| {
-            if let Some(parent) = target.parent() {
-                files::make_directory(parent)?;
-            }
+            files::make_parent(&target)?;
             Checkpoint::new(core.database.raw())
                 .and_then(|checkpoint| checkpoint.create_checkpoint(&target))
                 .map_err(|error| core.database.error("writing a checkpoint of", &error))?;

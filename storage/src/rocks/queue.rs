@@ -145,17 +145,18 @@ impl Queue {
         let synced = super::options::write(crate::engine::Kind::Log, true);
         while let Some(group) = self.next() {
             let started = tokio::time::Instant::now();
-            let result = if group.sync && group.batches.iter().all(|batch| batch.is_empty()) {
+            let mut result = if group.sync && group.batches.iter().all(|batch| batch.is_empty()) {
                 database.sync()
             } else {
-                database.write(
-                    group.batches.iter().map(|batch| &**batch),
-                    if group.sync { &synced } else { &plain },
-                )
+                let options = if group.sync { &synced } else { &plain };
+                database.write(group.batches.iter().map(|batch| &**batch), options)
             };
-            let result = result.and_then(|()| {
-                watermark.filter(|_| group.sync).map_or(Ok(()), |mark| mark.advance(database.sequence()))
-            });
+            if result.is_ok()
+                && group.sync
+                && let Some(watermark) = watermark
+            {
+                result = watermark.advance(database.sequence());
+            }
             if let Err(error) = &result {
                 tracing::error!(%error, "the log cannot be written");
             }

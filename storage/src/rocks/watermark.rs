@@ -45,8 +45,10 @@ impl Record {
 
     fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (body, crc) = bytes.split_last_chunk::<4>()?;
-        (crc32c::crc32c(body) == u32::from_le_bytes(*crc))
-            .then(|| Self::decode_length_delimited(body).ok())?
+        if crc32c::crc32c(body) != u32::from_le_bytes(*crc) {
+            return None;
+        }
+        Self::decode_length_delimited(body).ok()
     }
 }
 

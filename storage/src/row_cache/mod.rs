@@ -73,7 +73,11 @@ impl RowCache {
     /// Returns a row's value for a reader that includes at least `commits` commits; `None` if only the engine
     /// can tell.
     pub(crate) fn get(&self, key: &[u8], commits: u64) -> Option<Option<Bytes>> {
-        self.table(key).filter(|table| table.commit <= commits).map(|table| table.rows.get(key))
+        let table = self.table(key)?;
+        if table.commit > commits {
+            return None;
+        }
+        Some(table.rows.get(key))
     }
 
     /// Visits a range for such a reader. Returns false, and visits nothing, if only the engine can.
@@ -83,12 +87,13 @@ impl RowCache {
             .table(range.start)
             .filter(|table| table.commit <= commits)
             .and_then(|table| table.rows.copy(range));
-        for (key, value) in rows.iter().flatten() {
+        let Some(rows) = rows else { return false };
+        for (key, value) in &rows {
             if visit(key, value) == Visit::Stop {
                 break;
             }
         }
-        rows.is_some()
+        true
     }
 
     /// Records the changes that the commit with this number is about to write to `engine`. Only the state's

@@ -48,16 +48,13 @@ impl Suffix {
         let mut rows = VecDeque::new();
         let mut bytes = 0;
         let limit = engine.cached_table_bytes();
-        engine.scan(
-            Family::Rows,
-            Range { start: &start, end: Some(&end), reverse: true },
-            &mut |key, value| {
-                let row = Row::new(key.to_vec(), Bytes::copy_from_slice(value));
-                bytes += row.size();
-                rows.push_front(row);
-                if bytes > limit { Visit::Stop } else { Visit::Continue }
-            },
-        )?;
+        let range = Range { start: &start, end: Some(&end), reverse: true };
+        engine.scan(Family::Rows, range, &mut |key, value| {
+            let row = Row::new(key.to_vec(), Bytes::copy_from_slice(value));
+            bytes += row.size();
+            rows.push_front(row);
+            if bytes > limit { Visit::Stop } else { Visit::Continue }
+        })?;
         let mut suffix = Self { start, end, rows, bytes, limit };
         // A scan that stopped has read one row too many, whose eviction sets the start.
         suffix.evict();
@@ -83,7 +80,10 @@ impl Suffix {
             .rows
             .range(first..self.position(end).max(first))
             .map(|row| (row.key.clone(), row.value.clone()));
-        (rows.len() <= SCAN_ROWS).then(|| if range.reverse { rows.rev().collect() } else { rows.collect() })
+        if rows.len() > SCAN_ROWS {
+            return None;
+        }
+        Some(if range.reverse { rows.rev().collect() } else { rows.collect() })
     }
 
     /// Puts or, with `None`, deletes a covered key.

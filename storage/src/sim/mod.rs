@@ -164,8 +164,9 @@ impl SimDisk {
         if let Some(cell) = table.durable.family_mut(family).get_mut(key) {
             cell.corrupt(bit);
         }
-        let seen = table.now.family_mut(family).get_mut(key);
-        seen.map(|cell| cell.corrupt(bit)).is_some()
+        let Some(cell) = table.now.family_mut(family).get_mut(key) else { return false };
+        cell.corrupt(bit);
+        true
     }
 
     /// Returns the number of batches that a crash could lose, across all engines.
