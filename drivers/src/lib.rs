@@ -5,7 +5,7 @@ use std::sync::Arc;
 use drivers_core::{Error, Registry, trust};
 use model::driver::Capabilities;
 
-/// Derives [`CATALOG`], [`Settings`] and [`registry`] from one line per driver:
+/// Derives [`CATALOG`], [`Settings`] and [`registry`] from one entry per driver:
 /// `settings field: settings type, config key for errors, capabilities, build function;`.
 macro_rules! drivers {
     ($($field:ident: $settings:ty, $key:literal, $capabilities:expr, $build:path;)*) => {
@@ -27,19 +27,28 @@ macro_rules! drivers {
         /// Builds the drivers that `settings` enable, without connecting. An error names the invalid setting.
         pub fn registry(settings: &Settings) -> Result<Registry, Error> {
             let mut registry = Registry::new(CATALOG);
-            $(registry.add($capabilities.name(), $build(settings.$field.clone()).map_err(invalid_setting($key))?);)*
+            $(
+                let components = $build(settings.$field.clone()).map_err(invalid_setting($key))?;
+                registry.add($capabilities.name(), components);
+            )*
             let Some(trusts) = settings.trusts.clone() else { return Ok(registry) };
-            Ok(registry.with_trusts(Arc::new(trust::Keystone::new(trusts).map_err(invalid_setting("keystone.cafile"))?)))
+            let keystone = trust::Keystone::new(trusts).map_err(invalid_setting("keystone.cafile"))?;
+            Ok(registry.with_trusts(Arc::new(keystone)))
         }
     };
 }
 
 drivers! {
-    local: String, "drivers.docker.endpoint", drivers_local::LocalCapabilities, drivers_local::build;
-    marathon: drivers_marathon::Settings, "drivers.marathon", drivers_marathon::MarathonCapabilities, drivers_marathon::build;
-    openstack: drivers_openstack::Settings, "drivers.openstack", drivers_openstack::OpenStackCapabilities, drivers_openstack::build;
-    heat: drivers_heat::Settings, "drivers.heat", drivers_heat::HeatCapabilities, drivers_heat::build;
-    attach: drivers_attach::Settings, "drivers.attach", drivers_attach::AttachCapabilities, drivers_attach::build;
+    local: String, "drivers.docker.endpoint",
+        drivers_local::LocalCapabilities, drivers_local::build;
+    marathon: drivers_marathon::Settings, "drivers.marathon",
+        drivers_marathon::MarathonCapabilities, drivers_marathon::build;
+    openstack: drivers_openstack::Settings, "drivers.openstack",
+        drivers_openstack::OpenStackCapabilities, drivers_openstack::build;
+    heat: drivers_heat::Settings, "drivers.heat",
+        drivers_heat::HeatCapabilities, drivers_heat::build;
+    attach: drivers_attach::Settings, "drivers.attach",
+        drivers_attach::AttachCapabilities, drivers_attach::build;
 }
 
 /// Prefixes an error with the config key that caused it.

@@ -91,15 +91,14 @@ impl CertificateAuthorities {
 
     /// Returns the certificate of the cluster's CA that currently signs; empty if it has none.
     pub fn signer_certificate(&self) -> &str {
-        let current = self
-            .cluster_secrets
-            .iter()
-            .flat_map(|secrets| &secrets.authorities)
-            .find(|one| one.purpose() == Purpose::Cluster);
-        self.coming_certificate(Purpose::Cluster)
-            .filter(|_| self.rotated)
-            .or(current.map(|one| one.certificate.as_str()))
-            .unwrap_or_default()
+        if self.rotated
+            && let Some(coming) = self.coming_certificate(Purpose::Cluster)
+        {
+            return coming;
+        }
+        let Some(secrets) = &self.cluster_secrets else { return "" };
+        let current = secrets.authorities.iter().find(|authority| authority.purpose() == Purpose::Cluster);
+        current.map_or("", |authority| authority.certificate.as_str())
     }
 
     /// Decrypts the CA that currently signs.
@@ -108,13 +107,13 @@ impl CertificateAuthorities {
     /// [`Error::Refused`] if the cluster has no CA or this member cannot decrypt it. Also fails if Barbican
     /// is unavailable.
     pub async fn open(&self, purpose: Purpose) -> Result<CertificateAuthority, Error> {
-        let rotated = if self.rotated { self.coming(purpose).await? } else { None };
-        match rotated {
-            Some(rotated) => Ok(rotated),
-            None => {
-                self.decrypt(|cluster_secrets| &cluster_secrets.authorities, purpose).await?.ok_or_else(no_ca)
-            }
+        if self.rotated
+            && let Some(coming) = self.coming(purpose).await?
+        {
+            return Ok(coming);
         }
+        let current = self.decrypt(|cluster_secrets| &cluster_secrets.authorities, purpose).await?;
+        current.ok_or_else(no_ca)
     }
 
     /// Returns the pending CA's certificate, if a rotation is in progress. That needs neither the master key
@@ -160,7 +159,8 @@ impl CertificateAuthorities {
         let stored = stored.map_err(|error| {
             Error::from_openstack("cannot fetch the cluster's CA key from Barbican", &error)
         })?;
-        CertificateAuthority::from_pem(&found.certificate, stored.as_ref().map_or(text, Secret::expose))
+        let key_pem = stored.as_ref().map_or(text, Secret::expose);
+        CertificateAuthority::from_pem(&found.certificate, key_pem)
             .map(Some)
             .map_err(|error| decrypt_error(&error))
     }

@@ -55,12 +55,12 @@ mod tests {
     fn values_in_use_stay_and_the_others_are_bounded() {
         let cache = Cache::<u32, u32, 4>::default();
         let get = |key, value| cache.get(key, |_| true, || Ok::<_, ()>(value)).unwrap();
-        let held = Vec::from_iter((0..20).map(|key| get(key, key)));
+        let in_use = Vec::from_iter((0..20).map(|key| get(key, key)));
         for key in 20..100 {
             get(key, key);
-            assert!(cache.0.lock().unwrap().values.len() <= held.len() + 4);
+            assert!(cache.0.lock().unwrap().values.len() <= in_use.len() + 4);
         }
-        assert!(held.iter().all(|value| Arc::ptr_eq(value, &get(**value, 0))));
+        assert!(in_use.iter().all(|value| Arc::ptr_eq(value, &get(**value, 0))));
         assert_eq!([*get(99, 0), *get(20, 0)], [99, 0]);
     }
 

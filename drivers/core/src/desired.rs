@@ -64,7 +64,10 @@ impl DesiredCluster {
     pub fn container_network(&self) -> Option<Cidr> {
         let is_wanted = labels::CONTAINER_NETWORK.applies(self.subject())
             && labels::CONTAINER_NETWORK.is_on(&self.spec.labels);
-        labels::CONTAINER_NETWORK_CIDR.cidr(&self.spec.labels).ok().filter(|_| is_wanted)
+        if !is_wanted {
+            return None;
+        }
+        labels::CONTAINER_NETWORK_CIDR.cidr(&self.spec.labels).ok()
     }
 
     /// Whether Cluster API may have given this name to a node, before the cluster was adopted.

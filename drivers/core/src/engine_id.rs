@@ -8,18 +8,23 @@ const SEPARATOR: char = '@';
 
 /// Appends the engine's ID, if there is one, to a driver name or a backend id.
 pub fn join(name: &str, engine: Option<&str>) -> String {
-    engine.map_or_else(|| name.to_owned(), |engine| format!("{name}{SEPARATOR}{engine}"))
+    match engine {
+        Some(engine) => format!("{name}{SEPARATOR}{engine}"),
+        None => name.to_owned(),
+    }
 }
 
 /// The inverse of [`join`].
 pub fn split(text: &str) -> (&str, Option<&str>) {
-    text.split_once(SEPARATOR).map_or((text, None), |(name, engine)| (name, Some(engine)))
+    match text.split_once(SEPARATOR) {
+        Some((name, engine)) => (name, Some(engine)),
+        None => (text, None),
+    }
 }
 
 /// The backend id and the engine ID that are recorded for a cluster.
 pub fn recorded(cluster: &model::cluster::Cluster) -> (Option<&str>, Option<&str>) {
-    let (backend_id, engine) = split(
-        cluster.observed.as_ref().and_then(|observed| observed.backend_id.as_deref()).unwrap_or_default(),
-    );
+    let joined = cluster.observed.as_ref().and_then(|observed| observed.backend_id.as_deref());
+    let (backend_id, engine) = split(joined.unwrap_or_default());
     (Some(backend_id).filter(|id| !id.is_empty()), engine)
 }

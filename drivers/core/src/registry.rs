@@ -48,8 +48,12 @@ impl Registry {
 
     /// Adds the parts of a driver.
     pub fn add(&mut self, name: &str, Components { provisioner, connectors }: Components) {
-        self.provisioners.extend(provisioner.map(|provisioner| (name.to_owned(), provisioner)));
-        self.connectors.extend(connectors.into_iter().map(|(coe, connector)| (coe.to_owned(), connector)));
+        if let Some(provisioner) = provisioner {
+            self.provisioners.insert(name.to_owned(), provisioner);
+        }
+        for (coe, connector) in connectors {
+            self.connectors.insert(coe.to_owned(), connector);
+        }
     }
 
     /// Adds a provisioner, replacing any of the same name.

@@ -184,13 +184,12 @@ impl Trusts for Keystone {
             let roles: Vec<&str> = self.settings.roles.iter().map(String::as_str).collect();
             let requester = session(Secret::new(token));
             let spec = trust::Spec { trustee: &trustee_user_id, roles: &roles };
-            let (delegated, user) = match trustor {
-                Some(trustor) => (
-                    trust::delegate_for(&session(trustor.clone()), &requester, spec).await,
-                    "from the driver's user",
-                ),
-                None => (trust::delegate(&requester, spec).await, "with the requesting user's token"),
+            let delegated = match trustor {
+                Some(trustor) => trust::delegate_for(&session(trustor.clone()), &requester, spec).await,
+                None => trust::delegate(&requester, spec).await,
             };
+            let user =
+                if trustor.is_some() { "from the driver's user" } else { "with the requesting user's token" };
             let trust_id = delegated.map_err(|error| {
                 Error::from_openstack(&format!("failed to create a trust {user}"), &error)
             })?;

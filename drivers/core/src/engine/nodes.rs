@@ -66,7 +66,10 @@ impl JoinToken {
     pub fn parse(text: &str) -> Option<Self> {
         let valid =
             text.len() == 22 && text.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
-        let (id, secret) = text.split_at_checked(6).filter(|_| valid)?;
+        if !valid {
+            return None;
+        }
+        let (id, secret) = text.split_at_checked(6)?;
         Some(Self { id: id.to_owned(), secret: openstack_client::Secret::new(secret) })
     }
 }

@@ -7,7 +7,7 @@ use model::peer::session::TerminalSize;
 
 use crate::error::Error;
 
-/// A running command. Nothing is buffered, so a slow reader or a slow command holds up the other side.
+/// A running command. Nothing is buffered, so a slow reader or a slow command blocks the other side.
 #[derive(derive_more::Debug)]
 #[debug("Session(..)")]
 pub struct Session {

@@ -27,22 +27,20 @@ pub fn cut(text: &mut String, max: usize) {
 
 /// Cuts names, and returns their total size.
 fn cut_names<'a>(names: impl IntoIterator<Item = &'a mut String>) -> usize {
-    names.into_iter().fold(0, |total, name| {
+    let mut total = 0;
+    for name in names {
         cut(name, MAX_NAME);
-        total + name.len()
-    })
+        total += name.len();
+    }
+    total
 }
 
 impl ObservedNode {
     /// Returns the approximate size of its record.
     fn cut(&mut self) -> usize {
-        RECORD
-            + cut_names(
-                [&mut self.external_id, &mut self.name]
-                    .into_iter()
-                    .chain(&mut self.address)
-                    .chain(&mut self.image),
-            )
+        let required = [&mut self.external_id, &mut self.name];
+        let optional = self.address.iter_mut().chain(&mut self.image);
+        RECORD + cut_names(required) + cut_names(optional)
     }
 }
 
@@ -51,7 +49,9 @@ impl ObservedEngine {
     /// down.
     pub fn bounded(mut self) -> Result<Self, Error> {
         let mut size = cut_names(self.coe_version.iter_mut().chain(&mut self.container_version));
-        size += self.nodes.iter_mut().map(ObservedNode::cut).sum::<usize>();
+        for node in &mut self.nodes {
+            size += node.cut();
+        }
         for (mut part, mut reason) in std::mem::take(&mut self.health_reason) {
             cut(&mut reason, MAX_REASON);
             size += cut_names([&mut part]) + reason.len();
@@ -73,7 +73,9 @@ impl ObservedContainer {
     #[must_use]
     pub fn bounded(mut self) -> Self {
         cut(&mut self.external_id, MAX_NAME);
-        self.reason.iter_mut().for_each(|reason| cut(reason, MAX_REASON));
+        if let Some(reason) = &mut self.reason {
+            cut(reason, MAX_REASON);
+        }
         if let Some(serving) = &mut self.serving {
             let mut size = 0;
             serving.endpoints.retain_mut(|endpoint| {
@@ -90,7 +92,9 @@ impl ObservedWorkload {
     #[must_use]
     pub fn bounded(mut self) -> Self {
         cut_names([&mut self.external_id].into_iter().chain(&mut self.host).chain(&mut self.address));
-        self.reason.iter_mut().for_each(|reason| cut(reason, MAX_REASON));
+        if let Some(reason) = &mut self.reason {
+            cut(reason, MAX_REASON);
+        }
         self
     }
 }

@@ -1,13 +1,13 @@
 //! Reduces JSON to the fields that a caller reads, while it arrives.
 //!
-//! serde needs a whole response in memory. Here only the wanted fields of one item are held, whatever the
+//! serde needs a whole response in memory. Here only the wanted fields of one item are kept, whatever the
 //! size of the response. serde then validates and parses those; the syntax of the rest is not checked.
 
 use serde_json::Value;
 
 use crate::error::Error;
 
-/// The most bytes that are held.
+/// The most bytes that are kept.
 const MAX_KEPT: usize = 128 << 10;
 /// The size at which strings are cut by default.
 const MAX_TEXT: usize = 2048;
@@ -93,7 +93,9 @@ impl Selector {
             if let Some(start) = self.read_syntax(*byte) {
                 let text = self.kept.split_off(start);
                 // A placeholder keeps the list around the item valid.
-                self.kept.extend((self.layout != Layout::Stream).then_some(b'0'));
+                if self.layout != Layout::Stream {
+                    self.kept.push(b'0');
+                }
                 return Ok(Some((parse(&text)?, text.len())));
             }
         }
@@ -131,9 +133,14 @@ impl Selector {
             (b'}' | b']', None) => {
                 self.kept.push(byte);
                 self.expects_name = false;
-                return self.open.pop().filter(|_| {
-                    matches!((self.layout, self.open.len()), (Layout::Stream, 0) | (Layout::List(_), 2))
-                });
+                let start = self.open.pop()?;
+                let ends_item = match self.layout {
+                    Layout::Object => false,
+                    Layout::Stream => self.open.is_empty(),
+                    // The response's object and its list are still open.
+                    Layout::List(_) => self.open.len() == 2,
+                };
+                return ends_item.then_some(start);
             }
             // The comma is written once the next name turns out to be wanted.
             (b',', None) if self.open.last().is_some_and(|start| self.kept[*start] == b'{') => {
@@ -218,7 +225,10 @@ mod tests {
 
     #[test]
     fn the_result_does_not_depend_on_the_chunks() {
-        let item = r#"{"x": {"a": ["}\"", {}], "y": "\\"}, "a": [{}, "x", {"x": 1, "b": null}, [1, 2]], "x\"": 2, "b": "é,\"{", "z": []}"#;
+        let item = concat!(
+            r#"{"x": {"a": ["}\"", {}], "y": "\\"}, "a": [{}, "x", {"x": 1, "b": null}, [1, 2]], "#,
+            r#""x\"": 2, "b": "é,\"{", "z": []}"#
+        );
         let kept = json!({"a": [{}, "x", {"b": null}, [1, 2]], "b": "é,\"{"});
         let list = format!(r#"{{"a": 1, "items": [{item}, {{"x": 1}}], "next": "n"}}"#);
         let stream = format!("{item}\n{item}\n");
