@@ -37,14 +37,18 @@ impl KubernetesConnector {
     }
 
     fn client(&self, address: &str, cluster: &DesiredCluster) -> Result<Arc<Client>, Error> {
-        let attached = self
-            .attached
-            .iter()
-            .find(|client| cluster.driver == ATTACH_DRIVER && client.address() == address);
-        let access =
-            attached.map(|client| client.access()).or(cluster.access.as_ref()).cloned().unwrap_or_default();
+        let attached = if cluster.driver == ATTACH_DRIVER {
+            self.attached.iter().find(|client| client.address() == address)
+        } else {
+            None
+        };
+        let access = match attached {
+            Some(client) => client.access().clone(),
+            None => cluster.access.clone().unwrap_or_default(),
+        };
+        let is_current = |client: &Client| client.is_for(address, &access, cluster.tunnel.as_ref());
         let create = || Ok(Client::new(address, access.clone())?.through(cluster.tunnel.clone()));
-        self.cached.get(cluster.id, |client| client.is_for(address, &access, cluster.tunnel.as_ref()), create)
+        self.cached.get(cluster.id, is_current, create)
     }
 }
 

@@ -20,9 +20,11 @@ use serde_json::{Value, json};
 use crate::kubernetes::{
     client::{Client, Payload},
     error::CallError,
+    lenient,
     list::find,
-    object::{Metadata, text},
+    object::Metadata,
     observe,
+    schema::Node,
 };
 
 /// The annotation of a node that we have cordoned.
@@ -57,20 +59,21 @@ struct Record {
 }
 
 impl Record {
-    fn of(node: &Value) -> Option<Self> {
-        serde_json::from_str(node.pointer("/metadata/annotations")?.get(ANNOTATION)?.as_str()?).ok()
+    fn of(node: &Node) -> Option<Self> {
+        serde_json::from_str(node.metadata.annotations.get(ANNOTATION)?).ok()
     }
 }
 
-/// Identifies a node's boot. A node in a container has the boot ID of its host, so the machine ID counts too.
-fn boot(node: &Value) -> String {
-    ["/status/nodeInfo/bootID", "/status/nodeInfo/machineID"]
-        .map(|pointer| text(node, pointer).unwrap_or_default())
-        .join("/")
+/// A merge patch of a node.
+struct Patch {
+    metadata: Value,
+    unschedulable: bool,
 }
 
-fn unschedulable(node: &Value) -> bool {
-    node.pointer("/spec/unschedulable").and_then(Value::as_bool).unwrap_or(false)
+/// Identifies a node's boot. A node in a container has the boot ID of its host, so the machine ID counts too.
+fn boot(node: &Node) -> String {
+    let info = &node.status.node_info;
+    format!("{}/{}", info.boot_id, info.machine_id)
 }
 
 fn path(name: &str) -> String {
@@ -78,8 +81,9 @@ fn path(name: &str) -> String {
 }
 
 /// Converts a Node object.
-pub(super) fn engine_node(node: &Value) -> EngineNode {
-    let observed = observe::node(node);
+pub(super) fn engine_node(object: &Value) -> EngineNode {
+    let node: &Node = &lenient::read(object);
+    let observed = observe::observed_node(node);
     let cordon =
         Record::of(node).map(|record| Cordon { restarted: record.boot != boot(node), server: record.server });
     EngineNode {
@@ -87,37 +91,42 @@ pub(super) fn engine_node(node: &Value) -> EngineNode {
         name: observed.name,
         address: observed.address,
         ready: observed.ready,
-        is_uninitialized: observe::is_uninitialized(node),
+        is_uninitialized: node.is_uninitialized(),
         cordon,
     }
 }
 
 /// Fetches a node for a drain.
-pub(super) async fn get(client: &Client, name: &str) -> Result<Option<Value>, CallError> {
-    find(client, &path(name), DRAINED).await
+pub(super) async fn get(client: &Client, name: &str) -> Result<Option<Node>, CallError> {
+    let found = find(client, &path(name), DRAINED).await?;
+    Ok(found.as_ref().map(lenient::read))
 }
 
 /// Cordons a node, if it exists. A repetition records the current boot, so an earlier reboot proves nothing.
 pub(super) async fn cordon(client: &Client, mark: &Mark, request: &NodeDrain) -> Result<(), CallError> {
-    patch(client, mark, &request.name, |node, before| {
-        let was_unschedulable =
-            before.as_ref().map_or_else(|| unschedulable(node), |before| before.was_unschedulable);
+    let change = |node: &Node, before: Option<Record>| {
+        let was_unschedulable = match &before {
+            Some(before) => before.was_unschedulable,
+            None => node.spec.unschedulable,
+        };
         let record =
             Record { server: request.server.clone(), boot: boot(node), epoch: mark.epoch, was_unschedulable };
+        if node.spec.unschedulable && before.as_ref() == Some(&record) {
+            return None;
+        }
         let mut annotations = json!({ANNOTATION: json!(record).to_string()});
         // Ordinary pods may have arrived while the node was not cordoned.
-        if before.is_none() || !unschedulable(node) {
+        if before.is_none() || !node.spec.unschedulable {
             annotations[PODS] = Value::Null;
         }
-        (before.as_ref() != Some(&record) || !unschedulable(node))
-            .then(|| (json!({"annotations": annotations}), true))
-    })
-    .await
+        Some(Patch { metadata: json!({"annotations": annotations}), unschedulable: true })
+    };
+    patch(client, mark, &request.name, change).await
 }
 
 /// Returns the pods that this operation has recorded.
-pub(super) fn recorded_pods<'a>(node: &'a Value, mark: &Mark) -> Option<BTreeSet<&'a str>> {
-    let mut words = node.pointer("/metadata/annotations")?.get(PODS)?.as_str()?.split_whitespace();
+pub(super) fn recorded_pods<'a>(node: &'a Node, mark: &Mark) -> Option<BTreeSet<&'a str>> {
+    let mut words = node.metadata.annotations.get(PODS)?.split_whitespace();
     (words.next()? == mark.operation.to_string()).then(|| words.collect())
 }
 
@@ -130,26 +139,30 @@ pub(super) async fn record_pods(
 ) -> Result<(), CallError> {
     let metadata = json!({"annotations": {PODS: format!("{} {}", mark.operation, pods.join(" "))}});
     patch(client, mark, name, |node, before| {
-        (before.is_some() && unschedulable(node)).then(|| (metadata.clone(), true))
+        let is_cordoned = before.is_some() && node.spec.unschedulable;
+        is_cordoned.then(|| Patch { metadata: metadata.clone(), unschedulable: true })
     })
     .await
 }
 
-fn is_excluded_by_us(node: &Value) -> bool {
-    node["metadata"]["annotations"].get(EXCLUDED).is_some()
+fn is_excluded_by_us(node: &Node) -> bool {
+    node.metadata.annotations.contains_key(EXCLUDED)
 }
 
 /// Whether the node was in load balancers before its drain. kubeadm keeps masters out of them.
-pub(super) fn was_balanced(node: &Value) -> bool {
-    is_excluded_by_us(node) || node["metadata"]["labels"].get(EXCLUSION).is_none()
+pub(super) fn was_balanced(node: &Node) -> bool {
+    is_excluded_by_us(node) || !node.metadata.labels.contains_key(EXCLUSION)
 }
 
 /// Takes a cordoned node out of the load balancers.
 pub(super) async fn exclude(client: &Client, mark: &Mark, name: &str) -> Result<(), CallError> {
     let metadata = json!({"annotations": {EXCLUDED: "true"}, "labels": {EXCLUSION: "true"}});
-    let is_due = |node: &Value| unschedulable(node) && node["metadata"]["labels"].get(EXCLUSION).is_none();
     patch(client, mark, name, |node, before| {
-        (before.is_some() && is_due(node)).then(|| (metadata.clone(), true))
+        let is_cordoned = before.is_some() && node.spec.unschedulable;
+        if !is_cordoned || node.metadata.labels.contains_key(EXCLUSION) {
+            return None;
+        }
+        Some(Patch { metadata: metadata.clone(), unschedulable: true })
     })
     .await
 }
@@ -157,11 +170,12 @@ pub(super) async fn exclude(client: &Client, mark: &Mark, name: &str) -> Result<
 /// Undoes [`cordon`] and [`exclude`].
 pub(super) async fn uncordon(client: &Client, mark: &Mark, name: &str) -> Result<(), CallError> {
     patch(client, mark, name, |node, before| {
+        let before = before?;
         let mut metadata = json!({"annotations": {ANNOTATION: null, PODS: null, EXCLUDED: null}});
         if is_excluded_by_us(node) {
             metadata["labels"] = json!({EXCLUSION: null});
         }
-        Some((metadata, before?.was_unschedulable && unschedulable(node)))
+        Some(Patch { metadata, unschedulable: before.was_unschedulable && node.spec.unschedulable })
     })
     .await
 }
@@ -171,19 +185,21 @@ async fn patch(
     client: &Client,
     mark: &Mark,
     name: &str,
-    change: impl Fn(&Value, Option<Record>) -> Option<(Value, bool)>,
+    change: impl Fn(&Node, Option<Record>) -> Option<Patch>,
 ) -> Result<(), CallError> {
     let path = path(name);
     for _ in 0..MAX_ATTEMPTS {
-        let Some(node) = find(client, &path, LISTED).await? else { return Ok(()) };
+        let Some(object) = find(client, &path, LISTED).await? else { return Ok(()) };
+        let node: Node = lenient::read(&object);
         let before = Record::of(&node);
-        if let Some(epoch) = before.as_ref().map(|before| before.epoch).filter(|epoch| *epoch > mark.epoch) {
-            return Err(
-                Error::Refused(format!("node {name} was cordoned under the newer epoch {epoch}")).into()
-            );
+        if let Some(Record { epoch, .. }) = before
+            && epoch > mark.epoch
+        {
+            let message = format!("node {name} was cordoned under the newer epoch {epoch}");
+            return Err(Error::Refused(message).into());
         }
-        let Some((mut metadata, unschedulable)) = change(&node, before) else { return Ok(()) };
-        metadata["resourceVersion"] = json!(text(&node, "/metadata/resourceVersion"));
+        let Some(Patch { mut metadata, unschedulable }) = change(&node, before) else { return Ok(()) };
+        metadata["resourceVersion"] = json!(lenient::non_empty(&node.metadata.resource_version));
         let body = Payload::Merge(json!({"metadata": metadata, "spec": {"unschedulable": unschedulable}}));
         match client.bytes(Method::PATCH, &path, &body).await {
             Err(failure) if failure.is(404) || failure.is(409) => {}
@@ -200,7 +216,8 @@ pub(super) async fn delete(client: &Client, node: &EngineNode) -> Result<(), Cal
         json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": node.id}}),
     );
     match client.bytes(Method::DELETE, &path(&node.name), &options).await {
-        Err(failure) if !(failure.is(404) || failure.is(409)) => Err(failure),
-        _ => Ok(()),
+        // It is gone, or the name belongs to an object with another UID.
+        Err(failure) if failure.is(404) || failure.is(409) => Ok(()),
+        deleted => deleted.map(drop),
     }
 }

@@ -1,13 +1,13 @@
 //! Drains nodes like `kubectl drain --ignore-daemonsets --force --delete-emptydir-data`.
 //!
-//! Pods go through the Eviction API, so PodDisruptionBudgets hold. One call is one round; the caller repeats
+//! Pods go through the Eviction API, so PodDisruptionBudgets apply. One call is one round; the caller repeats
 //! it and bounds the wait.
 //!
 //! A pod that tolerates the cordon may get its successor on the same node, so only the pods of the first
 //! round count. They are recorded in the Node object before any is evicted, where the next owner finds them.
 //!
 //! An empty node still forwards the traffic of load balancers, so it must leave those before its server goes.
-//! It does not leave them earlier, because they may be the only way to a pod that a budget holds.
+//! It does not leave them earlier, because they may be the only way to a pod that a budget protects.
 
 use std::time::Duration;
 
@@ -26,9 +26,11 @@ use crate::kubernetes::{
     client::{Client, Payload},
     cordon,
     error::CallError,
+    lenient,
     list::list_all,
-    object::{Metadata, list, text},
-    observe::{readiness_of, shortened},
+    object::Metadata,
+    observe::shortened,
+    schema::{ListedPod, Node, ObjectMeta, Owner, Service},
 };
 
 /// Nodes that are worked on concurrently.
@@ -38,9 +40,12 @@ const MIRROR: &str = "kubernetes.io/config.mirror";
 const POD: Fields =
     Fields::new(&[Metadata::FIELDS, &[MIRROR, "ownerReferences", "kind", "controller", "status", "phase"]]);
 const SERVICE: Fields = Fields::new(&[&["status", "loadBalancer", "ingress", "ip", "hostname"]]);
-/// A cloud controller updates one load balancer after the other. These seconds are for its start, for each of
-/// them, and for all.
-const UPDATE_S: (u64, u64, u64) = (20, 10, 120);
+/// The seconds that a cloud controller gets to start updating load balancers.
+const UPDATE_START_S: u64 = 20;
+/// Those for each load balancer, because it updates one after the other.
+const UPDATE_EACH_S: u64 = 10;
+/// The most seconds for all.
+const UPDATE_MAX_S: u64 = 120;
 
 /// Something to wait for. The better explanation sorts first.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,12 +68,15 @@ struct Pod {
 }
 
 impl Pod {
-    fn read(pod: &Value) -> Self {
-        let [namespace, name] =
-            ["/metadata/namespace", "/metadata/name"].map(|at| text(pod, at).unwrap_or_default().to_owned());
-        let Metadata { uid, deleting, .. } = Metadata::read(pod);
+    /// Returns `None` for a pod that stays.
+    fn read(object: &Value) -> Option<Self> {
+        let pod: ListedPod = lenient::read(object);
+        if !must_go(&pod) {
+            return None;
+        }
+        let ObjectMeta { namespace, name, uid, deletion_timestamp, .. } = pod.metadata;
         let digest = Sha256::digest(&uid).iter().take(4).map(|byte| format!("{byte:02x}")).collect();
-        Self { namespace, name, uid, digest, is_terminating: deleting }
+        Some(Self { namespace, name, uid, digest, is_terminating: deletion_timestamp.is_some() })
     }
 }
 
@@ -90,7 +98,11 @@ pub async fn drain(client: &Client, mark: &Mark, requests: &[NodeDrain]) -> Resu
         }
     }
     let delay = leave_balancers(client, mark, &balanced).await?;
-    Ok(volume.map(Drain::Detaching).or(delay.map(Drain::LeavingBalancers)).unwrap_or(Drain::Done))
+    Ok(match (volume, delay) {
+        (Some(reason), _) => Drain::Detaching(reason),
+        (None, Some(delay)) => Drain::LeavingBalancers(delay),
+        (None, None) => Drain::Done,
+    })
 }
 
 /// Returns the time that the load balancers need; `None` if there are none.
@@ -102,20 +114,20 @@ async fn leave_balancers(
     if nodes.is_empty() {
         return Ok(None);
     }
-    let is_balanced =
-        |service: &Value| (!list(service, "/status/loadBalancer/ingress").is_empty()).then_some(());
+    let is_balanced = |service: &Value| lenient::read::<Service>(service).has_load_balancer().then_some(());
     // A list that is too long must not block the drain, and does not show that there is no load balancer.
-    let count = list_all(client, "/api/v1/services?", SERVICE, is_balanced)
-        .await
-        .map_or(u64::MAX, |all| all.len() as u64);
+    let count = match list_all(client, "/api/v1/services?", SERVICE, is_balanced).await {
+        Ok(balanced) => balanced.len() as u64,
+        Err(_) => u64::MAX,
+    };
     if count == 0 {
         return Ok(None);
     }
     for name in nodes {
         cordon::exclude(client, mark, name).await?;
     }
-    let (start, each, most) = UPDATE_S;
-    Ok(Some(Duration::from_secs(count.saturating_mul(each).saturating_add(start).min(most))))
+    let seconds = count.saturating_mul(UPDATE_EACH_S).saturating_add(UPDATE_START_S);
+    Ok(Some(Duration::from_secs(seconds.min(UPDATE_MAX_S))))
 }
 
 /// Evicts a node's pods, and returns what to wait for.
@@ -126,7 +138,7 @@ async fn evict_all(client: &Client, mark: &Mark, request: &NodeDrain) -> Result<
     let name = request.name.as_str();
     let Some(node) = cordon::get(client, name).await? else { return Ok(Vec::new()) };
     let path = format!("/api/v1/pods?fieldSelector={}&", encoded(&format!("spec.nodeName={name}")));
-    let mut pods = list_all(client, &path, POD, |pod| must_go(pod).then(|| Pod::read(pod))).await?;
+    let mut pods = list_all(client, &path, POD, Pod::read).await?;
     if let Some(recorded) = cordon::recorded_pods(&node, mark) {
         pods.retain(|pod| recorded.contains(pod.digest.as_str()));
     } else if !pods.is_empty() {
@@ -137,28 +149,35 @@ async fn evict_all(client: &Client, mark: &Mark, request: &NodeDrain) -> Result<
         Remaining::Volume(format!("volume {} is still attached to node {name}", shortened(volume)))
     });
     for pod in &pods {
-        remaining = evict(client, name, pod).await?.into_iter().chain(remaining).min();
+        let evicted = evict(client, name, pod).await?;
+        // Only the best explanation is kept.
+        remaining = evicted.into_iter().chain(remaining).min();
     }
-    let balanced = (request.leaves_balancers && cordon::was_balanced(&node))
-        .then(|| Remaining::Balanced(name.to_owned()));
-    Ok(remaining.into_iter().chain(balanced).filter(|_| readiness_of(&node) == "True").collect())
+    if node.readiness() != "True" {
+        return Ok(Vec::new());
+    }
+    let mut remaining = Vec::from_iter(remaining);
+    if request.leaves_balancers && cordon::was_balanced(&node) {
+        remaining.push(Remaining::Balanced(name.to_owned()));
+    }
+    Ok(remaining)
 }
 
 /// Returns a volume that the kubelet has not unmounted, or the controller manager has not detached.
-fn volume(node: &Value) -> Option<&str> {
-    text(node, "/status/volumesInUse/0").or_else(|| text(node, "/status/volumesAttached/0/name"))
+fn volume(node: &Node) -> Option<&str> {
+    let mounted = node.status.volumes_in_use.first().map(String::as_str);
+    let attached = node.status.volumes_attached.first().map(|volume| volume.name.as_str());
+    mounted.into_iter().chain(attached).find(|name| !name.is_empty())
 }
 
 /// Whether a drain evicts this pod. Those of DaemonSets and static pods would come back at once, and finished
 /// ones run nothing.
-fn must_go(pod: &Value) -> bool {
-    let daemon_set = |owner: &Value| {
-        text(owner, "/kind") == Some("DaemonSet") && owner.get("controller") == Some(&Value::Bool(true))
-    };
-    let mirror =
-        pod.pointer("/metadata/annotations").is_some_and(|annotations| annotations.get(MIRROR).is_some());
-    let finished = matches!(text(pod, "/status/phase"), Some("Succeeded" | "Failed"));
-    !(mirror || finished || list(pod, "/metadata/ownerReferences").iter().any(daemon_set))
+fn must_go(pod: &ListedPod) -> bool {
+    let is_daemon_set = |owner: &Owner| owner.kind == "DaemonSet" && owner.controller;
+    let is_daemon = pod.metadata.owner_references.iter().any(is_daemon_set);
+    let is_mirror = pod.metadata.annotations.contains_key(MIRROR);
+    let is_finished = matches!(pod.status.phase.as_str(), "Succeeded" | "Failed");
+    !(is_daemon || is_mirror || is_finished)
 }
 
 async fn evict(client: &Client, node: &str, pod: &Pod) -> Result<Option<Remaining>, CallError> {

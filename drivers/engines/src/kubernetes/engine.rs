@@ -98,7 +98,8 @@ impl KubernetesEngine {
     }
 
     fn observed(&self, kind: WorkloadKind, object: &Value) -> Option<ObservedWorkload> {
-        observe::workload(kind, object, self.tenant_namespace(text(object, "/metadata/namespace")?)?)
+        let namespace = self.tenant_namespace(text(object, "/metadata/namespace")?)?;
+        observe::workload(kind, object, namespace)
     }
 
     /// Returns `ok`, or why the server is not ready.
@@ -123,7 +124,9 @@ impl KubernetesEngine {
         let (readiness, nodes, addons, system) =
             tokio::join!(self.readiness(), nodes, addons, Box::pin(system));
         let mut observed = observe::engine(&version, &readiness?, &nodes?);
-        system?.iter().for_each(|system| system.add_health(&mut observed));
+        if let Some(system) = system? {
+            system.add_health(&mut observed);
+        }
         if let Some(config_map) = addons? {
             addons::add_health(&mut observed, &config_map);
         }
@@ -131,15 +134,18 @@ impl KubernetesEngine {
     }
 
     async fn report(&self) -> Result<NodeReport, CallError> {
-        let api_problem = Some(self.readiness().await?)
-            .filter(|readiness| readiness != "ok")
-            .map(|text| observe::shortened(&text));
+        let readiness = self.readiness().await?;
+        let api_problem = (readiness != "ok").then(|| observe::shortened(&readiness));
         let mut nodes =
             list_all(&self.client, NODES, cordon::LISTED, |node| Some(cordon::engine_node(node))).await?;
         // No change may count on a master whose etcd is down.
         if self.checks_system {
             let pods = system::ControlPlane::read(&self.client).await?;
-            nodes.iter_mut().for_each(|node| node.ready &= !pods.has_failed("etcd", &node.name));
+            for node in &mut nodes {
+                if pods.has_failed("etcd", &node.name) {
+                    node.ready = false;
+                }
+            }
         }
         Ok(NodeReport { api_problem, nodes })
     }
@@ -232,7 +238,10 @@ impl Engine for KubernetesEngine {
 
     async fn workloads(&self, cluster: ClusterId) -> Result<Vec<ObservedWorkload>, Error> {
         let listed = with_timeout(limit::LOOK, "list the workloads", self.all(cluster)).await;
-        listed.inspect_err(|error| tracing::warn!(%cluster, %error, "failed to list the workloads; their statuses are not updated"))
+        if let Err(error) = &listed {
+            tracing::warn!(%cluster, %error, "failed to list the workloads; their statuses are not updated");
+        }
+        listed
     }
 
     async fn workload(&self, id: WorkloadId, name: &WorkloadName) -> Result<Option<ObservedWorkload>, Error> {

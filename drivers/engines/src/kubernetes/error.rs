@@ -3,12 +3,9 @@
 use std::{error::Error as Source, time::Duration};
 
 use drivers_core::Error;
-use serde_json::Value;
+use serde::Deserialize;
 
-use crate::{
-    causes,
-    kubernetes::object::{list, text},
-};
+use crate::{causes, kubernetes::lenient};
 
 /// Backoff after an overload response without `Retry-After`.
 const OVERLOAD_BACKOFF: Duration = Duration::from_secs(2);
@@ -37,20 +34,37 @@ pub struct ErrorResponse {
     pub(crate) retry_after: Option<Duration>,
 }
 
+/// The object that explains an error.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Status {
+    message: String,
+    details: Details,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Details {
+    causes: Vec<Cause>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Cause {
+    reason: String,
+    message: String,
+}
+
 impl ErrorResponse {
     /// Parses a response whose body is usually a `Status` object.
     pub(crate) fn read(status: u16, body: &[u8], retry_after: Option<&str>) -> Self {
-        let reported = serde_json::from_slice::<Value>(body).ok();
-        let message = reported
-            .as_ref()
-            .and_then(|reported| reported.get("message"))
-            .and_then(Value::as_str)
-            .filter(|message| !message.is_empty());
-        let message = match message {
-            Some(message) => {
-                [message].into_iter().chain(reported.iter().flat_map(budgets)).collect::<Vec<_>>().join(" ")
-            }
-            None => format!("HTTP {status}: {}", excerpt(&String::from_utf8_lossy(body))),
+        let reported: Status = lenient::read(&serde_json::from_slice(body).unwrap_or_default());
+        let message = if reported.message.is_empty() {
+            format!("HTTP {status}: {}", excerpt(&String::from_utf8_lossy(body)))
+        } else {
+            let mut sentences = vec![reported.message.as_str()];
+            sentences.extend(budgets(&reported));
+            sentences.join(" ")
         };
         let seconds = retry_after.and_then(|seconds| seconds.parse().ok()).map(Duration::from_secs);
         Self { status, message, retry_after: seconds.map(|pause| pause.min(MAX_RETRY_AFTER)) }
@@ -66,11 +80,13 @@ fn excerpt(body: &str) -> String {
 
 /// Returns the causes that name the PodDisruptionBudget of a refused eviction, which the message itself does
 /// not.
-fn budgets(status: &Value) -> impl Iterator<Item = &str> {
-    let causes = list(status, "/details/causes").iter();
-    causes
-        .filter(|cause| text(cause, "/reason") == Some("DisruptionBudget"))
-        .filter_map(|cause| text(cause, "/message"))
+fn budgets(status: &Status) -> impl Iterator<Item = &str> {
+    status
+        .details
+        .causes
+        .iter()
+        .filter(|cause| cause.reason == "DisruptionBudget" && !cause.message.is_empty())
+        .map(|cause| cause.message.as_str())
 }
 
 impl CallError {

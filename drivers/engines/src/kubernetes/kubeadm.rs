@@ -19,7 +19,8 @@ pub(super) async fn accept_join_token(client: &Client, token: &JoinToken) -> Res
     let name = format!("bootstrap-token-{}", token.id);
     let expiration = format!("{:.0}", Timestamp::now().checked_add(TOKEN_LIFETIME).unwrap_or(Timestamp::MAX));
     let secret = json!({
-        "apiVersion": "v1", "kind": "Secret", "type": "bootstrap.kubernetes.io/token", "metadata": {"name": name},
+        "apiVersion": "v1", "kind": "Secret", "type": "bootstrap.kubernetes.io/token",
+        "metadata": {"name": name},
         "stringData": {
             "token-id": token.id,
             "token-secret": token.secret.expose(),
@@ -43,12 +44,10 @@ pub(super) async fn bind_kubelet_client(client: &Client) -> Result<(), CallError
         "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": "system:kubelet-api-admin"},
         "subjects": [{"apiGroup": RBAC, "kind": "User", "name": "kube-apiserver-kubelet-client"}],
     });
-    match client
-        .bytes(Method::POST, &format!("/apis/{RBAC}/v1/clusterrolebindings"), &Payload::Object(binding))
-        .await
-    {
+    let path = format!("/apis/{RBAC}/v1/clusterrolebindings");
+    match client.bytes(Method::POST, &path, &Payload::Object(binding)).await {
         // It exists, or the cluster does not serve RBAC.
-        Err(failure) if !(failure.is(409) || failure.is(404)) => Err(failure),
-        _ => Ok(()),
+        Err(failure) if failure.is(409) || failure.is(404) => Ok(()),
+        created => created.map(drop),
     }
 }

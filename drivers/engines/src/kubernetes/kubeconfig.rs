@@ -81,9 +81,11 @@ fn current_server(text: &str, directory: &Path) -> Result<Server, String> {
                     certificate-authority instead"
             .to_owned());
     }
-    let data = cluster.certificate_authority_data.as_deref();
-    let path = cluster.certificate_authority.as_deref();
-    let authority = read_pem("certificate-authority", (data, path), directory, pem::certificates)?;
+    let source = PemSource {
+        data: cluster.certificate_authority_data.as_deref(),
+        path: cluster.certificate_authority.as_deref(),
+    };
+    let authority = read_pem("certificate-authority", source, directory, pem::certificates)?;
 
     let user = non_empty(context.user.as_deref())
         .map(|name| (name, file.auth_infos.iter().find(|entry| entry.name == name)));
@@ -140,9 +142,10 @@ fn identity(user: &AuthInfo, directory: &Path) -> Result<Identity, String> {
             "{key} names a program that issues tokens, which is not run; use a token or a client certificate"
         ));
     }
-    let source = (user.client_certificate_data.as_deref(), user.client_certificate.as_deref());
+    let source =
+        PemSource { data: user.client_certificate_data.as_deref(), path: user.client_certificate.as_deref() };
     let certificate = read_pem("client-certificate", source, directory, pem::certificates)?;
-    let source = (expose(user.client_key_data.as_ref()), user.client_key.as_deref());
+    let source = PemSource { data: expose(user.client_key_data.as_ref()), path: user.client_key.as_deref() };
     let key = read_pem("client-key", source, directory, |bytes| {
         pem::private_key(bytes).map(|key| key.to_string())
     })?;
@@ -178,24 +181,28 @@ fn expose(secret: Option<&SecretString>) -> Option<&str> {
     non_empty(secret.map(SecretString::expose_secret))
 }
 
+/// The two fields in which a kubeconfig can give a certificate or a key.
+struct PemSource<'a> {
+    data: Option<&'a str>,
+    path: Option<&'a str>,
+}
+
 /// Reads PEM from the base64 in `KEY-data`, or else from the file that `KEY` names.
 fn read_pem(
     key: &str,
-    (data, path): (Option<&str>, Option<&str>),
+    source: PemSource<'_>,
     directory: &Path,
     convert: fn(&[u8]) -> Result<String, input::Error>,
 ) -> Result<Option<String>, String> {
-    if let Some(data) = non_empty(data) {
+    if let Some(data) = non_empty(source.data) {
         let bytes = BASE64.decode(data.split_whitespace().collect::<String>());
         let bytes = bytes
             .map_err(|_| format!("{key}-data is not valid base64; it must be the output of `base64 FILE`"))?;
         return convert(&bytes).map(Some).map_err(|error| format!("{key}-data: {error}"));
     }
-    non_empty(path)
-        .map(|path| {
-            input::read_with(&directory.join(path), convert).map_err(|error| format!("{key} {error}"))
-        })
-        .transpose()
+    let Some(path) = non_empty(source.path) else { return Ok(None) };
+    let pem = input::read_with(&directory.join(path), convert).map_err(|error| format!("{key} {error}"))?;
+    Ok(Some(pem))
 }
 
 #[cfg(test)]
@@ -204,8 +211,10 @@ mod tests {
 
     fn text(cluster: &str, user: &str) -> String {
         format!(
-            "apiVersion: v1\nkind: Config\ncurrent-context: c\nclusters: [{{name: k, cluster: {{server: \"https://10.0.0.5:6443\"{cluster}}}}}]\n\
-             contexts: [{{name: c, context: {{cluster: k, user: u}}}}]\nusers: [{{name: u, user: {{{user}}}}}]\n"
+            "apiVersion: v1\nkind: Config\ncurrent-context: c\n\
+             clusters: [{{name: k, cluster: {{server: \"https://10.0.0.5:6443\"{cluster}}}}}]\n\
+             contexts: [{{name: c, context: {{cluster: k, user: u}}}}]\n\
+             users: [{{name: u, user: {{{user}}}}}]\n"
         )
     }
 

@@ -116,8 +116,8 @@ pub async fn list_all<T>(
     let mut attempt = 1;
     loop {
         let page = format!("{path}limit={PAGE_SIZE}{next}");
-        match usage.read(client, &page, Selector::new(fields, PAGE), |item| items.extend(convert(item))).await
-        {
+        let visit = |item: &Value| items.extend(convert(item));
+        match usage.read(client, &page, Selector::new(fields, PAGE), visit).await {
             Err(failure) if failure.is(410) && attempt < MAX_RELISTS => {
                 items = Vec::new();
                 usage = Usage::default();

@@ -64,7 +64,7 @@ pub(crate) fn with_mark(mark: &Mark, workload: &DesiredWorkload) -> Value {
     let mut object = workload.manifest.clone();
     // The server gives a controller without labels those of its template, but not once it has ours.
     let unlabelled = object.pointer("/metadata/labels").and_then(Value::as_object).is_none_or(Map::is_empty);
-    let inherited = object.pointer("/spec/template/metadata/labels").filter(|_| unlabelled).cloned();
+    let inherited = if unlabelled { object.pointer("/spec/template/metadata/labels").cloned() } else { None };
     let Some(top) = object.as_object_mut() else { return object };
     top.insert("apiVersion".to_owned(), json!("v1"));
     top.insert("kind".to_owned(), json!(workload.name.kind.word()));
@@ -97,11 +97,12 @@ fn extend(map: &mut Map<String, Value>, key: &str, more: Value) {
 /// Sets the default protocol of every port. It is part of the port's merge key, which servers before 1.21 do
 /// not default.
 fn protocols(object: &mut Value) {
-    let containers = ["/spec", "/spec/template/spec"]
-        .map(|desired| ["containers", "initContainers"].map(|list| format!("{desired}/{list}")));
-    for pointer in containers.as_flattened() {
-        for container in object.pointer_mut(pointer).and_then(Value::as_array_mut).into_iter().flatten() {
-            with_protocol(container.get_mut("ports"));
+    for spec in ["/spec", "/spec/template/spec"] {
+        for list in ["containers", "initContainers"] {
+            let containers = object.pointer_mut(&format!("{spec}/{list}")).and_then(Value::as_array_mut);
+            for container in containers.into_iter().flatten() {
+                with_protocol(container.get_mut("ports"));
+            }
         }
     }
     with_protocol(object.pointer_mut("/spec/ports"));

@@ -9,7 +9,11 @@ use model::{
 };
 use serde_json::Value;
 
-use crate::kubernetes::object::{Metadata, list, text};
+use crate::kubernetes::{
+    lenient::{self, non_empty},
+    object::{Metadata, text},
+    schema::{Controller, Node, Pod, PodStatus, Service},
+};
 
 /// The old and the current label of master nodes.
 const MASTERS: [&str; 2] = ["node-role.kubernetes.io/master", "node-role.kubernetes.io/control-plane"];
@@ -17,12 +21,13 @@ const MASTERS: [&str; 2] = ["node-role.kubernetes.io/master", "node-role.kuberne
 /// The most characters that [`shortened`] keeps.
 const MAX_REASON: usize = 400;
 
-/// The fields that [`readiness_of`] needs.
+/// The fields that [`Node::readiness`] needs.
 pub(super) const CONDITIONS: &[&str] = &["status", "conditions", "type"];
 /// The further fields of a [`NodeStatus`].
 #[rustfmt::skip]
 pub(super) const NODE_DETAILS: &[&str] = &[
-    MASTERS[0], MASTERS[1], "addresses", "address", "capacity", "cpu", "memory", "nodeInfo", "osImage", "containerRuntimeVersion",
+    MASTERS[0], MASTERS[1], "addresses", "address", "capacity", "cpu", "memory",
+    "nodeInfo", "osImage", "containerRuntimeVersion",
 ];
 pub(super) const NODE: Fields = Fields::new(&[Metadata::FIELDS, CONDITIONS, NODE_DETAILS]);
 /// The fields that [`workload`] needs.
@@ -42,8 +47,9 @@ pub(super) struct NodeStatus {
 
 impl NodeStatus {
     pub(super) fn read(object: &Value) -> Self {
-        let runtime = text(object, "/status/nodeInfo/containerRuntimeVersion").map(str::to_owned);
-        Self { node: node(object), readiness: readiness_of(object), runtime }
+        let node: Node = lenient::read(object);
+        let runtime = non_empty(&node.status.node_info.container_runtime_version);
+        Self { node: observed_node(&node), readiness: node.readiness(), runtime }
     }
 }
 
@@ -52,9 +58,9 @@ pub(super) fn engine(version: &Value, readiness: &str, nodes: &[NodeStatus]) -> 
     let mut machines: Vec<ObservedNode> = nodes.iter().map(|status| status.node.clone()).collect();
     machines.sort_by(|one, other| one.name.cmp(&other.name));
     let mut health_reason = BTreeMap::from([("api".to_owned(), readiness.to_owned())]);
-    health_reason.extend(
-        nodes.iter().map(|status| (format!("{}.Ready", status.node.name), status.readiness.to_owned())),
-    );
+    for status in nodes {
+        health_reason.insert(format!("{}.Ready", status.node.name), status.readiness.to_owned());
+    }
     let healthy = readiness == "ok" && machines.iter().all(|node| node.ready);
     ObservedEngine {
         coe_version: text(version, "/gitVersion").map(str::to_owned),
@@ -65,14 +71,6 @@ pub(super) fn engine(version: &Value, readiness: &str, nodes: &[NodeStatus]) -> 
     }
 }
 
-/// Returns the status of the condition `Ready`: `True`, `False` or `Unknown`.
-pub(crate) fn readiness_of(node: &Value) -> &'static str {
-    let ready =
-        list(node, "/status/conditions").iter().find(|condition| text(condition, "/type") == Some("Ready"));
-    let status = ready.and_then(|ready| text(ready, "/status"));
-    ["True", "False"].into_iter().find(|known| status == Some(known)).unwrap_or("Unknown")
-}
-
 /// Cuts text that a tenant controls to one line of limited length, for a status reason.
 pub(super) fn shortened(text: &str) -> String {
     text.chars().take(MAX_REASON).map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
@@ -80,31 +78,28 @@ pub(super) fn shortened(text: &str) -> String {
 
 /// Whether a Node has the taint that a cloud controller removes. Its condition `Ready` does not show that.
 pub fn is_uninitialized(node: &Value) -> bool {
-    node["spec"]["taints"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .any(|taint| taint["key"] == "node.cloudprovider.kubernetes.io/uninitialized")
+    lenient::read::<Node>(node).is_uninitialized()
 }
 
 /// Reads a Node.
 pub fn node(node: &Value) -> ObservedNode {
-    let labels = node.pointer("/metadata/labels");
-    let addresses = list(node, "/status/addresses");
-    let address = addresses.iter().find(|address| text(address, "/type") == Some("InternalIP"));
+    observed_node(&lenient::read(node))
+}
+
+pub(super) fn observed_node(node: &Node) -> ObservedNode {
+    let Node { metadata, status, .. } = node;
+    let internal = status.addresses.iter().find(|address| address.kind == "InternalIP");
     ObservedNode {
-        external_id: text(node, "/metadata/uid").unwrap_or_default().to_owned(),
-        name: text(node, "/metadata/name").unwrap_or_default().to_owned(),
-        address: address.and_then(|address| text(address, "/address")).map(str::to_owned),
-        image: text(node, "/status/nodeInfo/osImage").map(str::to_owned),
+        external_id: metadata.uid.clone(),
+        name: metadata.name.clone(),
+        address: internal.and_then(|internal| non_empty(&internal.address)),
+        image: non_empty(&status.node_info.os_image),
         group: None,
         zone: None,
-        master: labels.is_some_and(|labels| MASTERS.iter().any(|label| labels.get(label).is_some())),
-        ready: readiness_of(node) == "True",
-        processors: text(node, "/status/capacity/cpu")
-            .and_then(|cores| cores.parse().ok())
-            .unwrap_or_default(),
-        memory_bytes: text(node, "/status/capacity/memory").and_then(bytes).unwrap_or_default(),
+        master: MASTERS.iter().any(|label| metadata.labels.contains_key(*label)),
+        ready: node.readiness() == "True",
+        processors: status.capacity.cpu.parse().unwrap_or_default(),
+        memory_bytes: bytes(&status.capacity.memory).unwrap_or_default(),
     }
 }
 
@@ -130,9 +125,9 @@ fn bytes(amount: &str) -> Option<u64> {
 pub(crate) fn workload(kind: WorkloadKind, object: &Value, namespace: &str) -> Option<ObservedWorkload> {
     let meta = Metadata::read(object);
     let fields = match kind {
-        WorkloadKind::Pod => pod(object),
-        WorkloadKind::Service => service(object),
-        WorkloadKind::ReplicationController => controller(object),
+        WorkloadKind::Pod => pod(&lenient::read(object)),
+        WorkloadKind::Service => service(&lenient::read(object)),
+        WorkloadKind::ReplicationController => controller(&lenient::read(object)),
     };
     let name = text(object, "/metadata/name")?.to_owned();
     Some(ObservedWorkload {
@@ -162,71 +157,67 @@ struct StatusFields {
     ready: Option<u32>,
 }
 
-fn pod(object: &Value) -> StatusFields {
-    let status = match text(object, "/status/phase") {
-        Some("Pending") => WorkloadStatus::Pending,
-        Some("Running") => WorkloadStatus::Running,
-        Some("Succeeded") => WorkloadStatus::Succeeded,
-        Some("Failed") => WorkloadStatus::Failed,
+fn pod(pod: &Pod) -> StatusFields {
+    let status = match pod.status.phase.as_str() {
+        "Pending" => WorkloadStatus::Pending,
+        "Running" => WorkloadStatus::Running,
+        "Succeeded" => WorkloadStatus::Succeeded,
+        "Failed" => WorkloadStatus::Failed,
         _ => WorkloadStatus::Unknown,
     };
     StatusFields {
         status,
-        reason: message(object.pointer("/status")).or_else(|| waiting(object)),
-        host: text(object, "/spec/nodeName").map(str::to_owned),
-        address: text(object, "/status/podIP").map(str::to_owned),
+        reason: explanation(&pod.status.reason, &pod.status.message).or_else(|| waiting(&pod.status)),
+        host: non_empty(&pod.spec.node_name),
+        address: non_empty(&pod.status.pod_ip),
         ..StatusFields::default()
     }
 }
 
 /// Formats a status or condition as `reason: message`.
-fn message(reported: Option<&Value>) -> Option<String> {
-    let reported = reported?;
-    match (text(reported, "/reason"), text(reported, "/message")) {
-        (None, None) => None,
-        (Some(word), None) | (None, Some(word)) => Some(word.to_owned()),
-        (Some(reason), Some(message)) => Some(format!("{reason}: {message}")),
+fn explanation(reason: &str, message: &str) -> Option<String> {
+    match (reason, message) {
+        ("", "") => None,
+        (only, "") | ("", only) => Some(only.to_owned()),
+        _ => Some(format!("{reason}: {message}")),
     }
 }
 
 /// Returns why a container is waiting, or why the pod is unschedulable.
-fn waiting(object: &Value) -> Option<String> {
-    let containers =
-        list(object, "/status/initContainerStatuses").iter().chain(list(object, "/status/containerStatuses"));
-    let usual = |word: &String| !matches!(word.as_str(), "ContainerCreating" | "PodInitializing");
-    let held = containers.filter_map(|container| message(container.pointer("/state/waiting"))).find(usual);
-    let unplaced = || {
-        let conditions = list(object, "/status/conditions").iter();
-        let mut refused = conditions.filter(|condition| text(condition, "/status") == Some("False"));
-        message(refused.find(|condition| text(condition, "/type") == Some("PodScheduled")))
-    };
-    held.or_else(unplaced)
-}
-
-fn service(object: &Value) -> StatusFields {
-    let address = text(object, "/spec/clusterIP").filter(|address| *address != "None");
-    // A load balancer service is pending until it has an ingress address.
-    let balanced = text(object, "/spec/type") == Some("LoadBalancer");
-    let waits = balanced && list(object, "/status/loadBalancer/ingress").is_empty();
-    let status = if waits { WorkloadStatus::Pending } else { WorkloadStatus::Running };
-    StatusFields { status, address: address.map(str::to_owned), ..StatusFields::default() }
-}
-
-fn controller(object: &Value) -> StatusFields {
-    let number = |pointer: &str| {
-        object.pointer(pointer).and_then(Value::as_u64).and_then(|number| u32::try_from(number).ok())
-    };
-    let wanted = number("/spec/replicas").unwrap_or(1);
-    let ready = number("/status/readyReplicas").unwrap_or_default();
-    let replicas = number("/status/replicas").unwrap_or_default();
-    let failing = list(object, "/status/conditions")
+fn waiting(status: &PodStatus) -> Option<String> {
+    for container in status.init_container_statuses.iter().chain(&status.container_statuses) {
+        let waiting = &container.state.waiting;
+        let Some(cause) = explanation(&waiting.reason, &waiting.message) else { continue };
+        // These are normal stages of a start.
+        if !matches!(cause.as_str(), "ContainerCreating" | "PodInitializing") {
+            return Some(cause);
+        }
+    }
+    let unscheduled = status
+        .conditions
         .iter()
-        .find(|condition| text(condition, "/type") == Some("ReplicaFailure"));
+        .find(|condition| condition.kind == "PodScheduled" && condition.status == "False")?;
+    explanation(&unscheduled.reason, &unscheduled.message)
+}
+
+fn service(service: &Service) -> StatusFields {
+    let address = non_empty(&service.spec.cluster_ip).filter(|address| address != "None");
+    // A load balancer service is pending until it has an ingress address.
+    let waits = service.spec.kind == "LoadBalancer" && !service.has_load_balancer();
+    let status = if waits { WorkloadStatus::Pending } else { WorkloadStatus::Running };
+    StatusFields { status, address, ..StatusFields::default() }
+}
+
+fn controller(controller: &Controller) -> StatusFields {
+    let wanted = controller.spec.replicas.unwrap_or(1);
+    let ready = controller.status.ready_replicas;
+    let replicas = controller.status.replicas;
+    let failure = controller.status.conditions.iter().find(|condition| condition.kind == "ReplicaFailure");
     let reached = ready >= wanted && replicas == wanted;
     let status = if reached { WorkloadStatus::Running } else { WorkloadStatus::Pending };
     StatusFields {
         status,
-        reason: message(failing),
+        reason: failure.and_then(|failure| explanation(&failure.reason, &failure.message)),
         replicas: Some(replicas),
         ready: Some(ready),
         ..StatusFields::default()
@@ -328,10 +319,12 @@ mod tests {
             (pending.status, pending.reason.as_deref()),
             (WorkloadStatus::Pending, Some("Unschedulable: 0/3 nodes are available"))
         );
-        let held = json!([{"state": {"waiting": {"reason": "ErrImagePull"}}}]);
-        let held =
-            observed(WorkloadKind::Pod, json!({"status": {"phase": "Pending", "containerStatuses": held}}));
-        assert_eq!(held.reason.as_deref(), Some("ErrImagePull"));
+        let blocked = json!([{"state": {"waiting": {"reason": "ErrImagePull"}}}]);
+        let blocked = observed(
+            WorkloadKind::Pod,
+            json!({"status": {"phase": "Pending", "containerStatuses": blocked}}),
+        );
+        assert_eq!(blocked.reason.as_deref(), Some("ErrImagePull"));
         let making = json!([{"state": {"waiting": {"reason": "ContainerCreating"}}}]);
         assert_eq!(
             observed(WorkloadKind::Pod, json!({"status": {"phase": "Pending", "containerStatuses": making}}))

@@ -1,24 +1,49 @@
 //! Pod logs and exec output, limited in size and time.
 
+use std::collections::BTreeMap;
+
 use drivers_core::{Bytes, Error, Execution, LogOptions, WorkloadName, engine::Session, limit};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream::BoxStream};
 use input::percent::encoded;
 use model::workload::WorkloadKind;
-use serde_json::Value;
+use serde::{Deserialize, de::IgnoredAny};
 use tokio::time::Instant;
 
 use crate::{
     bounded_output::BoundedOutput,
-    kubernetes::{
-        client::Client,
-        error::CallError,
-        object::{self, list, text},
-        transport::Sharing,
-    },
+    kubernetes::{client::Client, error::CallError, lenient, object, transport::Sharing},
 };
 
 /// Bytes of exec output that are discarded after truncation, so that the exit code still arrives.
 const DRAIN_BYTES: u64 = 16 * limit::EXECUTE_BYTES;
+
+/// The fields of a pod that tell which of its containers run.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Pod {
+    spec: PodSpec,
+    status: PodStatus,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct PodSpec {
+    containers: Vec<Container>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct PodStatus {
+    container_statuses: Vec<Container>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Container {
+    name: String,
+    /// Only in the status. Its one key is the name of the state.
+    state: BTreeMap<String, IgnoredAny>,
+}
 
 /// Streams the logs of a pod's container.
 pub(crate) async fn logs(
@@ -35,21 +60,20 @@ pub(crate) async fn logs(
     }
     let (container, _) = container_of(client, name, container).await?;
     let mut path = format!("{}/log?container={}", object::path(name), encoded(&container));
-    let mut append = |word: &str| path.push_str(word);
     if options.timestamps {
-        append("&timestamps=true");
+        path += "&timestamps=true";
     }
     if options.follow {
-        append("&follow=true");
+        path += "&follow=true";
     }
     if let Some(lines) = options.tail {
-        append(&format!("&tailLines={lines}"));
+        path += &format!("&tailLines={lines}");
     }
     if let Some(since) = options.since {
         let moment = jiff::Timestamp::from_second(i64::from(since))
             .map(|moment| moment.to_string())
             .unwrap_or_default();
-        append(&format!("&sinceTime={}", encoded(&moment)));
+        path += &format!("&sinceTime={}", encoded(&moment));
     }
     let inner = client.stream(Sharing::Exclusive, &path).await?;
     let idle_timeout = (!options.follow).then_some(limit::SILENCE);
@@ -74,16 +98,17 @@ pub(super) async fn container_of(
         return Err(Error::Refused(format!("a {} has no containers of its own", name.kind.noun())).into());
     }
     let pod = client.get(&object::path(name)).await?;
-    let pod: Value = pod.ok_or_else(|| Error::Gone(format!("the {name} does not exist")))?;
-    let mut names = list(&pod, "/spec/containers").iter().filter_map(|container| text(container, "/name"));
+    let pod = pod.ok_or_else(|| Error::Gone(format!("the {name} does not exist")))?;
+    let Pod { spec, status } = lenient::read(&pod);
+    let mut names =
+        spec.containers.iter().map(|container| container.name.as_str()).filter(|name| !name.is_empty());
     let selected = match container {
         None => names.next(),
         Some(container) => names.find(|name| *name == container),
     };
     let selected = selected.ok_or_else(|| Error::Gone(format!("the {name} has no such container")))?;
-    let mut states = list(&pod, "/status/containerStatuses").iter();
-    let state = states.find(|state| text(state, "/name") == Some(selected));
-    let runs = state.is_some_and(|state| state.pointer("/state/running").is_some());
+    let reported = status.container_statuses.iter().find(|reported| reported.name == selected);
+    let runs = reported.is_some_and(|reported| reported.state.contains_key("running"));
     Ok((selected.to_owned(), runs))
 }
 

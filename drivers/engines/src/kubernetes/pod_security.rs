@@ -171,9 +171,8 @@ impl Violations {
                 self.apply(pod, at, &format!("spec.{list}.*.{handler}"), HANDLER);
             }
         }
-        for (name, value) in
-            pod.pointer("/metadata/annotations").and_then(Value::as_object).into_iter().flatten()
-        {
+        let annotations = pod.pointer("/metadata/annotations").and_then(Value::as_object);
+        for (name, value) in annotations.into_iter().flatten() {
             let confined = |allowed: &[&str]| {
                 value.as_str().is_some_and(|text| allowed.contains(&text) || text.starts_with("localhost/"))
             };

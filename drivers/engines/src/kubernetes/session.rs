@@ -68,7 +68,8 @@ impl SessionInput for Input {
             return Err(Error::Refused("the session was opened without input".to_owned()));
         }
         let chunk = data.get(..CHUNK_BYTES).unwrap_or(data);
-        self.send([&[STDIN], chunk].concat()).await.map(|()| chunk.len())
+        self.send([&[STDIN], chunk].concat()).await?;
+        Ok(chunk.len())
     }
 
     async fn flush(&mut self, close: bool) -> Result<(), Error> {
@@ -76,10 +77,8 @@ impl SessionInput for Input {
     }
 
     async fn resize(&mut self, size: TerminalSize) -> Result<(), Error> {
-        self.send(
-            [&[RESIZE], json!({"Width": size.columns, "Height": size.rows}).to_string().as_bytes()].concat(),
-        )
-        .await
+        let size = json!({"Width": size.columns, "Height": size.rows}).to_string();
+        self.send([&[RESIZE], size.as_bytes()].concat()).await
     }
 }
 
@@ -191,7 +190,8 @@ fn exit_code(status: &[u8]) -> Result<Option<i64>, Error> {
         return Ok(Some(0));
     }
     let causes = status.details.and_then(|details| details.causes).unwrap_or_default();
-    match (causes.into_iter().find(|cause| cause.reason.as_deref() == Some("ExitCode")), status.message) {
+    let exit = causes.into_iter().find(|cause| cause.reason.as_deref() == Some("ExitCode"));
+    match (exit, status.message) {
         (None, Some(mut message)) => {
             cut(&mut message, MAX_REASON_BYTES);
             Err(Error::Refused(message))

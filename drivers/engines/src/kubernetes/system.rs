@@ -10,9 +10,10 @@ use serde_json::Value;
 use super::{
     Client,
     error::CallError,
+    lenient,
     list::{find, list_all},
-    object::{list, text},
-    observe::{CONDITIONS, readiness_of},
+    observe::CONDITIONS,
+    schema::{DaemonSet, EndpointSlice, ListedPod},
 };
 
 const DNS: &str = "/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices?labelSelector=kubernetes.\
@@ -34,11 +35,14 @@ pub(super) struct ControlPlane(BTreeMap<String, bool>);
 
 impl ControlPlane {
     pub(super) async fn read(client: &Client) -> Result<Self, CallError> {
-        let state =
-            |pod: &Value| Some((text(pod, "/metadata/name")?.to_owned(), readiness_of(pod) == "True"));
-        Ok(Self(BTreeMap::from_iter(
-            list_all(client, STATIC_PODS, Fields::new(&[&["metadata", "name"], CONDITIONS]), state).await?,
-        )))
+        let state = |object: &Value| {
+            let pod: ListedPod = lenient::read(object);
+            let name = lenient::non_empty(&pod.metadata.name)?;
+            Some((name, pod.is_ready()))
+        };
+        let fields = Fields::new(&[&["metadata", "name"], CONDITIONS]);
+        let pods = list_all(client, STATIC_PODS, fields, state).await?;
+        Ok(Self(BTreeMap::from_iter(pods)))
     }
 
     /// A missing pod counts too, unless there is none at all: the API has responded, so then only the mirror
@@ -53,30 +57,27 @@ impl ControlPlane {
 
 impl System {
     pub(super) async fn read(client: &Client) -> Result<Self, CallError> {
-        let serves = |slice: &Value| {
-            list(slice, "/endpoints")
-                .iter()
-                .any(|endpoint| endpoint["conditions"]["ready"] != false)
-                .then_some(())
+        let serves = |object: &Value| {
+            let slice: EndpointSlice = lenient::read(object);
+            // Kubernetes asks clients to take an unknown readiness as ready.
+            let is_ready = slice.endpoints.iter().any(|endpoint| endpoint.conditions.ready != Some(false));
+            is_ready.then_some(())
         };
         let dns = list_all(client, DNS, Fields::new(&[&["endpoints", "conditions", "ready"]]), serves);
         let proxy = find(client, PROXY, Fields::new(&[&["status", "desiredNumberScheduled", "numberReady"]]));
         let (dns, proxy, control_plane) = tokio::join!(dns, proxy, ControlPlane::read(client));
-        let proxy = proxy?.unwrap_or_default();
-        let [wanted, ready] = ["desiredNumberScheduled", "numberReady"]
-            .map(|field| proxy["status"][field].as_u64().unwrap_or(0));
+        let DaemonSet { status: proxies } = lenient::read(&proxy?.unwrap_or_default());
         Ok(Self {
             has_dns: !dns?.is_empty(),
-            missing_proxies: wanted.saturating_sub(ready),
+            missing_proxies: proxies.desired_number_scheduled.saturating_sub(proxies.number_ready),
             control_plane: control_plane?,
         })
     }
 
     /// Adds the failures that no node's own failure explains.
     pub(super) fn add_health(&self, observed: &mut ObservedEngine) {
-        let proxies = self
-            .missing_proxies
-            .saturating_sub(observed.nodes.iter().filter(|node| !node.ready).count() as u64);
+        let unready_nodes = observed.nodes.iter().filter(|node| !node.ready).count() as u64;
+        let proxies = self.missing_proxies.saturating_sub(unready_nodes);
         let failure = |program: &str, subject: &str| {
             let node = observed
                 .nodes
@@ -84,21 +85,23 @@ impl System {
                 .find(|node| node.ready && self.control_plane.has_failed(program, &node.name))?;
             Some(format!("{subject} on {} is not ready; if that lasts, replace that master", node.name))
         };
-        let failures = [
-            (
-                "nodes",
-                observed.nodes.is_empty().then(|| {
-                    "all Nodes have been deleted; replace the master, or restore a snapshot".to_owned()
-                }),
-            ),
-            (
-                "dns",
-                (!self.has_dns).then(|| "the Service kube-system/kube-dns has no ready endpoint".to_owned()),
-            ),
-            ("kube-proxy", (proxies > 0).then(|| format!("pods that are not ready: {proxies}"))),
-            ("etcd", failure("etcd", "the member")),
-            ("control_plane", PROGRAMS.iter().find_map(|program| failure(program, program))),
-        ];
+        let mut failures = Vec::new();
+        if observed.nodes.is_empty() {
+            let reason = "all Nodes have been deleted; replace the master, or restore a snapshot";
+            failures.push(("nodes", reason.to_owned()));
+        }
+        if !self.has_dns {
+            failures.push(("dns", "the Service kube-system/kube-dns has no ready endpoint".to_owned()));
+        }
+        if proxies > 0 {
+            failures.push(("kube-proxy", format!("pods that are not ready: {proxies}")));
+        }
+        if let Some(reason) = failure("etcd", "the member") {
+            failures.push(("etcd", reason));
+        }
+        if let Some(reason) = PROGRAMS.iter().find_map(|program| failure(program, program)) {
+            failures.push(("control_plane", reason));
+        }
         // A kubelet cannot give its own Node that label, so it is missing after a user has deleted the Node.
         let runs_api = |name: &str| self.control_plane.0.contains_key(&format!("{}-{name}", PROGRAMS[0]));
         if let Some(node) = observed.nodes.iter().find(|node| !node.master && runs_api(&node.name)) {
@@ -109,7 +112,7 @@ impl System {
             );
             observed.health_reason.insert("warning.masters".to_owned(), warning);
         }
-        for (part, failure) in failures.into_iter().filter_map(|(part, failure)| Some((part, failure?))) {
+        for (part, failure) in failures {
             observed.health_reason.insert(part.to_owned(), failure);
             observed.health = Some(Health::Unhealthy);
         }

@@ -36,9 +36,11 @@ use crate::kubernetes::{
     addons,
     client::Client,
     error::{CallError, ErrorResponse},
+    lenient,
     list::first_page,
     object::{self, Metadata, text},
-    observe::{CONDITIONS, readiness_of},
+    observe::CONDITIONS,
+    schema::Node,
     transport::Sharing,
 };
 
@@ -197,7 +199,13 @@ impl Watcher {
         let Some(events) = self.events.as_mut() else { return self.open(&version).await };
         match events.next().await? {
             Some(event) => self.handle_event(&event),
-            None => Ok(self.events.take().map_or(Ok(()), |events| events.selector.finish().map(drop))?),
+            None => {
+                // This fails if the response has ended inside an event.
+                if let Some(ended) = self.events.take() {
+                    ended.selector.finish()?;
+                }
+                Ok(())
+            }
         }
     }
 
@@ -222,8 +230,14 @@ impl Watcher {
 
     async fn list(&mut self) -> Result<(), CallError> {
         self.ready.clear();
-        let visit = |item: &Value| self.ready.extend(readiness(item).filter(|_| self.kind == Kind::Machines));
-        self.version = Some(first_page(&self.client, &self.kind.path(self.cluster), FIELDS, visit).await?);
+        let path = self.kind.path(self.cluster);
+        let visit = |item: &Value| {
+            if self.kind == Kind::Machines {
+                self.ready.extend(readiness(item));
+            }
+        };
+        let version = first_page(&self.client, &path, FIELDS, visit).await?;
+        self.version = Some(version);
         // The node may have failed between the last poll and this list. A recovery is seen soon anyway, as
         // the cluster is unhealthy.
         if self.ready.values().any(|ready| *ready != "True") {
@@ -234,7 +248,8 @@ impl Watcher {
 
     fn handle_event(&mut self, event: &Value) -> Result<(), CallError> {
         let Some(object) = event.get("object") else { return Ok(()) };
-        if text(event, "/type") == Some("ERROR") {
+        let change = text(event, "/type").unwrap_or_default();
+        if change == "ERROR" {
             let code = object
                 .get("code")
                 .and_then(Value::as_u64)
@@ -247,20 +262,19 @@ impl Watcher {
         if !meta.version.is_empty() {
             self.version = Some(meta.version.clone());
         }
-        if text(event, "/type") == Some("BOOKMARK") {
+        if change == "BOOKMARK" {
             return Ok(());
         }
         let about = match self.kind {
-            Kind::Machines => {
-                self.changed(object, text(event, "/type") == Some("DELETED")).then_some(About::Machines)
-            }
+            Kind::Machines => self.changed(object, change == "DELETED").then_some(About::Machines),
             // The masters write it only when a state changes.
             Kind::Addons => Some(About::Machines),
-            Kind::Workloads(_) => {
-                meta.workload.filter(|_| meta.cluster == Some(self.cluster)).map(About::Workload)
-            }
+            Kind::Workloads(_) if meta.cluster == Some(self.cluster) => meta.workload.map(About::Workload),
+            Kind::Workloads(_) => None,
         };
-        self.pending.extend(about.map(|about| Hint { cluster: self.cluster, about }));
+        if let Some(about) = about {
+            self.pending.push_back(Hint { cluster: self.cluster, about });
+        }
         Ok(())
     }
 
@@ -270,6 +284,7 @@ impl Watcher {
         if gone {
             return self.ready.remove(&name).is_some();
         }
+        // The map is bounded. Every event of a node that does not fit counts as a change.
         if self.ready.len() >= limit::WORKLOADS && !self.ready.contains_key(&name) {
             return true;
         }
@@ -277,8 +292,9 @@ impl Watcher {
     }
 }
 
-fn readiness(node: &Value) -> Option<(String, &'static str)> {
-    let mut name = text(node, "/metadata/name")?.to_owned();
+fn readiness(object: &Value) -> Option<(String, &'static str)> {
+    let node: Node = lenient::read(object);
+    let mut name = lenient::non_empty(&node.metadata.name)?;
     cut(&mut name, MAX_NAME);
-    Some((name, readiness_of(node)))
+    Some((name, node.readiness()))
 }
