@@ -18,6 +18,9 @@ use crate::docker::{
 const UNKNOWN_USER: [&str; 3] =
     ["unable to find user", "unable to find group", "uids and gids must be in range"];
 
+/// Parts of the messages for a port that another program on the host has.
+const PORT_IN_USE: [&str; 2] = ["address already in use", "port is already allocated"];
+
 /// A requested state change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
@@ -90,12 +93,8 @@ pub(super) async fn apply_to(client: &Client, before: Replica, change: Change) -
             Error::State(message)
         }
         CallError::Response(404, message) => Error::Refused(message),
-        // Another program on the host has the port, and retries would only hide that.
-        CallError::Response(_, message)
-            if ["address already in use", "port is already allocated"]
-                .iter()
-                .any(|part| message.contains(part)) =>
-        {
+        // Retries would only hide the conflict.
+        CallError::Response(_, message) if PORT_IN_USE.iter().any(|part| message.contains(part)) => {
             Error::State(message)
         }
         CallError::Response(_, message) if UNKNOWN_USER.iter().any(|part| message.contains(part)) => {
@@ -109,16 +108,15 @@ async fn act(docker: &bollard::Docker, external_id: &str, change: Change) -> Res
     let grace = i32::try_from(limit::GRACE.as_secs()).unwrap_or(i32::MAX);
     match change {
         Change::Start => docker.start_container(external_id, None).await.map(drop),
-        Change::Stop => docker
-            .stop_container(external_id, Some(StopContainerOptionsBuilder::new().t(grace).build()))
-            .await
-            .map(drop),
+        Change::Stop => {
+            let options = StopContainerOptionsBuilder::new().t(grace).build();
+            docker.stop_container(external_id, Some(options)).await.map(drop)
+        }
         Change::Pause => docker.pause_container(external_id).await,
         Change::Unpause => docker.unpause_container(external_id).await,
         Change::Reboot => {
-            docker
-                .restart_container(external_id, Some(RestartContainerOptionsBuilder::new().t(grace).build()))
-                .await
+            let options = RestartContainerOptionsBuilder::new().t(grace).build();
+            docker.restart_container(external_id, Some(options)).await
         }
     }
 }

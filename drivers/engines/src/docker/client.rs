@@ -116,9 +116,9 @@ impl Client {
     /// # Errors
     /// The engine is unreachable or does not respond in time.
     pub async fn version(&self) -> Result<String, Error> {
-        let ask =
-            async { self.docker()?.version().await.map_err(|failure| Error::from(CallError::from(failure))) };
-        Ok(with_timeout(limit::LOOK, "report its version", ask).await?.version.unwrap_or_default())
+        let ask = async { Ok(self.docker()?.version().await.map_err(CallError::from)?) };
+        let reported = with_timeout(limit::LOOK, "report its version", ask).await?;
+        Ok(reported.version.unwrap_or_default())
     }
 
     /// Records the result of a request for the engine's status; `None` if it failed.
@@ -148,12 +148,9 @@ impl Client {
         Ok(docker.with_request_modifier(move |mut request| {
             request.headers_mut().extend(headers.clone());
             // bollard starts each path with an API version, and no single one suits both old and new engines.
-            if let Ok(uri) = request
-                .uri()
-                .to_string()
-                .replacen(&format!("/v{}/", transport::ASSUMED_VERSION), "/", 1)
-                .parse()
-            {
+            let version = format!("/v{}/", transport::ASSUMED_VERSION);
+            let unversioned = request.uri().to_string().replacen(&version, "/", 1);
+            if let Ok(uri) = unversioned.parse() {
                 *request.uri_mut() = uri;
             }
             request
@@ -172,7 +169,7 @@ impl Client {
         } else {
             transport::plain(&self.address, LIBRARY_LIMIT_S)
         };
-        let docker = opened.map_err(|failure| Error::from(CallError::from(failure)))?;
+        let docker = opened.map_err(CallError::from)?;
         *cached = Some(docker.clone());
         Ok(docker)
     }

@@ -163,14 +163,17 @@ async fn create_replica(
         if let Some(replica) = find_replica(client, desired.id, index).await? {
             return check_owner(mark.cluster, replica);
         }
-        if let Some(login) = desired.spec.registry.as_ref().filter(|_| index == 0 && !pulled) {
+        if let Some(login) = &desired.spec.registry
+            && index == 0
+            && !pulled
+        {
             with_timeout(limit::PULL, "pull the image", images::pull(&docker, image, Some(login))).await?;
             pulled = true;
         }
         volumes::check_owner(client, mark, desired).await?;
         // The image may have been pulled only now.
         let mut body = body.clone();
-        volumes::add_declared(client, (mark, desired.id, index), None, &mut body).await?;
+        volumes::add_declared(client, mark, desired.id, index, None, &mut body).await?;
         model::fault_point!("docker::container::before");
         let created = docker.create_container(Some(options.clone()), body).await;
         model::fault_point!("docker::container::made", Err(Error::Timeout("the answer was lost".to_owned())));
@@ -202,9 +205,9 @@ pub(crate) async fn remove_replicas(
     id: ContainerId,
 ) -> Result<(), Error> {
     let replicas = owned_replicas(client, cluster, id).await?;
-    remove_all(client, replicas.into_iter().map(|replica| replica.observed.external_id).collect())
-        .await
-        .map(drop)
+    let ids = replicas.into_iter().map(|replica| replica.observed.external_id).collect();
+    remove_all(client, ids).await?;
+    Ok(())
 }
 
 /// Removes a container by Docker's ID. A missing container is not an error.
@@ -222,11 +225,9 @@ pub async fn remove(client: &Client, external_id: &str) -> Result<(), Error> {
 /// Removes all containers with the cluster's label, even those with invalid other labels, and returns their
 /// number.
 pub async fn sweep(client: &Client, cluster: ClusterId) -> Result<usize, Error> {
-    remove_all(
-        client,
-        tagged(client, cluster).await?.into_iter().filter_map(|reported| reported.id).collect(),
-    )
-    .await
+    let reported = tagged(client, cluster).await?;
+    let ids = reported.into_iter().filter_map(|container| container.id).collect();
+    remove_all(client, ids).await
 }
 
 async fn remove_all(client: &Client, ids: Vec<String>) -> Result<usize, Error> {
@@ -239,11 +240,7 @@ async fn remove_all(client: &Client, ids: Vec<String>) -> Result<usize, Error> {
 /// Lists the containers of all clusters.
 pub async fn list_tagged(client: &Client) -> Result<Vec<TaggedResource>, Error> {
     let options = ListContainersOptionsBuilder::new().all(true).filters(&name::of_any_cluster()).build();
-    let reported = client
-        .docker()?
-        .list_containers(Some(options))
-        .await
-        .map_err(|failure| Error::from(CallError::from(failure)))?;
+    let reported = client.docker()?.list_containers(Some(options)).await.map_err(CallError::from)?;
     let row = |reported: ContainerSummary| {
         let cluster = reported.labels?.get(mark::CLUSTER)?.parse().ok()?;
         let name =

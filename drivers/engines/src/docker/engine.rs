@@ -47,7 +47,8 @@ impl DockerEngine {
 
     async fn network(&self, mark: &Mark) -> Result<Option<String>, Error> {
         let Some(range) = self.range else { return Ok(self.network.clone()) };
-        Ok(Some(Box::pin(networks::create_on_node(&self.client, mark, range)).await?.id))
+        let network = Box::pin(networks::create_on_node(&self.client, mark, range)).await?;
+        Ok(Some(network.id))
     }
 
     async fn change(&self, mark: &Mark, id: ContainerId, change: Change) -> Result<ObservedContainer, Error> {
@@ -67,12 +68,7 @@ impl DockerEngine {
 impl Engine for DockerEngine {
     async fn look(&self) -> Result<ObservedEngine, Error> {
         let look = async {
-            let reported = self
-                .client
-                .docker()?
-                .info()
-                .await
-                .map_err(|failure| Error::from(CallError::from(failure)))?;
+            let reported = self.client.docker()?.info().await.map_err(CallError::from)?;
             observe::engine(reported, Some(self.client.host())).bounded()
         };
         let requested = Instant::now();
@@ -99,7 +95,8 @@ impl Engine for DockerEngine {
 
     async fn create(&self, mark: &Mark, container: &DesiredContainer) -> Result<ObservedContainer, Error> {
         let create = async {
-            containers::create(&self.client, mark, container, self.network(mark).await?.as_deref()).await
+            let network = self.network(mark).await?;
+            containers::create(&self.client, mark, container, network.as_deref()).await
         };
         with_timeout(limit::CREATE, "create the container", create).await
     }
@@ -111,7 +108,8 @@ impl Engine for DockerEngine {
         rollout: Rollout,
     ) -> Result<Converging, Error> {
         let step = async {
-            rollout::step(&self.client, mark, container, rollout, self.network(mark).await?.as_deref()).await
+            let network = self.network(mark).await?;
+            rollout::step(&self.client, mark, container, rollout, network.as_deref()).await
         };
         with_timeout(limit::CREATE, "update the container", Box::pin(step)).await
     }
@@ -170,12 +168,10 @@ impl Engine for DockerEngine {
         let open = async {
             let replica =
                 containers::find_owned(&self.client, cluster, request.key.container, request.replica).await?;
-            session::open(self.client.docker()?, &replica.observed.external_id, request).await.map_err(
-                |error| match error {
-                    Error::State(message) => Error::State(replicas::named(&message, &replica)),
-                    error => error,
-                },
-            )
+            match session::open(self.client.docker()?, &replica.observed.external_id, request).await {
+                Err(Error::State(message)) => Err(Error::State(replicas::named(&message, &replica))),
+                opened => opened,
+            }
         };
         with_timeout(limit::OPEN, "start the command", open).await
     }
@@ -204,8 +200,10 @@ impl DockerConnector {
                 "{address} is reserved for the driver local and cannot be the engine of this cluster"
             )));
         }
-        let create =
-            || access.map_or_else(|| Client::new(address), |access| Client::secured(address, access.clone()));
+        let create = || match access {
+            Some(access) => Client::secured(address, access.clone()),
+            None => Client::new(address),
+        };
         // After a credential rotation the cached client is stale.
         self.cached.get(address.to_owned(), |client| client.access() == access, create)
     }
@@ -225,7 +223,9 @@ impl DockerConnector {
 impl Connector for DockerConnector {
     fn connect(&self, cluster: &DesiredCluster, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         // The recorded address is the creating member's, and may lead to another engine from this host.
-        if let Some(own) = self.own.as_ref().filter(|_| cluster.driver == LOCAL_DRIVER) {
+        if cluster.driver == LOCAL_DRIVER
+            && let Some(own) = &self.own
+        {
             return Ok(Arc::new(DockerEngine::new(Arc::clone(own), provisioned.network.clone())));
         }
         let address = provisioned.api_address.as_deref();
@@ -233,7 +233,7 @@ impl Connector for DockerConnector {
             Error::Broken("the address of the cluster's engine is not known yet".to_owned())
         })?;
         let network = provisioned.network.clone();
-        let range = cluster.container_network().filter(|_| provisioned.network.is_none());
+        let range = if network.is_none() { cluster.container_network() } else { None };
         Ok(Arc::new(DockerEngine { client: self.client(address, cluster.access.as_ref())?, network, range }))
     }
 }

@@ -96,9 +96,8 @@ fn pull_error(image: &str, failure: CallError) -> Error {
         CallError::Response(400..=499, message) => Error::Refused(say(message)),
         CallError::Response(_, message) | CallError::Error(Error::Broken(message)) => {
             // The image's name may contain any of these words.
-            let words = Vec::from_iter(message.split(' ').filter(|word| !word.contains('/')))
-                .join(" ")
-                .to_lowercase();
+            let words: Vec<&str> = message.split(' ').filter(|word| !word.contains('/')).collect();
+            let words = words.join(" ").to_lowercase();
             let is_refusal = REFUSALS.iter().any(|refusal| words.contains(refusal));
             if is_refusal { Error::Refused(say(message)) } else { Error::Broken(say(message)) }
         }

@@ -43,14 +43,13 @@ impl Meter {
 
 /// Selects the limit for a response whose head has arrived.
 pub(super) fn classify<B>(response: &http::Response<B>, connection: &CaptureConnection) {
-    let (Some(meter), Ok(stream)) =
-        (response.extensions().get::<Meter>(), STREAM.try_with(StreamLimit::clone))
-    else {
-        return;
-    };
+    let Some(meter) = response.extensions().get::<Meter>() else { return };
+    let Ok(stream) = STREAM.try_with(StreamLimit::clone) else { return };
     *stream.0.get_or_init(|| meter.clone()).usage() = Usage::Stream(0);
     // The connection is not used again, because its next response would count as a part of this stream.
-    connection.connection_metadata().iter().for_each(Connected::poison);
+    if let Some(connected) = connection.connection_metadata().as_ref() {
+        connected.poison();
+    }
 }
 
 /// The limit of one stream.
@@ -71,9 +70,11 @@ impl StreamLimit {
 
     /// Applies the limit to each frame of output.
     pub(super) fn per_frame<S: Stream>(self, frames: S) -> impl Stream<Item = S::Item> {
-        self.clone()
-            .in_total(frames)
-            .inspect(move |_| self.0.get().into_iter().for_each(|meter| *meter.usage() = Usage::Stream(0)))
+        self.clone().in_total(frames).inspect(move |_| {
+            if let Some(meter) = self.0.get() {
+                *meter.usage() = Usage::Stream(0);
+            }
+        })
     }
 }
 

@@ -23,8 +23,9 @@ use crate::docker::{
 
 /// The option that names the bridge interface.
 const INTERFACE: &str = "com.docker.network.bridge.name";
+const MTU_OPTION: &str = "com.docker.network.driver.mtu";
 /// Docker assumes 1500, but the tunnels of a cloud leave less, and it then drops large packets.
-const MTU: (&str, &str) = ("com.docker.network.driver.mtu", "1400");
+const MTU: &str = "1400";
 /// Attempts after conflicts, before the create fails as busy.
 const MAX_ATTEMPTS: u32 = 15;
 /// Pause between those attempts.
@@ -43,11 +44,7 @@ pub struct Found {
 /// Lists the networks with the cluster's label, oldest first.
 pub async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<Found>, Error> {
     let options = ListNetworksOptionsBuilder::new().filters(&name::of_cluster(cluster)).build();
-    let reported = client
-        .docker()?
-        .list_networks(Some(options))
-        .await
-        .map_err(|failure| Error::from(CallError::from(failure)))?;
+    let reported = client.docker()?.list_networks(Some(options)).await.map_err(CallError::from)?;
     let mut found: Vec<Found> = reported.into_iter().filter_map(read).collect();
     // A network with an unparsable timestamp counts as the youngest.
     found.sort_by(|a, b| {
@@ -59,11 +56,7 @@ pub async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<Found>, Err
 /// Lists the networks of all clusters.
 pub async fn list_tagged(client: &Client) -> Result<Vec<TaggedResource>, Error> {
     let options = ListNetworksOptionsBuilder::new().filters(&name::of_any_cluster()).build();
-    let reported = client
-        .docker()?
-        .list_networks(Some(options))
-        .await
-        .map_err(|failure| Error::from(CallError::from(failure)))?;
+    let reported = client.docker()?.list_networks(Some(options)).await.map_err(CallError::from)?;
     let row = |reported: Network| {
         let cluster = reported.labels?.get(mark::CLUSTER)?.parse().ok()?;
         Some(TaggedResource {
@@ -93,7 +86,7 @@ pub(crate) fn overlay(mark: &Mark, range: Cidr) -> NetworkCreateRequest {
 
 /// A range that a swarm chooses may be that of its own nodes.
 fn on_nodes(mut request: NetworkCreateRequest, range: Cidr) -> NetworkCreateRequest {
-    request.options.get_or_insert_default().insert(MTU.0.to_owned(), MTU.1.to_owned());
+    request.options.get_or_insert_default().insert(MTU_OPTION.to_owned(), MTU.to_owned());
     let config = IpamConfig { subnet: Some(range.trunc().to_string()), ..IpamConfig::default() };
     NetworkCreateRequest { ipam: Some(Ipam { config: Some(vec![config]), ..Ipam::default() }), ..request }
 }

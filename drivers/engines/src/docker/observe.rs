@@ -21,8 +21,9 @@ pub(crate) fn container(reported: ContainerInspectResponse) -> Option<ObservedCo
     observed.image = config.image.unwrap_or_default();
     observed.status = status(&state);
     observed.reason = reason(&state, reported.restart_count.unwrap_or(0));
-    observed.exit_code =
-        state.exit_code.filter(|_| matches!(state.status, Some(DockerStatus::EXITED | DockerStatus::DEAD)));
+    if matches!(state.status, Some(DockerStatus::EXITED | DockerStatus::DEAD)) {
+        observed.exit_code = state.exit_code;
+    }
     observed.address = address(reported.network_settings.and_then(|settings| settings.networks));
     Some(observed)
 }
@@ -35,8 +36,11 @@ pub(crate) fn listed(reported: &ContainerSummary) -> Option<ObservedContainer> {
         SummaryStatus::PAUSED => ContainerStatus::Paused,
         _ => return None,
     };
-    let mut observed =
-        labelled(reported.labels.as_ref().filter(|labels| !labels.contains_key(mark::REPLICAS))?)?;
+    let labels = reported.labels.as_ref()?;
+    if labels.contains_key(mark::REPLICAS) {
+        return None;
+    }
+    let mut observed = labelled(labels)?;
     observed.external_id = reported.id.clone()?;
     observed.image = reported.image.clone().unwrap_or_default();
     observed.status = status;
@@ -108,8 +112,14 @@ fn status(state: &ContainerState) -> ContainerStatus {
 
 fn reason(state: &ContainerState, restarts: i64) -> Option<String> {
     let is_up = matches!(state.status, Some(DockerStatus::RUNNING | DockerStatus::RESTARTING));
-    let count = (is_up && restarts > 0).then(|| restart_count(restarts));
-    count.into_iter().chain(cause(state)).reduce(|count, cause| format!("{count}; {cause}"))
+    if !is_up || restarts <= 0 {
+        return cause(state);
+    }
+    let count = restart_count(restarts);
+    match cause(state) {
+        Some(cause) => Some(format!("{count}; {cause}")),
+        None => Some(count),
+    }
 }
 
 pub(crate) fn restart_count(restarts: i64) -> String {
@@ -125,16 +135,17 @@ pub(crate) fn kill_reason(reported: &ContainerInspectResponse) -> Option<String>
     // Docker calls every ended container unhealthy.
     let failures = state.health.as_ref()?.failing_streak?;
     let allowed = reported.config.as_ref()?.healthcheck.as_ref()?.retries?;
-    failed_check(state).filter(|_| failures >= allowed)
+    if failures >= allowed { failed_check(state) } else { None }
 }
 
 fn failed_check(state: &ContainerState) -> Option<String> {
     let health = state.health.as_ref().filter(|health| health.status == Some(HealthStatusEnum::UNHEALTHY))?;
     let last = health.log.as_ref()?.last()?;
     // A program's error is at the end of its output.
-    let output = Vec::from_iter(last.output.as_deref().unwrap_or_default().split_whitespace()).join(" ");
-    let output =
-        String::from_iter(output.chars().skip(output.chars().count().saturating_sub(MAX_CHECK_OUTPUT)));
+    let words: Vec<&str> = last.output.as_deref().unwrap_or_default().split_whitespace().collect();
+    let line = words.join(" ");
+    let excess = line.chars().count().saturating_sub(MAX_CHECK_OUTPUT);
+    let output: String = line.chars().skip(excess).collect();
     let separator = if output.is_empty() { "" } else { ": " };
     Some(format!("the health check failed with exit status {}{separator}{output}", last.exit_code?))
 }

@@ -37,10 +37,8 @@ pub(crate) fn logs(
     let docker = docker.clone();
     let external_id = external_id.to_owned();
     let query = query(options);
-    bounded(
-        options,
-        stream::once(async move { raw(docker.logs(&external_id, Some(query))).boxed() }).flatten().boxed(),
-    )
+    let opened = stream::once(async move { raw(docker.logs(&external_id, Some(query))).boxed() });
+    bounded(options, opened.flatten().boxed())
 }
 
 /// Streams the logs of a swarm task on any node.
@@ -52,10 +50,8 @@ pub(crate) fn task_logs(
     let docker = docker.clone();
     let task = task.to_owned();
     let query = query(options);
-    bounded(
-        options,
-        stream::once(async move { raw(docker.task_logs(&task, Some(query))).boxed() }).flatten().boxed(),
-    )
+    let opened = stream::once(async move { raw(docker.task_logs(&task, Some(query))).boxed() });
+    bounded(options, opened.flatten().boxed())
 }
 
 fn query(options: &LogOptions) -> LogsOptions {
@@ -114,11 +110,8 @@ pub(super) async fn start(
     let limit = StreamLimit::default();
     // Without `tty`, Docker frames even a terminal's output. bollard would take some raw bytes for the header
     // of a frame.
-    match limit
-        .open(docker.start_exec(&id, Some(StartExecOptions::default())))
-        .await
-        .map_err(CallError::from)?
-    {
+    let started = limit.open(docker.start_exec(&id, Some(StartExecOptions::default()))).await;
+    match started.map_err(CallError::from)? {
         StartExecResults::Attached { output, input } => {
             Ok(Started { id, output: limit.per_frame(output).boxed(), input })
         }
@@ -161,7 +154,7 @@ pub(super) async fn exit(docker: bollard::Docker, id: String) -> Result<Option<i
         let reported = reported.map_err(|_| {
             Error::Timeout("the Docker Engine did not report the command's exit code".to_owned())
         })?;
-        let reported = reported.map_err(|failure| Error::from(CallError::from(failure)))?;
+        let reported = reported.map_err(CallError::from)?;
         if reported.running == Some(false) {
             return Ok(reported.exit_code);
         }

@@ -1,6 +1,6 @@
 //! The Docker containers that make up one of ours, and their combined state.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, net::IpAddr};
 
 use bollard::models::{
     ContainerInspectResponse, ContainerStateStatusEnum as DockerStatus, HealthStatusEnum, PortMap,
@@ -63,10 +63,10 @@ pub(crate) fn is_looping(restarts: i64, started: Option<&str>, now: Option<Times
 
 /// Says that only some replicas run, with the reason of another one.
 pub(crate) fn shortfall(running: u32, count: u32, reason: Option<&str>) -> String {
-    format!(
-        "{running} of {count} replicas are running{}",
-        reason.map(|reason| format!("; {reason}")).unwrap_or_default()
-    )
+    match reason {
+        Some(reason) => format!("{running} of {count} replicas are running; {reason}"),
+        None => format!("{running} of {count} replicas are running"),
+    }
 }
 
 impl Replica {
@@ -90,7 +90,7 @@ impl Replica {
             version: version(labels),
             is_staged: reported.name.as_ref().is_some_and(|own| own.ends_with(name::STAGED)),
             started: started.filter(|started| *started > Timestamp::UNIX_EPOCH),
-            restarts: reported.restart_count.filter(|_| is_restarting).unwrap_or(0),
+            restarts: if is_restarting { reported.restart_count.unwrap_or(0) } else { 0 },
             observed: ObservedContainer { serving, ..observe::container(reported)? },
         })
     }
@@ -123,21 +123,19 @@ fn serving(reported: &ContainerInspectResponse, host: &str, now: Option<Timestam
 }
 
 fn endpoints(ports: &PortMap, host: &str) -> Vec<Endpoint> {
-    let bindings = ports
-        .iter()
-        .flat_map(|(port, bindings)| bindings.iter().flatten().map(move |binding| (port, binding)));
-    let mut endpoints = Vec::from_iter(bindings.filter_map(|(port, binding)| {
-        let bound = binding.host_ip.as_ref().and_then(|address| address.parse::<std::net::IpAddr>().ok());
-        let host = bound
-            .filter(|address| !address.is_unspecified())
-            .map_or_else(|| host.to_owned(), |address| address.to_string());
-        Some(Endpoint {
-            port: binding.host_port.as_ref()?.parse().ok()?,
-            udp: port.ends_with("/udp"),
-            host,
-            node: String::new(),
-        })
-    }));
+    let mut endpoints = Vec::new();
+    for (container_port, bindings) in ports {
+        let udp = container_port.ends_with("/udp");
+        for binding in bindings.iter().flatten() {
+            let Some(port) = binding.host_port.as_ref().and_then(|port| port.parse().ok()) else { continue };
+            let bound = binding.host_ip.as_ref().and_then(|address| address.parse::<IpAddr>().ok());
+            let host = match bound {
+                Some(address) if !address.is_unspecified() => address.to_string(),
+                _ => host.to_owned(),
+            };
+            endpoints.push(Endpoint { port, udp, host, node: String::new() });
+        }
+    }
     endpoints.sort_unstable();
     endpoints.dedup();
     endpoints.truncate(model::container::port::MAX_PORTS);
@@ -167,6 +165,7 @@ pub(crate) fn combine(mut replicas: Vec<Replica>) -> Option<ObservedContainer> {
     let running = parts().map(|part| part.running).sum();
     let severity =
         |one: &&ObservedContainer| one.serving.as_ref().map(|serving| (serving.running == 0, serving.health));
+    // `max_by_key` takes the last of equals, so the reversal prefers the first replica.
     let reason = all
         .iter()
         .rev()
@@ -188,8 +187,8 @@ pub(crate) fn combine(mut replicas: Vec<Replica>) -> Option<ObservedContainer> {
     } else {
         reason.map(str::to_owned)
     };
-    combined.exit_code =
-        all.iter().filter_map(|one| one.exit_code).max_by_key(|code| *code != 0).filter(|_| !is_running);
+    let exit_codes = all.iter().filter_map(|one| one.exit_code);
+    combined.exit_code = if is_running { None } else { exit_codes.max_by_key(|code| *code != 0) };
     Some(combined)
 }
 
@@ -272,7 +271,10 @@ mod tests {
             ),
             (
                 vec![up(1)],
-                r#"Running Some(Unhealthy) None ["192.0.2.1:30001"] 1 of 2 replicas are running; a replica no longer"#,
+                concat!(
+                    r#"Running Some(Unhealthy) None ["192.0.2.1:30001"] "#,
+                    "1 of 2 replicas are running; a replica no longer"
+                ),
             ),
             (
                 vec![replica(0, "exited", "healthy", 3), replica(1, "exited", "healthy", 0)],

@@ -26,11 +26,8 @@ const MAX_RESTARTS: i64 = 3;
 fn phase(replica: &Replica, spec: &ContainerSpec, now: Option<Timestamp>) -> Phase {
     let serving = replica.serving();
     let observed = &replica.observed;
-    let has_settled = replica
-        .started
-        .and_then(|started| started.checked_add(SETTLE).ok())
-        .zip(now)
-        .is_some_and(|(due, now)| now >= due);
+    let settles_at = replica.started.and_then(|started| started.checked_add(SETTLE).ok());
+    let has_settled = settles_at.zip(now).is_some_and(|(due, now)| now >= due);
     let is_job = spec.ports.is_empty() && spec.health_check.is_none() && spec.replicas.is_none();
     match (observed.status, serving.health.map(|_| serving.health())) {
         (ContainerStatus::Stopped, _) if replica.started.is_none() => Phase::Created,
@@ -63,9 +60,8 @@ pub(super) async fn step(
         phase: phase(replica, &desired.spec, now),
     }));
     let Some((action, index)) = rollout_plan::next(&instances, count, rollout) else {
-        return replicas::combine(all)
-            .map(|observed| Converging::Done(Box::new(observed)))
-            .ok_or_else(|| containers::gone(desired.id, 0));
+        let observed = replicas::combine(all).ok_or_else(|| containers::gone(desired.id, 0))?;
+        return Ok(Converging::Done(Box::new(observed)));
     };
     let find = |is_staged| {
         all.iter()
@@ -80,7 +76,7 @@ pub(super) async fn step(
             let is_new_version =
                 !rollout.is_proven && !rollout.only_heals && instances.iter().all(|one| !one.is_current);
             fetch_image(client, &desired.spec, is_new_version).await?;
-            stage(client, mark, desired, (index, replica.ok()), network).await?;
+            stage(client, mark, desired, index, replica.ok(), network).await?;
         }
         Action::Unstage => {
             // If it cannot start, a later step replaces it.
@@ -108,7 +104,9 @@ pub(super) async fn step(
             // The name may not be free yet, and the replica is down until it is.
             renamed.map_err(|failure| Error::Broken(Error::from(CallError::from(failure)).to_string()))?;
         }
-        Action::Start => drop(changes::apply_to(client, replica?.clone(), Change::Start).await?),
+        Action::Start => {
+            changes::apply_to(client, replica?.clone(), Change::Start).await?;
+        }
         Action::Wait => {
             return Ok(Converging::Waiting(format!("waiting for replica {number} of {count} to be ready")));
         }
@@ -124,7 +122,8 @@ pub(super) async fn step(
 async fn fetch_image(client: &Client, spec: &ContainerSpec, is_new_version: bool) -> Result<(), Error> {
     let docker = client.docker()?;
     let image = spec::image(&spec.image)?;
-    if images::exists(&docker, &image).await? && !(is_new_version && spec.registry.is_some()) {
+    let checks_login = is_new_version && spec.registry.is_some();
+    if images::exists(&docker, &image).await? && !checks_login {
         return Ok(());
     }
     // The old replicas still run, so the user is better served by the cause than by minutes of retries.
@@ -137,15 +136,16 @@ async fn stage(
     client: &Client,
     mark: &Mark,
     desired: &DesiredContainer,
-    (index, predecessor): (u32, Option<&Replica>),
+    index: u32,
+    predecessor: Option<&Replica>,
     network: Option<&str>,
 ) -> Result<(), Error> {
     volumes::check_owner(client, mark, desired).await?;
     let mut body = spec::body(mark, desired, index, network)?;
     let predecessor = predecessor.map(|replica| replica.observed.external_id.as_str());
-    volumes::add_declared(client, (mark, desired.id, index), predecessor, &mut body).await?;
-    let options =
-        CreateContainerOptionsBuilder::new().name(&(name::replica(desired.id, index) + name::STAGED)).build();
+    volumes::add_declared(client, mark, desired.id, index, predecessor, &mut body).await?;
+    let staged_name = name::replica(desired.id, index) + name::STAGED;
+    let options = CreateContainerOptionsBuilder::new().name(&staged_name).build();
     match client.docker()?.create_container(Some(options), body).await.map_err(CallError::from) {
         Ok(_) => Ok(()),
         // A former owner's call is creating it.

@@ -73,7 +73,9 @@ pub(super) fn next(all: &[Instance], count: u32, rollout: Rollout) -> Option<(Ac
         .min_by_key(|one| one.phase)
         .map(|one| (Action::Stage, one.index));
     let remove = all.iter().find(|one| one.index >= count).map(|one| (Action::Retire, one.index));
-    start.or(create.filter(|_| rollout.is_proven)).or(judge).or(create).or(replace).or(remove)
+    // Each replica of an unproven version must be ready before the next is created.
+    let create_or_judge = if rollout.is_proven { create.or(judge) } else { judge.or(create) };
+    start.or(create_or_judge).or(replace).or(remove)
 }
 
 #[cfg(test)]

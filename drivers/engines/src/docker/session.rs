@@ -38,16 +38,16 @@ impl SessionInput for ExecInput {
     }
 
     async fn flush(&mut self, close: bool) -> Result<(), Error> {
-        if close { self.writer.shutdown().await } else { self.writer.flush().await }.map_err(lost)
+        let flushed = if close { self.writer.shutdown().await } else { self.writer.flush().await };
+        flushed.map_err(lost)
     }
 
     async fn resize(&mut self, size: TerminalSize) -> Result<(), Error> {
-        let [height, width] = [size.rows, size.columns].map(|count| u16::try_from(count).unwrap_or(u16::MAX));
-        Ok(self
-            .docker
-            .resize_exec(&self.id, ResizeExecOptions { height, width })
-            .await
-            .map_err(CallError::from)?)
+        let height = u16::try_from(size.rows).unwrap_or(u16::MAX);
+        let width = u16::try_from(size.columns).unwrap_or(u16::MAX);
+        let options = ResizeExecOptions { height, width };
+        self.docker.resize_exec(&self.id, options).await.map_err(CallError::from)?;
+        Ok(())
     }
 }
 

@@ -17,15 +17,15 @@ use crate::docker::{health_check, volumes};
 /// Returns the labels of a new container or service.
 pub fn labels(mark: &Mark, desired: &DesiredContainer) -> HashMap<String, String> {
     let own = [(mark::CONTAINER, desired.id.to_string()), (mark::NAME, desired.spec.name.clone())];
-    let replicas = desired.spec.serves().then(|| (mark::REPLICAS, desired.spec.replica_count().to_string()));
-    let version = (desired.spec.version != 0).then(|| (mark::VERSION, desired.spec.version.to_string()));
-    mark.labels()
-        .into_iter()
-        .chain(own)
-        .chain(replicas)
-        .chain(version)
-        .map(|(key, value)| (key.to_owned(), value))
-        .collect()
+    let mut labels = Vec::from(mark.labels());
+    labels.extend(own);
+    if desired.spec.serves() {
+        labels.push((mark::REPLICAS, desired.spec.replica_count().to_string()));
+    }
+    if desired.spec.version != 0 {
+        labels.push((mark::VERSION, desired.spec.version.to_string()));
+    }
+    labels.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
 /// Lets the network's other containers resolve the name. One with a dot is left out, because it could hide a
@@ -70,7 +70,9 @@ pub(crate) fn body(
     let cmd = spec.command.as_deref().map(split_command).transpose()?.filter(|words| !words.is_empty());
     let memory = spec.memory.as_deref().map(bytes).transpose()?;
     let mut labels = labels(mark, desired);
-    labels.extend((replica > 0).then(|| (mark::REPLICA.to_owned(), replica.to_string())));
+    if replica > 0 {
+        labels.insert(mark::REPLICA.to_owned(), replica.to_string());
+    }
     let ports = Some(port_bindings(desired, replica)).filter(|ports| !ports.is_empty());
     let restart = match spec.restart_policy() {
         RestartPolicy::No => None,
@@ -159,7 +161,12 @@ pub fn variable(key: &str, value: &str) -> Result<(), Error> {
 }
 
 pub(crate) fn environment(spec: &BTreeMap<String, String>) -> Result<Vec<String>, Error> {
-    spec.iter().map(|(key, value)| variable(key, value).map(|()| format!("{key}={value}"))).collect()
+    let mut variables = Vec::new();
+    for (key, value) in spec {
+        variable(key, value)?;
+        variables.push(format!("{key}={value}"));
+    }
+    Ok(variables)
 }
 
 #[cfg(test)]

@@ -41,18 +41,20 @@ const MAX_EXCERPT: usize = 20;
 /// Returns the volume driver and its options; `None` stores the volume on the engine's disk.
 fn driver_config(volume: &container::Volume) -> Option<DriverConfig> {
     let driver = volume.driver.as_deref()?;
-    let size = volume.size.map(|size| size.to_string());
-    let (name, options) = if driver == CINDER {
+    let mut options = HashMap::new();
+    if driver == CINDER {
         let id: String = volume.id.iter().flat_map(|id| id.chars()).take(MAX_EXCERPT).collect();
-        (
-            "local",
-            [("type", Some("ext4".to_owned())), ("device", Some(format!("/dev/disk/by-id/virtio-{id}")))],
-        )
-    } else {
-        (driver, [("size", size), ("volumetype", volume.volume_type.clone())])
-    };
-    let options = options.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect();
-    Some(DriverConfig { name: Some(name.to_owned()), options: Some(options) })
+        options.insert("type".to_owned(), "ext4".to_owned());
+        options.insert("device".to_owned(), format!("/dev/disk/by-id/virtio-{id}"));
+        return Some(DriverConfig { name: Some("local".to_owned()), options: Some(options) });
+    }
+    if let Some(size) = volume.size {
+        options.insert("size".to_owned(), size.to_string());
+    }
+    if let Some(volume_type) = &volume.volume_type {
+        options.insert("volumetype".to_owned(), volume_type.clone());
+    }
+    Some(DriverConfig { name: Some(driver.to_owned()), options: Some(options) })
 }
 
 /// Returns a container's mounts, with the labels for volumes that Docker creates for them.
@@ -84,27 +86,30 @@ pub(crate) fn mounts(mark: &Mark, desired: &DesiredContainer) -> Vec<Mount> {
 /// The volumes of a `predecessor` are taken over instead, because those of earlier releases have no name.
 pub(super) async fn add_declared(
     client: &Client,
-    (mark, id, index): (&Mark, ContainerId, u32),
+    mark: &Mark,
+    id: ContainerId,
+    index: u32,
     predecessor: Option<&str>,
     body: &mut ContainerCreateBody,
 ) -> Result<(), Error> {
     let docker = client.docker()?;
     let host = body.host_config.get_or_insert_default();
     host.volumes_from = predecessor.map(|predecessor| vec![predecessor.to_owned()]);
-    let paths =
-        images::volume_paths(&docker, body.image.as_deref().unwrap_or_default()).await?.unwrap_or_default();
+    let image = body.image.as_deref().unwrap_or_default();
+    let paths = images::volume_paths(&docker, image).await?.unwrap_or_default();
     let mounts = host.mounts.get_or_insert_default();
     let mut taken = Vec::from_iter(mounts.iter().filter_map(|mount| mount.target.clone()));
-    if let Some(predecessor) = predecessor.filter(|_| !paths.is_empty()) {
+    if let Some(predecessor) = predecessor
+        && !paths.is_empty()
+    {
         let reported = docker.inspect_container(predecessor, None).await.map_err(CallError::from)?;
         taken.extend(reported.mounts.into_iter().flatten().filter_map(|mount| mount.destination));
     }
-    // Docker refuses the other forms in a mount, and keeps handling them itself.
-    for path in paths
-        .iter()
-        .map(Path::new)
-        .filter(|path| path.is_absolute() && path.components().all(|part| part != Component::ParentDir))
-    {
+    for path in paths.iter().map(Path::new) {
+        // Docker refuses these forms in a mount, and keeps handling them itself.
+        if !path.is_absolute() || path.components().any(|part| part == Component::ParentDir) {
+            continue;
+        }
         let target = PathBuf::from_iter(path.components()).display().to_string();
         if taken.iter().all(|other| Path::new(other) != path) {
             let options =
@@ -186,11 +191,7 @@ pub async fn list_tagged(client: &Client) -> Result<Vec<TaggedResource>, Error> 
 
 async fn list(client: &Client, filter: &HashMap<String, Vec<String>>) -> Result<Vec<Volume>, Error> {
     let options = ListVolumesOptionsBuilder::new().filters(filter).build();
-    let reported = client
-        .docker()?
-        .list_volumes(Some(options))
-        .await
-        .map_err(|failure| Error::from(CallError::from(failure)))?;
+    let reported = client.docker()?.list_volumes(Some(options)).await.map_err(CallError::from)?;
     Ok(reported.volumes.unwrap_or_default())
 }
 

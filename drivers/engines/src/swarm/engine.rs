@@ -118,7 +118,8 @@ impl Engine for SwarmEngine {
 
     async fn containers(&self, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
         let list = async {
-            exits::explain(&self.manager, &self.clients, services::list(&self.manager, cluster).await?).await
+            let found = services::list(&self.manager, cluster).await?;
+            exits::explain(&self.manager, &self.clients, found).await
         };
         with_timeout(limit::LOOK, "list the services", Box::pin(list)).await
     }
@@ -166,7 +167,8 @@ impl Engine for SwarmEngine {
         let step = async {
             match rollout::step(&self.manager, &self.clients, mark, container, rollout).await {
                 Err(Error::Gone(_)) if may_create => {
-                    self.create(mark, container).await.map(|_| Converging::Changed)
+                    self.create(mark, container).await?;
+                    Ok(Converging::Changed)
                 }
                 result => result,
             }

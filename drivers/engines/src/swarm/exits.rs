@@ -26,8 +26,10 @@ const MAX_INSPECTIONS: usize = 16;
 const KILLED: i64 = 137;
 
 fn exit_code(task: &Task) -> Option<i64> {
-    let has_exited = matches!(state(task), Some(State::COMPLETE | State::FAILED));
-    task.status.as_ref()?.container_status.as_ref()?.exit_code.filter(|_| has_exited)
+    if !matches!(state(task), Some(State::COMPLETE | State::FAILED)) {
+        return None;
+    }
+    task.status.as_ref()?.container_status.as_ref()?.exit_code
 }
 
 /// A replica that the swarm has restarted.
@@ -39,15 +41,18 @@ struct Restarted<'a> {
 
 impl<'a> Restarted<'a> {
     fn of(history: &'a [Task]) -> Option<Self> {
-        let (newest, older) = history
-            .split_last()
-            .filter(|(newest, _)| state(newest).is_some_and(|state| state <= State::RUNNING))?;
+        let (newest, older) = history.split_last()?;
+        if state(newest)? > State::RUNNING {
+            return None;
+        }
+        let ended = older.last()?;
         // After a drain or the loss of its node, a replica's problem is not its earlier crash. Nor is it
         // while no node has room.
-        let ended = older.last().filter(|task| {
-            exit_code(task).is_some() && newest.status.as_ref().is_some_and(|status| status.err.is_none())
-        })?;
-        Some(Self { count: older.iter().filter_map(exit_code).count().try_into().ok()?, ended, newest })
+        if exit_code(ended).is_none() || newest.status.as_ref()?.err.is_some() {
+            return None;
+        }
+        let count = older.iter().filter_map(exit_code).count();
+        Some(Self { count: count.try_into().ok()?, ended, newest })
     }
 
     fn is_up(&self) -> bool {
@@ -55,12 +60,10 @@ impl<'a> Restarted<'a> {
     }
 
     fn is_looping(&self, now: Option<Timestamp>) -> bool {
-        let started = self
-            .newest
-            .status
-            .as_ref()
-            .and_then(|status| status.timestamp.as_deref())
-            .filter(|_| self.is_up());
+        let started = match &self.newest.status {
+            Some(status) if self.is_up() => status.timestamp.as_deref(),
+            _ => None,
+        };
         state(self.newest) < Some(State::STARTING) || replicas::is_looping(self.count, started, now)
     }
 
@@ -74,7 +77,8 @@ impl<'a> Restarted<'a> {
 }
 
 fn restarted(service: &ObservedService) -> impl Iterator<Item = Restarted<'_>> {
-    service.histories.iter().filter(|_| service.replicas() > 0).filter_map(|history| Restarted::of(history))
+    let histories = if service.replicas() > 0 { service.histories.as_slice() } else { &[] };
+    histories.iter().filter_map(|history| Restarted::of(history))
 }
 
 /// Shows restarts as a single engine does. Returns the task whose end is the container's problem.
@@ -84,24 +88,25 @@ fn count_restarts<'a>(
     now: Option<Timestamp>,
 ) -> Option<&'a Task> {
     let (looping, steady): (Vec<_>, Vec<_>) = restarted(service).partition(|replica| replica.is_looping(now));
-    let worst = looping
-        .iter()
-        .max_by_key(|replica| replica.count)
-        .filter(|_| container.status != ContainerStatus::Error);
-    let (Some(worst), Some(serving)) = (worst, &mut container.serving) else {
-        container.reason = container
-            .reason
-            .take()
-            .or_else(|| steady.iter().max_by_key(|replica| replica.count).map(Restarted::summary));
-        return service.task.as_ref().filter(|task| {
-            service.replicas() > 0 && service.state_of(task).is_some() && exit_code(task).is_some()
-        });
+    let worst = if container.status == ContainerStatus::Error {
+        None
+    } else {
+        looping.iter().max_by_key(|replica| replica.count)
     };
-    serving.running = serving
-        .running
-        .saturating_sub(looping.iter().filter(|replica| replica.is_up()).count().try_into().ok()?);
-    serving.health =
-        serving.health.filter(|_| serving.running > 0).map(|_| ContainerHealth::Unhealthy.into());
+    let (Some(worst), Some(serving)) = (worst, &mut container.serving) else {
+        if container.reason.is_none() {
+            container.reason = steady.iter().max_by_key(|replica| replica.count).map(Restarted::summary);
+        }
+        let task = service.task.as_ref()?;
+        let has_exited =
+            service.replicas() > 0 && service.state_of(task).is_some() && exit_code(task).is_some();
+        return has_exited.then_some(task);
+    };
+    // The swarm counts a replica as running between two crashes.
+    let between_crashes = looping.iter().filter(|replica| replica.is_up()).count();
+    serving.running = serving.running.saturating_sub(between_crashes.try_into().ok()?);
+    let has_health = serving.health.is_some() && serving.running > 0;
+    serving.health = has_health.then(|| ContainerHealth::Unhealthy.into());
     let reason = format!("{}; restarting after exit status {}", worst.summary(), exit_code(worst.ended)?);
     container.reason = Some(if service.count() > 1 {
         replicas::shortfall(serving.running, service.count(), Some(&reason))
@@ -121,9 +126,8 @@ pub(super) async fn kill_reason(
 ) -> Option<String> {
     let inspect = async {
         let (client, id) = nodes::container_of(manager, clients, task).await?;
-        Ok::<_, Error>(observe::kill_reason(
-            &client.docker()?.inspect_container(&id, None).await.map_err(CallError::from)?,
-        ))
+        let reported = client.docker()?.inspect_container(&id, None).await.map_err(CallError::from)?;
+        Ok::<_, Error>(observe::kill_reason(&reported))
     };
     tokio::time::timeout(NODE_TIMEOUT, Box::pin(inspect)).await.ok()?.ok()?
 }
@@ -139,19 +143,17 @@ pub(super) async fn explain(
     let mut inspections = Vec::new();
     for (service, container) in &mut all {
         let is_checked = service.service.spec.as_ref().and_then(spec::health_check).is_some();
-        let Some(task) = count_restarts(service, container, now)
-            .filter(|task| is_checked || exit_code(task) == Some(KILLED))
-        else {
+        let Some(task) = count_restarts(service, container, now) else { continue };
+        // A node can tell only of a failed health check, or of a lack of memory.
+        if !is_checked && exit_code(task) != Some(KILLED) {
             continue;
-        };
+        }
         inspections.push(async move {
-            let cause = kill_reason(manager, clients, task).await;
-            container.reason = container
-                .reason
-                .take()
-                .into_iter()
-                .chain(cause)
-                .reduce(|reason, cause| format!("{reason}; {cause}"));
+            let Some(cause) = kill_reason(manager, clients, task).await else { return };
+            container.reason = Some(match &container.reason {
+                Some(reason) => format!("{reason}; {cause}"),
+                None => cause,
+            });
         });
     }
     inspections.truncate(MAX_INSPECTIONS);

@@ -67,6 +67,12 @@ async fn inspect(manager: &Client, id: &str) -> Result<Option<Node>, Error> {
     }
 }
 
+/// Returns the ID of the manager's own node.
+pub(super) async fn own_id(manager: &Client) -> Result<Option<String>, Error> {
+    let info = manager.docker()?.info().await.map_err(|failure| manager_error(failure.into()))?;
+    Ok(info.swarm.and_then(|swarm| swarm.node_id))
+}
+
 /// Returns the client for a task's node, and the ID of its container there.
 pub(super) async fn container_of(
     manager: &Arc<Client>,
@@ -74,16 +80,10 @@ pub(super) async fn container_of(
     task: &Task,
 ) -> Result<(Arc<Client>, String), Error> {
     let id = task.status.as_ref().and_then(|status| status.container_status.as_ref()?.container_id.clone());
-    let (id, node) = id
-        .zip(task.node_id.as_deref())
-        .ok_or_else(|| Error::State("the container is on no node".to_owned()))?;
-    let own = manager
-        .docker()?
-        .info()
-        .await
-        .map_err(|failure| manager_error(failure.into()))?
-        .swarm
-        .and_then(|swarm| swarm.node_id);
+    let (Some(id), Some(node)) = (id, task.node_id.as_deref()) else {
+        return Err(Error::State("the container is on no node".to_owned()));
+    };
+    let own = own_id(manager).await?;
     if own.as_deref() == Some(node) {
         return Ok((Arc::clone(manager), id));
     }
@@ -114,7 +114,9 @@ pub(super) async fn drain(manager: &Client, mark: &Mark, requests: &[NodeDrain])
             json!(Record { server: request.server.clone(), epoch: mark.epoch, availability }).to_string();
         spec.labels.get_or_insert_default().insert(LABEL.to_owned(), label);
         update(manager, mark, &node, NodeSpec { availability: Some(Availability::DRAIN), ..spec }).await?;
-        ready.extend(known.ready.then_some(known));
+        if known.ready {
+            ready.push(known);
+        }
     }
     for node in ready {
         let options = ListTasksOptionsBuilder::new()

@@ -39,7 +39,8 @@ fn history(mut tasks: Vec<&Task>) -> Vec<Task> {
         |task: &Task| task.created_at.as_deref().and_then(|created| created.parse::<jiff::Timestamp>().ok());
     tasks.sort_by_key(|task| (created(task), task.version.as_ref().and_then(|version| version.index)));
     let run = |task: &Task| (round(task.spec.as_ref()), version(task.spec.as_ref()));
-    tasks.chunk_by(|a, b| run(a) == run(b)).next_back().unwrap_or_default().iter().copied().cloned().collect()
+    let last_run = tasks.chunk_by(|a, b| run(a) == run(b)).next_back().unwrap_or_default();
+    last_run.iter().copied().cloned().collect()
 }
 
 /// Returns the task that shows a replica's state: its newest, or the one whose end the swarm is about to
@@ -47,7 +48,10 @@ fn history(mut tasks: Vec<&Task>) -> Vec<Task> {
 fn telling(history: &[Task]) -> Option<&Task> {
     let (newest, older) = history.split_last()?;
     let is_waiting = state(newest).is_some_and(|state| state < State::STARTING);
-    Some(older.last().filter(|task| is_waiting && has_ended(task)).unwrap_or(newest))
+    match older.last() {
+        Some(previous) if is_waiting && has_ended(previous) => Some(previous),
+        _ => Some(newest),
+    }
 }
 
 /// Returns whether a task has ended by itself.
@@ -75,8 +79,12 @@ impl ObservedService {
         let kept =
             tasks.iter().filter(|task| task.desired_state.is_some_and(|state| state <= State::RUNNING));
         let kept = BTreeSet::from_iter(kept.map(|task| task.slot));
-        for task in tasks.into_iter().filter(|task| kept.len() < count || kept.contains(&task.slot)) {
-            slots.entry(task.slot.filter(|_| count > 1)).or_default().push(task);
+        for task in tasks {
+            if kept.len() >= count && !kept.contains(&task.slot) {
+                continue;
+            }
+            let slot = if count > 1 { task.slot } else { None };
+            slots.entry(slot).or_default().push(task);
         }
         observed.histories = slots.into_values().map(history).collect();
         // A slot from before a stop may be left beside the new ones.
@@ -86,7 +94,11 @@ impl ObservedService {
         observed.histories.truncate(count);
         observed.tasks = observed.histories.iter().filter_map(|history| telling(history)).cloned().collect();
         let behind = observed.tasks.iter().find(|task| observed.state_of(task) != Some(State::RUNNING));
-        observed.task = behind.or(observed.tasks.first().filter(|_| observed.tasks.len() == count)).cloned();
+        observed.task = match behind {
+            Some(task) => Some(task.clone()),
+            None if observed.tasks.len() == count => observed.tasks.first().cloned(),
+            None => None,
+        };
         observed
     }
 
@@ -150,30 +162,28 @@ impl ObservedService {
     fn serving(&self) -> Serving {
         let spec = self.service.spec.as_ref();
         let running = Vec::from_iter(self.tasks.iter().filter(|task| state(task) == Some(State::RUNNING)));
-        let ports = || {
-            spec.and_then(|spec| spec.endpoint_spec.as_ref()?.ports.as_ref())
-                .into_iter()
-                .flatten()
-                .take(MAX_PORTS)
-        };
-        let endpoints = running.iter().flat_map(|task| {
-            ports().filter_map(|port| {
-                let udp = port.protocol == Some(Protocol::UDP);
-                let node = task.node_id.clone()?;
-                Some(Endpoint { port: port.published_port?.try_into().ok()?, udp, host: String::new(), node })
-            })
-        });
+        let ports = spec.and_then(|spec| spec.endpoint_spec.as_ref()?.ports.as_deref()).unwrap_or_default();
+        let mut endpoints = Vec::new();
+        for node in running.iter().filter_map(|task| task.node_id.as_ref()) {
+            for config in ports.iter().take(MAX_PORTS) {
+                let Some(port) = config.published_port.and_then(|port| port.try_into().ok()) else {
+                    continue;
+                };
+                let udp = config.protocol == Some(Protocol::UDP);
+                // `ports::locate` fills in the host.
+                endpoints.push(Endpoint { port, udp, host: String::new(), node: node.clone() });
+            }
+        }
         let is_checked = spec.and_then(super::spec::health_check).is_some();
         let health = match self.task.as_ref().and_then(state) {
             Some(State::RUNNING) => Some(ContainerHealth::Healthy),
             Some(State::STARTING) => Some(ContainerHealth::Starting),
             _ => (!running.is_empty()).then_some(ContainerHealth::Unhealthy),
         };
-        let health = health.filter(|_| is_checked).map(i32::from);
         Serving {
             running: running.len().try_into().unwrap_or(u32::MAX),
-            health,
-            endpoints: endpoints.collect(),
+            health: if is_checked { health.map(i32::from) } else { None },
+            endpoints,
         }
     }
 
@@ -193,27 +203,28 @@ impl ObservedService {
         observed.external_id = self.service.id.clone()?;
         let container = desired.task_template.as_ref().and_then(|template| template.container_spec.as_ref());
         observed.image = container.and_then(|container| container.image.clone()).unwrap_or_default();
-        (observed.status, observed.reason) = self.status();
+        let (status, reason) = self.status();
+        observed.status = status;
+        observed.reason = reason;
         observed.serving = self.count_label().map(|_| self.serving());
-        if let Some(running) = observed
-            .serving
-            .as_ref()
-            .map(|serving| serving.running)
-            .filter(|running| (1..self.count()).contains(running))
-        {
+        let running = observed.serving.as_ref().map_or(0, |serving| serving.running);
+        if running > 0 && running < self.count() {
             let reason = replicas::shortfall(running, self.count(), observed.reason.as_deref());
             observed.status = ContainerStatus::Running;
             observed.reason = Some(reason);
         }
-        observed.exit_code =
-            self.exit_code().filter(|_| observed.status == ContainerStatus::Stopped && self.replicas() > 0);
+        if observed.status == ContainerStatus::Stopped && self.replicas() > 0 {
+            observed.exit_code = self.exit_code();
+        }
         Some(observed)
     }
 
     fn exit_code(&self) -> Option<i64> {
         let status = self.task.as_ref()?.status.as_ref()?;
-        let ended = matches!(status.state?, State::COMPLETE | State::FAILED);
-        status.container_status.as_ref().filter(|_| ended)?.exit_code
+        if !matches!(status.state?, State::COMPLETE | State::FAILED) {
+            return None;
+        }
+        status.container_status.as_ref()?.exit_code
     }
 
     /// Returns the status of [`Self::task`].

@@ -41,9 +41,10 @@ pub(super) async fn locate(manager: &Client, containers: Vec<&mut ObservedContai
         let address =
             node.and_then(|node| node.status.as_ref()?.addr.as_ref()?.parse::<std::net::IpAddr>().ok());
         // Some managers know themselves only as 0.0.0.0.
-        endpoint.host = address
-            .filter(|address| !address.is_unspecified())
-            .map_or_else(|| manager.host(), |address| address.to_string());
+        endpoint.host = match address {
+            Some(address) if !address.is_unspecified() => address.to_string(),
+            _ => manager.host(),
+        };
         let name = node.and_then(|node| node.description.as_ref()?.hostname.as_deref()).unwrap_or_default();
         endpoint.node = name.chars().take(255).collect();
     }

@@ -48,22 +48,20 @@ pub(super) async fn step(
     }
     let count = if rollout.starts { desired.spec.replica_count().into() } else { 0 };
     if !observed.is_by(mark) || observed.replicas() != count {
-        check(client, &observed, desired, (&container.image, rollout)).await?;
-        services::update(
-            client,
-            &observed,
-            desired.id,
-            target(&observed, mark, desired, count)?,
-            desired.spec.registry.as_ref(),
-        )
-        .await?;
+        check(client, &observed, desired, &container.image, rollout).await?;
+        let wanted = target(&observed, mark, desired, count)?;
+        services::update(client, &observed, desired.id, wanted, desired.spec.registry.as_ref()).await?;
         return Ok(Converging::Changed);
     }
     if rollout.starts && has_failed(&observed, desired) {
         return Err(failure(client, clients, &observed, desired).await);
     }
-    let pending = progress(&observed, desired).filter(|_| rollout.starts);
-    Ok(pending.map_or_else(|| Converging::Done(Box::new(container)), Converging::Waiting))
+    if rollout.starts
+        && let Some(reason) = progress(&observed, desired)
+    {
+        return Ok(Converging::Waiting(reason));
+    }
+    Ok(Converging::Done(Box::new(container)))
 }
 
 /// Refuses an update that would stop a working task in vain.
@@ -71,7 +69,8 @@ async fn check(
     client: &Client,
     observed: &ObservedService,
     desired: &DesiredContainer,
-    (old_image, rollout): (&str, Rollout),
+    old_image: &str,
+    rollout: Rollout,
 ) -> Result<(), Error> {
     ports::check_room(client, desired).await?;
     let (up, down): (Vec<&Task>, Vec<&Task>) =
@@ -103,11 +102,8 @@ fn target(
     if let Some(old) = template(observed).and_then(|old| old.networks.as_ref()?.first().cloned()) {
         // Scaling after a rename must replace no task.
         let keeps_tasks = version(template(observed)) == desired.spec.version;
-        network::attach(
-            &mut service,
-            old.target,
-            if keeps_tasks { old.aliases } else { docker::spec::aliases(&desired.spec.name) },
-        );
+        let aliases = if keeps_tasks { old.aliases } else { docker::spec::aliases(&desired.spec.name) };
+        network::attach(&mut service, old.target, aliases);
     }
     let old = template(observed).cloned().unwrap_or_default();
     let new = service.task_template.get_or_insert_default();
@@ -117,10 +113,12 @@ fn target(
     new.force_update = old.force_update;
     let old = old.container_spec.unwrap_or_default();
     let new = new.container_spec.get_or_insert_default();
-    let kept = old.labels.into_iter().flatten().filter(|(key, _)| key != mark::VERSION);
-    new.labels = Some(
-        kept.chain(new.labels.take().and_then(|mut labels| labels.remove_entry(mark::VERSION))).collect(),
-    );
+    let mut labels = old.labels.unwrap_or_default();
+    labels.remove(mark::VERSION);
+    if let Some(version) = new.labels.as_ref().and_then(|labels| labels.get(mark::VERSION)) {
+        labels.insert(mark::VERSION.to_owned(), version.clone());
+    }
+    new.labels = Some(labels);
     new.mounts = old.mounts;
     let settle = i64::try_from(SETTLE.as_nanos()).ok();
     service.update_config = Some(ServiceSpecUpdateConfig {
@@ -159,16 +157,11 @@ async fn failure(
     desired: &DesiredContainer,
 ) -> Error {
     let is_culprit = |task: &&Task| has_ended(task) && version(task.spec.as_ref()) == desired.spec.version;
-    let Some((task, number)) = observed
-        .histories
-        .iter()
-        .zip(1..)
-        .find_map(|(all, number)| Some((all.iter().rfind(is_culprit)?, number)))
-    else {
-        return Error::State(format!(
-            "a replica has failed: {}",
-            observed.service.update_status.clone().and_then(|update| update.message).unwrap_or_default()
-        ));
+    let mut replicas = observed.histories.iter().zip(1..);
+    let culprit = replicas.find_map(|(history, number)| Some((history.iter().rfind(is_culprit)?, number)));
+    let Some((task, number)) = culprit else {
+        let message = observed.service.update_status.as_ref().and_then(|update| update.message.as_deref());
+        return Error::State(format!("a replica has failed: {}", message.unwrap_or_default()));
     };
     let reason =
         exits::kill_reason(client, clients, task).await.or_else(|| task.status.as_ref()?.err.clone());

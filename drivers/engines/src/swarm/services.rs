@@ -145,11 +145,15 @@ pub(super) async fn list(
         )));
     }
     let tasks = if services.is_empty() { Vec::new() } else { tasks(client, None).await? };
-    let observed = services.into_iter().map(|service| ObservedService::of(service, &tasks));
-    let mut observed = Vec::from_iter(
-        observed.filter_map(|service| service.container().map(|container| (service, container))),
-    );
-    observed.retain(|(_, container)| container.cluster == cluster);
+    let mut observed = Vec::new();
+    for service in services {
+        let service = ObservedService::of(service, &tasks);
+        if let Some(container) = service.container()
+            && container.cluster == cluster
+        {
+            observed.push((service, container));
+        }
+    }
     observed.sort_by_key(|(_, container)| container.id);
     ports::locate(client, observed.iter_mut().map(|(_, container)| container).collect()).await?;
     Ok(observed)
@@ -214,12 +218,9 @@ pub(super) async fn create(
         ports::check_room(client, desired).await?;
         // Nodes pull only at a start, and then keep trying.
         if let Some(login) = &desired.spec.registry {
-            images::check_access(
-                &client.docker()?,
-                &crate::docker::spec::image(&desired.spec.image)?,
-                Some(login),
-            )
-            .await?;
+            let docker = client.docker()?;
+            let image = crate::docker::spec::image(&desired.spec.image)?;
+            images::check_access(&docker, &image, Some(login)).await?;
         }
         let credentials = desired.spec.registry.as_ref().map(images::credentials);
         match client.docker()?.create_service(definition.clone(), credentials).await.map_err(CallError::from)
@@ -275,12 +276,9 @@ async fn request(
     change: Change,
 ) -> Result<(), Error> {
     let replicas = if change == Change::Stop { 0 } else { observed.count().into() };
-    let wanted = spec::changed(
-        observed.service.spec.clone().unwrap_or_default(),
-        mark,
-        replicas,
-        change != Change::Stop,
-    );
+    let current = observed.service.spec.clone().unwrap_or_default();
+    let force_update = change != Change::Stop;
+    let wanted = spec::changed(current, mark, replicas, force_update);
     update(client, observed, id, wanted, None).await
 }
 
@@ -304,11 +302,8 @@ pub(super) async fn update(
         .map_err(|_| Error::Broken(format!("the version {read} of a service is too high")))?;
     let options = UpdateServiceOptionsBuilder::new().version(number).build();
     let docker = client.docker()?;
-    match docker
-        .update_service(external_id, wanted, options, login.map(images::credentials))
-        .await
-        .map_err(CallError::from)
-    {
+    let credentials = login.map(images::credentials);
+    match docker.update_service(external_id, wanted, options, credentials).await.map_err(CallError::from) {
         Ok(_) => Ok(()),
         Err(CallError::Response(404, _)) => Err(gone(id)),
         Err(failure @ CallError::Response(..)) => {

@@ -45,12 +45,9 @@ pub(super) fn service(
         stop_grace_period: i64::try_from(limit::GRACE.as_nanos()).ok(),
         ..TaskSpecContainerSpec::default()
     };
-    labels.extend(
-        container
-            .healthcheck
-            .as_ref()
-            .map(|check| (HEALTH_CHECK.to_owned(), serde_json::json!(check).to_string())),
-    );
+    if let Some(check) = &container.healthcheck {
+        labels.insert(HEALTH_CHECK.to_owned(), serde_json::json!(check).to_string());
+    }
     let limits =
         Limit { memory_bytes: memory, nano_cpus: spec.millicpus.map(spec::nano_cpus), ..Limit::default() };
     let limits = Some(limits).filter(|limits| *limits != Limit::default());

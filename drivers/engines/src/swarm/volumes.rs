@@ -14,7 +14,7 @@ use drivers_core::{DesiredContainer, Error, Mark};
 use model::id::ContainerId;
 use tokio::time::Instant;
 
-use super::{address::node_endpoint, services::manager_error};
+use super::{address::node_endpoint, nodes::own_id, services::manager_error};
 use crate::docker::{Client, DockerConnector, volumes, with_timeout};
 
 /// Timeout for a call to one node.
@@ -35,17 +35,15 @@ struct Machine {
 /// Lists the ready nodes that have a usable address, ordered by ID.
 async fn machines(manager: &Arc<Client>, clients: &DockerConnector) -> Result<Vec<Machine>, Error> {
     let docker = manager.docker()?;
-    let own = docker
-        .info()
-        .await
-        .map_err(|failure| manager_error(failure.into()))?
-        .swarm
-        .and_then(|swarm| swarm.node_id);
+    let own = own_id(manager).await?;
     let nodes = docker.list_nodes(None).await.map_err(|failure| manager_error(failure.into()))?;
     let mut machines = Vec::with_capacity(nodes.len());
     for node in nodes {
         let status = node.status.unwrap_or_default();
-        let Some(id) = node.id.filter(|_| status.state == Some(NodeState::READY)) else { continue };
+        if status.state != Some(NodeState::READY) {
+            continue;
+        }
+        let Some(id) = node.id else { continue };
         let engine = if own.as_ref() == Some(&id) {
             Arc::clone(manager)
         } else {
@@ -86,13 +84,12 @@ async fn choose_node(
         return machines.into_iter().find(|machine| machine.name == *name).map(Some).ok_or_else(away);
     }
     machines.retain(|machine| machine.takes_work);
+    if machines.is_empty() {
+        let reason = "the swarm has no active node with a reachable engine".to_owned();
+        return Err(Error::Busy { reason, retry_after: RETRY_AFTER });
+    }
     let number = desired.id.bytes().last().map_or(0, |byte| usize::from(*byte));
-    let choose_node = number.checked_rem(machines.len()).map(|place| machines.swap_remove(place));
-    let none = || Error::Busy {
-        reason: "the swarm has no active node with a reachable engine".to_owned(),
-        retry_after: RETRY_AFTER,
-    };
-    choose_node.map(Some).ok_or_else(none)
+    Ok(Some(machines.swap_remove(number % machines.len())))
 }
 
 /// Returns the swarm ID of the chosen node.
@@ -123,9 +120,8 @@ pub(super) async fn clear(
 ) -> Result<(), Error> {
     for machine in machines(manager, clients).await? {
         loop {
-            match with_timeout(NODE_TIMEOUT, "remove the volumes", volumes::clear(&machine.engine, mark, id))
-                .await
-            {
+            let clear = volumes::clear(&machine.engine, mark, id);
+            match with_timeout(NODE_TIMEOUT, "remove the volumes", clear).await {
                 Err(Error::Busy { .. }) if Instant::now() < end => tokio::time::sleep(POLL_INTERVAL).await,
                 Ok(()) | Err(Error::Broken(_) | Error::Timeout(_)) => break,
                 Err(error) => return Err(error),
