@@ -18,17 +18,16 @@ const MAX_EXCERPT: usize = 100;
 /// Checks all addresses of a `source`, such as a stack. `api_cidr` is the members' network; if it is a
 /// loopback range, the whole cloud is a test setup on this host, and its addresses are allowed.
 pub fn check(source: &str, provisioned: &Provisioned, api_cidr: &str) -> Result<(), Error> {
-    provisioned.api_address.iter().try_for_each(|address| check_api(source, address, api_cidr))?;
-    // A server that has no port yet has an empty address.
-    let mut nodes = provisioned
-        .master_addresses
-        .iter()
-        .chain(&provisioned.node_addresses)
-        .filter(|address| !address.is_empty());
-    match nodes.find(|address| !address.parse().is_ok_and(|ip| is_allowed(ip, api_cidr))) {
-        Some(address) => Err(invalid(source, "node address", address, "an IP address")),
-        None => Ok(()),
+    if let Some(address) = &provisioned.api_address {
+        check_api(source, address, api_cidr)?;
     }
+    for address in provisioned.master_addresses.iter().chain(&provisioned.node_addresses) {
+        // A server that has no port yet has an empty address.
+        if !address.is_empty() && !address.parse().is_ok_and(|ip| is_allowed(ip, api_cidr)) {
+            return Err(invalid(source, "node address", address, "an IP address"));
+        }
+    }
+    Ok(())
 }
 
 /// Checks the URL of a cluster's API alone.

@@ -102,9 +102,12 @@ pub fn ranges(labels: &Labels, network_driver: Option<&str>) -> Result<ClusterRa
     let mask = options
         .iter()
         .rfind(|(name, _)| ["node-cidr-mask-size", "node-cidr-mask-size-ipv4"].contains(&name.as_str()));
-    // Calico assigns smaller blocks itself.
-    let node_prefix =
-        mask.map_or(Some(24), |(_, size)| size.parse().ok()).filter(|_| network_driver != Some("calico"));
+    let node_prefix = match mask {
+        // Calico assigns smaller blocks itself.
+        _ if network_driver == Some("calico") => None,
+        Some((_, size)) => size.parse().ok(),
+        None => Some(24),
+    };
     Ok(ClusterRanges { pods: (pod_label.name, pods), services: (service_label.name, services), node_prefix })
 }
 

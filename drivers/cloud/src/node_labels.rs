@@ -17,21 +17,27 @@ pub fn labels(group: &NodeGroup) -> Result<String, Error> {
     let magnums =
         [(GROUP, &group.name), (ROLE, &group.role)].into_iter().filter(|(_, text)| is_valid_name(text));
     let own = group.node_labels.iter().map(|(key, text)| (key.as_str(), text));
-    let label = |(key, text): (&str, &String)| {
-        is_valid(key, text).then(|| format!("{key}={text}")).ok_or_else(|| refused("label", key))
-    };
-    Ok(magnums.chain(own).map(label).collect::<Result<Vec<_>, _>>()?.join(","))
+    let mut formatted = Vec::new();
+    for (key, text) in magnums.chain(own) {
+        if !is_valid(key, text) {
+            return Err(refused("label", key));
+        }
+        formatted.push(format!("{key}={text}"));
+    }
+    Ok(formatted.join(","))
 }
 
 /// Formats a group's taints for the kubelet.
 pub fn taints(group: &NodeGroup) -> Result<String, Error> {
-    let taint = |taint: &Taint| {
-        let value = taint.value.as_deref().unwrap_or_default();
-        is_valid(&taint.key, value)
-            .then(|| format!("{}={value}:{}", taint.key, taint.effect))
-            .ok_or_else(|| refused("taint", &taint.key))
-    };
-    Ok(group.node_taints.iter().map(taint).collect::<Result<Vec<_>, _>>()?.join(","))
+    let mut formatted = Vec::new();
+    for Taint { key, value, effect, .. } in &group.node_taints {
+        let value = value.as_deref().unwrap_or_default();
+        if !is_valid(key, value) {
+            return Err(refused("taint", key));
+        }
+        formatted.push(format!("{key}={value}:{effect}"));
+    }
+    Ok(formatted.join(","))
 }
 
 fn refused(what: &str, key: &str) -> Error {

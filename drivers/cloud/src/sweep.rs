@@ -25,7 +25,14 @@ const MAX_PER_CALL: usize = 100;
 /// The age at which a project's list is discarded.
 const MAX_AGE: Duration = Duration::from_secs(600);
 
-type Lists<T> = BTreeMap<String, (Instant, Vec<T>)>;
+/// The result of listing one project.
+#[derive(Debug)]
+struct List<T> {
+    received: Instant,
+    items: Vec<T>,
+}
+
+type Lists<T> = BTreeMap<String, List<T>>;
 
 /// The lists of an unfinished sweep, by project ID.
 #[derive(Debug)]
@@ -52,7 +59,7 @@ impl<T> Sweep<T> {
     {
         let missing: Vec<String> = {
             let mut lists = self.lists();
-            lists.retain(|_, (listed, _)| listed.elapsed() < MAX_AGE);
+            lists.retain(|_, list| list.received.elapsed() < MAX_AGE);
             projects.iter().filter(|id| !lists.contains_key(*id)).take(MAX_PER_CALL).cloned().collect()
         };
         let mut requests = Vec::new();
@@ -62,7 +69,7 @@ impl<T> Sweep<T> {
         }
         let mut responses = stream::iter(requests).buffer_unordered(CONCURRENCY);
         while let Ok(Some((id, found))) = timeout_at(deadline, responses.next()).await {
-            self.lists().insert(id, (Instant::now(), found?));
+            self.lists().insert(id, List { received: Instant::now(), items: found? });
         }
         let mut lists = self.lists();
         let done = projects.iter().filter(|id| lists.contains_key(*id)).count();
@@ -74,7 +81,7 @@ impl<T> Sweep<T> {
             return Err(Error::Busy { reason, retry_after: Duration::from_secs(1) });
         }
         let mut lists = std::mem::take(&mut *lists);
-        Ok(projects.iter().filter_map(|id| lists.remove(id)).flat_map(|(_, found)| found).collect())
+        Ok(projects.iter().filter_map(|id| lists.remove(id)).flat_map(|list| list.items).collect())
     }
 
     fn lists(&self) -> MutexGuard<'_, Lists<T>> {

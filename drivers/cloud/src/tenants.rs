@@ -28,6 +28,7 @@ impl<T> Tenants<T> {
         project: &str,
         open: impl FnOnce(Credentials) -> T,
     ) -> Option<Arc<T>> {
-        self.0.get(project.to_owned(), |_| true, || own.in_project(project).map(open).ok_or(())).ok()
+        let create = || own.in_project(project).map(open).ok_or(());
+        self.0.get(project.to_owned(), |_| true, create).ok()
     }
 }

@@ -76,8 +76,8 @@ impl Cloud {
         &self,
         cluster: ClusterId,
     ) -> Result<Option<octavia::Balancer>, Error> {
-        let found =
-            if_accessible(octavia::described(&self.session, &format!("API of the cluster {cluster}")).await)?;
+        let description = format!("API of the cluster {cluster}");
+        let found = if_accessible(octavia::described(&self.session, &description).await)?;
         Ok(found
             .into_iter()
             .flatten()

@@ -22,7 +22,7 @@ const WORKERS: &str = include_str!("template/workers.yaml");
 pub(super) struct Coe {
     name: &'static str,
     /// The scheme and port without TLS, if supported.
-    plain: Option<(&'static str, u32)>,
+    plain: Option<Api>,
     /// The TLS port, if supported.
     secured: Option<u32>,
     /// Whether there may be several masters behind a load balancer.
@@ -44,7 +44,7 @@ static ALL: [Coe; 4] = [
     },
     Coe {
         name: "mesos",
-        plain: Some(("http", 8080)),
+        plain: Some(Api { scheme: "http", port: 8080, secured: false }),
         secured: None,
         multi_master: false,
         stateful: true,
@@ -52,7 +52,7 @@ static ALL: [Coe; 4] = [
     },
     Coe {
         name: "swarm",
-        plain: Some(("tcp", 2375)),
+        plain: Some(Api { scheme: "tcp", port: 2375, secured: false }),
         secured: Some(2376),
         multi_master: false,
         stateful: false,
@@ -88,17 +88,19 @@ impl Coe {
 
     /// Returns the API scheme and port for clusters of this template.
     pub(super) fn api(&self, template: &TemplateSpec) -> Result<Api, Error> {
-        let (scheme, port, secured) = match (self.secured.filter(|_| !template.tls_disabled), self.plain) {
-            (Some(port), _) => ("https", port, true),
-            (None, Some((scheme, port))) => (scheme, port, false),
-            (None, None) => {
-                return Err(Error::Refused(format!(
-                    "the COE {} requires TLS; use a template without tls_disabled",
-                    self.name
-                )));
-            }
+        let default = if let Some(port) = self.secured
+            && !template.tls_disabled
+        {
+            Api { scheme: "https", port, secured: true }
+        } else if let Some(plain) = self.plain {
+            plain
+        } else {
+            return Err(Error::Refused(format!(
+                "the COE {} requires TLS; use a template without tls_disabled",
+                self.name
+            )));
         };
-        Ok(Api { scheme, port: template.apiserver_port.unwrap_or(port), secured })
+        Ok(Api { port: template.apiserver_port.unwrap_or(default.port), ..default })
     }
 
     /// Returns the files that the Heat template refers to. Only the nodes of a `nested` stack can boot with
@@ -109,12 +111,13 @@ impl Coe {
         } else {
             [self.scripts.master, self.scripts.minion].map(<[_]>::concat)
         };
-        let templates = [("node.yaml", NODE), ("place.yaml", PLACE), ("workers.yaml", WORKERS)]
-            .map(|(name, text)| (name, text.to_owned()));
-        Ok(templates
-            .into_iter()
-            .chain([("master.sh", boot::compressed(&master)?), ("minion.sh", boot::compressed(&minion)?)])
-            .collect())
+        Ok(BTreeMap::from([
+            ("node.yaml", NODE.to_owned()),
+            ("place.yaml", PLACE.to_owned()),
+            ("workers.yaml", WORKERS.to_owned()),
+            ("master.sh", boot::compressed(&master)?),
+            ("minion.sh", boot::compressed(&minion)?),
+        ]))
     }
 }
 

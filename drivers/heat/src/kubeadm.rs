@@ -43,13 +43,11 @@ pub(super) fn parameters(
 }
 
 fn node_settings(options: &Options, plan: &Plan, region: &str) -> String {
+    // A node of a host-program image must not ignore a restriction.
+    let needs_kubeadm =
+        if options.admission_plugins.is_some() { "the label admission_control_list" } else { "" };
     let own = [
-        // A node of a host-program image must not ignore a restriction.
-        (
-            "NEEDS_KUBEADM",
-            if options.admission_plugins.is_some() { "the label admission_control_list" } else { "" }
-                .to_owned(),
-        ),
+        ("NEEDS_KUBEADM", needs_kubeadm.to_owned()),
         ("KUBELET_ARGS", extra_args(&options.kubelet)),
         ("API_ARGS", extra_args(&options.api_server)),
         ("CONTROLLER_ARGS", extra_args(&options.controller_manager)),

@@ -26,8 +26,12 @@ pub(super) fn placement(
 /// Returns the parameters for a volume that only the masters get.
 pub(super) fn etcd_volume(labels: &Labels, bare_metal: bool) -> Result<Map<String, Value>, Error> {
     let Some((size, kind)) = resources::etcd_volume(labels, bare_metal)? else { return Ok(Map::new()) };
-    let kind = kind.map(|kind| ("etcd_volume_type".to_owned(), json!(kind)));
-    Ok(kind.into_iter().chain([("etcd_volume_size".to_owned(), json!(size))]).collect())
+    let mut parameters = Map::new();
+    if let Some(kind) = kind {
+        parameters.insert("etcd_volume_type".to_owned(), json!(kind));
+    }
+    parameters.insert("etcd_volume_size".to_owned(), json!(size));
+    Ok(parameters)
 }
 
 /// Returns the parameters of the API's load balancer.

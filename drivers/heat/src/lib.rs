@@ -40,6 +40,7 @@ mod pending;
 mod project;
 mod projects;
 mod protection;
+mod resource;
 mod rotation;
 mod server_group;
 mod servers;
@@ -119,15 +120,12 @@ impl Provisioner for Heat {
     async fn update(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         let project = self.projects.of(cluster);
         let update = async {
-            Ok(
-                match project
-                    .reconcile(mark, cluster, |stack| parameters::group_changes(cluster, stack))
-                    .await?
-                {
-                    Outcome::Ready(stack) => Progress::Done(provisioned(cluster, &stack)),
-                    Outcome::Working => project.working(),
-                },
-            )
+            let outcome =
+                project.reconcile(mark, cluster, |stack| parameters::group_changes(cluster, stack)).await?;
+            Ok(match outcome {
+                Outcome::Ready(stack) => Progress::Done(provisioned(cluster, &stack)),
+                Outcome::Working => project.working(),
+            })
         };
         with_timeout(limit::PROVISION, "update the stack", update).await
     }

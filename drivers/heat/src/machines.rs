@@ -10,31 +10,25 @@ use drivers_core::{DesiredCluster, Error, ObservedNode};
 use model::{nodegroup::NodeGroup, operation::Machine};
 use serde_json::{Map, Value, json};
 
-use super::{kubeadm::KUBE_TAG, protection::GENERATIONS, server_group::ServerGroup, stack::Stack};
+use super::{
+    kubeadm::KUBE_TAG, protection::GENERATIONS, resource::Resource, server_group::ServerGroup, stack::Stack,
+};
 
 /// The parameter with the IDs of the servers to remove.
 pub(super) const REMOVED: &str = "minions_to_remove";
 
 /// Returns the IDs of failed resources and of their siblings: a server whose boot or volume failed is
 /// unusable.
-pub(super) fn broken(resources: &[Value]) -> BTreeSet<String> {
-    let failed = |row: &Value| text(row, "resource_status").is_some_and(|status| status.ends_with("_FAILED"));
-    let failed_stacks: BTreeSet<&str> =
-        resources.iter().filter(|row| failed(row)).filter_map(nested_stack).collect();
-    let broken = resources.iter().filter(|row| {
-        failed(row) || nested_stack(row).is_some_and(|nested_stack| failed_stacks.contains(nested_stack))
-    });
-    broken.filter_map(|row| text(row, "physical_resource_id")).map(str::to_owned).collect()
-}
-
-/// Returns the nested stack that contains a resource; each node has one.
-pub(super) fn nested_stack(row: &Value) -> Option<&str> {
-    let links = row.get("links")?.as_array()?;
-    links.iter().find(|link| text(link, "rel") == Some("stack")).and_then(|link| text(link, "href"))
-}
-
-pub(super) fn text<'r>(row: &'r Value, key: &str) -> Option<&'r str> {
-    row.get(key).and_then(Value::as_str)
+pub(super) fn broken(resources: &[Resource]) -> BTreeSet<String> {
+    let failed_stacks: BTreeSet<&str> = resources
+        .iter()
+        .filter(|resource| resource.has_failed())
+        .filter_map(Resource::nested_stack)
+        .collect();
+    let is_broken = |resource: &&Resource| {
+        resource.has_failed() || resource.nested_stack().is_some_and(|stack| failed_stacks.contains(stack))
+    };
+    resources.iter().filter(is_broken).filter_map(|resource| resource.id.clone()).collect()
 }
 
 /// Returns a group's nodes. A group that the cluster no longer has yields none, because the next update
@@ -104,25 +98,25 @@ pub(super) fn restore_default_image(
 pub(super) fn removal(desired: &DesiredCluster, stack: &Stack, nodes: &[String]) -> Map<String, Value> {
     let mut changes = Map::new();
     let mut removed = Vec::new();
-    for server_group in
-        ServerGroup::all(stack).into_iter().filter(|server_group| *server_group != ServerGroup::Masters)
-    {
+    for server_group in ServerGroup::all(stack) {
+        if server_group == ServerGroup::Masters {
+            continue;
+        }
         let existing = server_group.ids(stack);
         // The autoscaler names a node that has no server by its index.
-        let own = |(group, _): &(_, _)| {
-            server_group.is_replaced(stack) && server_group.group(desired) == Some(*group)
-        };
-        let named = nodes
-            .iter()
-            .filter_map(|node| Machine::unobserved_index(node))
-            .filter(own)
-            .map(|(_, index)| index);
-        let indexes: BTreeSet<u64> = named.filter(|index| existing.contains_key(index)).collect();
+        let mut indexes = BTreeSet::new();
+        if server_group.is_replaced(stack) {
+            for (group, index) in nodes.iter().filter_map(|node| Machine::unobserved_index(node)) {
+                if server_group.group(desired) == Some(group) && existing.contains_key(&index) {
+                    indexes.insert(index);
+                }
+            }
+        }
         let left =
             existing.iter().filter(|(index, id)| !nodes.contains(id) && !indexes.contains(index)).count();
         if left < existing.len() {
-            changes
-                .insert(server_group.count(), json!(server_group.size(desired).clamp(left, existing.len())));
+            let count = server_group.size(desired).clamp(left, existing.len());
+            changes.insert(server_group.count(), json!(count));
             changes.extend(restore_default_image(desired, stack, server_group));
             if left == 0 && server_group.record(desired).is_some_and(NodeGroup::leaves) {
                 changes.extend(neutral_references(stack, server_group));
@@ -143,13 +137,14 @@ pub(super) fn removal(desired: &DesiredCluster, stack: &Stack, nodes: &[String])
 /// Returns the parameters that give an emptied group the masters' flavor and image. Heat validates those of
 /// an empty group too, and the group may be deleted because its own are gone.
 fn neutral_references(stack: &Stack, server_group: ServerGroup) -> Map<String, Value> {
-    let of_masters =
-        |name: &str| Some((server_group.key(name), json!(stack.parameter(&ServerGroup::Masters.key(name))?)));
-    ["flavor", "image"]
-        .into_iter()
-        .filter_map(of_masters)
-        .chain([(server_group.key("images"), json!({}))])
-        .collect()
+    let mut parameters = Map::new();
+    for name in ["flavor", "image"] {
+        if let Some(of_masters) = stack.parameter(&ServerGroup::Masters.key(name)) {
+            parameters.insert(server_group.key(name), json!(of_masters));
+        }
+    }
+    parameters.insert(server_group.key("images"), json!({}));
+    parameters
 }
 
 /// Returns the parameters that replace a node. A worker is removed while its group keeps its size; a master

@@ -38,16 +38,13 @@ pub(super) async fn find(
         let image = server_group.image(desired);
         if !images.contains_key(image) {
             let found = if_reachable(glance::images(&cloud.session, image).await)?;
-            images.insert(
-                image,
-                found.map(|found| found.into_iter().map(|image| image.id).collect::<Vec<_>>()),
-            );
+            let ids = found.map(|found| found.into_iter().map(|image| image.id).collect::<Vec<_>>());
+            images.insert(image, ids);
         }
-        if let Some(Some(found)) = images.get(image) {
-            obstacles.extend(
-                of_image(stack, server_group, &servers, image, found)
-                    .map(|reason| of_group(desired, group, &reason)),
-            );
+        if let Some(Some(found)) = images.get(image)
+            && let Some(reason) = of_image(stack, server_group, &servers, image, found)
+        {
+            obstacles.push(of_group(desired, group, &reason));
         }
         let Some(flavor) = stack.parameter(&server_group.key("flavor")) else { continue };
         if !flavors.contains_key(&flavor) {
@@ -124,11 +121,11 @@ fn of_servers(desired: &DesiredCluster, stack: &Stack, servers: &Servers) -> Vec
         let Some(group) = server_group.record(desired) else { continue };
         let master = server_group == ServerGroup::Masters;
         let surplus = machines::failed_surplus(desired, stack, server_group, |id| {
-            stack.status == "UPDATE_FAILED" && servers.is_frozen(id)
+            stack.status == "UPDATE_FAILED" && servers.refuses_metadata(id)
         });
         for (index, id) in server_group.ids(stack) {
             // The next update removes or replaces these servers anyway.
-            if !servers.is_frozen(&id)
+            if !servers.refuses_metadata(&id)
                 || surplus.contains(&id)
                 || (master && retried.contains(&index.to_string()))
             {
@@ -145,25 +142,25 @@ fn of_servers(desired: &DesiredCluster, stack: &Stack, servers: &Servers) -> Vec
                 (true, false) => Reach::Masters,
                 (false, false) => Reach::AllNodes,
             };
-            let replace = (!master || stack.masters_can_rejoin()).then(|| {
+            let mut remedies = Vec::from_iter(server.map(remedy));
+            if !master || stack.masters_can_rejoin() {
                 let cluster = desired.id;
                 let name = &group.name;
                 let size = group.node_count;
-                format!(
+                remedies.push(format!(
                     "replace it with `openstack coe cluster resize {cluster} {size} --nodegroup {name} \
                      --nodes-to-remove {id}`"
-                )
-            });
-            let remedies: Vec<String> = server.map(remedy).into_iter().chain(replace).collect();
+                ));
+            }
             let remedies = if remedies.is_empty() {
                 "the cluster has to be created again".to_owned()
             } else {
                 remedies.join(", or ")
             };
-            let state = server.map_or_else(
-                || "has been deleted".to_owned(),
-                |server| format!("is in the state {}", state(server)),
-            );
+            let state = match server {
+                Some(server) => format!("is in the state {}", state(server)),
+                None => "has been deleted".to_owned(),
+            };
             let reason = format!(
                 "Heat cannot update node {}, whose server {id} {state}; {remedies}",
                 server_group.machine(index)

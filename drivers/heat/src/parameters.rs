@@ -64,11 +64,12 @@ fn present(
     group: Option<&NodeGroup>,
 ) -> Result<Map<String, Value>, Error> {
     let wanted = group.map_or(1, |group| group.node_count);
-    let mut present = Map::from_iter([(
-        server_group.count(),
-        json!(if server_group == ServerGroup::Masters { wanted.max(1) } else { wanted }),
-    )]);
-    if let Some(group) = group.filter(|_| desired.coe == KUBERNETES && server_group != ServerGroup::Masters) {
+    let count = if server_group == ServerGroup::Masters { wanted.max(1) } else { wanted };
+    let mut present = Map::from_iter([(server_group.count(), json!(count))]);
+    if let Some(group) = group
+        && desired.coe == KUBERNETES
+        && server_group != ServerGroup::Masters
+    {
         present.insert(server_group.key("labels"), node_labels::labels(group)?.into());
         present.insert(server_group.key("taints"), node_labels::taints(group)?.into());
     }
@@ -82,25 +83,22 @@ fn first(
     server_group: ServerGroup,
     group: Option<&NodeGroup>,
 ) -> Result<Map<String, Value>, Error> {
-    let additional = group.filter(|_| matches!(server_group, ServerGroup::Additional(_)));
+    let additional = match server_group {
+        ServerGroup::Additional(_) => group,
+        ServerGroup::Masters | ServerGroup::Minions => None,
+    };
     let labels = additional.map_or(&desired.spec.labels, |group| &group.labels);
     let mut first = placement(labels, server_group, group.map_or(1, |group| group.node_count))?;
     first.insert(server_group.key("image"), server_group.image(desired).into());
     if let Some(group) = additional {
-        first.insert(
-            server_group.key("volume_size"),
-            resources::docker_volume(desired, group.docker_volume_size)?.into(),
-        );
-        let kind = group
-            .labels
-            .get(labels::DOCKER_VOLUME_TYPE.name)
-            .map(|kind| (server_group.key("volume_type"), kind.clone().into()));
-        let flavor = group
-            .flavor_id
-            .as_ref()
-            .or(desired.spec.flavor_id.as_ref())
-            .map(|flavor| (server_group.key("flavor"), flavor.clone().into()));
-        first.extend(kind.into_iter().chain(flavor));
+        let volume_size = resources::docker_volume(desired, group.docker_volume_size)?;
+        first.insert(server_group.key("volume_size"), volume_size.into());
+        if let Some(kind) = group.labels.get(labels::DOCKER_VOLUME_TYPE.name) {
+            first.insert(server_group.key("volume_type"), kind.clone().into());
+        }
+        if let Some(flavor) = group.flavor_id.as_ref().or(desired.spec.flavor_id.as_ref()) {
+            first.insert(server_group.key("flavor"), flavor.clone().into());
+        }
     }
     Ok(first)
 }
@@ -229,16 +227,18 @@ pub(super) async fn creation(
     if nested {
         parameters.extend(kubernetes(desired, settings, &inputs.volume_zones)?);
     }
-    parameters.extend(trust::initial(
-        desired.trust.as_ref(),
-        settings.trust_nodes,
-        settings.addons.calls_cloud(desired, settings)?,
-    ));
+    let calls_cloud = settings.addons.calls_cloud(desired, settings)?;
+    parameters.extend(trust::initial(desired.trust.as_ref(), settings.trust_nodes, calls_cloud));
     parameters.insert(VOLUME_ZONES.to_owned(), json!(inputs.volume_zones));
-    parameters.extend(inputs.public_key.map(|key| ("ssh_public_key".to_owned(), key.into())));
+    if let Some(key) = inputs.public_key {
+        parameters.insert("ssh_public_key".to_owned(), key.into());
+    }
     // Heat issues a node's signal token once. Only a node that may outlast it has to reach Keystone.
-    let auth_url = inputs.auth_url.filter(|_| minutes(desired) > TOKEN_LIFETIME_MIN);
-    parameters.extend(auth_url.map(|url| ("signal_auth_url".to_owned(), url.into())));
+    if let Some(url) = inputs.auth_url
+        && minutes(desired) > TOKEN_LIFETIME_MIN
+    {
+        parameters.insert("signal_auth_url".to_owned(), url.into());
+    }
     let files = coe.files(nested)?;
     check_user_data(files.get("master.sh").map_or(0, String::len), &parameters)?;
     Ok(json!({
@@ -289,13 +289,11 @@ async fn secured(
 ) -> Result<Map<String, Value>, Error> {
     let api = coe.api(&desired.template)?;
     let allowed = if api.secured { resources::allowed_cidrs(&desired.spec.labels)? } else { Vec::new() };
+    let cidr = if api.secured && allowed.is_empty() { ANYWHERE } else { settings.api_cidr.as_str() };
     let mut all = Map::from_iter([
         ("api_scheme".to_owned(), json!(api.scheme)),
         ("api_port".to_owned(), json!(api.port)),
-        (
-            "api_cidr".to_owned(),
-            json!(if api.secured && allowed.is_empty() { ANYWHERE } else { settings.api_cidr.as_str() }),
-        ),
+        ("api_cidr".to_owned(), json!(cidr)),
         ("allowed_cidrs".to_owned(), json!(allowed)),
     ]);
     if api.secured {

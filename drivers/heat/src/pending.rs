@@ -5,15 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use drivers_core::{DesiredCluster, Error, Pending, Phase};
 use model::operation::Kind;
 use openstack_client::neutron::{self, Port};
-use serde_json::Value;
 
-use super::{
-    cloud::if_reachable,
-    machines::{nested_stack, text},
-    project::Project,
-    protection,
-    stack::Stack,
-};
+use super::{cloud::if_reachable, project::Project, protection, resource::Resource, stack::Stack};
 
 /// The most IDs in a message.
 const MAX_NAMED: usize = 3;
@@ -21,9 +14,7 @@ const MAX_NAMED: usize = 3;
 impl Project {
     pub(super) async fn pending(&self, desired: &DesiredCluster, kind: Kind) -> Result<Pending, Error> {
         let stack = self.find_unless_busy(desired).await?;
-        let Some(stack) =
-            stack.filter(|stack| matches!(stack.phase(), Some(Phase::Working | Phase::Deleting)))
-        else {
+        let Some(stack) = stack.filter(Stack::is_busy) else {
             return Ok(Pending {
                 description: self.outside_the_stack(desired, kind).await?,
                 join_token: None,
@@ -35,9 +26,11 @@ impl Project {
         } else {
             None
         };
-        let join_token = match stack.reuses_join_token() {
-            true => protection::join_token(&stack, &self.cloud.servers(desired.id, Vec::new()).await?),
-            false => None,
+        let join_token = if stack.reuses_join_token() {
+            let servers = self.cloud.servers(desired.id, Vec::new()).await?;
+            protection::join_token(&stack, &servers)
+        } else {
+            None
         };
         Ok(Pending { description: blocked.or_else(|| describe(&resources)), join_token })
     }
@@ -73,7 +66,8 @@ impl Project {
 
     /// Returns the reason of a failed deletion, led by the ports that caused it.
     pub(super) async fn deletion_failure(&self, stack: &Stack) -> String {
-        match async { self.blocking_ports(&self.resources(stack).await?).await }.await {
+        let Ok(resources) = self.resources(stack).await else { return stack.reason() };
+        match self.blocking_ports(&resources).await {
             Ok(Some(blocked)) => format!("{blocked} (Heat: {})", stack.reason()),
             Ok(None) | Err(_) => stack.reason(),
         }
@@ -81,14 +75,14 @@ impl Project {
 
     /// Names the ports that use the stack's network or security groups after its own are gone. They may be
     /// the tenant's, so they stay.
-    async fn blocking_ports(&self, resources: &[Value]) -> Result<Option<String>, Error> {
-        let left = |kind: &'static str| {
-            let rows = resources.iter().filter(move |row| text(row, "resource_type") == Some(kind));
-            let rows = rows.filter(|row| text(row, "resource_status") != Some("DELETE_COMPLETE"));
-            rows.filter_map(|row| text(row, "physical_resource_id"))
+    async fn blocking_ports(&self, resources: &[Resource]) -> Result<Option<String>, Error> {
+        let left = |kind: &str| -> Vec<String> {
+            resources
+                .iter()
+                .filter(|resource| resource.kind() == kind && resource.status() != "DELETE_COMPLETE")
+                .filter_map(|resource| resource.id.clone())
                 .filter(|id| !id.is_empty())
-                .map(str::to_owned)
-                .collect::<Vec<_>>()
+                .collect()
         };
         if !left("OS::Neutron::Port").is_empty() || !left("OS::Octavia::LoadBalancer").is_empty() {
             return Ok(None);
@@ -96,14 +90,12 @@ impl Project {
         let session = &self.cloud.session;
         let mut ports = Vec::new();
         for network in left("OS::Neutron::Net") {
-            ports.extend(
-                if_reachable(neutron::ports_of_network(session, &network).await)?.unwrap_or_default(),
-            );
+            let found = if_reachable(neutron::ports_of_network(session, &network).await)?;
+            ports.extend(found.unwrap_or_default());
         }
         for group in left("OS::Neutron::SecurityGroup") {
-            ports.extend(
-                if_reachable(neutron::ports_of_security_group(session, &group).await)?.unwrap_or_default(),
-            );
+            let found = if_reachable(neutron::ports_of_security_group(session, &group).await)?;
+            ports.extend(found.unwrap_or_default());
         }
         Ok(blocked_by(ports, &left("OS::Neutron::Router")))
     }
@@ -130,21 +122,21 @@ fn blocked_by(mut ports: Vec<Port>, own_routers: &[String]) -> Option<String> {
 }
 
 /// Counts the resources in progress by action and type, and names the servers that have not signalled yet.
-fn describe(resources: &[Value]) -> Option<String> {
+fn describe(resources: &[Resource]) -> Option<String> {
     let mut counts: BTreeMap<(String, String), usize> = BTreeMap::new();
     let mut silent = Vec::new();
-    let servers = resources.iter().filter(|row| text(row, "resource_type") == Some("OS::Nova::Server"));
-    let servers: BTreeMap<_, _> =
-        servers.filter_map(|row| Some((nested_stack(row), text(row, "physical_resource_id")?))).collect();
-    for row in resources {
-        let Some(action) =
-            text(row, "resource_status").and_then(|status| status.strip_suffix("_IN_PROGRESS"))
-        else {
-            continue;
-        };
-        match text(row, "resource_type").unwrap_or_default() {
+    let servers: BTreeMap<_, _> = resources
+        .iter()
+        .filter(|resource| resource.kind() == "OS::Nova::Server")
+        .filter_map(|server| Some((server.nested_stack(), server.id.as_ref()?)))
+        .collect();
+    for resource in resources {
+        let Some(action) = resource.status().strip_suffix("_IN_PROGRESS") else { continue };
+        match resource.kind() {
             "OS::Heat::WaitCondition" if action == "CREATE" => {
-                silent.extend(servers.get(&nested_stack(row)).map(|id| (*id).to_owned()));
+                if let Some(&id) = servers.get(&resource.nested_stack()) {
+                    silent.push(id.clone());
+                }
             }
             // Groups and nested stacks only wait for their members.
             kind if kind.starts_with("OS::Heat::") || !kind.starts_with("OS::") => {}
@@ -154,11 +146,13 @@ fn describe(resources: &[Value]) -> Option<String> {
     silent.sort();
     let work: Vec<String> =
         counts.into_iter().map(|((action, kind), count)| format!("{action} {count} {kind}")).collect();
-    let parts = [
-        (!work.is_empty()).then(|| format!("Heat to {}", work.join(", "))),
-        (!silent.is_empty()).then(|| format!("the signal to Heat from {}", named("server", &silent))),
-    ];
-    let parts: Vec<String> = parts.into_iter().flatten().collect();
+    let mut parts = Vec::new();
+    if !work.is_empty() {
+        parts.push(format!("Heat to {}", work.join(", ")));
+    }
+    if !silent.is_empty() {
+        parts.push(format!("the signal to Heat from {}", named("server", &silent)));
+    }
     (!parts.is_empty()).then(|| format!("waiting for {}", parts.join(", and for ")))
 }
 
@@ -181,12 +175,13 @@ mod tests {
     fn progress_counts_cloud_resources_and_names_the_servers_that_are_booting() {
         let row = |stack: &str, kind: &str, status: &str| {
             let links = json!([{"rel": "stack", "href": stack}]);
-            json!({
+            let row = json!({
                 "resource_type": kind,
                 "resource_status": status,
                 "physical_resource_id": format!("id-{stack}"),
                 "links": links,
-            })
+            });
+            serde_json::from_value::<Resource>(row).unwrap()
         };
         let resources = [
             row("top", "OS::Heat::ResourceGroup", "CREATE_IN_PROGRESS"),

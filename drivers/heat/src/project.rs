@@ -16,6 +16,7 @@ use super::{
     obstacles,
     parameters::{self, CloudInputs},
     protection,
+    resource::Resource,
     server_group::ServerGroup,
     servers,
     stack::{self, Stack},
@@ -63,10 +64,7 @@ impl Project {
         // Heat asks other services to resolve outputs, which is too much for a poll.
         if outputs == Outputs::UnlessBusy {
             let stack = self.get(&format!("/stacks/{name}/{id}?resolve_outputs=false")).await?;
-            if stack
-                .as_ref()
-                .is_none_or(|stack| matches!(stack.phase(), Some(Phase::Working | Phase::Deleting)))
-            {
+            if stack.as_ref().is_none_or(Stack::is_busy) {
                 return Ok(stack);
             }
         }
@@ -106,14 +104,11 @@ impl Project {
     }
 
     pub(super) async fn obstacles(&self, desired: &DesiredCluster) -> Result<Vec<Obstacle>, Error> {
-        match self
-            .find_unless_busy(desired)
-            .await?
-            .filter(|stack| matches!(stack.phase(), Some(Phase::Ready | Phase::Failed(_))))
-        {
-            Some(stack) => obstacles::find(&self.cloud, desired, &stack).await,
-            None => Ok(Vec::new()),
+        let Some(stack) = self.find_unless_busy(desired).await? else { return Ok(Vec::new()) };
+        if stack.is_busy() {
+            return Ok(Vec::new());
         }
+        obstacles::find(&self.cloud, desired, &stack).await
     }
 
     async fn find_with(&self, desired: &DesiredCluster, outputs: Outputs) -> Result<Option<Stack>, Error> {
@@ -155,19 +150,16 @@ impl Project {
         let Some(stack) = self.find_unless_busy(desired).await? else {
             return self.create_stack(mark, desired).await;
         };
-        if let (Some(Phase::Failed(reason)), true) = (stack.phase(), stack.is_of(mark)) {
-            return Ok(Progress::Done(Provisioned {
-                phase: Phase::Failed(reason),
-                ..provisioned(desired, &stack)
-            }));
-        }
         match stack.phase() {
             Some(Phase::Working) => Ok(self.working()),
             Some(Phase::Ready) => Ok(Progress::Done(provisioned(desired, &stack))),
+            // The result's phase reports this operation's own failure.
+            Some(Phase::Failed(_)) if stack.is_of(mark) => Ok(Progress::Done(provisioned(desired, &stack))),
             // It failed in another operation. An update retries it, and may replace masters, which have no
             // data yet.
             Some(Phase::Failed(_)) => {
-                self.patch(stack::tags(mark), &stack, Map::new()).await.map(|()| self.working())
+                self.patch(stack::tags(mark), &stack, Map::new()).await?;
+                Ok(self.working())
             }
             Some(Phase::Deleting) | None => Err(being_deleted(&stack)),
         }
@@ -227,7 +219,7 @@ impl Project {
         if stack.status.ends_with("_FAILED") {
             let mut resources = self.resources(&stack).await?;
             self.clear_failed_checks(&resources).await?;
-            resources.retain(|row| !protection::has_failed_check(row));
+            resources.retain(|resource| !resource.has_failed_check());
             if let Value::Object(parameters) = change.entry("parameters").or_insert_with(|| json!({})) {
                 remove_failed_surplus(desired, &stack, &broken(&resources), parameters);
             }
@@ -237,17 +229,21 @@ impl Project {
         if !self.cloud.delete_leaving(desired.id, &stack, &parameters, &servers).await? {
             return Ok(Outcome::Working);
         }
-        let tags = match protection::protect(&stack, &servers, &mut change) {
-            true => format!("{},{}", stack::tags(mark), stack::REUSED_JOIN_TOKEN),
-            false => stack::tags(mark),
-        };
-        self.patch(tags, &stack, change).await.map(|()| Outcome::Working)
+        let reuses_join_token = protection::protect(&stack, &servers, &mut change);
+        let mut tags = stack::tags(mark);
+        if reuses_join_token {
+            tags = format!("{tags},{}", stack::REUSED_JOIN_TOKEN);
+        }
+        self.patch(tags, &stack, change).await?;
+        Ok(Outcome::Working)
     }
 
     /// Marks the resources that a stack check has failed as healthy, so that the next update does not replace
     /// them.
-    async fn clear_failed_checks(&self, resources: &[Value]) -> Result<(), Error> {
-        for path in protection::failed_checks(resources) {
+    async fn clear_failed_checks(&self, resources: &[Resource]) -> Result<(), Error> {
+        let failed = resources.iter().filter(|resource| resource.has_failed_check());
+        let paths: Vec<String> = failed.filter_map(Resource::path).collect();
+        for path in paths {
             let response =
                 self.cloud.ask(Method::PATCH, &path, Some(&json!({"mark_unhealthy": false}))).await?;
             if !response.status.is_success() {
@@ -259,11 +255,9 @@ impl Project {
 
     /// Starts an update of the stack.
     async fn patch(&self, tags: String, stack: &Stack, mut change: Map<String, Value>) -> Result<(), Error> {
-        change.extend([("tags".to_owned(), tags.into()), ("disable_rollback".to_owned(), true.into())]);
-        let response = self
-            .cloud
-            .ask(Method::PATCH, &format!("/stacks/{}/{}", stack.name, stack.id), Some(&change.into()))
-            .await?;
+        change.insert("tags".to_owned(), tags.into());
+        change.insert("disable_rollback".to_owned(), true.into());
+        let response = self.cloud.ask(Method::PATCH, &stack.path(), Some(&change.into())).await?;
         match response.status.as_u16() {
             200..=202 => Ok(()),
             409 => Err(self.busy(response.message())),
@@ -296,11 +290,13 @@ impl Project {
         }
         let failure =
             if stack.status == "DELETE_FAILED" { Some(self.deletion_failure(&stack).await) } else { None };
-        let response =
-            self.cloud.ask(Method::DELETE, &format!("/stacks/{}/{}", stack.name, stack.id), None).await?;
+        let response = self.cloud.ask(Method::DELETE, &stack.path(), None).await?;
         match response.status.as_u16() {
-            // The deletion is being retried; report why the previous attempt failed.
-            200..=204 => failure.map_or_else(|| Ok(self.working()), |reason| Err(Error::Broken(reason))),
+            200..=204 => match failure {
+                // The deletion is being retried; report why the previous attempt failed.
+                Some(reason) => Err(Error::Broken(reason)),
+                None => Ok(self.working()),
+            },
             404 => Ok(self.working()),
             409 => Err(self.busy(response.message())),
             _ => Err(refused(&response)),
@@ -321,9 +317,9 @@ impl Project {
         let servers_gone = self.cloud.delete_servers(desired.id, servers.iter().flatten().collect()).await?;
         let api_is_deletable =
             !desired.spec.master_lb_enabled || self.cloud.delete_failed_api_load_balancer(desired.id).await?;
-        Ok((desired.coe != "kubernetes" || self.cloud.delete_service_load_balancers(desired.id).await?)
-            && servers_gone
-            && api_is_deletable)
+        let balancers_gone =
+            desired.coe != "kubernetes" || self.cloud.delete_service_load_balancers(desired.id).await?;
+        Ok(servers_gone && api_is_deletable && balancers_gone)
     }
 
     pub(super) async fn machines(&self, desired: &DesiredCluster) -> Result<Vec<ObservedNode>, Error> {
@@ -345,18 +341,20 @@ impl Project {
             nodes.retain(|node| {
                 !(servers.is_missing(&node.external_id) && removed.contains(&node.external_id))
             });
-            nodes.iter_mut().for_each(|node| node.ready &= !servers.is_missing(&node.external_id));
+            for node in &mut nodes {
+                if servers.is_missing(&node.external_id) {
+                    node.ready = false;
+                }
+            }
         }
         nodes.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(nodes)
     }
 
     /// Lists the stack's resources down to those of its nodes.
-    pub(super) async fn resources(&self, stack: &Stack) -> Result<Vec<Value>, Error> {
-        let response = self
-            .cloud
-            .ask(Method::GET, &format!("/stacks/{}/{}/resources?nested_depth=3", stack.name, stack.id), None)
-            .await?;
+    pub(super) async fn resources(&self, stack: &Stack) -> Result<Vec<Resource>, Error> {
+        let path = format!("{}/resources?nested_depth=3", stack.path());
+        let response = self.cloud.ask(Method::GET, &path, None).await?;
         if response.status.as_u16() == 200 {
             read_at(&response, "/resources")
         } else {
@@ -393,14 +391,16 @@ fn read_at<T: serde::de::DeserializeOwned>(response: &HttpResponse, pointer: &st
 
 /// Converts a stack to the cluster's observed state.
 pub(super) fn provisioned(desired: &DesiredCluster, stack: &Stack) -> Provisioned {
-    let addresses = |masters: bool| {
-        let server_groups = ServerGroup::all(stack)
-            .into_iter()
-            .filter(|server_group| (*server_group == ServerGroup::Masters) == masters);
-        server_groups
-            .flat_map(|server_group| stack.by_number(&server_group.key("addresses")).into_values())
-            .collect::<Vec<_>>()
-    };
+    let mut master_addresses = Vec::new();
+    let mut node_addresses = Vec::new();
+    for server_group in ServerGroup::all(stack) {
+        let addresses = stack.by_number(&server_group.key("addresses")).into_values();
+        if server_group == ServerGroup::Masters {
+            master_addresses.extend(addresses);
+        } else {
+            node_addresses.extend(addresses);
+        }
+    }
     let group_stack = |server_group: ServerGroup| {
         let id = stack.output(&server_group.key("stack"))?.as_str().filter(|id| is_id(id))?;
         Some((server_group.group(desired)?.to_owned(), id.to_owned()))
@@ -411,8 +411,8 @@ pub(super) fn provisioned(desired: &DesiredCluster, stack: &Stack) -> Provisione
         phase: stack.phase().unwrap_or(Phase::Deleting),
         api_address: stack.output("api_address").and_then(Value::as_str).map(str::to_owned),
         network: None,
-        master_addresses: addresses(true),
-        node_addresses: addresses(false),
+        master_addresses,
+        node_addresses,
         epoch: stack.epoch(),
     }
 }

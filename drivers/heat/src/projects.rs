@@ -61,12 +61,14 @@ impl Projects {
 
     fn for_tenant(&self, id: &str) -> Arc<Project> {
         let Project { cloud, settings } = &*self.own;
+        if !settings.tenant_projects {
+            return Arc::clone(&self.own);
+        }
         let open = |credentials| Project {
             cloud: Cloud { session: cloud.session.with_credentials(credentials) },
             settings: Arc::clone(settings),
         };
-        let tenant =
-            settings.tenant_projects.then(|| self.tenants.get(&settings.credentials, id, open)).flatten();
+        let tenant = self.tenants.get(&settings.credentials, id, open);
         tenant.unwrap_or_else(|| Arc::clone(&self.own))
     }
 }

@@ -20,24 +20,6 @@ const REPLACEABLE: &str = "replaceable_masters";
 /// cluster exists.
 pub(super) const SERIAL: &str = "update_serial";
 
-/// Returns whether a stack check has failed a resource.
-pub(super) fn has_failed_check(resource: &Value) -> bool {
-    resource.get("resource_status").is_some_and(|status| status == "CHECK_FAILED")
-}
-
-/// Returns the paths of the resources that a check has failed, relative to the project.
-pub(super) fn failed_checks(resources: &[Value]) -> Vec<String> {
-    let path = |row: &Value| {
-        let own = row
-            .get("links")?
-            .as_array()?
-            .iter()
-            .find(|link| link.get("rel").is_some_and(|rel| rel == "self"))?;
-        Some(format!("/stacks/{}", own.get("href")?.as_str()?.split_once("/stacks/")?.1))
-    };
-    resources.iter().filter(|row| has_failed_check(row)).filter_map(path).collect()
-}
-
 /// Returns the indexes of the masters that a failed update was changing. The next update does that again.
 pub(super) fn retried(stack: &Stack) -> BTreeSet<String> {
     if stack.status == "UPDATE_FAILED" { stack.list(REPLACEABLE) } else { BTreeSet::new() }
@@ -46,11 +28,8 @@ pub(super) fn retried(stack: &Stack) -> BTreeSet<String> {
 /// Returns the stack's current join token, from a master that has got it.
 pub(super) fn join_token(stack: &Stack, servers: &Servers) -> Option<JoinToken> {
     let serial = stack.parameter(SERIAL)?;
-    let mut current = servers
-        .0
-        .values()
-        .flatten()
-        .filter(|server| server.metadata.get(&format!("jeroboam.{SERIAL}")) == Some(&serial));
+    let key = format!("jeroboam.{SERIAL}");
+    let mut current = servers.existing().filter(|server| server.metadata.get(&key) == Some(&serial));
     current.find_map(|server| JoinToken::parse(server.metadata.get("jeroboam.bootstrap_token")?))
 }
 
@@ -67,8 +46,8 @@ pub(super) fn protect(stack: &Stack, servers: &Servers, request: &mut Map<String
         replaceable.extend(retried(stack));
         parameters.insert(REPLACEABLE.to_owned(), json!(replaceable));
     }
-    let frozen = ServerGroup::Masters.ids(stack).values().any(|id| servers.is_frozen(id));
-    let reuses = stack.is_nested() && frozen && replaceable.is_empty();
+    let is_blocked = ServerGroup::Masters.ids(stack).values().any(|id| servers.refuses_metadata(id));
+    let reuses = stack.is_nested() && is_blocked && replaceable.is_empty();
     if stack.is_nested() && !reuses {
         parameters.insert(SERIAL.to_owned(), json!(stack.number(SERIAL).saturating_add(1)));
     }
@@ -86,41 +65,41 @@ fn masters(stack: &Stack) -> impl Iterator<Item = String> {
 /// Returns whether `parameters` give a master another image or generation.
 fn is_changed(stack: &Stack, parameters: &Map<String, Value>, index: &str) -> bool {
     let after = |name: &str| -> BTreeMap<String, String> {
-        parameters
-            .get(name)
-            .map_or_else(|| stack.map(name), |map| serde_json::from_value(map.clone()).unwrap_or_default())
+        match parameters.get(name) {
+            Some(map) => serde_json::from_value(map.clone()).unwrap_or_default(),
+            None => stack.map(name),
+        }
     };
     let images = ServerGroup::Masters.key("images");
     let image = ServerGroup::Masters.key("image");
-    let default_image =
-        parameters.get(&image).and_then(Value::as_str).map(str::to_owned).or_else(|| stack.parameter(&image));
-    after(&images).remove(index).or(default_image)
-        != stack.map(&images).remove(index).or_else(|| stack.parameter(&image))
-        || after(GENERATIONS).get(index) != stack.map(GENERATIONS).get(index)
+    let default_before = stack.parameter(&image);
+    let default_after =
+        parameters.get(&image).and_then(Value::as_str).map(str::to_owned).or_else(|| default_before.clone());
+    let image_before = stack.map(&images).remove(index).or(default_before);
+    let image_after = after(&images).remove(index).or(default_after);
+    image_after != image_before || after(GENERATIONS).get(index) != stack.map(GENERATIONS).get(index)
 }
 
 /// Heat merges environments, so every master is listed each time.
 fn environment(stack: &Stack, replaceable: &BTreeSet<String>) -> Value {
     let keep = json!({"restricted_actions": ["replace"]});
-    let master = |index: String| {
+    let mut resources = Map::new();
+    for index in masters(stack) {
         let server =
             if replaceable.contains(&index) { json!({"restricted_actions": []}) } else { keep.clone() };
-        (
-            index,
-            json!({
-                "restricted_actions": ["replace"],
-                "server": server,
-                "volume": keep,
-                "usual_volume": keep,
-            }),
-        )
-    };
-    let mut masters: Map<String, Value> = masters(stack).map(master).collect();
-    masters.insert("restricted_actions".to_owned(), json!(["replace"]));
+        let master = json!({
+            "restricted_actions": ["replace"],
+            "server": server,
+            "volume": keep,
+            "usual_volume": keep,
+        });
+        resources.insert(index, master);
+    }
+    resources.insert("restricted_actions".to_owned(), json!(["replace"]));
     json!({
         "resource_registry": {
             "resources": {
-                "masters": masters,
+                "masters": resources,
                 "places": {"restricted_actions": ["replace"], "*": {"port": keep}},
             },
         },

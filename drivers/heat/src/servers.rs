@@ -33,6 +33,10 @@ const MAX_DELETES: usize = 32;
 pub(super) struct Servers(pub(super) BTreeMap<String, Option<Server>>);
 
 impl Servers {
+    pub(super) fn existing(&self) -> impl Iterator<Item = &Server> {
+        self.0.values().flatten()
+    }
+
     pub(super) fn is_missing(&self, id: &str) -> bool {
         matches!(self.0.get(id), Some(None))
     }
@@ -42,7 +46,7 @@ impl Servers {
     }
 
     /// Whether Heat would fail to change the metadata of this server.
-    pub(super) fn is_frozen(&self, id: &str) -> bool {
+    pub(super) fn refuses_metadata(&self, id: &str) -> bool {
         self.is_missing(id) || self.get(id).is_some_and(|server| !server.accepts_metadata())
     }
 }
@@ -77,13 +81,16 @@ fn leaving(stack: &Stack, parameters: &Map<String, Value>, servers: &Servers) ->
             let index = index.to_string();
             let leaves = if server_group == ServerGroup::Masters {
                 let generation = parameters.get(GENERATIONS).and_then(|all| all.get(&index)?.as_str());
-                generation.is_some_and(|new| generations.get(&index).is_none_or(|old| old != new))
-                    || (retried.contains(&index)
-                        && servers.get(&id).is_some_and(|server| server.status == "ERROR"))
+                let is_new_generation =
+                    generation.is_some_and(|new| generations.get(&index).is_none_or(|old| old != new));
+                let has_failed = servers.get(&id).is_some_and(|server| server.status == "ERROR");
+                is_new_generation || (has_failed && retried.contains(&index))
             } else {
                 removed.contains(id.as_str()) || indexes.contains(index.as_str())
             };
-            leaving.extend(leaves.then_some(id));
+            if leaves {
+                leaving.push(id);
+            }
         }
     }
     leaving

@@ -67,6 +67,16 @@ impl Stack {
         })
     }
 
+    /// Returns whether an action is in progress.
+    pub(super) fn is_busy(&self) -> bool {
+        matches!(self.phase(), Some(Phase::Working | Phase::Deleting))
+    }
+
+    /// Returns its path, relative to the project.
+    pub(super) fn path(&self) -> String {
+        format!("/stacks/{}/{}", self.name, self.id)
+    }
+
     /// Returns Heat's status reason.
     pub(super) fn reason(&self) -> String {
         let reason = self.reason.as_deref().unwrap_or_default();
@@ -133,7 +143,7 @@ impl Stack {
         self.parameter(name).and_then(|text| text.parse().ok()).unwrap_or(0)
     }
 
-    /// Returns whether each group of workers is a nested stack. That holds for Kubernetes stacks that are
+    /// Returns whether each group of workers is a nested stack. That is so for Kubernetes stacks that are
     /// newer than release 0.1.0.
     pub(super) fn is_nested(&self) -> bool {
         self.parameter(LAYOUT).as_deref() == Some(NESTED)

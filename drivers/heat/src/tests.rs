@@ -461,7 +461,8 @@ fn node_with_a_failed_boot_is_broken() {
         row("first", "signs of one", "CREATE_FAILED"),
         row("second", "two", "CREATE_COMPLETE"),
         json!({"physical_resource_id": "three", "resource_status": "CHECK_FAILED"}),
-    ];
+    ]
+    .map(|row| serde_json::from_value(row).unwrap());
     assert_eq!(machines::broken(&rows), BTreeSet::from(["one", "signs of one", "three"].map(str::to_owned)));
 }
 

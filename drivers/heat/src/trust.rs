@@ -22,10 +22,9 @@ pub(super) fn initial(trust: Option<&Trust>, recipients: Recipients, needed: boo
         Recipients::AsNeeded if !needed => NONE,
         Recipients::AsNeeded | Recipients::Masters => "masters",
     };
-    parameters(trust.filter(|_| nodes != NONE))
-        .into_iter()
-        .chain([(NODES.to_owned(), nodes.into())])
-        .collect()
+    let mut all = if nodes == NONE { Map::new() } else { parameters(trust) };
+    all.insert(NODES.to_owned(), nodes.into());
+    all
 }
 
 /// Returns the parameters for a trust.

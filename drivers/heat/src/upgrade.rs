@@ -60,9 +60,10 @@ pub(super) fn surge(
         kubeadm::version(&to.labels)?;
     }
     let mut wanted = Map::new();
-    for server_group in
-        ServerGroup::all(stack).into_iter().filter(|server_group| server_group.is_replaced(stack))
-    {
+    for server_group in ServerGroup::all(stack) {
+        if !server_group.is_replaced(stack) {
+            continue;
+        }
         let size = server_group.size(desired);
         // Nodes beyond the group's size were added by an earlier upgrade, and need no successors.
         let surplus: Vec<String> = server_group.ids(stack).into_values().skip(size).collect();
@@ -123,16 +124,18 @@ pub(super) fn images(
 /// In a flat stack, the new default also rebuilds nodes that were added after the batches were planned.
 fn default_images(desired: &DesiredCluster, stack: &Stack, to: &TemplateSpec) -> Map<String, Value> {
     let mut wanted = Map::new();
-    for server_group in
-        desired.groups.iter().filter(|group| group.status() == Status::UpdateInProgress).map(ServerGroup::of)
-    {
-        let image =
-            parameters::missing(stack, Map::from_iter([(server_group.key("image"), json!(to.image_id))]));
-        wanted.extend(if image.is_empty() || !stack.is_nested() {
-            image
+    for group in &desired.groups {
+        if group.status() != Status::UpdateInProgress {
+            continue;
+        }
+        let server_group = ServerGroup::of(group);
+        let image = Map::from_iter([(server_group.key("image"), json!(to.image_id))]);
+        let changed = parameters::missing(stack, image);
+        if stack.is_nested() && !changed.is_empty() {
+            wanted.extend(default_image(stack, server_group, &to.image_id));
         } else {
-            default_image(stack, server_group, &to.image_id)
-        });
+            wanted.extend(changed);
+        }
     }
     wanted
 }

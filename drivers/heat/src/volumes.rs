@@ -48,7 +48,7 @@ impl Project {
         // Once one volume is attached, the others follow it, whichever node would be chosen now.
         let server = volumes
             .iter()
-            .find_map(|volume| holder(volume, &machines))
+            .find_map(|volume| attached_server(volume, &machines))
             .or_else(|| server(&stack, &machines, container));
         let server = server.ok_or_else(|| self.busy("the container's node is not in the stack's outputs"))?;
         let mut done = true;
@@ -121,8 +121,10 @@ impl Project {
     ) -> Result<Vec<Volume>, Error> {
         let created = self.marked(mark::CONTAINER, &container.id.to_string()).await?;
         let mut volumes = Vec::new();
-        for (place, spec) in container.spec.volumes.iter().enumerate().filter(|(_, spec)| spec.is_attached())
-        {
+        for (place, spec) in container.spec.volumes.iter().enumerate() {
+            if !spec.is_attached() {
+                continue;
+            }
             if let Some(id) = &spec.id {
                 let missing = || {
                     Error::Refused(format!(
@@ -137,18 +139,17 @@ impl Project {
                 .iter()
                 .filter(|volume| volume.name.as_ref() == Some(&name) && !volume.status.ends_with("deleting"));
             let oldest = existing.min_by(|a, b| (&a.created_at, &a.id).cmp(&(&b.created_at, &b.id)));
-            volumes.push(match oldest {
-                Some(volume) => volume.clone(),
-                None => {
-                    let mut marks: BTreeMap<String, String> =
-                        mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
-                    marks.insert(mark::CONTAINER.to_owned(), container.id.to_string());
-                    let size = spec.size.unwrap_or_default().into();
-                    let volume_type = spec.volume_type.as_deref();
-                    let spec = Spec { name: &name, size, volume_type, zone, marks: &marks };
-                    cinder::create(&self.cloud.session, spec).await.map_err(volume_error)?
-                }
-            });
+            if let Some(volume) = oldest {
+                volumes.push(volume.clone());
+                continue;
+            }
+            let mut marks: BTreeMap<String, String> =
+                mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
+            marks.insert(mark::CONTAINER.to_owned(), container.id.to_string());
+            let size = spec.size.unwrap_or_default().into();
+            let volume_type = spec.volume_type.as_deref();
+            let spec = Spec { name: &name, size, volume_type, zone, marks: &marks };
+            volumes.push(cinder::create(&self.cloud.session, spec).await.map_err(volume_error)?);
         }
         Ok(volumes)
     }
@@ -163,7 +164,10 @@ impl Project {
     /// Starts attaching a volume if necessary. Returns whether it is attached to `server`.
     async fn ensure_attached(&self, volume: &Volume, server: &str) -> Result<bool, Error> {
         match volume.status.as_str() {
-            "available" => self.start_attach(volume, server).await.map(|()| false),
+            "available" => {
+                self.start_attach(volume, server).await?;
+                Ok(false)
+            }
             "in-use" if has(server, volume) => Ok(true),
             "in-use" => {
                 Err(Error::Refused(format!("the volume {} is attached to another server", volume.id)))
@@ -193,7 +197,7 @@ impl Project {
     /// Detaches a volume from the cluster's nodes, and deletes it if we created it. Returns whether that is
     /// finished.
     async fn release_volume(&self, volume: &Volume, machines: &Machines) -> Result<bool, Error> {
-        match (volume.status.as_str(), holder(volume, machines)) {
+        match (volume.status.as_str(), attached_server(volume, machines)) {
             ("in-use", Some(server)) => {
                 match nova::detach(&self.cloud.session, &server, &volume.id).await.map_err(volume_error)? {
                     Removal::Held(message) => Err(self.busy(message)),
@@ -217,14 +221,17 @@ impl Project {
 }
 
 fn machines(stack: &Stack) -> Machines {
-    let of = |server_group: ServerGroup| {
-        server_group.ids(stack).into_iter().map(move |(number, id)| (id, server_group.machine(number)))
-    };
-    ServerGroup::all(stack).into_iter().flat_map(of).collect()
+    let mut machines = Machines::new();
+    for server_group in ServerGroup::all(stack) {
+        for (number, id) in server_group.ids(stack) {
+            machines.insert(id, server_group.machine(number));
+        }
+    }
+    machines
 }
 
 /// Returns the server that a volume is attached to, if it is one of `machines`.
-fn holder(volume: &Volume, machines: &Machines) -> Option<String> {
+fn attached_server(volume: &Volume, machines: &Machines) -> Option<String> {
     machines.keys().find(|server| has(server, volume)).cloned()
 }
 

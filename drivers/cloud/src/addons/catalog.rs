@@ -111,25 +111,15 @@ impl Catalog {
                 addon.insert("repository".to_owned(), mirror.clone().into());
             }
         }
-        // A version that the operator has chosen holds for every version of Kubernetes.
-        for (name, _) in
-            overrides.addons.iter().filter(|(_, addon)| addon.get("version").or(addon.get("chart")).is_some())
-        {
-            file.addons.get_mut(name).and_then(Value::as_object_mut).map(|addon| addon.remove("versions"));
-        }
-        for (section, base, entries) in
-            [("helm", &mut file.helm, overrides.helm), ("addons", &mut file.addons, overrides.addons)]
-        {
-            if let Some((name, _)) =
-                entries.iter().find(|(name, entry)| entry.is_null() && !base.contains_key(*name))
-            {
-                return Err(format!(
-                    "{section}.{name} is empty, and there is no built-in entry of that name to remove"
-                ));
+        // A version that the operator has chosen applies to every version of Kubernetes.
+        for (name, addon) in &overrides.addons {
+            let is_chosen = addon.get("version").is_some() || addon.get("chart").is_some();
+            if is_chosen && let Some(Value::Object(built_in)) = file.addons.get_mut(name) {
+                built_in.remove("versions");
             }
-            values::merge(base, entries);
-            base.retain(|_, entry| !entry.is_null());
         }
+        override_section("helm", &mut file.helm, overrides.helm)?;
+        override_section("addons", &mut file.addons, overrides.addons)?;
         file.into_catalog()
     }
 
@@ -156,6 +146,24 @@ impl File {
     }
 }
 
+/// Merges the operator's entries into a section. A null entry removes the built-in one.
+fn override_section(
+    section: &str,
+    base: &mut Map<String, Value>,
+    entries: Map<String, Value>,
+) -> Result<(), String> {
+    for (name, entry) in &entries {
+        if entry.is_null() && !base.contains_key(name) {
+            return Err(format!(
+                "{section}.{name} is empty, and there is no built-in entry of that name to remove"
+            ));
+        }
+    }
+    values::merge(base, entries);
+    base.retain(|_, entry| !entry.is_null());
+    Ok(())
+}
+
 /// An error names the key at fault.
 fn decode<T: DeserializeOwned>(value: Value) -> Result<T, String> {
     serde_path_to_error::deserialize(value).map_err(|error| match error.path().iter().next() {
@@ -170,13 +178,14 @@ fn entries<T: DeserializeOwned>(
     entries: Map<String, Value>,
     validate: fn(&T, &str) -> Result<(), String>,
 ) -> Result<BTreeMap<String, T>, String> {
-    let read = |(name, entry): (String, Value)| match decode(entry)
-        .and_then(|entry| validate(&entry, &name).map(|()| entry))
-    {
-        Ok(entry) => Ok((name, entry)),
-        Err(reason) => Err(format!("{section}.{name}: {reason}")),
-    };
-    entries.into_iter().map(read).collect()
+    let mut decoded = BTreeMap::new();
+    for (name, entry) in entries {
+        let locate = |reason| format!("{section}.{name}: {reason}");
+        let entry = decode(entry).map_err(locate)?;
+        validate(&entry, &name).map_err(locate)?;
+        decoded.insert(name, entry);
+    }
+    Ok(decoded)
 }
 
 impl Download {
@@ -199,15 +208,13 @@ impl Addon {
     fn validate(&self, name: &str) -> Result<(), String> {
         check_name("the name", name)?;
         check_name("namespace", &self.namespace)?;
-        self.workload_namespace
-            .iter()
-            .try_for_each(|namespace| check_name("workload_namespace", namespace))?;
+        if let Some(namespace) = &self.workload_namespace {
+            check_name("workload_namespace", namespace)?;
+        }
         check_url("repository", &self.repository, &REPOSITORY_SCHEMES)?;
-        if self
-            .versions
-            .keys()
-            .any(|minor| minor.strip_prefix("v1.").is_none_or(|number| number.parse::<u8>().is_err()))
-        {
+        let is_minor =
+            |key: &String| key.strip_prefix("v1.").is_some_and(|number| number.parse::<u8>().is_ok());
+        if !self.versions.keys().all(is_minor) {
             return Err("the keys of versions must be minor versions of Kubernetes, such as v1.33".to_owned());
         }
         let versions = self.versions.values().map(|version| ("versions", version));

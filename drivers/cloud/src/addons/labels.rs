@@ -16,10 +16,11 @@ const REGISTRY: &str = labels::CONTAINER_INFRA_PREFIX.name;
 
 /// Returns the value of a boolean label, if it is set.
 pub(super) fn flag(desired: &DesiredCluster, name: &str) -> Result<Option<bool>, Error> {
-    let invalid = || Error::Refused(format!("label {name} must be true or false"));
-    labels::get(&desired.spec.labels, name)
-        .map(|value| defaults::boolean(value).ok_or_else(invalid))
-        .transpose()
+    let Some(value) = labels::get(&desired.spec.labels, name) else { return Ok(None) };
+    match defaults::boolean(value) {
+        Some(is_on) => Ok(Some(is_on)),
+        None => Err(Error::Refused(format!("label {name} must be true or false"))),
+    }
 }
 
 /// Returns the value of a label that is a version, an image tag or a name.

@@ -57,12 +57,11 @@ impl Plan {
         let minor = Vec::from_iter(kubernetes.split('.').take(2)).join(".");
         let line = |line: &str| {
             let mut fields = Vec::from_iter(line.splitn(9, ' '));
-            if let ["addon", name, .., version, _] = fields.as_mut_slice() {
-                *version = self
-                    .versions
-                    .get(*name)
-                    .and_then(|versions| versions.get(&minor))
-                    .map_or(*version, String::as_str);
+            if let ["addon", name, .., version, _] = fields.as_mut_slice()
+                && let Some(versions) = self.versions.get(*name)
+                && let Some(replacement) = versions.get(&minor)
+            {
+                *version = replacement;
             }
             fields.join(" ")
         };
@@ -74,18 +73,23 @@ impl Plan {
     pub fn after(self, earlier: &Self) -> Self {
         fn release(line: &str) -> Option<(&str, &str)> {
             let mut words = line.split(' ');
-            words.next().filter(|kind| ["addon", "remove"].contains(kind)).and(words.next().zip(words.next()))
+            if !matches!(words.next()?, "addon" | "remove") {
+                return None;
+            }
+            let name = words.next()?;
+            let namespace = words.next()?;
+            Some((name, namespace))
         }
         let is_kept = |name: &str| self.manifest.lines().filter_map(release).any(|(kept, _)| kept == name);
         let gone = earlier.manifest.lines().filter_map(release).filter(|(name, _)| !is_kept(name));
         let mut lines = Vec::from_iter(gone.map(|(name, namespace)| format!("remove {name} {namespace}")));
-        let sources = if self.manifest.is_empty() { &earlier.manifest } else { &self.manifest };
-        lines.extend(
-            sources
-                .lines()
-                .filter(|line| !self.manifest.is_empty() || line.starts_with("helm "))
-                .map(str::to_owned),
-        );
+        if self.manifest.is_empty() {
+            // The removals need the Helm client, which a plan without add-ons does not name.
+            let downloads = earlier.manifest.lines().filter(|line| line.starts_with("helm "));
+            lines.extend(downloads.map(str::to_owned));
+        } else {
+            lines.extend(self.manifest.lines().map(str::to_owned));
+        }
         Self { manifest: lines.join("\n"), ..self }
     }
 }
@@ -163,11 +167,9 @@ impl Catalog {
         // Many templates have these labels. Their clusters work without the add-on, and report its absence in
         // their health.
         selected.retain(|(name, addon)| {
-            let missing = self.missing(addon, desired, settings);
-            lines.extend(missing.map(|missing| {
-                format!("addon {name} - - unavailable - - - {} needs {missing}", addon.trigger())
-            }));
-            missing.is_none()
+            let Some(missing) = self.missing(addon, desired, settings) else { return true };
+            lines.push(format!("addon {name} - - unavailable - - - {} needs {missing}", addon.trigger()));
+            false
         });
         if let AutoscalerProvider::ExternalGrpc(Some(address)) = &self.autoscaler
             && selected.iter().any(|(_, addon)| self.uses_grpc(addon))
@@ -262,15 +264,20 @@ impl Catalog {
             return (self.autoscaler == AutoscalerProvider::ExternalGrpc(None))
                 .then_some("the setting autoscaler.advertise");
         }
-        missing_cloud_access(desired, settings)
-            .filter(|_| addon.cloud_config && addon.network_driver.is_none())
+        if addon.cloud_config && addon.network_driver.is_none() {
+            return missing_cloud_access(desired, settings);
+        }
+        None
     }
 
     /// Returns the add-ons that a cluster asks for. The pod network and the cloud controller come first,
     /// because pods wait for them.
     fn selected(&self, desired: &DesiredCluster) -> Result<Vec<(&str, &Addon)>, Error> {
+        if desired.coe != "kubernetes" {
+            return Ok(Vec::new());
+        }
         let mut selected = Vec::new();
-        for (name, addon) in self.addons.iter().filter(|_| desired.coe == "kubernetes") {
+        for (name, addon) in &self.addons {
             if labels::selects(desired, addon)? {
                 selected.push((name.as_str(), addon));
             }
@@ -333,16 +340,12 @@ impl Addon {
             let pods = ::labels::POD_IPV6_CIDR.ipv6_cidr(&desired.spec.labels)?.to_string();
             let mut known = known.clone();
             known.insert(values::VALUE, &pods);
-            values::merge(
-                &mut merged,
-                values::expand(&self.dual_stack_values, &known).map_err(Error::Refused)?,
-            );
+            let more = values::expand(&self.dual_stack_values, &known).map_err(Error::Refused)?;
+            values::merge(&mut merged, more);
         }
         if ::labels::uses_keepalived(&desired.spec) {
-            values::merge(
-                &mut merged,
-                values::expand(&self.keepalived_values, known).map_err(Error::Refused)?,
-            );
+            let more = values::expand(&self.keepalived_values, known).map_err(Error::Refused)?;
+            values::merge(&mut merged, more);
         }
         for (label, more) in &self.label_values {
             let Some(value) = labels::value(desired, label)? else { continue };
@@ -353,17 +356,23 @@ impl Addon {
         if uses_grpc {
             merged.insert("cloudProvider".to_owned(), "externalgrpc".into());
         }
-        let secret = [(uses_grpc, "grpc"), (self.cloud_config, "cloud")]
-            .into_iter()
-            .find_map(|(applies, kind)| applies.then_some(kind));
-        let version =
-            self.version_label.as_ref().map(|label| labels::word(desired, label)).transpose()?.flatten();
+        let secret = if uses_grpc {
+            "grpc"
+        } else if self.cloud_config {
+            "cloud"
+        } else {
+            "-"
+        };
+        let version = match &self.version_label {
+            Some(label) => labels::word(desired, label)?,
+            None => None,
+        };
         let fields = [
             "addon",
             name,
             &self.namespace,
             self.workload_namespace.as_deref().unwrap_or("-"),
-            secret.unwrap_or("-"),
+            secret,
             self.repository.trim_end_matches('/'),
             &self.chart,
             version.unwrap_or(&self.version),

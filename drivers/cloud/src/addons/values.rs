@@ -18,7 +18,9 @@ pub(super) fn merge(base: &mut Map<String, Value>, overrides: Map<String, Value>
     for (key, value) in overrides {
         match (base.get_mut(&key), value) {
             (Some(Value::Object(inner)), Value::Object(value)) => merge(inner, value),
-            (_, value) => drop(base.insert(key, value)),
+            (_, value) => {
+                base.insert(key, value);
+            }
         }
     }
 }
@@ -54,12 +56,11 @@ fn expand_text(mut text: &str, known: &BTreeMap<&str, &str>) -> Result<String, S
         }
         let (name, rest) =
             after.split_once('}').ok_or("a placeholder lacks its }; write $${ for a literal ${")?;
-        let names = || known.keys().copied().collect::<Vec<_>>().join(", ");
-        expanded.push_str(
-            known
-                .get(name)
-                .ok_or_else(|| format!("unknown placeholder ${{{name}}}; use one of {}", names()))?,
-        );
+        let Some(replacement) = known.get(name) else {
+            let names = Vec::from_iter(known.keys().copied()).join(", ");
+            return Err(format!("unknown placeholder ${{{name}}}; use one of {names}"));
+        };
+        expanded.push_str(replacement);
         text = rest;
     }
     Ok(expanded + text)
