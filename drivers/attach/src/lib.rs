@@ -86,27 +86,26 @@ impl model::driver::Capabilities for AttachCapabilities {
 impl Attach {
     /// Creates the provisioner. Fails if a server's address is invalid.
     pub fn new(settings: Settings) -> Result<Self, Error> {
-        let clients = settings.servers.into_iter().map(|(name, server)| {
-            Ok::<_, Error>((name, Arc::new(Client::new(&server.address, server.access)?)))
-        });
-        Ok(Self {
-            servers: clients.collect::<Result<_, Error>>()?,
-            allow_privileged: settings.allow_privileged,
-        })
+        let mut servers = BTreeMap::new();
+        for (name, server) in settings.servers {
+            servers.insert(name, Arc::new(Client::new(&server.address, server.access)?));
+        }
+        Ok(Self { servers, allow_privileged: settings.allow_privileged })
     }
 
     fn server(&self, cluster: &DesiredCluster) -> Result<&Arc<Client>, Error> {
         let named = cluster.spec.labels.get(LABEL).or_else(|| cluster.template.labels.get(LABEL));
-        let mut all = self.servers.values();
-        match (named, all.next(), all.next()) {
-            (Some(name), ..) => self.servers.get(name).ok_or_else(|| {
+        if let Some(name) = named {
+            return self.servers.get(name).ok_or_else(|| {
                 Error::Refused(format!(
                     "label {LABEL} names the unknown server {name:?}; use one from \
                      drivers.attach.kubeconfigs"
                 ))
-            }),
-            (None, Some(only), None) => Ok(only),
-            (None, ..) => Err(Error::Refused(format!(
+            });
+        }
+        match self.servers.values().next() {
+            Some(only) if self.servers.len() == 1 => Ok(only),
+            _ => Err(Error::Refused(format!(
                 "set the label {LABEL} to one of the servers in drivers.attach.kubeconfigs"
             ))),
         }
@@ -133,13 +132,8 @@ impl Attach {
                 Some(found) => Ok(found),
                 None => {
                     let namespace = Payload::Object(namespace_manifest(mark, self.allow_privileged));
-                    client
-                        .object(
-                            Method::POST,
-                            &format!("/api/v1/namespaces?fieldManager={MANAGER}"),
-                            &namespace,
-                        )
-                        .await
+                    let collection = format!("/api/v1/namespaces?fieldManager={MANAGER}");
+                    client.object(Method::POST, &collection, &namespace).await
                 }
             };
             let created = match created {
@@ -208,7 +202,8 @@ fn path(cluster: ClusterId) -> String {
 fn namespace_manifest(mark: &Mark, allow_privileged: bool) -> Value {
     let mut labels = BTreeMap::from([(mark::CLUSTER, mark.cluster.to_string())]);
     if !allow_privileged {
-        labels.insert(pod_security::LABEL.0, pod_security::LABEL.1.to_owned());
+        let (name, level) = pod_security::LABEL;
+        labels.insert(name, level.to_owned());
     }
     json!({
         "apiVersion": "v1",
@@ -233,7 +228,10 @@ async fn label_pod_security(client: &Client, cluster: ClusterId, namespace: &Val
         // Version 0.1.0 needed no right to patch namespaces, and the engine checks manifests without the
         // label too.
         Err(failure) if failure.is(403) => {
-            tracing::warn!(%cluster, "cannot add the pod security label: the kubeconfig may not patch namespaces");
+            tracing::warn!(
+                %cluster,
+                "cannot add the pod security label: the kubeconfig may not patch namespaces"
+            );
             Ok(())
         }
         patched => patched.map(drop),

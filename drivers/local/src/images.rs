@@ -57,8 +57,10 @@ impl Pulls {
         }
         let mut pulls = self.lock();
         if pulls.get(image).is_some_and(AbortOnDropHandle::is_finished) {
-            return match pulls.remove(image).and_then(|pull| tokio::task::unconstrained(pull).now_or_never())
-            {
+            // Tokio's budget could make even a finished task seem pending.
+            let outcome =
+                pulls.remove(image).and_then(|pull| tokio::task::unconstrained(pull).now_or_never());
+            return match outcome {
                 Some(Ok(Err(error))) => {
                     Err(Error::Refused(format!("cannot create a node from the template's image: {error}")))
                 }

@@ -66,7 +66,8 @@ fn validate(desired: &DesiredCluster) -> Result<(), Error> {
 pub(super) async fn script(
     client: &Client,
     desired: &DesiredCluster,
-    (group, layout): (Group, Layout),
+    group: Group,
+    layout: Layout,
     existing: &[Machine],
 ) -> Result<Option<String>, Error> {
     if group == Group::Master {
@@ -75,7 +76,7 @@ pub(super) async fn script(
     let Some(master) = master(existing) else { return Ok(None) };
     let Some(token) = call_script(client, master, &["join_token"], "").await? else { return Ok(None) };
     let trusted = desired.authorities.in_use().trusted(Purpose::Cluster);
-    Ok(Some(boot_script(desired, (group, layout), &token, &[("ca.crt", &trusted)])))
+    Ok(Some(boot_script(desired, group, layout, &token, &[("ca.crt", &trusted)])))
 }
 
 async fn master_script(desired: &DesiredCluster, layout: Layout) -> Result<String, Error> {
@@ -95,13 +96,14 @@ async fn master_script(desired: &DesiredCluster, layout: Layout) -> Result<Strin
     if layout == Layout::Kind {
         files.extend([("etcd.key", etcd.pem()), ("front-proxy.key", front_proxy.pem())]);
     }
-    Ok(boot_script(desired, (Group::Master, layout), token.text().unwrap_or_default(), &files))
+    Ok(boot_script(desired, Group::Master, layout, token.text().unwrap_or_default(), &files))
 }
 
 /// Assembles a boot script from a role's parts, the settings and the files.
 fn boot_script(
     desired: &DesiredCluster,
-    (group, layout): (Group, Layout),
+    group: Group,
+    layout: Layout,
     token: &str,
     files: &[(&str, &str)],
 ) -> String {
@@ -118,8 +120,8 @@ fn boot_script(
         }
     };
     let settings = format!(
-        "take <<'END'\nCLUSTER={cluster}\nMASTER={master}\nAPI_PORT={PORT}\nJOIN_TOKEN={token}\nNUMBER=0\nNETWORK_DRIVER=flannel\n\
-         PODS=10.100.0.0/16\nSIGNAL_TOKEN=boot\n{others}END\n"
+        "take <<'END'\nCLUSTER={cluster}\nMASTER={master}\nAPI_PORT={PORT}\nJOIN_TOKEN={token}\n\
+         NUMBER=0\nNETWORK_DRIVER=flannel\nPODS=10.100.0.0/16\nSIGNAL_TOKEN=boot\n{others}END\n"
     );
     let files: Vec<String> =
         files.iter().map(|(name, text)| format!("hold {name} <<'END'\n{text}\nEND\n")).collect();
@@ -157,8 +159,11 @@ pub(super) async fn rotate(
             "node {name} is not running and would miss the new CA; start it and retry"
         )));
     }
-    Ok(run_phase(client, mark, rotation::BOTH, rotation::both(&desired.authorities).await?, machines).await?
-        && run_phase(client, mark, rotation::NEW, rotation::new_only(&new)?, machines).await?)
+    let both = rotation::both(&desired.authorities).await?;
+    if !run_phase(client, mark, rotation::BOTH, both, machines).await? {
+        return Ok(false);
+    }
+    run_phase(client, mark, rotation::NEW, rotation::new_only(&new)?, machines).await
 }
 
 /// Sends a phase to the nodes. Returns whether all have completed it.
@@ -178,9 +183,9 @@ async fn run_phase(
     for machine in machines {
         let mut metadata = metadata.clone();
         metadata.retain(|name, _| machine.group == Group::Master || name != rotation::KEY);
-        all &= call_script(client, machine, &["said", &token], &Value::Object(metadata).to_string())
-            .await?
-            .is_some();
+        let metadata = Value::Object(metadata).to_string();
+        let reply = call_script(client, machine, &["said", &token], &metadata).await?;
+        all &= reply.is_some();
     }
     Ok(all)
 }

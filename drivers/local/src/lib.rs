@@ -40,7 +40,7 @@ use model::operation::Kind;
 pub use self::capabilities::LocalCapabilities;
 use self::{
     images::Pulls,
-    machines::{Group, Machine},
+    machines::{Boot, Group, Machine, Place},
 };
 
 /// The driver name.
@@ -101,7 +101,8 @@ impl Local {
         if !has_machines(cluster) {
             return Ok(Some(self.provisioned(network)));
         }
-        Ok(Some(of_machines(cluster, network, &machines::list(&self.client, cluster.id).await?)))
+        let existing = machines::list(&self.client, cluster.id).await?;
+        Ok(Some(of_machines(cluster, network, &existing)))
     }
 
     /// Creates and removes nodes to match the group sizes, and joins them into one cluster.
@@ -111,7 +112,8 @@ impl Local {
         cluster: &DesiredCluster,
         network: networks::Found,
     ) -> Result<Progress<Provisioned>, Error> {
-        for machine in machines::surplus(cluster, &machines::list(&self.client, cluster.id).await?)? {
+        let before = machines::list(&self.client, cluster.id).await?;
+        for machine in machines::surplus(cluster, &before)? {
             containers::remove(&self.client, &machine.id).await?;
         }
         let existing = machines::list(&self.client, cluster.id).await?;
@@ -132,20 +134,21 @@ impl Local {
         &self,
         mark: &Mark,
         cluster: &DesiredCluster,
-        place: (Group, u32),
+        place: Place,
         network: &str,
         existing: &[Machine],
     ) -> Result<(), Error> {
-        let image = place.0.image(cluster);
+        let image = place.group.image(cluster);
         if cluster.coe != KUBERNETES {
-            return machines::make(&self.client, mark, place, (image, None), network).await;
+            return machines::make(&self.client, mark, place, image, None, network).await;
         }
         let Some(layout) = self.pulls.layout(&self.client, image).await? else { return Ok(()) };
-        let Some(script) = kubernetes::script(&self.client, cluster, (place.0, layout), existing).await?
+        let Some(script) = kubernetes::script(&self.client, cluster, place.group, layout, existing).await?
         else {
             return Ok(());
         };
-        machines::make(&self.client, mark, place, (image, Some((layout, &script))), network).await
+        let boot = Boot { layout, script: &script };
+        machines::make(&self.client, mark, place, image, Some(boot), network).await
     }
 
     /// Joins the nodes, and returns whether they form one cluster.
@@ -230,7 +233,9 @@ impl Local {
         if cluster.coe == KUBERNETES && !kubernetes::delete_other_nodes(&self.client, &existing).await? {
             return Ok(Progress::Working { poll_after: RETRY_AFTER });
         }
-        Ok(self.reconcile(mark, cluster, self.network(cluster).await?).await?.map(drop))
+        let network = self.network(cluster).await?;
+        let progress = self.reconcile(mark, cluster, network).await?;
+        Ok(progress.map(drop))
     }
 }
 
@@ -355,12 +360,14 @@ impl Credentials for Local {
         cluster: &DesiredCluster,
         _credentials: u64,
     ) -> Result<Progress<()>, Error> {
+        if cluster.coe != KUBERNETES {
+            return Ok(Progress::Done(()));
+        }
         let rotate = async {
-            kubernetes::rotate(&self.client, mark, cluster, &machines::list(&self.client, cluster.id).await?)
-                .await
+            let existing = machines::list(&self.client, cluster.id).await?;
+            kubernetes::rotate(&self.client, mark, cluster, &existing).await
         };
-        let done =
-            cluster.coe != KUBERNETES || with_timeout(limit::PROVISION, "rotate the CA", rotate).await?;
+        let done = with_timeout(limit::PROVISION, "rotate the CA", rotate).await?;
         Ok(if done { Progress::Done(()) } else { Progress::Working { poll_after: RETRY_AFTER } })
     }
 }

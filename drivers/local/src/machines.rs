@@ -89,6 +89,20 @@ impl Group {
     }
 }
 
+/// The group and the index of a node to create.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Place {
+    pub(super) group: Group,
+    pub(super) number: u32,
+}
+
+/// The script that replaces an image's entrypoint. It contains keys.
+#[derive(Clone, Copy)]
+pub(super) struct Boot<'a> {
+    pub(super) layout: Layout,
+    pub(super) script: &'a str,
+}
+
 /// A node container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Machine {
@@ -108,11 +122,7 @@ pub(super) struct Machine {
 /// Lists a cluster's nodes, ordered by name.
 pub(super) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<Machine>, Error> {
     let options = ListContainersOptionsBuilder::new().all(true).filters(&name::of_cluster(cluster)).build();
-    let reported = client
-        .docker()?
-        .list_containers(Some(options))
-        .await
-        .map_err(|failure| Error::from(CallError::from(failure)))?;
+    let reported = client.docker()?.list_containers(Some(options)).await.map_err(CallError::from)?;
     let mut machines: Vec<Machine> = reported.into_iter().filter_map(read).collect();
     machines.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(machines)
@@ -130,24 +140,20 @@ fn read(reported: ContainerSummary) -> Option<Machine> {
         group: Group::ALL.into_iter().find(|group| group.noun() == noun)?,
         number: number.parse().ok()?,
         image: reported.image.unwrap_or_default(),
-        address: address.filter(|_| reported.state == Some(State::RUNNING)),
+        address: if reported.state == Some(State::RUNNING) { address } else { None },
         missing_program: reported.status.is_some_and(|status| status.starts_with(NO_PROGRAM)),
     })
 }
 
 /// Returns the nodes to create, masters first, with the lowest free indexes.
-pub(super) fn missing(desired: &DesiredCluster, existing: &[Machine]) -> Result<Vec<(Group, u32)>, Error> {
+pub(super) fn missing(desired: &DesiredCluster, existing: &[Machine]) -> Result<Vec<Place>, Error> {
     let mut missing = Vec::new();
     for group in Group::ALL {
         let taken: Vec<u32> =
             existing.iter().filter(|machine| machine.group == group).map(|machine| machine.number).collect();
         let lacking = usize::try_from(group.size(desired)?).unwrap_or(0).saturating_sub(taken.len());
-        missing.extend(
-            (0..MAX_GROUP_SIZE)
-                .filter(|number| !taken.contains(number))
-                .take(lacking)
-                .map(|number| (group, number)),
-        );
+        let free = (0..MAX_GROUP_SIZE).filter(|number| !taken.contains(number));
+        missing.extend(free.take(lacking).map(|number| Place { group, number }));
     }
     Ok(missing)
 }
@@ -184,22 +190,17 @@ pub(super) fn surplus<'a>(
 pub(super) async fn make(
     client: &Client,
     mark: &Mark,
-    (group, number): (Group, u32),
-    (image, boot): (&str, Option<(Layout, &str)>),
+    Place { group, number }: Place,
+    image: &str,
+    boot: Option<Boot<'_>>,
     network: &str,
 ) -> Result<(), Error> {
     let name = group.machine(mark.cluster, number);
     let mut labels: std::collections::HashMap<String, String> =
         mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
     labels.insert(MACHINE.to_owned(), format!("{}/{number}", group.noun()));
-    let script = boot.map(|(_, script)| script);
-    let is_kind = boot.is_some_and(|(layout, _)| layout == Layout::Kind);
-    let entrypoint = match is_kind {
-        true => format!("{BOOT}; bash /run/boot prepare_init; exec {}", KIND_ENTRYPOINT.join(" ")),
-        false => format!("{BOOT}; bash /run/boot; exec sleep infinity"),
-    };
     let store = Mount { target: Some(STORE.to_owned()), typ: Some(MountType::VOLUME), ..Mount::default() };
-    let host = HostConfig {
+    let mut host = HostConfig {
         cap_add: Some(vec!["ALL".to_owned()]),
         cap_drop: Some(vec!["SYS_RESOURCE".to_owned()]),
         security_opt: Some(vec!["seccomp=unconfined".to_owned(), "apparmor=unconfined".to_owned()]),
@@ -208,21 +209,29 @@ pub(super) async fn make(
         device_cgroup_rules: Some(vec!["a *:* rwm".to_owned()]),
         network_mode: Some(network.to_owned()),
         mounts: Some(vec![store]),
-        // systemd must be the first process.
-        init: script.map(|_| !is_kind),
-        cgroupns_mode: script.map(|_| HostConfigCgroupnsModeEnum::PRIVATE),
-        tmpfs: script.map(|_| [("/run".to_owned(), "exec".to_owned())].into()),
         ..HostConfig::default()
     };
-    let body = ContainerCreateBody {
+    let mut body = ContainerCreateBody {
         hostname: Some(name.clone()),
         image: Some(image.to_owned()),
-        entrypoint: script.map(|_| ["bash", "-c", &entrypoint].map(str::to_owned).into()),
-        env: script.map(|script| vec![format!("BOOT={script}")]),
         labels: Some(labels),
-        host_config: Some(host),
         ..ContainerCreateBody::default()
     };
+    if let Some(Boot { layout, script }) = boot {
+        let entrypoint = match layout {
+            Layout::Kind => {
+                format!("{BOOT}; bash /run/boot prepare_init; exec {}", KIND_ENTRYPOINT.join(" "))
+            }
+            Layout::HostPrograms => format!("{BOOT}; bash /run/boot; exec sleep infinity"),
+        };
+        body.entrypoint = Some(vec!["bash".to_owned(), "-c".to_owned(), entrypoint]);
+        body.env = Some(vec![format!("BOOT={script}")]);
+        // systemd must be the first process.
+        host.init = Some(layout != Layout::Kind);
+        host.cgroupns_mode = Some(HostConfigCgroupnsModeEnum::PRIVATE);
+        host.tmpfs = Some([("/run".to_owned(), "exec".to_owned())].into());
+    }
+    body.host_config = Some(host);
     let options = CreateContainerOptionsBuilder::new().name(&name).build();
     match client.docker()?.create_container(Some(options), body).await.map_err(CallError::from) {
         Ok(created) => start(client, &created.id).await,

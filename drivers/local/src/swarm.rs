@@ -63,7 +63,8 @@ pub(super) async fn join(clients: &DockerConnector, machines: &[Machine]) -> Res
     }
     let Some(first) = members.iter().find(|member| member.manages()) else {
         let first = members.iter().find(|member| member.machine.group == Group::Master);
-        return init_swarm(first).await.map(|()| false);
+        init_swarm(first).await?;
+        return Ok(false);
     };
     let mut all_joined = true;
     for member in &members {
@@ -101,17 +102,9 @@ async fn join_member(first: &Member<'_>, member: &Member<'_>) -> Result<bool, Er
         }
         State::EMPTY | State::INACTIVE => {}
     }
-    let tokens = first
-        .client
-        .docker()?
-        .inspect_swarm()
-        .await
-        .map_err(|failure| Error::from(CallError::from(failure)))?
-        .join_tokens;
-    let token =
-        tokens.and_then(
-            |tokens| if member.machine.group == Group::Master { tokens.manager } else { tokens.worker },
-        );
+    let swarm = first.client.docker()?.inspect_swarm().await.map_err(CallError::from)?;
+    let tokens = swarm.join_tokens.unwrap_or_default();
+    let token = if member.machine.group == Group::Master { tokens.manager } else { tokens.worker };
     let join_token =
         token.ok_or_else(|| Error::Broken("the swarm manager returned no join tokens".to_owned()))?;
     let spec = SwarmJoinRequest {
@@ -131,7 +124,7 @@ async fn join_member(first: &Member<'_>, member: &Member<'_>) -> Result<bool, Er
 /// swarm needs some seconds to mark a node as down. Returns whether no stale node is left.
 async fn remove_stale_nodes(manager: &Client, known: &[&str]) -> Result<bool, Error> {
     let docker = manager.docker()?;
-    let nodes = docker.list_nodes(None).await.map_err(|failure| Error::from(CallError::from(failure)))?;
+    let nodes = docker.list_nodes(None).await.map_err(CallError::from)?;
     let mut forgotten = true;
     for node in nodes {
         let Some(id) = node.id.filter(|id| !known.contains(&id.as_str())) else { continue };

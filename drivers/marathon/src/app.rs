@@ -136,22 +136,32 @@ impl App {
     /// Marathon restarts exited tasks, but our apps have such a long backoff (see `spec`) that they count as
     /// stopped. A task that never started is an error, and its deployment continues.
     fn status(&self) -> (ContainerStatus, Option<String>) {
-        match (self.tasks_running > 0, self.instances, self.failure()) {
-            (true, ..) => (ContainerStatus::Running, None),
-            (false, 0, _) => (ContainerStatus::Stopped, None),
-            (false, _, Some(failure)) if self.is_locked() => (ContainerStatus::Error, Some(failure)),
-            (false, _, Some(failure)) => (ContainerStatus::Stopped, Some(failure)),
-            (false, _, None) if self.is_locked() => {
+        if self.tasks_running > 0 {
+            return (ContainerStatus::Running, None);
+        }
+        if self.instances == 0 {
+            return (ContainerStatus::Stopped, None);
+        }
+        match self.failure() {
+            Some(failure) if self.is_locked() => (ContainerStatus::Error, Some(failure)),
+            Some(failure) => (ContainerStatus::Stopped, Some(failure)),
+            None if self.is_locked() => {
                 (ContainerStatus::Stopped, Some("not scheduled on a node yet".to_owned()))
             }
-            (false, _, None) => (ContainerStatus::Stopped, Some("the process has exited".to_owned())),
+            None => (ContainerStatus::Stopped, Some("the process has exited".to_owned())),
         }
     }
 
     /// Converts the app to a container, or returns `None` if it lacks a container's labels.
     pub(super) fn container(&self) -> Option<ObservedContainer> {
         let (status, reason) = self.status();
-        let exit_code = reason.as_deref().filter(|_| status == ContainerStatus::Stopped).and_then(exit_code);
+        let exit_code =
+            if status == ContainerStatus::Stopped { reason.as_deref().and_then(exit_code) } else { None };
+        let address = if status == ContainerStatus::Running {
+            self.tasks.first().and_then(Task::address)
+        } else {
+            None
+        };
         Some(ObservedContainer {
             serving: None,
             replicas: None,
@@ -165,11 +175,7 @@ impl App {
             reason,
             exit_code,
             image: self.image().unwrap_or_default(),
-            address: self
-                .tasks
-                .first()
-                .filter(|_| status == ContainerStatus::Running)
-                .and_then(Task::address),
+            address,
         })
     }
 

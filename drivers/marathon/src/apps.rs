@@ -59,7 +59,7 @@ fn embed(noun: &str) -> String {
 
 /// Partially updates a freshly read app; omitted fields stay.
 pub(super) async fn change(client: &Client, app: &App, mark: &Mark, body: &Value) -> Result<Outcome, Error> {
-    request(client, app, mark, (Method::PUT, "partialUpdate=true"), Some(body)).await
+    request(client, app, mark, Method::PUT, "partialUpdate=true", Some(body)).await
 }
 
 /// Replaces the definition of a freshly read app; omitted fields are reset.
@@ -69,19 +69,20 @@ pub(super) async fn redefine(
     mark: &Mark,
     definition: &Value,
 ) -> Result<Outcome, Error> {
-    request(client, app, mark, (Method::PUT, "partialUpdate=false"), Some(definition)).await
+    request(client, app, mark, Method::PUT, "partialUpdate=false", Some(definition)).await
 }
 
 /// Deletes a freshly read app.
 pub(super) async fn remove(client: &Client, app: &App, mark: &Mark) -> Result<Outcome, Error> {
-    request(client, app, mark, (Method::DELETE, ""), None).await
+    request(client, app, mark, Method::DELETE, "", None).await
 }
 
 async fn request(
     client: &Client,
     app: &App,
     mark: &Mark,
-    (method, query): (Method, &str),
+    method: Method,
+    query: &str,
     body: Option<&Value>,
 ) -> Result<Outcome, Error> {
     app.check_epoch(mark)?;

@@ -220,12 +220,9 @@ fn base_url(address: &str, scheme: &str, port: u16) -> Result<String, Error> {
     };
     let whole = if address.contains("://") { address.to_owned() } else { format!("{scheme}://{address}") };
     let uri: Uri = whole.trim_end_matches('/').parse().map_err(|_| refused())?;
-    let (Some(scheme @ ("http" | "https")), Some(authority), None) =
-        (uri.scheme_str(), uri.authority(), uri.query())
-    else {
-        return Err(refused());
-    };
-    if authority.as_str().contains('@') {
+    let Some(scheme @ ("http" | "https")) = uri.scheme_str() else { return Err(refused()) };
+    let authority = uri.authority().ok_or_else(refused)?;
+    if uri.query().is_some() || authority.as_str().contains('@') {
         return Err(refused());
     }
     let named = authority.port_u16().is_some() || address.contains("://");
@@ -318,7 +315,10 @@ mod tests {
                 Class::Timeout
             ]
         );
-        let invalid = r#"{"message": "Object is not valid", "details": [{"path": "/instances", "errors": ["is negative"]}]}"#;
+        let invalid = concat!(
+            r#"{"message": "Object is not valid", "#,
+            r#""details": [{"path": "/instances", "errors": ["is negative"]}]}"#
+        );
         assert_eq!(
             refused(&response(422, invalid)).to_string(),
             "Object is not valid; /instances: is negative"

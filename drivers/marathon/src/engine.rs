@@ -141,7 +141,9 @@ impl MesosConnector {
             .known
             .iter()
             .find(|client| client.address() == address && client.hosts() == hosts.as_slice());
-        if let Some(client) = known.filter(|_| cluster.driver == NAME) {
+        if cluster.driver == NAME
+            && let Some(client) = known
+        {
             return Ok(Arc::clone(client));
         }
         let access = cluster.access.clone().unwrap_or_default();

@@ -33,11 +33,9 @@ pub(super) fn read(desired: &DesiredWorkload) -> Result<Wanted, Error> {
     let inner = whole.object("spec")?;
     inner.only(&["replicas", "selector", "template"])?;
     let template = inner.object("template")?;
-    let wanted = pod(
-        &template,
-        inner.number("replicas")?.unwrap_or(1),
-        json!({"minimumHealthCapacity": 0.5, "maximumOverCapacity": 0.5}),
-    )?;
+    let instances = inner.number("replicas")?.unwrap_or(1);
+    let upgrade = json!({"minimumHealthCapacity": 0.5, "maximumOverCapacity": 0.5});
+    let wanted = pod(&template, instances, upgrade)?;
     let selector = inner.map("selector")?;
     if selector.iter().any(|(key, value)| wanted.labels.get(key) != Some(value)) {
         return Err(inner.invalid("selector", "must select the pods of its own template"));
@@ -238,9 +236,12 @@ impl<'a> Object<'a> {
     /// Fails if the object has a field that is not in `known`.
     pub(super) fn only(&self, known: &[&str]) -> Result<(), Error> {
         // Kubernetes treats null like an absent field.
-        let mut keys = self.fields.iter().flat_map(|fields| fields.keys());
-        let unknown = keys.find(|key| !known.contains(&key.as_str()) && self.get(key).is_some());
-        unknown.map_or(Ok(()), |key| Err(self.invalid(key, "is not supported on Marathon")))
+        for (key, value) in self.fields.into_iter().flatten() {
+            if !value.is_null() && !known.contains(&key.as_str()) {
+                return Err(self.invalid(key, "is not supported on Marathon"));
+            }
+        }
+        Ok(())
     }
 
     fn get(&self, key: &str) -> Option<&'a Value> {
@@ -268,8 +269,11 @@ impl<'a> Object<'a> {
 
     /// Reads a string field.
     pub(super) fn text(&self, key: &str) -> Result<Option<&'a str>, Error> {
-        let text = |value: &'a Value| value.as_str().ok_or_else(|| self.invalid(key, "must be a string"));
-        self.get(key).map(text).transpose()
+        match self.get(key) {
+            None => Ok(None),
+            Some(Value::String(text)) => Ok(Some(text)),
+            Some(_) => Err(self.invalid(key, "must be a string")),
+        }
     }
 
     fn texts(&self, key: &str) -> Result<Vec<String>, Error> {
@@ -280,17 +284,20 @@ impl<'a> Object<'a> {
     }
 
     fn number(&self, key: &str) -> Result<Option<u64>, Error> {
-        let number = |value: &Value| value.as_u64().filter(|number| i32::try_from(*number).is_ok());
-        let number = |value: &Value| number(value).ok_or_else(|| self.invalid(key, "must be a whole number"));
-        self.get(key).map(number).transpose()
+        let Some(value) = self.get(key) else { return Ok(None) };
+        match value.as_u64() {
+            Some(number) if i32::try_from(number).is_ok() => Ok(Some(number)),
+            _ => Err(self.invalid(key, "must be a whole number")),
+        }
     }
 
     /// Reads a port number.
     pub(super) fn port(&self, key: &str) -> Result<Option<u16>, Error> {
-        let port = |number: u64| u16::try_from(number).ok().filter(|port| *port > 0);
-        let port =
-            |number: u64| port(number).ok_or_else(|| self.invalid(key, "must be a port, from 1 to 65535"));
-        self.number(key)?.map(port).transpose()
+        let Some(number) = self.number(key)? else { return Ok(None) };
+        match u16::try_from(number) {
+            Ok(port @ 1..) => Ok(Some(port)),
+            _ => Err(self.invalid(key, "must be a port, from 1 to 65535")),
+        }
     }
 
     /// Reads a port's protocol, as Marathon spells it.
@@ -313,14 +320,12 @@ impl<'a> Object<'a> {
     }
 
     fn amount(&self, key: &str) -> Result<Option<f64>, Error> {
-        let read = |value: &Value| match value {
-            Value::Number(number) => quantity(&number.to_string()),
-            value => quantity(value.as_str()?),
+        let amount = match self.get(key) {
+            None => return Ok(None),
+            Some(Value::Number(number)) => quantity(&number.to_string()),
+            Some(value) => value.as_str().and_then(quantity),
         };
-        let read = |value: &Value| {
-            read(value).ok_or_else(|| self.invalid(key, "must be an amount, such as 500m or 64Mi"))
-        };
-        self.get(key).map(read).transpose()
+        amount.map(Some).ok_or_else(|| self.invalid(key, "must be an amount, such as 500m or 64Mi"))
     }
 }
 

@@ -95,15 +95,16 @@ impl Marathon {
 
     fn server(&self, cluster: &DesiredCluster) -> Result<&Arc<Client>, Error> {
         let named = cluster.spec.labels.get(LABEL).or_else(|| cluster.template.labels.get(LABEL));
-        let mut all = self.servers.values();
-        match (named, all.next(), all.next()) {
-            (Some(name), ..) => self.servers.get(name).ok_or_else(|| {
+        if let Some(name) = named {
+            return self.servers.get(name).ok_or_else(|| {
                 Error::Refused(format!(
                     "label {LABEL} names the unknown server {name:?}; use one from drivers.marathon.servers"
                 ))
-            }),
-            (None, Some(only), None) => Ok(only),
-            (None, ..) => Err(Error::Refused(format!(
+            });
+        }
+        match self.servers.values().next() {
+            Some(only) if self.servers.len() == 1 => Ok(only),
+            _ => Err(Error::Refused(format!(
                 "set the label {LABEL} to one of the servers in drivers.marathon.servers"
             ))),
         }
@@ -169,11 +170,10 @@ impl Marathon {
     async fn all(&self) -> Result<Vec<TaggedResource>, Error> {
         let mut all = Vec::new();
         for client in self.servers.values() {
-            let apps = apps::labelled(client, mark::CLUSTER).await?;
-            all.extend(apps.into_iter().filter_map(|app| {
-                let cluster = app.label(mark::CLUSTER)?;
-                Some(TaggedResource { cluster, what: "app", name: app.id.clone(), id: app.id })
-            }));
+            for app in apps::labelled(client, mark::CLUSTER).await? {
+                let Some(cluster) = app.label(mark::CLUSTER) else { continue };
+                all.push(TaggedResource { cluster, what: "app", name: app.id.clone(), id: app.id });
+            }
         }
         Ok(all)
     }

@@ -68,11 +68,11 @@ fn text(value: &impl Serialize) -> String {
 }
 
 /// Returns the services of a namespace by name.
-pub(super) fn of<'a>(apps: &'a [App], namespace: &str) -> BTreeMap<String, (&'a App, Service)> {
-    let service = |app: &'a App| {
+pub(super) fn of(apps: &[App], namespace: &str) -> BTreeMap<String, Service> {
+    let service = |app: &App| {
         let name = name::of_record(&app.id).filter(|name| name.namespace == namespace)?;
         let service = serde_json::from_str(app.labels.get(SERVICE)?).ok()?;
-        Some((name.name, (app, service)))
+        Some((name.name, service))
     };
     apps.iter().filter_map(service).collect()
 }
@@ -107,12 +107,13 @@ impl Service {
             number => Some(number.clone()),
         };
         let mapping = |port: &Port| {
-            let labels = json!({SERVICE: name});
-            let mapping =
-                json!({"hostPort": 0, "servicePort": port.port, "protocol": port.protocol, "labels": labels});
-            let mut mapping = mapping.as_object().cloned().unwrap_or_default();
-            mapping.insert("containerPort".to_owned(), target(port)?);
-            Some(Value::Object(mapping))
+            Some(json!({
+                "hostPort": 0,
+                "servicePort": port.port,
+                "protocol": port.protocol,
+                "labels": {SERVICE: name},
+                "containerPort": target(port)?,
+            }))
         };
         self.ports.iter().filter_map(mapping).collect()
     }
@@ -135,16 +136,13 @@ fn service_of(mapping: &Value) -> Option<&str> {
 
 /// Returns the update that gives an app exactly the ports of the services that select it, or `None` if it has
 /// them.
-pub(super) fn missing(app: &App, services: &BTreeMap<String, (&App, Service)>) -> Option<Value> {
+pub(super) fn missing(app: &App, services: &BTreeMap<String, Service>) -> Option<Value> {
     let labels = labels(app)?;
     let mut container = app.container.clone()?;
     let reported = ports(&container);
     let own: Vec<Value> = reported.iter().filter(|mapping| service_of(mapping).is_none()).cloned().collect();
-    let wanted = services
-        .iter()
-        .filter(|(_, (_, service))| service.selects(&labels))
-        .map(|(name, (_, service))| (name, service));
-    let wanted = mappings(&own, wanted);
+    let selecting = services.iter().filter(|(_, service)| service.selects(&labels));
+    let wanted = mappings(&own, selecting);
     if same(&reported, &wanted) {
         return None;
     }
@@ -215,9 +213,8 @@ mod tests {
         )
         .unwrap();
         let own = json!({"containerPort": 8080, "name": "http", "servicePort": 10001});
-        let record = App::default();
         let app = pod(json!([own]));
-        let services = |service: &Service| BTreeMap::from([("web".to_owned(), (&record, service.clone()))]);
+        let services = |service: &Service| BTreeMap::from([("web".to_owned(), service.clone())]);
         let change = missing(&app, &services(&web)).unwrap();
         let mappings = ports(&change["container"]);
         let reported: Vec<_> = mappings

@@ -51,8 +51,8 @@ pub(super) fn container(id: &str, mark: &Mark, desired: &DesiredContainer) -> Re
         "upgradeStrategy": {"minimumHealthCapacity": 0, "maximumOverCapacity": 0},
         "taskKillGracePeriodSeconds": limit::GRACE.as_secs(),
     });
-    if let (Some(app), false) = (app.as_object_mut(), words.is_empty()) {
-        app.insert("args".to_owned(), words.into());
+    if !words.is_empty() {
+        app["args"] = words.into();
     }
     Ok(app)
 }
@@ -76,10 +76,12 @@ pub(super) fn mib(bytes: u64) -> u64 {
 }
 
 fn environment(spec: &BTreeMap<String, String>) -> Result<Map<String, Value>, Error> {
-    let variable = |(key, value): (&String, &String)| {
-        docker::variable(key, value).map(|()| (key.clone(), Value::from(value.clone())))
-    };
-    spec.iter().map(variable).collect()
+    let mut variables = Map::new();
+    for (key, value) in spec {
+        docker::variable(key, value)?;
+        variables.insert(key.clone(), value.clone().into());
+    }
+    Ok(variables)
 }
 
 #[cfg(test)]

@@ -101,9 +101,10 @@ pub(super) async fn apply(
     };
     check_owner(&app, mark, desired.id)?;
     app.check_epoch(mark)?;
-    if app.labels.len() != labels.len()
-        || labels.iter().any(|(key, value)| app.labels.get(key).map(String::as_str) != value.as_str())
-    {
+    let has_label =
+        |(key, value): (&String, &Value)| app.labels.get(key).map(String::as_str) == value.as_str();
+    let has_labels = app.labels.len() == labels.len() && labels.iter().all(has_label);
+    if !has_labels {
         apps::change(client, &app, mark, &json!({ "labels": labels })).await?;
         return Ok(working());
     }
@@ -150,10 +151,7 @@ fn definition(
     apps: &[App],
 ) -> Map<String, Value> {
     let all = services::of(apps, &desired.name.namespace);
-    let selecting = all
-        .iter()
-        .filter(|(_, (_, service))| service.selects(&wanted.labels))
-        .map(|(name, (_, service))| (name, service));
+    let selecting = all.iter().filter(|(_, service)| service.selects(&wanted.labels));
     let own = wanted.body.get("container").map(services::ports).unwrap_or_default();
     let mut labels = spec::labels(mark);
     labels.insert(mark::WORKLOAD.to_owned(), desired.id.to_string().into());
@@ -220,9 +218,10 @@ async fn reconcile_ports(
     let mut all = services::of(apps, namespace);
     all.retain(|name, _| without != Some(name.as_str()));
     let mut begun = false;
-    for app in
-        apps.iter().filter(|app| name::of_work(&app.id).is_some_and(|name| name.namespace == namespace))
-    {
+    for app in apps {
+        if name::of_work(&app.id).is_none_or(|name| name.namespace != namespace) {
+            continue;
+        }
         if let Some(mut body) = services::missing(app, &all) {
             body["labels"] = spec::marked(&app.labels, mark).into();
             begun |= apps::change(client, app, mark, &body).await? != Outcome::Gone;
@@ -294,12 +293,12 @@ fn observed(record: &App, apps: &[App]) -> Option<ObservedWorkload> {
         return Some(observed);
     };
     let ready = if app.health_checks.is_empty() { app.tasks_running } else { app.tasks_healthy };
-    observed.reason = app.failure().filter(|_| ready < app.instances);
-    observed.status = match &observed.reason {
-        _ if ready >= app.instances => WorkloadStatus::Running,
-        Some(_) => WorkloadStatus::Failed,
-        None => WorkloadStatus::Pending,
-    };
+    if ready >= app.instances {
+        observed.status = WorkloadStatus::Running;
+    } else if let Some(failure) = app.failure() {
+        observed.status = WorkloadStatus::Failed;
+        observed.reason = Some(failure);
+    }
     if observed.name.kind == WorkloadKind::Pod {
         observed.host = app.tasks.first().and_then(|task| task.host.clone());
         observed.address = app.tasks.first().and_then(Task::address);
