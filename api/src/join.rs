@@ -23,7 +23,7 @@ use crate::{
     error::Error,
     rest::{
         call::Call,
-        memory::{Charge, Holder, estimate},
+        memory::{Account, Charge, estimate},
         reply::{Either, MediaType, NoContent, Raw, Reply},
     },
 };
@@ -76,7 +76,7 @@ pub(crate) async fn join(call: &Call<'_>) -> Result<Either<Reply<Raw<Shell>>, No
         ledger::row(&*view, request.cluster, &format!("{TOKEN_PREFIX}{}", request.token))?
             .ok_or_else(denied)?;
         let project = cluster::query::by_id(&*view, request.cluster)?.ok_or_else(denied)?.project_id;
-        let memory = Charge::new(&call.app.memory, Holder::of_project(project));
+        let memory = Charge::new(&call.app.memory, Account::of_project(project));
         if request.part.is_some() {
             memory.grow_to(estimate::request(PART_BYTES))?;
         }

@@ -98,7 +98,7 @@ struct Health {
 #[derive(Debug, Default)]
 struct Slot {
     validation: Mutex<Option<Validation>>,
-    /// Held by the request that is validating the token.
+    /// Locked by the request that is validating the token.
     turn: tokio::sync::Mutex<()>,
 }
 

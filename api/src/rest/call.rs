@@ -385,11 +385,11 @@ impl Call<'_> {
             key: key.key.clone(),
             ..IdempotencyRecord::default()
         };
-        let held: Option<IdempotencyRecord> = record::get(&*reading.view, &wanted.key())?;
-        let Some(held) = held.filter(|held| held.expires_ms > self.app.handle.now_ms()) else {
+        let stored: Option<IdempotencyRecord> = record::get(&*reading.view, &wanted.key())?;
+        let Some(stored) = stored.filter(|stored| stored.expires_ms > self.app.handle.now_ms()) else {
             return Ok(None);
         };
-        if held.digest != key.digest {
+        if stored.digest != key.digest {
             return Err(Error::class(
                 Class::KeyReused,
                 "this idempotency key was used with another request; use a new key for a new request",
@@ -398,7 +398,7 @@ impl Call<'_> {
         // The response shows the object, which may be much larger than the request, and cannot be refused
         // once it is built.
         self.memory.grow_to(model::workload::MANIFEST_MAX)?;
-        match held.outcome {
+        match stored.outcome {
             Some(outcome) => into_applied(outcome, reading.index, true).map(Some),
             None => Ok(None),
         }

@@ -107,7 +107,7 @@ pub(crate) struct Pager {
     /// Whether the page ended early because of its size.
     cut: bool,
     scanner: Scanner,
-    /// Held until the page is rendered.
+    /// Stays locked until the page is rendered.
     _lock: PageLock,
     memory: Arc<Charge>,
 }
@@ -156,10 +156,10 @@ impl Pager {
         })
     }
 
-    /// A project that already holds large pages needs room for a whole page before any row is read. Otherwise
+    /// A project that already has large pages needs room for a whole page before any row is read. Otherwise
     /// each of its refusals would take as long as a page.
     fn require_room(&self) -> Result<(), Error> {
-        if self.memory.holder_exceeds(PAGE_BYTES_MAX) {
+        if self.memory.account_exceeds(PAGE_BYTES_MAX) {
             self.memory.sibling().grow_to(estimate::request(PAGE_BYTES_MAX))?;
         }
         Ok(())
@@ -176,7 +176,7 @@ impl Pager {
         let step =
             || if std::mem::take(&mut is_first) { self.require_room().and_then(|()| step()) } else { step() };
         self.scanner
-            .run_weighted(|| self.is_large() || self.memory.holder_exceeds(PAGE_BYTES_MAX), step)
+            .run_weighted(|| self.is_large() || self.memory.account_exceeds(PAGE_BYTES_MAX), step)
             .await
     }
 
@@ -436,7 +436,7 @@ pub(crate) fn portion<R: Row>(rows: &[R], page: &lookup::Page) -> Vec<R> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rest::memory::{Budget, Holder};
+    use crate::rest::memory::{Account, Budget};
 
     #[derive(Clone, PartialEq, Message)]
     struct Thing(#[prost(uint64, tag = "1")] u64, #[prost(string, tag = "2")] String);
@@ -503,7 +503,7 @@ mod tests {
                 "",
                 tokio::time::Instant::now() + std::time::Duration::from_secs(60),
             );
-            let memory = Arc::new(Charge::new(&Arc::new(Budget::new(1 << 30)), Holder::Project(1)));
+            let memory = Arc::new(Charge::new(&Arc::new(Budget::new(1 << 30)), Account::Project(1)));
             let mut pager = Pager {
                 limit,
                 marker: None,

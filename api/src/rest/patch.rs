@@ -6,7 +6,7 @@
 //! restores its default.
 //!
 //! A patch may set a dictionary of 100,000 entries and then edit 1,000 of them. To avoid quadratic time, a
-//! dictionary with edited entries is held in a map until all operations are done.
+//! dictionary with edited entries is kept in a map until all operations are done.
 
 use std::collections::{BTreeMap, btree_map::Entry};
 

@@ -28,7 +28,7 @@ use crate::{
         guard::{Peer, wire},
         headers::RequestOptions,
         link,
-        memory::{Charge, Holder, estimate},
+        memory::{Account, Charge, estimate},
         query,
         reply::UntypedReply,
         route::{Form, Matched},
@@ -187,10 +187,10 @@ async fn serve(
     let public = matched
         .as_ref()
         .is_ok_and(|matched| matches!(matched.route.form, Form::Public | Form::PublicVersioned));
-    let holder = if public { Holder::Anonymous } else { Holder::of(&caller, admin) };
+    let account = if public { Account::Anonymous } else { Account::of(&caller, admin) };
     let activity = parts.extensions.get::<Peer>().map(|peer| &peer.activity);
     if let Some(activity) = activity.filter(|_| !public) {
-        activity.set_project(holder.id());
+        activity.set_project(account.id());
     }
     let Matched { route, params } = matched?;
     let deadline = Instant::now() + app.settings.request_timeout;
@@ -206,7 +206,7 @@ async fn serve(
         accepts(&parts.headers, route.form)?;
     }
     let query = query::parse(parts.uri.query(), route.query)?;
-    let memory = Arc::new(Charge::new(&app.memory, holder));
+    let memory = Arc::new(Charge::new(&app.memory, account));
     // A body is charged as it is received. Health checks have none, and must pass an overload.
     if !public && (body.is_end_stream() || parts.method == Method::GET) {
         memory.grow_to(estimate::REQUEST)?;

@@ -192,8 +192,8 @@ mod tests {
             };
             scanner(&scans, &project.to_lowercase()).run_weighted(|| true, step).await.unwrap();
         };
-        let held = scans.slices.acquire().await;
-        tokio::join!(biased; join_all(["a", "A", "b"].map(scan)), async { steps.lock().unwrap().push('-'); drop(held) });
+        let permit = scans.slices.acquire().await;
+        tokio::join!(biased; join_all(["a", "A", "b"].map(scan)), async { steps.lock().unwrap().push('-'); drop(permit) });
         assert_eq!(*steps.lock().unwrap(), "-ababaAbAA");
     }
 
@@ -210,8 +210,8 @@ mod tests {
             scanner(&scans, project).run(step).await.unwrap();
         };
         // Every scan is queued before the first may run.
-        let held = scans.slices.acquire().await;
-        tokio::join!(biased; join_all(["a", "a", "a", "b"].map(scan)), async { drop(held) });
+        let permit = scans.slices.acquire().await;
+        tokio::join!(biased; join_all(["a", "a", "a", "b"].map(scan)), async { drop(permit) });
         assert_eq!(*slices.lock().unwrap(), ["a", "b", "a", "a"]);
     }
 

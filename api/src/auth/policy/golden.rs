@@ -115,7 +115,7 @@ struct Agreed {
 impl Agreed {
     /// # Panics
     /// If our decision differs.
-    fn hold(&mut self, context: &Context, policy: &Policy, rule: &str, bits: &str, of: &str) {
+    fn compare(&mut self, context: &Context, policy: &Policy, rule: &str, bits: &str, of: &str) {
         assert_eq!(bits.len(), context.callers.len() * context.targets.len(), "rule {rule} of {of}");
         let mut bits = bits.chars();
         for caller in &context.callers {
@@ -146,7 +146,7 @@ fn decisions_match_oslo_policy() {
         let text = set.file.to_string();
         let policy = Policy::with_file(&text).unwrap();
         for (rule, bits) in &set.answers {
-            agreed.hold(&context, &policy, rule, bits, &text);
+            agreed.compare(&context, &policy, rule, bits, &text);
         }
     }
     let Agreed { asked, allowed } = agreed;
@@ -165,7 +165,7 @@ fn decisions_match_oslo_policy_on_deployment_files() {
         let mut answers: BTreeMap<&String, &String> = vectors.usual.iter().collect();
         answers.extend(&file.answers);
         for (rule, bits) in answers {
-            agreed.hold(&context, &policy, rule, bits, &file.path);
+            agreed.compare(&context, &policy, rule, bits, &file.path);
         }
     }
     let Agreed { asked, allowed } = agreed;

@@ -15,7 +15,7 @@ use model::{
 use uuid::Uuid;
 
 use crate::{
-    resource::operation::held,
+    resource::operation::blocked,
     rest::page::{Key, Row},
 };
 
@@ -74,7 +74,7 @@ impl ClusterDetails {
 
 /// Replaces `status_reason` with the reason why the cluster's operation is waiting, if it is.
 fn with_status_reason(view: &(impl View + ?Sized), cluster: Cluster) -> Result<Cluster, Fault> {
-    let status_reason = held::of_cluster(view, &cluster)?;
+    let status_reason = blocked::of_cluster(view, &cluster)?;
     Ok(Cluster { status_reason, ..cluster })
 }
 

@@ -111,12 +111,12 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::rest::memory::{Budget, Holder};
+    use crate::rest::memory::{Account, Budget};
 
-    /// Collects 1 MiB that ends in "end", while the project's other requests hold `held` of its 7 MiB.
-    fn collect(max: usize, held: usize, committed: bool) -> Result<String, Error> {
-        let others = Charge::new(&Arc::new(Budget::new(16 << 20)), Holder::Project(1));
-        others.force(held);
+    /// Collects 1 MiB that ends in "end", while the project's other requests have `reserved` bytes of its 7 MiB.
+    fn collect(max: usize, reserved: usize, committed: bool) -> Result<String, Error> {
+        let others = Charge::new(&Arc::new(Budget::new(16 << 20)), Account::Project(1));
+        others.force(reserved);
         let memory = others.sibling();
         let mut collected = Collected::new(max);
         if committed {
@@ -130,7 +130,9 @@ mod tests {
     fn a_result_says_how_its_text_differs_from_the_output() {
         let flags = |max, data: &[u8]| {
             let mut collected = Collected::new(max);
-            collected.push(data, &Charge::new(&Arc::new(Budget::new(16 << 20)), Holder::Project(1))).unwrap();
+            collected
+                .push(data, &Charge::new(&Arc::new(Budget::new(16 << 20)), Account::Project(1)))
+                .unwrap();
             let Executed { truncated, bytes_replaced, .. } = collected.executed(None);
             (truncated, bytes_replaced)
         };
@@ -150,9 +152,9 @@ mod tests {
 
     #[test]
     fn without_memory_logs_are_refused_and_a_command_is_shortened() {
-        for held in [6900 << 10, 16 << 20] {
-            assert_eq!(collect(8 << 20, held, false).unwrap_err().status(), 429);
-            let text = collect(8 << 20, held, true).unwrap();
+        for reserved in [6900 << 10, 16 << 20] {
+            assert_eq!(collect(8 << 20, reserved, false).unwrap_err().status(), 429);
+            let text = collect(8 << 20, reserved, true).unwrap();
             assert!(
                 text.starts_with(SHORTENED)
                     && text.ends_with("xend")

@@ -86,7 +86,7 @@ impl<'a> From<&'a Container> for ServingResponse<'a> {
             let former = container
                 .held_ports
                 .iter()
-                .filter(|held| (held.container_port, held.udp) == (port.container_port, port.udp));
+                .filter(|old| (old.container_port, old.udp) == (port.container_port, port.udp));
             let is_own =
                 |number| former.clone().chain([port]).any(|known| known.host_ports().contains(number));
             let own = endpoints.filter(|endpoint| endpoint.udp == port.udp && is_own(&endpoint.port));

@@ -97,15 +97,18 @@ fn timeout_ms(spec: &ContainerSpec, replicas: u32) -> u64 {
 
 /// Fails if a new replica would need the host port of one that is replaced later.
 fn refuse_shifted_ports(old: &ContainerSpec, new: &ContainerSpec) -> Result<(), Error> {
-    let is_held = |port: &&Port| {
-        old.ports
-            .iter()
-            .any(|old| old.udp == port.udp && old.host_ports().skip(1).any(|held| held == port.host_port))
-    };
-    let message = |port: &Port| {
-        format!("another replica has the host port {}; choose one outside their range", port.host_port)
-    };
-    new.ports.iter().find(is_held).map_or(Ok(()), |port| Err(Error::class(Class::Conflict, message(port))))
+    for port in &new.ports {
+        let is_of_later_replica = |old: &Port| {
+            old.udp == port.udp && old.host_ports().skip(1).any(|number| number == port.host_port)
+        };
+        if old.ports.iter().any(is_of_later_replica) {
+            let number = port.host_port;
+            let message =
+                format!("another replica has the host port {number}; choose one outside their range");
+            return Err(Error::class(Class::Conflict, message));
+        }
+    }
+    Ok(())
 }
 
 /// `old` is `stored` in plain text.

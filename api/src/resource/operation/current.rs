@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{
-    held, operations,
+    blocked, operations,
     times::{self, Moment},
 };
 use crate::{
@@ -169,7 +169,7 @@ pub(crate) fn left(left: &[Leftover]) -> Vec<LeftoverResponse<'_>> {
 fn reason<'a>(view: &(impl View + ?Sized), operation: &'a Operation) -> Result<Option<Cow<'a, str>>, Error> {
     Ok(match &operation.reason {
         Some(reason) => Some(Cow::Borrowed(reason)),
-        None => held::of_operation(view, operation)?.map(Cow::Owned),
+        None => blocked::of_operation(view, operation)?.map(Cow::Owned),
     })
 }
 

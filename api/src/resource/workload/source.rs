@@ -49,9 +49,9 @@ pub(super) async fn read(
         }
     };
     // The tree is gone before the request waits again.
-    let held = call.memory.bytes();
+    let reserved = call.memory.bytes();
     call.memory.grow_to(estimate::manifest(&text))?;
     let spec = manifest::spec(collection.kind, &text, url).map_err(invalid);
-    call.memory.set(held)?;
+    call.memory.set(reserved)?;
     spec
 }

@@ -1,6 +1,6 @@
 //! A fair concurrency limit for watches.
 //!
-//! A project gets more permits only while it holds no more than are free. So one project can take half of
+//! A project gets more permits only while it has no more than are free. So one project can take half of
 //! them, and the next still finds some. A small reserve lets administrators investigate when all are taken.
 
 use std::{
@@ -18,7 +18,7 @@ pub(crate) struct Limiter {
     /// Extra permits for administrators.
     admin_reserve: usize,
     /// Permits in use, by project.
-    held: Mutex<HashMap<String, usize>>,
+    in_use: Mutex<HashMap<String, usize>>,
 }
 
 /// One permit, released on drop.
@@ -30,7 +30,7 @@ pub(crate) struct Permit {
 
 impl Limiter {
     pub(crate) fn new(capacity: usize, admin_reserve: usize) -> Self {
-        Self { capacity: AtomicUsize::new(capacity), admin_reserve, held: Mutex::default() }
+        Self { capacity: AtomicUsize::new(capacity), admin_reserve, in_use: Mutex::default() }
     }
 
     /// Changes the capacity. Permits that are in use stay valid.
@@ -40,29 +40,30 @@ impl Limiter {
 
     /// Takes a permit for a project, if available.
     pub(crate) fn take(self: &Arc<Self>, project: &str, admin: bool) -> Option<Permit> {
-        let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
-        let taken: usize = held.values().sum();
-        let own = held.get(project).copied().unwrap_or(0);
+        let mut in_use = self.in_use.lock().unwrap_or_else(PoisonError::into_inner);
+        let taken: usize = in_use.values().sum();
+        let own = in_use.get(project).copied().unwrap_or(0);
         let capacity = self.capacity.load(Ordering::Relaxed);
         let free = if admin {
             capacity.saturating_add(self.admin_reserve).saturating_sub(taken)
         } else {
             capacity.saturating_sub(taken).saturating_sub(own)
         };
-        (free > 0).then(|| {
-            held.insert(project.to_owned(), own + 1);
-            Permit { limiter: Arc::clone(self), project: project.to_owned() }
-        })
+        if free == 0 {
+            return None;
+        }
+        in_use.insert(project.to_owned(), own + 1);
+        Some(Permit { limiter: Arc::clone(self), project: project.to_owned() })
     }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let mut held = self.limiter.held.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(count) = held.get_mut(&self.project) {
+        let mut in_use = self.limiter.in_use.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(count) = in_use.get_mut(&self.project) {
             *count -= 1;
             if *count == 0 {
-                held.remove(&self.project);
+                in_use.remove(&self.project);
             }
         }
     }
@@ -88,7 +89,7 @@ mod tests {
         assert!(limiter.take("d", false).is_none());
         assert_eq!(taken(&limiter, "d", true).len(), 16);
         drop((greedy, next, others));
-        assert!(limiter.held.lock().unwrap().is_empty());
+        assert!(limiter.in_use.lock().unwrap().is_empty());
     }
 
     #[test]

@@ -7,31 +7,31 @@ use std::sync::{
 
 use bytes::Bytes;
 
-use super::budget::{Budget, Holder, Shortage};
+use super::budget::{Account, Budget, Shortage};
 
-/// Bytes charged to a holder, and returned on drop. Only the request's own task changes them.
+/// Bytes charged to an account, and returned on drop. Only the request's own task changes them.
 #[derive(Debug)]
 pub(crate) struct Charge {
     budget: Arc<Budget>,
-    holder: Holder,
+    account: Account,
     bytes: AtomicUsize,
     committed: AtomicBool,
 }
 
 impl Charge {
     /// Creates a charge of zero bytes.
-    pub(crate) fn new(budget: &Arc<Budget>, holder: Holder) -> Self {
+    pub(crate) fn new(budget: &Arc<Budget>, account: Account) -> Self {
         Self {
             budget: Arc::clone(budget),
-            holder,
+            account,
             bytes: AtomicUsize::new(0),
             committed: AtomicBool::new(false),
         }
     }
 
-    /// Creates another charge of zero bytes for the same holder, for memory with its own lifetime.
+    /// Creates another charge of zero bytes for the same account, for memory with its own lifetime.
     pub(crate) fn sibling(&self) -> Self {
-        Self::new(&self.budget, self.holder)
+        Self::new(&self.budget, self.account)
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -64,18 +64,20 @@ impl Charge {
 
     /// Sets the charge to `bytes` only if there is room, even after [`commit`](Self::commit).
     pub(crate) fn try_set(&self, bytes: usize) -> Result<(), Shortage> {
-        self.bytes.store(self.budget.change(self.holder, self.bytes(), bytes)?, Relaxed);
+        let recorded = self.budget.change(self.account, self.bytes(), bytes)?;
+        self.bytes.store(recorded, Relaxed);
         Ok(())
     }
 
     /// Sets the charge to `bytes`, whether or not there is room.
     pub(crate) fn force(&self, bytes: usize) {
-        self.budget.force(self.holder, self.bytes.swap(bytes, Relaxed), bytes);
+        let before = self.bytes.swap(bytes, Relaxed);
+        self.budget.force(self.account, before, bytes);
     }
 
-    /// Whether all charges of the holder add up to more than `bytes`.
-    pub(crate) fn holder_exceeds(&self, bytes: usize) -> bool {
-        self.budget.holds_more(self.holder, bytes)
+    /// Whether all charges of the account add up to more than `bytes`.
+    pub(crate) fn account_exceeds(&self, bytes: usize) -> bool {
+        self.budget.has_reserved_more(self.account, bytes)
     }
 
     /// Moves the charged bytes into `data`, which returns them when its last part is dropped.
@@ -110,7 +112,7 @@ mod tests {
     use super::*;
 
     fn charge() -> Charge {
-        Charge::new(&Arc::new(Budget::new(800)), Holder::Project(1))
+        Charge::new(&Arc::new(Budget::new(800)), Account::Project(1))
     }
 
     #[test]

@@ -16,5 +16,5 @@ mod budget;
 mod charge;
 pub(crate) mod estimate;
 
-pub(crate) use budget::{Budget, Holder};
+pub(crate) use budget::{Account, Budget};
 pub(crate) use charge::Charge;

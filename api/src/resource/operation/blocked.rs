@@ -6,7 +6,7 @@ use model::{
     id::OperationId,
     operation::{
         self, Kind, Operation, StepOutcome,
-        blocked::{Blocked, held},
+        blocked::{self, Blocked},
     },
     version::Gate,
 };
@@ -18,23 +18,29 @@ const NAMED: usize = 5;
 
 /// Returns the reason why the operation starts no batch, or `None` if it is progressing or has ended.
 pub fn of_operation(view: &(impl View + ?Sized), operation: &Operation) -> Result<Option<String>, Fault> {
-    Ok(held(view, operation)?.map(|held| words(&held, operation.id)))
+    let blocked = blocked::held(view, operation)?;
+    Ok(blocked.map(|blocked| words(&blocked, operation.id)))
 }
 
-/// Returns a cluster's `status_reason`: the reason why its operation is held, the stored one, or else the
-/// operation's progress.
+/// Returns a cluster's `status_reason`: the reason why its operation is blocked, the stored one, or else
+/// the operation's progress.
 pub fn of_cluster(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<Option<String>, Fault> {
-    let Some(operation) =
-        cluster.operation.map(|id| operation::query::by_id(view, id)).transpose()?.flatten()
-    else {
+    let Some(id) = cluster.operation else { return Ok(cluster.status_reason.clone()) };
+    let Some(operation) = operation::query::by_id(view, id)? else {
         return Ok(cluster.status_reason.clone());
     };
     // A rollback keeps the reason of the failure that it undoes.
-    let held =
-        if cluster.status() == Status::UpdateInProgress { of_operation(view, &operation)? } else { None };
+    if cluster.status() == Status::UpdateInProgress
+        && let Some(reason) = of_operation(view, &operation)?
+    {
+        return Ok(Some(reason));
+    }
     // Until every member is upgraded, all of them give the response of the earlier release.
-    let shown = Gate::StepProgress.is_open(model::meta::cluster_version(view)?);
-    Ok(held.or_else(|| cluster.status_reason.clone()).or_else(|| progress(&operation).filter(|_| shown)))
+    let shows_progress = Gate::StepProgress.is_open(model::meta::cluster_version(view)?);
+    if cluster.status_reason.is_none() && shows_progress {
+        return Ok(progress(&operation));
+    }
+    Ok(cluster.status_reason.clone())
 }
 
 /// Describes why the current step of an operation has not finished, and the failure that it is being repeated
@@ -73,8 +79,8 @@ fn named<'a>(names: impl ExactSizeIterator<Item = &'a str>) -> String {
     names.take(NAMED).collect::<Vec<_>>().join(", ") + more
 }
 
-fn words(held: &Blocked, id: OperationId) -> String {
-    match held {
+fn words(blocked: &Blocked, id: OperationId) -> String {
+    match blocked {
         Blocked::Queued => "queued; it starts when the cluster's running operation ends".to_owned(),
         Blocked::Paused { event, waiting } => {
             let by = event
