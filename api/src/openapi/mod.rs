@@ -35,6 +35,9 @@ use crate::{
     },
 };
 
+const DESCRIPTION: &str =
+    "The OpenStack container-infra (Magnum) API, current and classic, with Jeroboam's extensions.";
+
 /// The viewer. Its only script is between the tags in [`SCRIPT`].
 const PAGE: &str = include_str!("docs.html");
 const SCRIPT: (&str, &str) = ("<script>", "</script>");
@@ -87,12 +90,12 @@ pub(crate) fn document(routes: &[Route]) -> Value {
     }
     let mut schemas = generator.take_definitions(true);
     schemas.insert("Patch".to_owned(), operation::patch_schema());
-    json!({
+    let mut document = json!({
         "openapi": "3.1.0",
         "info": {
             "title": "Jeroboam",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "The OpenStack container-infra (Magnum) API, current and classic, with Jeroboam's extensions.",
+            "description": DESCRIPTION,
         },
         "servers": [{ "url": "./" }],
         "security": [{ "token": [] }],
@@ -101,7 +104,43 @@ pub(crate) fn document(routes: &[Route]) -> Value {
             "schemas": schemas,
             "securitySchemes": { "token": { "type": "apiKey", "in": "header", "name": "X-Auth-Token" } },
         },
-    })
+    });
+    unwrap_descriptions(&mut document);
+    document
+}
+
+/// Joins the wrapped lines of all descriptions, which keep the line breaks of their doc comments. A transform
+/// of the generator would miss the schemas that are inlined into responses.
+fn unwrap_descriptions(value: &mut Value) {
+    match value {
+        Value::Object(object) => {
+            for (key, value) in object {
+                match value {
+                    Value::String(text) if key == "description" => *text = unwrap_lines(text),
+                    _ => unwrap_descriptions(value),
+                }
+            }
+        }
+        Value::Array(list) => {
+            for value in list {
+                unwrap_descriptions(value);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Joins the lines of each paragraph and of each item of a list.
+fn unwrap_lines(text: &str) -> String {
+    let mut joined = String::with_capacity(text.len());
+    for line in text.lines().map(str::trim) {
+        let starts_block = line.is_empty() || line.starts_with("* ") || joined.ends_with('\n');
+        if !joined.is_empty() {
+            joined.push(if starts_block { '\n' } else { ' ' });
+        }
+        joined.push_str(line);
+    }
+    joined
 }
 
 #[cfg(test)]
@@ -152,6 +191,14 @@ mod tests {
             Value::Array(list) => list.iter().for_each(|value| references(value, names)),
             _ => {}
         }
+    }
+
+    #[test]
+    fn descriptions_break_only_between_paragraphs_and_items() {
+        assert_eq!(unwrap_lines("a\nb\n\nc\n* d\n  e\n* f"), "a b\n\nc\n* d e\n* f");
+        let document = document(ROUTES);
+        let field = &document["components"]["schemas"]["Features"]["properties"]["has_own_nodes"];
+        assert!(field["description"].as_str().unwrap().ends_with("that their endpoint has."));
     }
 
     #[test]
