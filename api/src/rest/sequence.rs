@@ -15,7 +15,7 @@ use http_body_util::BodyExt as _;
 use model::Overlay;
 use raft::{Reading, handle::SharedView};
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use tokio::time::Instant;
 
@@ -60,33 +60,73 @@ struct DryRunResult {
     api_pause: bool,
 }
 
+/// The parts of a step's response that its result is made of. Only a request on a cluster has them.
+#[derive(Default, Deserialize)]
+struct StepResponse {
+    cluster: Option<PlannedCluster>,
+    operation: Option<PlannedOperation>,
+    plan: Option<Plan>,
+}
+
+#[derive(Deserialize)]
+struct PlannedCluster {
+    uuid: String,
+}
+
+#[derive(Deserialize)]
+struct PlannedOperation {
+    kind: String,
+}
+
+#[derive(Default, Deserialize)]
+struct Plan {
+    servers: Vec<PlannedServer>,
+    api_pause: bool,
+}
+
+#[derive(Deserialize)]
+struct PlannedServer {
+    action: String,
+    old_name: Option<String>,
+    new_name: Option<String>,
+}
+
+/// Identifies the change of one server across plans.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ServerChange {
+    cluster: String,
+    old_name: Option<String>,
+    new_name: Option<String>,
+}
+
 /// No server of the assumed state ever changes, so each plan repeats the earlier ones of its cluster.
 #[derive(Default)]
 struct Plans {
-    counted: BTreeSet<String>,
+    counted: BTreeSet<ServerChange>,
     /// The clusters whose servers are unknown.
     upgraded: BTreeSet<String>,
 }
 
 impl Plans {
-    fn summarize(&mut self, response: &Json) -> DryRunResult {
+    fn summarize(&mut self, response: StepResponse) -> DryRunResult {
         let mut result = DryRunResult::default();
-        let cluster = response["cluster"]["uuid"].to_string();
+        let Some(PlannedCluster { uuid: cluster }) = response.cluster else { return result };
         if self.upgraded.contains(&cluster) {
             return result;
         }
-        for server in response["plan"]["servers"].as_array().into_iter().flatten() {
-            if self.counted.insert(format!("{cluster}{}{}", server["old_name"], server["new_name"])) {
-                *result
-                    .servers
-                    .entry(server["action"].as_str().unwrap_or_default().to_owned())
-                    .or_default() += 1;
+        let plan = response.plan.unwrap_or_default();
+        result.api_pause = plan.api_pause;
+        for PlannedServer { action, old_name, new_name } in plan.servers {
+            let is_new = self.counted.insert(ServerChange { cluster: cluster.clone(), old_name, new_name });
+            if is_new {
+                *result.servers.entry(action).or_default() += 1;
             }
         }
-        if response["operation"]["kind"] == model::operation::Kind::ClusterUpgrade.word() {
+        let upgrade = model::operation::Kind::ClusterUpgrade.word();
+        if response.operation.is_some_and(|operation| operation.kind == upgrade) {
             self.upgraded.insert(cluster);
         }
-        DryRunResult { api_pause: response["plan"]["api_pause"] == true, ..result }
+        result
     }
 }
 
@@ -148,9 +188,11 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Reply<DryRuns>, Error> {
         drop(assumed);
         call.memory.grow_to(call.memory.bytes() + estimate::request(proposal.len() + response.len()))?;
         Arc::make_mut(&mut state).assume(&dry_run::entry(call, index, &proposal))?;
+        // One entry for the command, and one for the end of its operation.
         index += 2;
         // The response to a deletion may be empty.
-        results.push(plans.summarize(&serde_json::from_slice(&response).unwrap_or_default()));
+        let response = serde_json::from_slice(&response).unwrap_or_default();
+        results.push(plans.summarize(response));
     }
     dry_run::reply(&DryRuns { results })
 }
@@ -170,8 +212,10 @@ async fn await_turn(call: &Call<'_>, limit: Instant) -> Result<(), Error> {
 
 /// Returns the body of a step's response.
 async fn handle(outer: &Call<'_>, step: Step, assumed: Arc<Assumed>) -> Result<Bytes, Error> {
-    let (path, query) =
-        step.path.split_once('?').map_or((step.path.as_str(), None), |(path, query)| (path, Some(query)));
+    let (path, query) = match step.path.split_once('?') {
+        Some((path, query)) => (path, Some(query)),
+        None => (step.path.as_str(), None),
+    };
     let method = step.method.parse().map_err(|_| Error::invalid("method must be POST, PATCH or DELETE"))?;
     let Matched { route, params } = TABLE.find(&method, path)?;
     if !route.supports_sequence() {
