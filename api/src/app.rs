@@ -98,9 +98,12 @@ impl App {
         let settings = current.settings.clone().with_limits(limits);
         current.watches.resize(settings.max_watches);
         current.memory.resize(settings.request_memory_bytes);
+        let identity = match tokens {
+            Some(tokens) => Identity::Tokens(Arc::new(tokens)),
+            None => current.identity.clone(),
+        };
         *current = Arc::new(Shared {
-            identity: tokens
-                .map_or_else(|| current.identity.clone(), |tokens| Identity::Tokens(Arc::new(tokens))),
+            identity,
             policy: Arc::new(policy),
             guard: current.guard.with_rates(&settings),
             settings,

@@ -62,7 +62,8 @@ impl From<spec::Error> for Error {
 pub(crate) fn encrypt_spec(
     call: &Call<'_>,
     view: &(impl View + ?Sized),
-    (cluster, object): (ClusterId, &[u8]),
+    cluster: ClusterId,
+    object: &[u8],
     spec: &mut impl Confidential,
 ) -> Result<Option<cluster_secrets::DataKey>, Error> {
     if !spec.has_plaintext() || call.app.settings.keyring.is_none() || !envelope::is_enabled(view)? {
@@ -156,7 +157,10 @@ pub(crate) fn initial_cas(
     cluster: ClusterId,
     coe: &str,
 ) -> Result<Option<Secrets>, Error> {
-    call.app.settings.keyring.as_ref().map(|_| authorities(call, view, cluster, coe)).transpose()
+    if call.app.settings.keyring.is_none() {
+        return Ok(None);
+    }
+    authorities(call, view, cluster, coe).map(Some)
 }
 
 /// Encrypts the inputs for creating a trust, the caller's token and a new trustee password, with the
@@ -190,11 +194,8 @@ pub(crate) async fn authority(
     let stored = KeyStore::resolve(call.app.settings.key_store.as_deref(), text).await;
     let stored =
         stored.map_err(|error| Error::busy(format!("failed to load the cluster's CA key: {error}")))?;
-    CertificateAuthority::from_pem(
-        &found.certificate,
-        stored.as_ref().map_or(text, openstack_client::Secret::expose),
-    )
-    .map_err(Error::internal)
+    let key_pem = stored.as_ref().map_or(text, openstack_client::Secret::expose);
+    CertificateAuthority::from_pem(&found.certificate, key_pem).map_err(Error::internal)
 }
 
 /// The error for a cluster that was created by a member without an encryption key.

@@ -87,18 +87,16 @@ pub(crate) async fn join(call: &Call<'_>) -> Result<Either<Reply<Raw<Shell>>, No
     };
     let response =
         call.app.handle.call(owner, method::JOIN, request.encode_to_vec().into(), call.deadline).await;
-    let response = JoinResponse::decode(response.map_err(|error| Error::busy(error.to_string()))?)
-        .map_err(Error::internal)?;
+    let response = response.map_err(|error| Error::busy(error.to_string()))?;
+    let response = JoinResponse::decode(response).map_err(Error::internal)?;
     match response.outcome() {
         JoinOutcome::Denied => Err(denied()),
         JoinOutcome::Unfit => Err(Error::invalid(response.text)),
         JoinOutcome::Noted => Ok(Either::Right(NoContent::nothing())),
         JoinOutcome::Part => {
             memory.set(response.data.len())?;
-            Ok(Either::Left(
-                Reply::raw(Body::from(memory.attach(response.data.into())))
-                    .with(header::CONTENT_TYPE, "application/gzip"),
-            ))
+            let body = Body::from(memory.attach(response.data.into()));
+            Ok(Either::Left(Reply::raw(body).with(header::CONTENT_TYPE, "application/gzip")))
         }
         JoinOutcome::Script => {
             Ok(Either::Left(Reply::raw(Body::from(response.text)).with(header::CACHE_CONTROL, "no-store")))

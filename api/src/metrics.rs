@@ -58,7 +58,9 @@ impl Default for Metrics {
         let watches = Gauge::default();
         let limited = Family::<Limited, Counter>::default();
         // A counter that starts above zero shows no increase.
-        ["source", "project"].into_iter().for_each(|by| drop(limited.get_or_create(&Limited { by })));
+        for by in ["source", "project"] {
+            drop(limited.get_or_create(&Limited { by }));
+        }
         for name in Name::Renamed("http_request_duration", "http_request").all() {
             let help = "Time from receiving the request headers to sending the response";
             registry.register_with_unit(name, help, Unit::Seconds, requests.clone());

@@ -328,14 +328,17 @@ impl Table {
         let verb = Verb::of(method);
         let mut allowed = Vec::new();
         let mut literal = None;
-        for pattern @ &Pattern { route, .. } in routes {
+        for pattern in routes {
+            let route = pattern.route;
             let Some(params) = pattern.params(path) else { continue };
             // A literal route shadows those with parameters, even for methods it lacks.
-            if *literal.get_or_insert(params.is_empty()) != params.is_empty() {
+            let is_literal = params.is_empty();
+            let first_is_literal = *literal.get_or_insert(is_literal);
+            if is_literal != first_is_literal {
                 continue;
             }
             // As in Magnum, HEAD is unsupported, except on the public routes that load balancers probe.
-            let asked = *method != Method::HEAD || matches!(route.form, Form::Public | Form::PublicVersioned);
+            let asked = *method != Method::HEAD || route.is_public();
             if asked && Some(route.verb) == verb {
                 let decoded: Option<Params> =
                     params.into_iter().map(|param| query::decoded(param, false)).collect();
@@ -369,10 +372,14 @@ impl Pattern {
     fn params<'p>(&self, path: &'p str) -> Option<Vec<&'p str>> {
         let (first, others) = self.texts.split_first()?;
         let mut params = Vec::new();
-        let mut rest = if self.is_versioned { unversioned(path) } else { path }.strip_prefix(first)?;
+        let path = if self.is_versioned { unversioned(path) } else { path };
+        let mut rest = path.strip_prefix(first)?;
         for text in others {
             let (param, after) = first_segment(rest);
-            rest = after.strip_prefix(text).filter(|_| !param.is_empty())?;
+            if param.is_empty() {
+                return None;
+            }
+            rest = after.strip_prefix(text)?;
             params.push(param);
         }
         rest.is_empty().then_some(params)

@@ -196,7 +196,8 @@ impl Watch {
             if !self.is_open().await {
                 return None;
             }
-            if !self.read().await? {
+            let at_end = self.read().await?;
+            if !at_end {
                 // Reading never blocks, so yield to other tasks.
                 tokio::task::yield_now().await;
                 continue;
@@ -220,7 +221,11 @@ impl Watch {
     /// Whether the token and the policy still authorize the stream. Validations are cached, so this rarely
     /// calls Keystone.
     async fn is_open(&mut self) -> bool {
-        let reloaded = self.app.reloaded().map(|app| self.app = app).is_some();
+        let mut reloaded = false;
+        if let Some(app) = self.app.reloaded() {
+            self.app = app;
+            reloaded = true;
+        }
         let Ok(Some(caller)) = self.app.identity.caller(self.token.expose()).await else { return false };
         if !reloaded && Arc::ptr_eq(&caller, &self.caller) {
             return true;
@@ -254,6 +259,7 @@ impl Watch {
             self.ready.push_back(Bytes::from_static(
                 b"event: gone\ndata: {\"reason\":\"events after this cursor have expired\"}\n\n",
             ));
+            // This cursor ends the stream at the next read, after the event has been sent.
             self.cursor = Cursor { index: u64::MAX, part: u32::MAX };
             return Some(false);
         }

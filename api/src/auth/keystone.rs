@@ -88,10 +88,16 @@ pub struct Keystone {
 /// Keystone's recent availability.
 #[derive(Debug, Default)]
 struct Health {
-    /// The end of the backoff, and the error that caused it.
-    backoff: Option<(Instant, String)>,
+    backoff: Option<Backoff>,
     /// The time of the last successful call.
     answered: Option<Instant>,
+}
+
+/// A time without calls after a failure.
+#[derive(Debug)]
+struct Backoff {
+    until: Instant,
+    cause: Unavailable,
 }
 
 /// The cache entry of one token.
@@ -106,8 +112,15 @@ struct Slot {
 #[derive(Clone, Debug)]
 struct Validation {
     at: Instant,
-    /// The caller and the token's expiry in Unix milliseconds; `None` for an invalid token.
-    caller: Option<(Arc<Caller>, i64)>,
+    /// `None` for an invalid token.
+    valid: Option<ValidToken>,
+}
+
+#[derive(Clone, Debug)]
+struct ValidToken {
+    caller: Arc<Caller>,
+    /// In Unix milliseconds.
+    expires_ms: i64,
 }
 
 impl Keystone {
@@ -149,10 +162,13 @@ impl Keystone {
         let asked = Instant::now();
         match self.ask(token).await {
             Ok(token) => {
-                let caller = token.map(|token| (Arc::new(caller(&token)), token.expires_at.as_millisecond()));
-                let validation = Validation { at: asked, caller };
+                let valid = token.map(|token| ValidToken {
+                    caller: Arc::new(caller(&token)),
+                    expires_ms: token.expires_at.as_millisecond(),
+                });
+                let validation = Validation { at: asked, valid };
                 *lock(&slot.validation) = Some(validation.clone());
-                if validation.caller.is_some() {
+                if validation.valid.is_some() {
                     lock(&self.unknown).pop(&digest);
                     lock(&self.callers).put(digest, Arc::clone(&slot));
                 }
@@ -216,7 +232,8 @@ impl Keystone {
     /// Returns the caller unless the token has expired.
     fn valid(&self, validation: Validation) -> Option<Arc<Caller>> {
         let now = i64::try_from(self.wall.now_ms()).unwrap_or(i64::MAX);
-        validation.caller.filter(|(_, ends)| now < *ends).map(|(caller, _)| caller)
+        let token = validation.valid?;
+        (now < token.expires_ms).then_some(token.caller)
     }
 
     /// Validates a token with Keystone, unless the backoff is active.
@@ -237,9 +254,9 @@ impl Keystone {
             Ok(_) => *health = Health { backoff: None, answered: Some(Instant::now()) },
             // A later call succeeded, so this failure is outdated.
             Err(_) if health.answered.is_some_and(|at| at > began) => {}
-            Err(Unavailable(reason)) => {
-                tracing::warn!(%reason, "token validation failed");
-                health.backoff = Some((Instant::now() + BACKOFF, reason.clone()));
+            Err(cause) => {
+                tracing::warn!(reason = %cause.0, "token validation failed");
+                health.backoff = Some(Backoff { until: Instant::now() + BACKOFF, cause: cause.clone() });
             }
         }
         drop(health);
@@ -249,7 +266,7 @@ impl Keystone {
     /// Fails while the backoff is active.
     fn check_backoff(&self) -> Result<(), Unavailable> {
         match &lock(&self.health).backoff {
-            Some((until, reason)) if Instant::now() < *until => Err(Unavailable(reason.clone())),
+            Some(backoff) if Instant::now() < backoff.until => Err(backoff.cause.clone()),
             _ => Ok(()),
         }
     }

@@ -51,7 +51,8 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
     let takes_changes = is_changeable && cluster.permits(Need::Whole);
     let has_own_nodes =
         driver.is_some_and(|driver| driver.creates_servers() || driver.has_privileged_nodes(&cluster.coe));
-    let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(&*view, cluster.id)?).masters;
+    let groups = nodegroup::query::of_cluster(&*view, cluster.id)?;
+    let masters = nodegroup::query::counts(&groups).masters;
     let is_maintained = driver::maintains_clusters(call, &cluster.driver);
     let has_snapshots = is_maintained && call.app.settings.snapshots;
     Reply::json(&Features {

@@ -3,9 +3,9 @@
 
 use openstack_client::Target;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout_at;
 
 use super::{Lookups, Requester, Service};
 use crate::error::Error;
@@ -41,6 +41,142 @@ struct Choice {
     ram_mb: Option<u64>,
 }
 
+/// Where the resources of a kind are listed.
+struct Source {
+    service: Service,
+    path: String,
+    /// The key of the list in the response.
+    key: &'static str,
+}
+
+/// A listed resource of any kind.
+#[derive(Default)]
+struct Resource {
+    id: Option<String>,
+    name: Option<String>,
+    /// Whether nodes cannot use it.
+    is_unusable: bool,
+    /// The facts that help to choose.
+    facts: Vec<String>,
+    cores: Option<u64>,
+    ram_mb: Option<u64>,
+}
+
+#[derive(Deserialize)]
+struct Image {
+    id: Option<String>,
+    name: Option<String>,
+    status: Option<String>,
+    os_distro: Option<String>,
+    kube_version: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Flavor {
+    id: Option<String>,
+    name: Option<String>,
+    vcpus: Option<u64>,
+    ram: Option<u64>,
+    disk: Option<u64>,
+    #[serde(rename = "OS-FLV-DISABLED:disabled")]
+    disabled: Option<bool>,
+}
+
+#[derive(Deserialize)]
+struct KeypairRow {
+    keypair: Keypair,
+}
+
+#[derive(Deserialize)]
+struct Keypair {
+    name: Option<String>,
+}
+
+/// A network, or a subnet with its range.
+#[derive(Deserialize)]
+struct Network {
+    id: Option<String>,
+    name: Option<String>,
+    cidr: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Link {
+    rel: String,
+}
+
+impl From<Image> for Resource {
+    fn from(image: Image) -> Self {
+        let distro = non_empty(image.os_distro);
+        let is_active = non_empty(image.status).is_none_or(|status| status == "active");
+        Self {
+            is_unusable: distro.is_none() || !is_active,
+            facts: distro.into_iter().chain(non_empty(image.kube_version)).collect(),
+            ..Self::new(image.id, image.name)
+        }
+    }
+}
+
+impl From<Flavor> for Resource {
+    fn from(flavor: Flavor) -> Self {
+        let mut facts = Vec::new();
+        for (size, unit) in [(flavor.vcpus, "vCPU"), (flavor.ram, "MB RAM"), (flavor.disk, "GB disk")] {
+            if let Some(size) = size {
+                facts.push(format!("{size} {unit}"));
+            }
+        }
+        Self {
+            is_unusable: flavor.disabled == Some(true),
+            facts,
+            cores: flavor.vcpus,
+            ram_mb: flavor.ram,
+            ..Self::new(flavor.id, flavor.name)
+        }
+    }
+}
+
+impl From<KeypairRow> for Resource {
+    fn from(row: KeypairRow) -> Self {
+        Self::new(None, row.keypair.name)
+    }
+}
+
+impl From<Network> for Resource {
+    fn from(network: Network) -> Self {
+        Self { facts: Vec::from_iter(non_empty(network.cidr)), ..Self::new(network.id, network.name) }
+    }
+}
+
+impl Resource {
+    fn new(id: Option<String>, name: Option<String>) -> Self {
+        Self { id: non_empty(id), name: non_empty(name), ..Self::default() }
+    }
+
+    /// Returns `None` if nodes cannot use the resource, or if nothing tells it from the others in `all`.
+    fn choice(&self, all: &[Self]) -> Option<Choice> {
+        if self.is_unusable {
+            return None;
+        }
+        let is_unique = all.iter().filter(|other| other.name == self.name).count() == 1;
+        let mut facts = self.facts.clone();
+        let value = match &self.name {
+            Some(name) if is_unique => name,
+            Some(name) => {
+                facts.insert(0, name.clone());
+                self.id.as_ref()?
+            }
+            None => self.id.as_ref()?,
+        };
+        Some(Choice {
+            value: value.clone(),
+            id: self.id.clone(),
+            description: facts.join(", "),
+            cores: self.cores,
+            ram_mb: self.ram_mb,
+        })
+    }
+}
+
 impl Kind {
     pub(crate) fn named(name: &str) -> Option<Self> {
         Some(match name {
@@ -54,10 +190,9 @@ impl Kind {
         })
     }
 
-    /// Returns the service, the path, and the key of the list in the response.
-    fn source(self) -> (Service, String, &'static str) {
+    fn source(self) -> Source {
         let limit = ROWS_MAX + 1;
-        match self {
+        let (service, path, key) = match self {
             Self::Images => (Service::Glance, format!("/images?limit={limit}"), "images"),
             Self::Flavors => (Service::Nova, format!("/flavors/detail?limit={limit}"), "flavors"),
             // Nova's base microversion does not page them.
@@ -67,70 +202,37 @@ impl Kind {
             }
             Self::Networks => (Service::Neutron, format!("/networks?limit={limit}"), "networks"),
             Self::Subnets => (Service::Neutron, format!("/subnets?limit={limit}"), "subnets"),
-        }
-    }
-
-    /// Returns the facts that help to choose, or `None` for a resource that nodes cannot use.
-    fn facts(self, row: &Value) -> Option<Vec<String>> {
-        let texts = |keys: &[&str]| {
-            keys.iter().filter_map(|key| text(row, key)).map(str::to_owned).collect::<Vec<_>>()
         };
-        match self {
-            Self::Images => {
-                let is_usable = text(row, "os_distro").is_some()
-                    && text(row, "status").is_none_or(|status| status == "active");
-                is_usable.then(|| texts(&["os_distro", "kube_version"]))
-            }
-            Self::Flavors => (row["OS-FLV-DISABLED:disabled"] != true).then(|| {
-                let sizes = [("vcpus", "vCPU"), ("ram", "MB RAM"), ("disk", "GB disk")];
-                sizes
-                    .into_iter()
-                    .filter_map(|(key, unit)| Some(format!("{} {unit}", row[key].as_u64()?)))
-                    .collect()
-            }),
-            Self::Subnets => Some(texts(&["cidr"])),
-            Self::Keypairs | Self::ExternalNetworks | Self::Networks => Some(Vec::new()),
-        }
+        Source { service, path, key }
     }
 
-    fn choice(self, row: &Value, all: &[&Value]) -> Option<Choice> {
-        let id = text(row, "id");
-        let name = text(row, "name");
-        let mut facts = self.facts(row)?;
-        let is_unique = all.iter().filter(|other| text(other, "name") == name).count() == 1;
-        if let Some(name) = name.filter(|_| !is_unique) {
-            facts.insert(0, name.to_owned());
-        }
-        Some(Choice {
-            value: name.filter(|_| is_unique).or(id)?.to_owned(),
-            id: id.map(str::to_owned),
-            description: facts.join(", "),
-            cores: row["vcpus"].as_u64(),
-            ram_mb: row["ram"].as_u64(),
+    fn parse(self, row: &Value) -> Result<Resource, serde_json::Error> {
+        Ok(match self {
+            Self::Images => Image::deserialize(row)?.into(),
+            Self::Flavors => Flavor::deserialize(row)?.into(),
+            Self::Keypairs => KeypairRow::deserialize(row)?.into(),
+            Self::ExternalNetworks | Self::Networks | Self::Subnets => Network::deserialize(row)?.into(),
         })
     }
 
     fn read(self, body: &Value, key: &str) -> Option<Choices> {
-        let page = body[key].as_array()?;
-        let rows: Vec<&Value> = page
-            .iter()
-            .take(ROWS_MAX)
-            .map(|row| if self == Self::Keypairs { &row["keypair"] } else { row })
-            .collect();
-        let mut choices: Vec<Choice> = rows.iter().filter_map(|row| self.choice(row, &rows)).collect();
+        let page = body.get(key)?.as_array()?;
+        let resources: Vec<Resource> =
+            page.iter().take(ROWS_MAX).filter_map(|row| self.parse(row).ok()).collect();
+        let mut choices: Vec<Choice> =
+            resources.iter().filter_map(|resource| resource.choice(&resources)).collect();
         choices.sort_by(|one, other| {
             (one.cores, one.ram_mb, &one.value).cmp(&(other.cores, other.ram_mb, &other.value))
         });
         // A service may have a lower limit. Glance then sets `next`, and the others add a link.
-        let has_link = body[format!("{key}_links")]
-            .as_array()
-            .is_some_and(|links| links.iter().any(|link| link["rel"] == "next"));
-        Some(Choices { choices, is_truncated: page.len() > ROWS_MAX || has_link || body["next"].is_string() })
+        let links = Vec::<Link>::deserialize(&body[format!("{key}_links")]).unwrap_or_default();
+        let has_next = body["next"].is_string() || links.iter().any(|link| link.rel == "next");
+        Some(Choices { choices, is_truncated: page.len() > ROWS_MAX || has_next })
     }
 }
 
-fn text<'a>(row: &'a Value, key: &str) -> Option<&'a str> {
-    row[key].as_str().filter(|text| !text.is_empty())
+fn non_empty(text: Option<String>) -> Option<String> {
+    text.filter(|text| !text.is_empty())
 }
 
 impl Lookups {
@@ -138,12 +240,8 @@ impl Lookups {
     ///
     /// # Errors
     /// 502 if the service fails or refuses, and 503 if it is too slow.
-    pub(crate) async fn choices(
-        &self,
-        (token, request_id, deadline): Requester<'_>,
-        kind: Kind,
-    ) -> Result<Choices, Error> {
-        let (service, path, key) = kind.source();
+    pub(crate) async fn choices(&self, requester: Requester<'_>, kind: Kind) -> Result<Choices, Error> {
+        let Source { service, path, key } = kind.source();
         if !self.settings.services.contains(&service) {
             return Ok(Choices::default());
         }
@@ -152,9 +250,9 @@ impl Lookups {
             Service::Glance => Target::GLANCE,
             Service::Neutron => Target::NEUTRON,
         };
-        let until = deadline.min(Instant::now() + self.settings.wait);
+        let until = self.limit(requester);
         let _permit = self.permit(until).await?;
-        let session = self.session((token, request_id, deadline), until).await?;
+        let session = self.session(requester, until).await?;
         let failed = |reason: &str| Error::bad_gateway(format!("the {key} could not be listed: {reason}"));
         match timeout_at(until, session.get::<Value>(target, &path)).await {
             Ok(Ok(body)) => kind.read(&body, key).ok_or_else(|| failed("the response has no list")),

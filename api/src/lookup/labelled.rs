@@ -10,15 +10,16 @@ use super::{
 use crate::{error::Error, rest::call::Call};
 
 fn references(labels: &Labels, has_effect: impl Fn(&Label) -> bool) -> Vec<Reference<'_>> {
-    let list = |label: Label| label.list(labels).ok().filter(|_| has_effect(&label)).into_iter().flatten();
-    let one = |label: Label| label.given(labels).filter(|_| has_effect(&label));
-    let mut all = Vec::from_iter(
-        list(labels::AVAILABILITY_ZONES)
-            .chain(list(labels::CONTROL_PLANE_AVAILABILITY_ZONES))
-            .map(Reference::Zone),
-    );
-    all.extend(list(labels::extra_networks(labels)).map(Reference::ExtraNetwork));
-    all.extend(list(labels::EXTRA_SECURITY_GROUPS).map(Reference::SecurityGroup));
+    let list = |label: Label| match label.list(labels) {
+        Ok(names) if has_effect(&label) => names,
+        _ => Vec::new(),
+    };
+    let one = |label: Label| if has_effect(&label) { label.given(labels) } else { None };
+    let mut all = Vec::new();
+    all.extend(list(labels::AVAILABILITY_ZONES).into_iter().map(Reference::Zone));
+    all.extend(list(labels::CONTROL_PLANE_AVAILABILITY_ZONES).into_iter().map(Reference::Zone));
+    all.extend(list(labels::extra_networks(labels)).into_iter().map(Reference::ExtraNetwork));
+    all.extend(list(labels::EXTRA_SECURITY_GROUPS).into_iter().map(Reference::SecurityGroup));
     all.extend(one(labels::API_SERVER_FLOATING_IP).map(Reference::FreeFloatingIp));
     all.extend(one(labels::MASTER_LB_FLAVOR).map(Reference::BalancerFlavor));
     all
@@ -35,7 +36,7 @@ pub(crate) async fn in_labels(
     setting: fn(&'static str) -> Setting<'static>,
     (old, new): (&Labels, &Labels),
 ) -> Result<(), Error> {
-    let networks = resolve_added(call, candidate, setting, (old, new)).await?;
+    let networks = resolve_added(call, candidate, setting, old, new).await?;
     Box::pin(check_extra_networks(call, candidate, &networks)).await
 }
 
@@ -49,9 +50,8 @@ pub(crate) async fn in_new_cluster(
     candidate: Candidate<'_>,
     nodes: u32,
 ) -> Result<(), Error> {
-    let networks =
-        resolve_added(call, candidate, Setting::Label, (&Labels::new(), &candidate.subject.cluster.labels))
-            .await?;
+    let labels = &candidate.subject.cluster.labels;
+    let networks = resolve_added(call, candidate, Setting::Label, &Labels::new(), labels).await?;
     Box::pin(check_cloud(call, candidate, &networks, nodes)).await
 }
 
@@ -60,16 +60,21 @@ async fn resolve_added(
     call: &Call<'_>,
     candidate: Candidate<'_>,
     setting: fn(&'static str) -> Setting<'static>,
-    (old, new): (&Labels, &Labels),
+    old: &Labels,
+    new: &Labels,
 ) -> Result<Vec<ExtraNetwork>, Error> {
     let Some(lookups) = &call.app.settings.lookups else { return Ok(Vec::new()) };
-    let [known, mut added] = [old, new].map(|labels| {
-        references(labels, |label| labels::honours(candidate.driver, candidate.subject, setting(label.name)))
-    });
+    let has_effect =
+        |label: &Label| labels::honours(candidate.driver, candidate.subject, setting(label.name));
+    let known = references(old, has_effect);
+    let mut added = references(new, has_effect);
     added.retain(|reference| !known.contains(reference));
     let results = Box::pin(lookups.resolve(call.requester(), &added)).await?;
-    Ok(Vec::from_iter(added.iter().zip(results).filter_map(|(reference, resolved)| {
-        let Resolved::ExtraNetwork { id, private_to } = resolved else { return None };
-        Some(ExtraNetwork { ident: reference.ident().to_owned(), id, private_to })
-    })))
+    let mut networks = Vec::new();
+    for (reference, resolved) in added.iter().zip(results) {
+        if let Resolved::ExtraNetwork { id, private_to } = resolved {
+            networks.push(ExtraNetwork { ident: reference.ident().to_owned(), id, private_to });
+        }
+    }
+    Ok(networks)
 }

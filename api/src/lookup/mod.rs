@@ -25,6 +25,7 @@ mod cache;
 pub(crate) mod choices;
 mod classic;
 mod labelled;
+mod neutron;
 mod reference;
 mod spec;
 mod suitability;
@@ -53,8 +54,13 @@ use crate::error::Error;
 /// The most requests that may run lookups concurrently.
 const CONCURRENCY: usize = 32;
 
-/// The token, the ID and the deadline of a request.
-pub(crate) type Requester<'a> = (&'a Secret, &'a str, Instant);
+/// The request on whose behalf the cloud is asked.
+#[derive(Clone, Copy)]
+pub(crate) struct Requester<'a> {
+    pub(crate) token: &'a Secret,
+    pub(crate) request_id: &'a str,
+    pub(crate) deadline: Instant,
+}
 
 /// Lookup settings.
 #[derive(Clone, Debug)]
@@ -111,25 +117,27 @@ impl Lookups {
     /// A missing or forbidden resource takes precedence over an unavailable service (503).
     async fn resolve(
         &self,
-        (token, request_id, deadline): Requester<'_>,
+        requester: Requester<'_>,
         references: &[Reference<'_>],
     ) -> Result<Vec<Resolved>, Error> {
+        let token = requester.token;
         let known = || references.iter().map(|reference| self.known(token, reference)).collect::<Vec<_>>();
         let mut results = known();
         let Some((first, _)) = references.iter().zip(&results).find(|(_, resolved)| resolved.is_none())
         else {
             return Ok(results.into_iter().flatten().collect());
         };
-        let until = deadline.min(Instant::now() + self.settings.wait);
+        let until = self.limit(requester);
         let flight = self.cache.flight(token, first);
         let leading = flight.try_lock();
         if leading.is_err() {
             // Leave time to look up whatever the other request has not found by then.
-            drop(timeout_at(until.min(Instant::now() + self.settings.wait / 2), flight.lock()).await);
+            let patience = until.min(Instant::now() + self.settings.wait / 2);
+            drop(timeout_at(patience, flight.lock()).await);
             results = known();
         }
         let _permit = self.permit(until).await?;
-        let session = &self.session((token, request_id, deadline), until).await?;
+        let session = &self.session(requester, until).await?;
         let open = references.iter().zip(&mut results).filter(|(_, resolved)| resolved.is_none());
         let asked = open.map(|(reference, resolved)| async move {
             let found = reference.resolve(session, until).await?;
@@ -146,17 +154,19 @@ impl Lookups {
 
     /// Whether Keystone is known to forbid trusts to the caller's token. Older releases allow them to
     /// unrestricted application credentials, so Keystone is asked.
-    pub(crate) async fn trusts_are_forbidden(&self, (token, request_id, deadline): Requester<'_>) -> bool {
-        let until = deadline.min(Instant::now() + self.settings.wait);
+    pub(crate) async fn trusts_are_forbidden(&self, requester: Requester<'_>) -> bool {
+        let until = self.limit(requester);
         let Ok(_permit) = self.permit(until).await else { return false };
-        let Ok(described) = self.described(token, until).await else { return false };
-        let Some(restricted) =
-            described.application_credential.as_ref().map(|credential| credential.restricted)
-        else {
-            return false;
-        };
-        let session = self.own.with_guest_token(token.clone(), described).with_request_id(request_id);
-        restricted || timeout_at(until, trust::may_list(&session)).await == Ok(Ok(false))
+        let Ok(described) = self.described(requester.token, until).await else { return false };
+        let Some(credential) = &described.application_credential else { return false };
+        if credential.restricted {
+            return true;
+        }
+        let session = self
+            .own
+            .with_guest_token(requester.token.clone(), described)
+            .with_request_id(requester.request_id);
+        timeout_at(until, trust::may_list(&session)).await == Ok(Ok(false))
     }
 
     /// Deletes a user's application credential. Returns `None` unless it is known to be gone.
@@ -166,17 +176,21 @@ impl Lookups {
         user: &str,
         id: &str,
     ) -> Option<()> {
-        let until = requester.2.min(Instant::now() + self.settings.wait);
+        let until = self.limit(requester);
         let _permit = self.permit(until).await.ok()?;
         let session = self.session(requester, until).await.ok()?;
         timeout_at(until, keystone::delete_application_credential(&session, user, id)).await.ok()?.ok()
     }
 
-    async fn session(&self, (token, request_id, _): Requester<'_>, until: Instant) -> Result<Session, Error> {
-        Ok(self
-            .own
-            .with_guest_token(token.clone(), self.described(token, until).await?)
-            .with_request_id(request_id))
+    /// Returns the time by which a request's lookups must end.
+    fn limit(&self, requester: Requester<'_>) -> Instant {
+        requester.deadline.min(Instant::now() + self.settings.wait)
+    }
+
+    async fn session(&self, requester: Requester<'_>, until: Instant) -> Result<Session, Error> {
+        let described = self.described(requester.token, until).await?;
+        let session = self.own.with_guest_token(requester.token.clone(), described);
+        Ok(session.with_request_id(requester.request_id))
     }
 
     fn known(&self, token: &Secret, reference: &Reference<'_>) -> Option<Resolved> {
@@ -188,11 +202,10 @@ impl Lookups {
     }
 
     async fn permit(&self, until: Instant) -> Result<SemaphorePermit<'_>, Error> {
-        let permit = timeout_at(until, self.permits.acquire()).await;
-        permit
-            .ok()
-            .and_then(Result::ok)
-            .ok_or_else(|| Error::busy("too many concurrent OpenStack lookups; retry later"))
+        match timeout_at(until, self.permits.acquire()).await {
+            Ok(Ok(permit)) => Ok(permit),
+            _ => Err(Error::busy("too many concurrent OpenStack lookups; retry later")),
+        }
     }
 
     /// Returns a token's description with its service catalog. As for authentication, a cached one is used

@@ -2,9 +2,9 @@
 
 use model::{Class, cluster::skew::KubeVersion, lookup::Found};
 use openstack_client::{Collection, Session, glance, neutron, nova};
-use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
+use super::neutron::{BalancerFlavor, FloatingIp, Network, parse_all};
 use crate::{error::Error, rest::decode::fields::shortened};
 
 /// An OpenStack service to query.
@@ -61,7 +61,7 @@ pub(super) enum Resolved {
     /// An extra network, with its project unless it is shared.
     ExtraNetwork { id: String, private_to: Option<String> },
     /// A flavor with its root disk size in gigabytes, and its cores and megabytes of RAM.
-    Flavor { id: String, disk: u64, size: (u64, u64) },
+    Flavor { id: String, disk: u64, cores: u64, ram_mb: u64 },
 }
 
 impl Resolved {
@@ -141,15 +141,15 @@ impl Reference<'_> {
             Err(_) => return Err(Error::busy(format!("the {} could not be looked up in time", self.noun()))),
         };
         let missing = if matches!(self, Self::Keypair(_)) { Class::Missing } else { Class::Invalid };
-        found
+        let resolved = found
             .required(self.noun(), shortened(self.ident()))
-            .map_err(|refusal| Error::from(refusal).reclassify(Class::Missing, missing))?
-            .ok_or_else(|| {
-                Error::invalid(format!(
-                    "the image {} has no property os_distro; set it to the image's distribution in Glance",
-                    shortened(self.ident())
-                ))
-            })
+            .map_err(|refusal| Error::from(refusal).reclassify(Class::Missing, missing))?;
+        resolved.ok_or_else(|| {
+            Error::invalid(format!(
+                "the image {} has no property os_distro; set it to the image's distribution in Glance",
+                shortened(self.ident())
+            ))
+        })
     }
 
     /// Queries the service. A match is `None` if it is an image without `os_distro`.
@@ -163,34 +163,25 @@ impl Reference<'_> {
             Self::Keypair(name) => {
                 nova::has_keypair(session, name).await?.then_some(Some(Resolved::Exists)).into()
             }
-            Self::Flavor(ident) => nova::flavor(session, ident)
-                .await?
-                .map(|flavor| {
-                    Some(Resolved::Flavor {
-                        id: flavor.id,
-                        disk: flavor.disk,
-                        size: (flavor.vcpus, flavor.ram),
-                    })
-                })
-                .into(),
+            Self::Flavor(ident) => {
+                let Some(flavor) = nova::flavor(session, ident).await? else { return Ok(Found::Missing) };
+                Found::One(Some(Resolved::Flavor {
+                    id: flavor.id,
+                    disk: flavor.disk,
+                    cores: flavor.vcpus,
+                    ram_mb: flavor.ram,
+                }))
+            }
             Self::Image(ident) => {
-                let resolved = |image: glance::Image| {
-                    let kube_version = image.kube_version.as_deref().and_then(KubeVersion::parse);
-                    let has_keepalived = image.has_keepalived();
-                    image.os_distro.filter(|distro| !distro.is_empty()).map(|distro| Resolved::Image {
-                        id: image.id,
-                        distro,
-                        kube_version,
-                        has_keepalived,
-                    })
-                };
-                single(glance::images(session, ident).await?.into_iter().map(resolved))
+                let images = glance::images(session, ident).await?;
+                single(images.into_iter().map(image))
             }
             Self::ExternalNetwork(ident) => there(neutron::external_networks(session, ident).await?),
             Self::FixedNetwork(ident) => there(neutron::networks(session, ident).await?),
-            Self::ExtraNetwork(ident) => single(
-                Collection::NETWORKS.named(session, ident).await?.iter().filter_map(extra_network).map(Some),
-            ),
+            Self::ExtraNetwork(ident) => {
+                let found = Collection::NETWORKS.named(session, ident).await?;
+                single(parse_all(&found).into_iter().filter_map(extra_network).map(Some))
+            }
             Self::FixedSubnet(ident) => there(neutron::subnets(session, ident).await?),
             Self::Zone(name) => exists(nova::zones(session).await?.iter().filter(|zone| zone == name)),
             Self::SecurityGroup(ident) => {
@@ -198,12 +189,16 @@ impl Reference<'_> {
             }
             Self::FreeFloatingIp(address) => {
                 let found = Collection::FLOATING_IPS.with(session, "floating_ip_address", address).await?;
-                exists(found.iter().filter(|found| found["port_id"].is_null()))
+                let floating_ips: Vec<FloatingIp> = parse_all(&found);
+                exists(floating_ips.iter().filter(|floating_ip| floating_ip.port_id.is_none()))
             }
             Self::BalancerFlavor(ident) => match Collection::BALANCER_FLAVORS.named(session, ident).await {
                 // Octavia may demand a role that only the driver's user has.
                 Err(error) if error.status() == Some(403) => Found::One(Some(Resolved::Skipped)),
-                found => exists(found?.iter().filter(|found| found["enabled"] != false)),
+                found => {
+                    let flavors: Vec<BalancerFlavor> = parse_all(&found?);
+                    exists(flavors.iter().filter(|flavor| flavor.enabled != Some(false)))
+                }
             },
         })
     }
@@ -219,9 +214,17 @@ impl Reference<'_> {
     }
 }
 
-fn extra_network(found: &Value) -> Option<Resolved> {
-    let private_to = found["project_id"].as_str().filter(|_| found["shared"] == false).map(str::to_owned);
-    Some(Resolved::ExtraNetwork { id: found["id"].as_str()?.to_owned(), private_to })
+/// Returns `None` for an image without `os_distro`.
+fn image(image: glance::Image) -> Option<Resolved> {
+    let kube_version = image.kube_version.as_deref().and_then(KubeVersion::parse);
+    let has_keepalived = image.has_keepalived();
+    let distro = image.os_distro.filter(|distro| !distro.is_empty())?;
+    Some(Resolved::Image { id: image.id, distro, kube_version, has_keepalived })
+}
+
+fn extra_network(network: Network) -> Option<Resolved> {
+    let private_to = if network.is_private() { network.project_id } else { None };
+    Some(Resolved::ExtraNetwork { id: network.id?, private_to })
 }
 
 fn exists<T>(things: impl Iterator<Item = T>) -> Found<Option<Resolved>> {

@@ -44,12 +44,12 @@ impl Facts {
         }
     }
 
-    /// Collects the results. `flavors` are the names of the workers' and the masters' flavor, which may be
-    /// one reference.
+    /// Collects the results. The names of the workers' and the masters' flavor may be one reference.
     fn of(
         references: &[Reference<'_>],
         results: Vec<Resolved>,
-        flavors: (Option<&str>, Option<&str>),
+        flavor: Option<&str>,
+        master_flavor: Option<&str>,
     ) -> Self {
         let mut facts = Self::default();
         for (reference, resolved) in references.iter().zip(results) {
@@ -62,15 +62,16 @@ impl Facts {
                     facts.lacks_keepalived = !has_keepalived;
                 }
                 (Reference::FixedSubnet(_), Resolved::Network { range, .. }) => {
-                    (ids.fixed_subnet, facts.subnet) = (id, range)
+                    ids.fixed_subnet = id;
+                    facts.subnet = range;
                 }
                 (Reference::FixedNetwork(_), _) => ids.fixed_network = id,
                 (Reference::ExternalNetwork(_), _) => ids.external_network = id,
                 (Reference::Flavor(name), _) => {
-                    if flavors.0 == Some(name) {
+                    if flavor == Some(name) {
                         ids.flavor.clone_from(&id);
                     }
-                    if flavors.1 == Some(name) {
+                    if master_flavor == Some(name) {
                         ids.master_flavor = id;
                     }
                 }
@@ -115,8 +116,8 @@ pub(crate) async fn template(
             }
         }
     }
-    let said = before.is_some_and(|before| before.cluster_distro != spec.cluster_distro);
-    if distro.is_some() && !said {
+    let sets_distro = before.is_some_and(|before| before.cluster_distro != spec.cluster_distro);
+    if distro.is_some() && !sets_distro {
         spec.cluster_distro = distro;
     }
     Ok(())
@@ -139,16 +140,12 @@ pub(crate) async fn cluster(
         spec.keypair.as_deref().map(Reference::Keypair),
     ]);
     let results = lookups.resolve(call.requester(), &references).await?;
-    match references
-        .iter()
-        .zip(&results)
-        .find(|(_, resolved)| resolved.is_diskless() && root_volume(&spec.labels) == 0)
-    {
-        Some((flavor, _)) => Err(diskless(flavor.ident())),
-        None => {
-            Ok(Facts::of(&references, results, (spec.flavor_id.as_deref(), spec.master_flavor_id.as_deref())))
+    for (reference, resolved) in references.iter().zip(&results) {
+        if resolved.is_diskless() && root_volume(&spec.labels) == 0 {
+            return Err(diskless(reference.ident()));
         }
     }
+    Ok(Facts::of(&references, results, spec.flavor_id.as_deref(), spec.master_flavor_id.as_deref()))
 }
 
 /// Checks the flavor and image that a new node group sets explicitly.
@@ -161,10 +158,11 @@ pub(crate) async fn machines(
     let Some(lookups) = &call.app.settings.lookups else { return Ok(Facts::default()) };
     let references = unique([image.map(Reference::Image), flavor.map(Reference::Flavor)]);
     let results = lookups.resolve(call.requester(), &references).await?;
-    let bare = results.iter().any(Resolved::is_diskless) && root_volume(labels) == 0;
-    flavor
-        .filter(|_| bare)
-        .map_or_else(|| Ok(Facts::of(&references, results, (flavor, None))), |flavor| Err(diskless(flavor)))
+    let lacks_disk = results.iter().any(Resolved::is_diskless) && root_volume(labels) == 0;
+    if lacks_disk && let Some(flavor) = flavor {
+        return Err(diskless(flavor));
+    }
+    Ok(Facts::of(&references, results, flavor, None))
 }
 
 /// Returns the cores and the megabytes of RAM of a flavor, if the caller can see it.
@@ -174,7 +172,7 @@ pub(crate) async fn machines(
 pub(crate) async fn flavor_size(call: &Call<'_>, flavor: &str) -> Result<Option<(u64, u64)>, Error> {
     let Some(lookups) = &call.app.settings.lookups else { return Ok(None) };
     match lookups.resolve(call.requester(), &[Reference::Flavor(flavor)]).await.as_deref() {
-        Ok([Resolved::Flavor { size, .. }]) => Ok(Some(*size)),
+        Ok([Resolved::Flavor { cores, ram_mb, .. }]) => Ok(Some((*cores, *ram_mb))),
         Err(error) if !error.status().is_client_error() => Err(Error::busy(error.to_string())),
         _ => Ok(None),
     }
@@ -192,7 +190,8 @@ pub(crate) async fn version_in_use(call: &Call<'_>, image: &str) -> Result<Optio
     }
 }
 
-fn of_template(spec: &TemplateSpec, keypair: bool) -> Vec<Reference<'_>> {
+fn of_template(spec: &TemplateSpec, with_keypair: bool) -> Vec<Reference<'_>> {
+    let keypair = if with_keypair { spec.keypair_id.as_deref() } else { None };
     unique([
         Some(Reference::Image(&spec.image_id)),
         spec.flavor_id.as_deref().map(Reference::Flavor),
@@ -200,7 +199,7 @@ fn of_template(spec: &TemplateSpec, keypair: bool) -> Vec<Reference<'_>> {
         spec.external_network_id.as_deref().map(Reference::ExternalNetwork),
         spec.fixed_network.as_deref().map(Reference::FixedNetwork),
         spec.fixed_subnet.as_deref().map(Reference::FixedSubnet),
-        spec.keypair_id.as_deref().filter(|_| keypair).map(Reference::Keypair),
+        keypair.map(Reference::Keypair),
     ])
 }
 

@@ -3,8 +3,6 @@
 //! A read that fails or is slow refuses nothing, because the driver meets the same obstacle later and names
 //! it.
 
-use std::net::Ipv4Addr;
-
 use futures::{
     FutureExt as _,
     future::{BoxFuture, join_all},
@@ -19,13 +17,15 @@ use model::{
     network::{self, Cidr, ClusterRanges},
 };
 use openstack_client::{Collection, Session, Subnets, Target};
-use serde_json::Value;
 use tokio::{
     sync::{OnceCell, SemaphorePermit},
     time::{Instant, timeout_at},
 };
 
-use super::Service;
+use super::{
+    Service,
+    neutron::{self, BalancerProvider, FloatingIp, Network, Subnet, SubnetPool},
+};
 use crate::{
     error::Error,
     rest::{call::Call, decode::fields::shortened},
@@ -117,34 +117,18 @@ pub(super) async fn check_extra_networks(
     survey.verdict(survey.extra_networks(extra)).await
 }
 
-fn range_of(subnet: &Value) -> Option<Cidr> {
-    network::parse(subnet["cidr"].as_str()?)
-}
-
-/// Counts the addresses that Neutron hands out, free or not.
-fn pool_size(subnet: &Value) -> Option<u64> {
-    let number = |address: &Value| Some(u64::from(address.as_str()?.parse::<Ipv4Addr>().ok()?.to_bits()));
-    subnet["allocation_pools"]
-        .as_array()?
-        .iter()
-        .map(|pool| (number(&pool["end"])? + 1).checked_sub(number(&pool["start"])?))
-        .sum()
-}
-
 impl<'a> Survey<'a> {
     async fn begin(
         call: &'a Call<'_>,
         Candidate { project, subject, ids, ranges, .. }: Candidate<'a>,
     ) -> Result<Option<Self>, Error> {
-        let is_on = |settings: &super::Settings| {
-            settings.check_cloud && settings.services.contains(&Service::Neutron)
-        };
-        let Some(lookups) = call.app.settings.lookups.as_ref().filter(|lookups| is_on(&lookups.settings))
-        else {
+        let Some(lookups) = &call.app.settings.lookups else { return Ok(None) };
+        if !lookups.settings.check_cloud || !lookups.settings.services.contains(&Service::Neutron) {
             return Ok(None);
-        };
-        let until = Instant::now()
-            + lookups.settings.wait.min(call.deadline.saturating_duration_since(Instant::now()) / 2);
+        }
+        let now = Instant::now();
+        let remaining = call.deadline.saturating_duration_since(now);
+        let until = now + lookups.settings.wait.min(remaining / 2);
         let permit = lookups.permit(until).await?;
         let session = lookups.session(call.requester(), until).await?;
         // This catalog does not describe the driver's cloud.
@@ -167,24 +151,29 @@ impl<'a> Survey<'a> {
     }
 
     async fn verdict(&self, checks: Vec<BoxFuture<'_, Option<String>>>) -> Result<(), Error> {
-        let obstacles =
-            join_all(Vec::from_iter(checks.into_iter().map(|check| timeout_at(self.until, check)))).await;
-        obstacles
-            .into_iter()
-            .flatten()
-            .flatten()
-            .next()
-            .map_or(Ok(()), |obstacle| Err(Error::invalid(obstacle)))
+        let mut limited = Vec::new();
+        for check in checks {
+            limited.push(timeout_at(self.until, check));
+        }
+        for result in join_all(limited).await {
+            if let Ok(Some(obstacle)) = result {
+                return Err(Error::invalid(obstacle));
+            }
+        }
+        Ok(())
     }
 
     fn label(&self, label: Label) -> Option<&str> {
-        label.given(&self.subject.cluster.labels).filter(|_| label.applies(self.subject))
+        if !label.applies(self.subject) {
+            return None;
+        }
+        label.given(&self.subject.cluster.labels)
     }
 
     /// The driver `openstack` always works in the cluster's project. `tenant_projects` is a setting of
     /// `heat`, which gets no survey.
-    fn owns(&self, resource: &Value) -> Option<bool> {
-        Some(resource["project_id"].as_str()? == self.project)
+    fn is_own(&self, project_id: &str) -> bool {
+        project_id == self.project
     }
 
     async fn subnets(&self) -> Option<&Subnets> {
@@ -192,13 +181,17 @@ impl<'a> Survey<'a> {
         self.subnets.get_or_init(|| Subnets::of(&self.session, network).map(Result::ok)).await.as_ref()
     }
 
-    async fn fixed_subnet(&self) -> Option<Result<&Value, String>> {
-        Some(self.subnets().await?.only_ipv4(self.ids.fixed_subnet.as_deref()))
+    async fn fixed_subnet(&self) -> Option<Result<Subnet, String>> {
+        let subnets = self.subnets().await?;
+        match subnets.only_ipv4(self.ids.fixed_subnet.as_deref()) {
+            Ok(subnet) => neutron::parse(subnet).map(Ok),
+            Err(obstacle) => Some(Err(obstacle)),
+        }
     }
 
     async fn range_of_nodes(&self) -> Option<Cidr> {
         match self.subject.cluster.fixed_network {
-            Some(_) => range_of(self.fixed_subnet().await?.ok()?),
+            Some(_) => self.fixed_subnet().await?.ok()?.ipv4_range(),
             None => labels::FIXED_SUBNET_CIDR.cidr(&self.subject.cluster.labels).ok(),
         }
     }
@@ -207,34 +200,38 @@ impl<'a> Survey<'a> {
         let cluster = self.subject.cluster;
         let range = self.range_of_nodes().await?;
         let size = match cluster.fixed_network {
-            Some(_) => pool_size(self.fixed_subnet().await?.ok()?)?,
+            Some(_) => self.fixed_subnet().await?.ok()?.pool_size()?,
             // Without those of the network, the broadcast, the router and DHCP.
             None => (1_u64 << (32 - range.prefix_len())).saturating_sub(4),
         };
         // A chosen address may lie outside the pools.
-        let needed = u64::from(nodes)
-            + u64::from(cluster.master_lb_enabled && self.label(API_SERVER_FIXED_IP).is_none());
-        (size < needed).then(|| {
-            format!("the nodes' subnet {range} has {size} of the {needed} addresses that the cluster needs")
-        })
+        let balancer_needs_one = cluster.master_lb_enabled && self.label(API_SERVER_FIXED_IP).is_none();
+        let needed = u64::from(nodes) + u64::from(balancer_needs_one);
+        if size >= needed {
+            return None;
+        }
+        Some(format!("the nodes' subnet {range} has {size} of the {needed} addresses that the cluster needs"))
     }
 
     async fn subnet(&self) -> Option<String> {
-        let (cluster, subnet) = match self.fixed_subnet().await? {
-            Ok(subnet) => (self.subject.cluster, subnet),
+        let cluster = self.subject.cluster;
+        let subnet = match self.fixed_subnet().await? {
+            Ok(subnet) => subnet,
             Err(obstacle) => return Some(obstacle),
         };
-        if let Err(overlap) = self.ranges?.check_subnet(range_of(subnet)?) {
+        if let Err(overlap) = self.ranges?.check_subnet(subnet.ipv4_range()?) {
             return Some(overlap);
         }
         let for_api = self.label(API_SERVER_FLOATING_IP).is_some()
             || labels::MASTER_LB_FLOATING_IP_ENABLED.is_on(&cluster.labels);
+        let needs_router = cluster.floating_ip_enabled || (cluster.master_lb_enabled && for_api);
         // Only the owner sees all ports.
-        if !((cluster.floating_ip_enabled || (cluster.master_lb_enabled && for_api)) && self.owns(subnet)?) {
+        if !needs_router || !self.is_own(subnet.project_id.as_ref()?) {
             return None;
         }
+        let network = subnet.network_id.as_deref()?;
         for owner in ROUTER_PORTS {
-            let query = [("network_id", subnet["network_id"].as_str()?), ("device_owner", owner)];
+            let query = [("network_id", network), ("device_owner", owner)];
             if !Collection::PORTS.list(&self.session, &query).await.ok()?.is_empty() {
                 return None;
             }
@@ -254,38 +251,36 @@ impl<'a> Survey<'a> {
             ));
         }
         let own = [self.range_of_nodes().await, Some(self.ranges?.pods.1), Some(self.ranges?.services.1)];
-        Subnets::of(&self.session, &extra.id).await.ok()?.ipv4().filter_map(range_of).find_map(|range| {
-            let taken = own.into_iter().flatten().find(|own| network::overlap(*own, range))?;
-            Some(format!(
-                "the subnet {range} of the extra network {name} overlaps the cluster's range {taken}"
-            ))
-        })
+        let subnets = Subnets::of(&self.session, &extra.id).await.ok()?;
+        for subnet in subnets.ipv4().filter_map(neutron::parse::<Subnet>) {
+            let Some(range) = subnet.ipv4_range() else { continue };
+            let taken = own.into_iter().flatten().find(|own| network::overlap(*own, range));
+            if let Some(taken) = taken {
+                return Some(format!(
+                    "the subnet {range} of the extra network {name} overlaps the cluster's range {taken}"
+                ));
+            }
+        }
+        None
     }
 
     async fn pool(&self, ident: &str) -> Option<String> {
         let found = Collection::SUBNET_POOLS.named(&self.session, ident).await.ok()?;
-        // Neutron sends these numbers as text.
-        let length = |value: &Value| value.as_u64().or_else(|| value.as_str()?.parse().ok()).unwrap_or(64);
-        let fits = |pool: &Value| {
-            pool["ip_version"] == 6
-                && (length(&pool["min_prefixlen"])..=length(&pool["max_prefixlen"])).contains(&64)
-        };
-        let Some(pool) = found.first().filter(|pool| found.len() == 1 && fits(pool)) else {
-            return Some(
-                FIXED_SUBNET_IPV6_POOL
-                    .invalid("the name or ID of one IPv6 subnet pool that gives a /64")
-                    .to_string(),
-            );
-        };
-        pool["prefixes"].as_array()?.iter().find_map(|range| self.ipv6_overlap(range))
+        let pools: Vec<SubnetPool> = neutron::parse_all(&found);
+        match pools.as_slice() {
+            [pool] if pool.gives_ipv6(64) => {
+                pool.prefixes.as_ref()?.iter().find_map(|range| self.ipv6_overlap(range))
+            }
+            _ => {
+                let wanted = "the name or ID of one IPv6 subnet pool that gives a /64";
+                Some(FIXED_SUBNET_IPV6_POOL.invalid(wanted).to_string())
+            }
+        }
     }
 
-    fn ipv6_overlap(&self, range: &Value) -> Option<String> {
-        Some(
-            labels::check_ipv6_ranges(&self.subject.cluster.labels, range.as_str()?.parse().ok())
-                .err()?
-                .to_string(),
-        )
+    fn ipv6_overlap(&self, range: &str) -> Option<String> {
+        let overlap = labels::check_ipv6_ranges(&self.subject.cluster.labels, range.parse().ok()).err()?;
+        Some(overlap.to_string())
     }
 
     async fn octavia(&self) -> Option<String> {
@@ -301,47 +296,61 @@ impl<'a> Survey<'a> {
         }
         let wanted = self.label(OCTAVIA_PROVIDER)?;
         let listed = Collection::PROVIDERS.list(&self.session, &[]).await.ok()?;
-        let names = Vec::from_iter(listed.iter().filter_map(|provider| provider["name"].as_str()));
-        (!names.is_empty() && !names.contains(&wanted)).then(|| {
-            OCTAVIA_PROVIDER.invalid(format_args!("one of this cloud's: {}", names.join(", "))).to_string()
-        })
+        let providers: Vec<BalancerProvider> = neutron::parse_all(&listed);
+        let names: Vec<&str> = providers.iter().filter_map(|provider| provider.name.as_deref()).collect();
+        if names.is_empty() || names.contains(&wanted) {
+            return None;
+        }
+        Some(OCTAVIA_PROVIDER.invalid(format_args!("one of this cloud's: {}", names.join(", "))).to_string())
+    }
+
+    /// Returns the name of the first setting that gives the nodes a volume.
+    fn volume_setting(&self) -> Option<&'static str> {
+        let Subject { cluster, template } = self.subject;
+        for label in [labels::BOOT_VOLUME_SIZE, labels::ETCD_VOLUME_SIZE] {
+            if label.number(&cluster.labels).is_ok_and(|size| size > 0) {
+                return Some(label.name);
+            }
+        }
+        let has_docker_volume =
+            template.server_type != "bm" && cluster.docker_volume_size.is_some_and(|size| size > 0);
+        has_docker_volume.then_some("docker_volume_size")
     }
 
     async fn cinder(&self) -> Option<String> {
-        let Subject { cluster, template } = self.subject;
-        let sizes = [labels::BOOT_VOLUME_SIZE, labels::ETCD_VOLUME_SIZE]
-            .map(|label| (label.name, label.number(&cluster.labels).ok()));
-        let of_docker =
-            ("docker_volume_size", cluster.docker_volume_size.filter(|_| template.server_type != "bm"));
-        let (name, _) =
-            sizes.into_iter().chain([of_docker]).find(|(_, size)| size.is_some_and(|size| size > 0))?;
-        self.session
-            .lacks(Target::CINDER)
-            .await
-            .then(|| format!("{name} needs Cinder, which this cloud lacks"))
+        let name = self.volume_setting()?;
+        if !self.session.lacks(Target::CINDER).await {
+            return None;
+        }
+        Some(format!("{name} needs Cinder, which this cloud lacks"))
     }
 
     /// Neutron's default policy leaves some fields of a port to the network's owner.
     async fn network(&self) -> Option<String> {
-        let id = self.ids.fixed_network.as_ref().filter(|_| self.has_default_policy)?;
-        let network = Collection::NETWORKS.show(&self.session, id, "").await.ok()??;
-        let is_own = self.owns(&network)?;
+        if !self.has_default_policy {
+            return None;
+        }
+        let id = self.ids.fixed_network.as_ref()?;
+        let found = Collection::NETWORKS.show(&self.session, id, "").await.ok()??;
+        let network: Network = neutron::parse(&found)?;
+        if self.is_own(network.project_id.as_ref()?) {
+            return None;
+        }
         let uses_keepalived = labels::uses_keepalived(self.subject.cluster);
-        let problem = match (
-            network["port_security_enabled"] != false,
-            PORT_SECURITY.is_on(&self.subject.cluster.labels),
-        ) {
-            _ if is_own => return None,
-            _ if network["shared"] == false => "is not shared",
-            (false, true) => "has no port security; set the label port_security=false",
-            (true, false) => "only that project can turn port security off; remove the label port_security",
-            (true, true) if uses_keepalived => {
-                "only that project can set the allowed address pairs that keepalived needs"
-            }
-            _ if uses_keepalived && self.label(API_SERVER_FIXED_IP).is_some() => {
-                "only that project can choose a port's address; remove the label api_server_fixed_ip"
-            }
-            _ => return None,
+        let has_security = network.has_port_security();
+        let wants_security = PORT_SECURITY.is_on(&self.subject.cluster.labels);
+        let problem = if network.is_private() {
+            "is not shared"
+        } else if wants_security && !has_security {
+            "has no port security; set the label port_security=false"
+        } else if has_security && !wants_security {
+            "only that project can turn port security off; remove the label port_security"
+        } else if uses_keepalived && has_security {
+            "only that project can set the allowed address pairs that keepalived needs"
+        } else if uses_keepalived && self.label(API_SERVER_FIXED_IP).is_some() {
+            "only that project can choose a port's address; remove the label api_server_fixed_ip"
+        } else {
+            return None;
         };
         Some(format!("fixed_network belongs to another project, and {problem} ({POLICY_REMEDY})"))
     }
@@ -351,31 +360,42 @@ impl<'a> Survey<'a> {
         let network = self.ids.fixed_network.as_deref()?;
         let subnet = self.fixed_subnet().await?.ok()?;
         let query = [("network_id", network), ("fixed_ips", &format!("ip_address={address}"))];
-        let is_taken = subnet["gateway_ip"] == address
+        let is_taken = subnet.gateway_ip.as_deref() == Some(address)
             || !Collection::PORTS.list(&self.session, &query).await.ok()?.is_empty();
-        is_taken.then(|| {
-            API_SERVER_FIXED_IP.invalid(format_args!("a free address, but {address} is in use")).to_string()
-        })
+        if !is_taken {
+            return None;
+        }
+        Some(API_SERVER_FIXED_IP.invalid(format_args!("a free address, but {address} is in use")).to_string())
     }
 
     async fn floating_ip(&self) -> Option<String> {
+        let cluster = self.subject.cluster;
         // The user's own router may lead to any external network.
-        let uses_external =
-            self.subject.cluster.fixed_network.is_none() || self.subject.cluster.floating_ip_enabled;
+        if cluster.fixed_network.is_some() && !cluster.floating_ip_enabled {
+            return None;
+        }
         let address = self.label(API_SERVER_FLOATING_IP)?;
-        let external = self.ids.external_network.as_ref().filter(|_| uses_external)?;
+        let external = self.ids.external_network.as_ref()?;
         let found =
             Collection::FLOATING_IPS.with(&self.session, "floating_ip_address", address).await.ok()?;
-        (found.first()?["floating_network_id"].as_str()? != external).then(|| {
-            API_SERVER_FLOATING_IP.invalid("an address of the template's external network").to_string()
-        })
+        let floating_ip: FloatingIp = neutron::parse(found.first()?)?;
+        if floating_ip.floating_network_id? == *external {
+            return None;
+        }
+        Some(API_SERVER_FLOATING_IP.invalid("an address of the template's external network").to_string())
     }
 
     async fn ipv6(&self) -> Option<String> {
         if let Some(pool) = self.label(FIXED_SUBNET_IPV6_POOL) {
             return self.pool(pool).await;
         }
-        let subnets = self.subnets().await.filter(|_| labels::is_dual_stack(self.subject.cluster))?;
-        subnets.only_ipv6().map_or_else(Some, |subnet| self.ipv6_overlap(&subnet["cidr"]))
+        if !labels::is_dual_stack(self.subject.cluster) {
+            return None;
+        }
+        let subnet: Subnet = match self.subnets().await?.only_ipv6() {
+            Ok(subnet) => neutron::parse(subnet)?,
+            Err(obstacle) => return Some(obstacle),
+        };
+        self.ipv6_overlap(&subnet.cidr?)
     }
 }

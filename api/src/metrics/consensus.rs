@@ -70,7 +70,10 @@ fn gauges(out: &mut Families<'_>, status: &Status) -> fmt::Result {
         ("raft_proposals_inflight_bytes", "Total size of the in-flight writes.", size(status.pending_bytes)),
         ("raft_incarnation", "Number of times this member has started.", status.incarnation),
     ];
-    gauges.into_iter().try_for_each(|(name, help, value)| out.gauge(Both(name), help, value))
+    for (name, help, value) in gauges {
+        out.gauge(Both(name), help, value)?;
+    }
+    Ok(())
 }
 
 fn counters(out: &mut Families<'_>, status: &Status) -> fmt::Result {
@@ -83,7 +86,10 @@ fn counters(out: &mut Families<'_>, status: &Status) -> fmt::Result {
         (Both("raft_reads"), "Linearizable reads served.", counters.reads),
         (Renamed("raft_proposals_resent", "raft_resent"), "Commands proposed again.", counters.resent),
     ];
-    counters.into_iter().try_for_each(|(name, help, value)| out.counter(name, help, value))
+    for (name, help, value) in counters {
+        out.counter(name, help, value)?;
+    }
+    Ok(())
 }
 
 fn durations(out: &mut Families<'_>, status: &Status) -> fmt::Result {

@@ -76,7 +76,11 @@ impl Families<'_> {
         kind: MetricType,
         write: impl Fn(&mut MetricEncoder<'_>) -> fmt::Result,
     ) -> fmt::Result {
-        name.all().try_for_each(|name| write(&mut self.0.encode_descriptor(&name, help, None, kind)?))
+        for name in name.all() {
+            let mut family = self.0.encode_descriptor(&name, help, None, kind)?;
+            write(&mut family)?;
+        }
+        Ok(())
     }
 
     /// Writes a counter without labels.
@@ -100,9 +104,10 @@ impl Families<'_> {
     ) -> fmt::Result {
         let samples: Vec<_> = samples.into_iter().collect();
         self.family(name, help, MetricType::Counter, |family| {
-            samples.iter().try_for_each(|(labels, value)| {
-                family.encode_family(labels)?.encode_counter::<NoLabelSet, _, u64>(value, None)
-            })
+            for (labels, value) in &samples {
+                family.encode_family(labels)?.encode_counter::<NoLabelSet, _, u64>(value, None)?;
+            }
+            Ok(())
         })
     }
 
@@ -115,7 +120,10 @@ impl Families<'_> {
     ) -> fmt::Result {
         let samples: Vec<_> = samples.into_iter().collect();
         self.family(name, help, MetricType::Gauge, |family| {
-            samples.iter().try_for_each(|(labels, value)| family.encode_family(labels)?.encode_gauge(value))
+            for (labels, value) in &samples {
+                family.encode_family(labels)?.encode_gauge(value)?;
+            }
+            Ok(())
         })
     }
 }

@@ -37,15 +37,10 @@ fn to_prometheus(openmetrics: &str) -> String {
             text.push_str(line);
             continue;
         };
-        if let [keyword @ ("HELP" | "TYPE"), name, rest] = comment.splitn(3, ' ').collect::<Vec<_>>()[..] {
-            text.extend([
-                "# ",
-                keyword,
-                " ",
-                name,
-                if counters.contains(name) { "_total " } else { " " },
-                rest,
-            ]);
+        let words: Vec<&str> = comment.splitn(3, ' ').collect();
+        if let [keyword @ ("HELP" | "TYPE"), name, rest] = words[..] {
+            let suffix = if counters.contains(name) { "_total" } else { "" };
+            text.extend(["# ", keyword, " ", name, suffix, " ", rest]);
         }
     }
     text

@@ -41,7 +41,7 @@ pub(super) fn operation(route: &Route, routes: &[Route], generator: &mut SchemaG
         operation.insert("requestBody".to_owned(), body);
     }
     operation.insert("responses".to_owned(), responses(route, routes, generator));
-    if matches!(route.form, Form::Public | Form::PublicVersioned) {
+    if route.is_public() {
         operation.insert("security".to_owned(), json!([]));
     }
     Value::Object(operation)
@@ -190,8 +190,11 @@ fn field(note: &Note) -> Value {
         Kind::Integer { min, max } => json!({ "type": kind("integer"), "minimum": min, "maximum": max }),
         Kind::Boolean => json!({ "type": kind("boolean") }),
         Kind::Choice(words) => {
-            let all = words.iter().map(|word| json!(word)).chain((!note.mandatory).then_some(Value::Null));
-            json!({ "enum": all.collect::<Vec<_>>() })
+            let mut all: Vec<Value> = words.iter().map(|word| json!(word)).collect();
+            if !note.mandatory {
+                all.push(Value::Null);
+            }
+            json!({ "enum": all })
         }
         Kind::Dictionary => {
             json!({
@@ -227,8 +230,8 @@ fn responses(route: &Route, routes: &[Route], generator: &mut SchemaGenerator) -
     }
     let links = links(route, routes);
     for status in ["201", "202"] {
-        if let Some(response) =
-            responses.get_mut(status).filter(|_| !links.is_empty()).and_then(Value::as_object_mut)
+        if !links.is_empty()
+            && let Some(Value::Object(response)) = responses.get_mut(status)
         {
             response.insert("links".to_owned(), Value::Object(links.clone()));
         }
@@ -249,7 +252,9 @@ fn response(alternatives: &[Declared], generator: &mut SchemaGenerator) -> Value
         match alternative.content {
             Content::None => {}
             Content::Json(schema) => schemas.push(schema(generator)),
-            Content::Raw(media_type) => content.extend([(media_type.to_owned(), json!({}))]),
+            Content::Raw(media_type) => {
+                content.insert(media_type.to_owned(), json!({}));
+            }
         }
     }
     let schema = match schemas.as_slice() {
@@ -257,7 +262,9 @@ fn response(alternatives: &[Declared], generator: &mut SchemaGenerator) -> Value
         [only] => Some(json!(only)),
         several => Some(json!({ "anyOf": several })),
     };
-    content.extend(schema.map(|schema| ("application/json".to_owned(), json!({ "schema": schema }))));
+    if let Some(schema) = schema {
+        content.insert("application/json".to_owned(), json!({ "schema": schema }));
+    }
     if content.is_empty() {
         return json!({ "description": "Success, without a body." });
     }
@@ -272,7 +279,8 @@ fn links(route: &Route, routes: &[Route]) -> Map<String, Value> {
     }
     let below = format!("{}/{{", route.path);
     for other in routes.iter().filter(|other| other.path.starts_with(&below)) {
-        let (Some(first), None) = (names(other.path).next(), names(other.path).nth(1)) else { continue };
+        let parameters: Vec<&str> = names(other.path).collect();
+        let [first] = parameters[..] else { continue };
         // Certificates are addressed by cluster and quotas by project, so their responses have no uuid to
         // follow.
         if route.path.ends_with(&format!("{first}s")) {

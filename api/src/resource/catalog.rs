@@ -59,9 +59,10 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Catalog>, Error> {
     let view = call.read().await?.view;
     let mut catalog = Vec::new();
     for entry in catalog::entries(&*view)? {
-        let visible = template::query::by_id(&*view, entry.template)?
-            .filter(|template| template::query::visible(template, scope));
-        catalog.extend(visible.map(|template| response(template, &entry)));
+        let Some(template) = template::query::by_id(&*view, entry.template)? else { continue };
+        if template::query::visible(&template, scope) {
+            catalog.push(response(template, &entry));
+        }
     }
     Reply::json(&Catalog { catalog })
 }
@@ -70,10 +71,8 @@ fn read(fields: &mut Fields) -> (Support, Option<String>) {
     let is_present = fields.has("state");
     let state = fields.choice("state", &STATES.map(Support::word));
     let state = fields.mandatory("state", state, is_present);
-    (
-        STATES.into_iter().find(|known| known.word() == state).unwrap_or_default(),
-        fields.optional_text("successor"),
-    )
+    let support = STATES.into_iter().find(|known| known.word() == state).unwrap_or_default();
+    (support, fields.optional_text("successor"))
 }
 
 /// Declares the request body for the OpenAPI document.
@@ -90,11 +89,13 @@ pub(crate) async fn set(call: &Call<'_>) -> Result<Reply<EntryResponse>, Error> 
     let view = call.read_newest().await?.view;
     let template = find(call, &*view, call.param(0))?;
     let support = support.into();
-    let successor =
-        successor.map(|name| find(call, &*view, &name)).transpose()?.map(|successor| successor.id);
+    let successor = match successor {
+        Some(name) => Some(find(call, &*view, &name)?.id),
+        None => None,
+    };
     drop(view);
     let applied =
         call.write(Command::CatalogSet(CatalogSet { template: template.id, support, successor })).await?;
-    Ok(Reply::json(&response(template, &CatalogEntry { support, successor, ..CatalogEntry::default() }))?
-        .replayed(applied.replayed))
+    let entry = CatalogEntry { support, successor, ..CatalogEntry::default() };
+    Ok(Reply::json(&response(template, &entry))?.replayed(applied.replayed))
 }

@@ -81,9 +81,9 @@ pub(super) async fn once<F: Future<Output = Result<Imported, Error>>>(
     call: &Call<'_>,
     attempt: impl Fn() -> F,
 ) -> Result<Reply<Imported>, Error> {
-    match attempt().await {
+    let imported = match attempt().await {
         Err(error) if error.is(Class::Conflict) => attempt().await?,
         result => result?,
-    }
-    .reply(call)
+    };
+    imported.reply(call)
 }

@@ -69,21 +69,26 @@ impl From<Snapshot> for SnapshotResponse {
 
 /// Returns the snapshot with this ID, or 404.
 pub(crate) fn find(view: &dyn View, cluster: &Cluster, id: &str) -> Result<Snapshot, Error> {
-    let found = id.parse().ok().map(|id| snapshot::by_id(view, cluster.id, id)).transpose()?.flatten();
+    let found = match id.parse() {
+        Ok(id) => snapshot::by_id(view, cluster.id, id)?,
+        Err(_) => None,
+    };
     found.ok_or_else(|| Error::missing(format!("snapshot {} could not be found", shortened(id))))
 }
 
 fn cluster(call: &Call<'_>, view: &dyn View, rule: &str) -> Result<Cluster, Error> {
     let cluster =
         require_one(query::find(view, ident(call.param(0)), call.own_scope())?, "cluster", call.param(0))?;
-    call.allow_cluster(rule, &cluster).map(|()| cluster)
+    call.allow_cluster(rule, &cluster)?;
+    Ok(cluster)
 }
 
 /// `GET /v1/clusters/{cluster}/snapshots`
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Snapshots>, Error> {
     call.allow_any("snapshot:get")?;
     let view = call.read().await?.view;
-    let snapshots = snapshot::of_cluster(&*view, cluster(call, &*view, "snapshot:get")?.id)?;
+    let cluster = cluster(call, &*view, "snapshot:get")?;
+    let snapshots = snapshot::of_cluster(&*view, cluster.id)?;
     Reply::json(&Snapshots { snapshots: snapshots.into_iter().map(SnapshotResponse::from).collect() })
 }
 
@@ -91,7 +96,9 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Snapshots>, Error> {
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<SnapshotResponse>, Error> {
     call.allow_any("snapshot:get")?;
     let view = call.read().await?.view;
-    Reply::json(&find(&*view, &cluster(call, &*view, "snapshot:get")?, call.param(1))?.into())
+    let cluster = cluster(call, &*view, "snapshot:get")?;
+    let snapshot = find(&*view, &cluster, call.param(1))?;
+    Reply::json(&snapshot.into())
 }
 
 /// `POST /v1/clusters/{cluster}/snapshots`
@@ -99,8 +106,8 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Accepted, Error> {
     call.allow_any("snapshot:create")?;
     call.no_body()?;
     let cluster = cluster(call, &*call.read_newest().await?.view, "snapshot:create")?;
-    driver::require_maintenance(call, &cluster.driver, "take snapshots")
-        .and_then(|()| admission::require_snapshot_store(call))?;
+    driver::require_maintenance(call, &cluster.driver, "take snapshots")?;
+    admission::require_snapshot_store(call)?;
     let command = SnapshotCreate {
         cluster: cluster.id,
         snapshot: SnapshotId::new(call.uuid()),
@@ -117,10 +124,10 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<NoContent, Error> {
     if let Some(applied) = call.prior_outcome(&reading)? {
         return Ok(Reply::nothing().replayed(applied.replayed));
     }
-    let snapshot = find(&*reading.view, &cluster(call, &*reading.view, "snapshot:delete")?, call.param(1))?;
+    let cluster = cluster(call, &*reading.view, "snapshot:delete")?;
+    let snapshot = find(&*reading.view, &cluster, call.param(1))?;
     drop(reading);
-    let applied = call
-        .write(Command::SnapshotDelete(SnapshotDelete { cluster: snapshot.cluster, snapshot: snapshot.id }))
-        .await?;
+    let command = SnapshotDelete { cluster: snapshot.cluster, snapshot: snapshot.id };
+    let applied = call.write(Command::SnapshotDelete(command)).await?;
     Ok(Reply::nothing().replayed(applied.replayed))
 }

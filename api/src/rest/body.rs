@@ -39,7 +39,8 @@ pub(crate) async fn receive(
     }
     let reading = async {
         if parts.method == Method::GET || parts.method == Method::HEAD {
-            return require_empty(body).await.map(|()| Vec::new());
+            require_empty(body).await?;
+            return Ok(Vec::new());
         }
         collect(body, announced, limit, memory).await
     };
@@ -93,11 +94,8 @@ async fn next(body: &mut Body) -> Result<Option<Bytes>, Error> {
 
 /// Checks the encoding and the type of a body. Returns false for one that is to be ignored.
 fn is_usable(parts: &Parts, form: Form) -> Result<bool, Error> {
-    if parts
-        .headers
-        .get(header::CONTENT_ENCODING)
-        .is_some_and(|encoding| !encoding.as_bytes().eq_ignore_ascii_case(b"identity"))
-    {
+    let encoding = parts.headers.get(header::CONTENT_ENCODING);
+    if encoding.is_some_and(|encoding| !encoding.as_bytes().eq_ignore_ascii_case(b"identity")) {
         return Err(Error::media_type("Content-Encoding is not supported; send the body uncompressed"));
     }
     match content_type(&parts.headers) {

@@ -103,6 +103,17 @@ pub(crate) struct Call<'a> {
     pub(crate) seen: &'a ReadStamp,
 }
 
+/// The object on which a rule of the policy is checked.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PolicyObject<'a> {
+    pub(crate) project_id: &'a str,
+    /// The creator; empty if unknown.
+    pub(crate) user_id: &'a str,
+    pub(crate) id: Uuid,
+    /// Empty if it has none.
+    pub(crate) name: &'a str,
+}
+
 /// A command that was applied successfully.
 #[derive(Debug)]
 pub(crate) struct Applied {
@@ -128,7 +139,13 @@ impl Applied {
 impl Call<'_> {
     /// Checks `rule` on a cluster.
     pub(crate) fn allow_cluster(&self, rule: &str, cluster: &Cluster) -> Result<(), Error> {
-        self.allow_to(rule, (&cluster.project_id, &cluster.user_id), cluster.id.uuid(), &cluster.wanted.name)
+        let object = PolicyObject {
+            project_id: &cluster.project_id,
+            user_id: &cluster.user_id,
+            id: cluster.id.uuid(),
+            name: &cluster.wanted.name,
+        };
+        self.allow_to(rule, object)
     }
 
     /// Adds a header `Jeroboam-Warning` to the response, if that is a success.
@@ -150,7 +167,7 @@ impl Call<'_> {
     }
 
     pub(crate) fn requester(&self) -> Requester<'_> {
-        (&self.token, &self.id, self.deadline)
+        Requester { token: &self.token, request_id: &self.id, deadline: self.deadline }
     }
 
     /// Fails with 403 unless `rule` allows the caller to act in its own project.
@@ -308,9 +325,10 @@ impl Call<'_> {
     /// [`Self::actor`] with the default quota that applies to `command`. Administrators have none: they could
     /// raise it anyway.
     pub(crate) fn actor_of(&self, command: &Command) -> Actor {
-        let resource = model::quota::Resource::created_by(command).filter(|_| !self.admin);
-        let default_quota =
-            resource.and_then(|resource| self.app.settings.default_quotas.get(&resource).copied());
+        let default_quota = match model::quota::Resource::created_by(command) {
+            Some(resource) if !self.admin => self.app.settings.default_quotas.get(&resource).copied(),
+            _ => None,
+        };
         Actor { default_quota, ..self.actor() }
     }
 
@@ -365,10 +383,13 @@ impl Call<'_> {
         let replayed = written.outcome.index != written.index;
         let applied = into_applied(written.outcome, written.index, replayed)?;
         self.memory.commit();
-        if let Some(operation) = applied.operation().filter(|_| !replayed) {
+        if replayed {
+            return Ok(applied);
+        }
+        if let Some(operation) = applied.operation() {
             self.seen.operation.get_or_init(|| operation);
         }
-        Ok(Applied { wall_ms: (!replayed).then_some(written.wall_ms), ..applied })
+        Ok(Applied { wall_ms: Some(written.wall_ms), ..applied })
     }
 
     /// Returns the outcome of an earlier request with the same idempotency key, if any. Call it before
@@ -414,7 +435,8 @@ impl Call<'_> {
         checks: impl Future<Output = Result<(), Error>>,
     ) -> Result<Option<Applied>, Error> {
         if self.app.settings.lookups.is_none() || self.options.key.is_none() {
-            return checks.await.map(|()| None);
+            checks.await?;
+            return Ok(None);
         }
         if let Some(applied) = self.prior_outcome(&self.read_local().await?)? {
             // The response shows the current record.
@@ -424,7 +446,11 @@ impl Call<'_> {
         match self.read_newest().await {
             // The cloud may have used up the request's time, and its failure says more.
             Err(_) if error.status().is_server_error() => Err(error),
-            reading => self.prior_outcome(&reading?)?.map(Some).ok_or(error),
+            Err(unread) => Err(unread),
+            Ok(reading) => match self.prior_outcome(&reading)? {
+                Some(applied) => Ok(Some(applied)),
+                None => Err(error),
+            },
         }
     }
 
@@ -435,7 +461,10 @@ impl Call<'_> {
 
     /// Fails with 412 if `If-Match` excludes the current revision.
     pub(crate) fn check_revision(&self, present: u64) -> Result<(), Error> {
-        self.options.revisions.as_ref().map_or(Ok(()), |revisions| revisions.check(present))
+        match &self.options.revisions {
+            Some(revisions) => revisions.check(present),
+            None => Ok(()),
+        }
     }
 
     /// Returns the revision that a command must expect: the current one if `If-Match` lists revisions,
@@ -456,25 +485,12 @@ impl Call<'_> {
         if self.app.policy.could_allow(&self.caller, rule) { Ok(()) } else { Err(refused(rule)) }
     }
 
-    /// Fails with 403 unless `rule` allows the caller to act on the object with this project, creator, id and
-    /// name.
-    pub(crate) fn allow_to(
-        &self,
-        rule: &str,
-        (project_id, user_id): (&str, &str),
-        id: Uuid,
-        name: &str,
-    ) -> Result<(), Error> {
-        self.allow_on(
-            rule,
-            &Target {
-                project_id,
-                user_id,
-                id: id.hyphenated().encode_lower(&mut Uuid::encode_buffer()),
-                name,
-                ..Target::default()
-            },
-        )
+    /// Fails with 403 unless `rule` allows the caller to act on `object`.
+    pub(crate) fn allow_to(&self, rule: &str, object: PolicyObject<'_>) -> Result<(), Error> {
+        let PolicyObject { project_id, user_id, id, name } = object;
+        let mut buffer = Uuid::encode_buffer();
+        let id = id.hyphenated().encode_lower(&mut buffer);
+        self.allow_on(rule, &Target { project_id, user_id, id, name, ..Target::default() })
     }
 
     /// Fails with 400 unless the body is empty, `{}` or `null`.

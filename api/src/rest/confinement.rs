@@ -66,7 +66,8 @@ fn has_trust(call: &Call<'_>, view: &dyn View, cluster: &Cluster) -> Result<bool
 
 fn names_own_cluster(call: &Call<'_>, view: &dyn View) -> Result<bool, Error> {
     let found = cluster::query::find(view, ident(call.param(0)), call.visible_scope())?;
-    require_one(found, "cluster", call.param(0)).map_or(Ok(false), |cluster| has_trust(call, view, &cluster))
+    let Ok(cluster) = require_one(found, "cluster", call.param(0)) else { return Ok(false) };
+    has_trust(call, view, &cluster)
 }
 
 /// The trust of a deleted cluster is unknown too. It has been revoked, but its token may still be cached.
@@ -80,5 +81,8 @@ async fn revalidate(call: &Call<'_>) -> Result<(), Error> {
         .caller(call.token.expose())
         .await
         .map_err(|_| Error::busy("the identity service is unavailable; retry later"))?;
-    caller.map(drop).ok_or_else(Error::unknown_caller)
+    if caller.is_none() {
+        return Err(Error::unknown_caller());
+    }
+    Ok(())
 }

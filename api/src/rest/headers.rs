@@ -99,13 +99,12 @@ fn texts(headers: &HeaderMap) -> Result<[Option<&str>; NAMES.len()], Error> {
     let mut texts = [None; NAMES.len()];
     for (name, value) in headers {
         let Some(position) = NAMES.iter().position(|known| *known == name.as_str()) else { continue };
-        let text = value.to_str().ok().filter(|_| texts[position].is_none());
-        texts[position] = Some(
-            text.ok_or_else(|| {
-                Error::invalid(format!("the header {name} must appear once and be plain ASCII"))
-            })?
-            .trim(),
-        );
+        match value.to_str() {
+            Ok(text) if texts[position].is_none() => texts[position] = Some(text.trim()),
+            _ => {
+                return Err(Error::invalid(format!("the header {name} must appear once and be plain ASCII")));
+            }
+        }
     }
     Ok(texts)
 }
@@ -132,7 +131,8 @@ fn revisions(text: &str) -> Result<Revisions, Error> {
     let mut revisions = Vec::new();
     for tag in text.split(',') {
         let tag = tag.trim();
-        let (weak, tag) = tag.strip_prefix("W/").map_or((false, tag), |tag| (true, tag));
+        let weak = tag.starts_with("W/");
+        let tag = tag.strip_prefix("W/").unwrap_or(tag);
         let inner =
             tag.strip_prefix('"').and_then(|tag| tag.strip_suffix('"')).filter(|inner| !inner.contains('"'));
         let inner =

@@ -33,7 +33,9 @@ struct Href<'a> {
 
 impl fmt::Display for Href<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        [self.base, self.prefix, self.path].into_iter().try_for_each(|part| f.write_str(part))?;
+        f.write_str(self.base)?;
+        f.write_str(self.prefix)?;
+        f.write_str(self.path)?;
         let Some(id) = self.id else { return Ok(()) };
         f.write_str("/")?;
         id.fmt(f)
@@ -48,7 +50,12 @@ impl Serialize for Href<'_> {
 
 /// Returns the scheme, host and prefix that the request was sent to, without a trailing slash.
 pub(crate) fn base(headers: &HeaderMap, uri: &Uri, settings: &Settings) -> String {
-    let forwarded = |name: &str| settings.trust_forwarded.then(|| headers.get(name)?.to_str().ok()).flatten();
+    let forwarded = |name: &str| {
+        if !settings.trust_forwarded {
+            return None;
+        }
+        headers.get(name)?.to_str().ok()
+    };
     let scheme = match forwarded("x-forwarded-proto") {
         Some("https") => "https",
         Some("http") => "http",

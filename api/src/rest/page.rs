@@ -123,12 +123,12 @@ impl Pager {
                 _ => return Err(Error::invalid("limit must be a positive integer")),
             },
         };
-        let marker = call
-            .query
-            .get("marker")
-            .map(R::named)
-            .transpose()
-            .map_err(|kind| Error::invalid(format!("marker must be {kind}")))?;
+        let marker = match call.query.get("marker") {
+            Some(text) => {
+                Some(R::named(text).map_err(|kind| Error::invalid(format!("marker must be {kind}")))?)
+            }
+            None => None,
+        };
         let sort_key = call.query.get("sort_key").unwrap_or("id").to_owned();
         if sort_key != "id" && R::default().column(&sort_key).is_none() {
             return Err(Error::invalid("sort_key must name a stored column"));
@@ -138,11 +138,11 @@ impl Pager {
             Some("desc") => true,
             Some(_) => return Err(Error::invalid("sort_dir must be asc or desc")),
         };
-        let position = call
-            .query
-            .get("position")
-            .map_or(Ok(None), |text| position::parse(text, call.query.get("marker"), &sort_key))?;
-        let marker = marker.filter(|_| position.is_none());
+        let position = match call.query.get("position") {
+            Some(text) => position::parse(text, call.query.get("marker"), &sort_key)?,
+            None => None,
+        };
+        let marker = if position.is_some() { None } else { marker };
         Ok(Self {
             limit,
             marker,
@@ -173,15 +173,19 @@ impl Pager {
         let mut is_first = true;
         // The room is checked in the first step, because other lists of the project may take it while this
         // one waits for its turn.
-        let step =
-            || if std::mem::take(&mut is_first) { self.require_room().and_then(|()| step()) } else { step() };
-        self.scanner
-            .run_weighted(|| self.is_large() || self.memory.account_exceeds(PAGE_BYTES_MAX), step)
-            .await
+        let checked_step = || {
+            if is_first {
+                is_first = false;
+                self.require_room()?;
+            }
+            step()
+        };
+        let is_heavy = || self.is_large() || self.memory.account_exceeds(PAGE_BYTES_MAX);
+        self.scanner.run_weighted(is_heavy, checked_step).await
     }
 
     fn position_of(&self, row: &impl Row) -> Position {
-        (row.column(&self.sort_key).unwrap_or(Key::None), row.serial())
+        Position { key: row.column(&self.sort_key).unwrap_or(Key::None), serial: row.serial() }
     }
 
     /// The position after which the page starts.
@@ -240,7 +244,7 @@ impl Pager {
         }
         let descending = self.descending;
         self.gather(marker, keep, |last, limit| {
-            fetch(&lookup::Page { after: last.map(|(_, serial)| *serial), limit, descending })
+            fetch(&lookup::Page { after: last.map(|last| last.serial), limit, descending })
         })
         .await
     }
@@ -274,8 +278,10 @@ impl Pager {
         }
         let descending = self.descending;
         let next = |last: Option<&Position>, limit| {
-            let after = last
-                .map(|(name, serial)| (if let Key::Text(name) = name { name.as_str() } else { "" }, *serial));
+            let after = last.map(|last| match &last.key {
+                Key::Text(name) => (name.as_str(), last.serial),
+                Key::None | Key::Number(_) => ("", last.serial),
+            });
             by_name(&lookup::Page { after, limit, descending })
         };
         self.gather(marker, keep, next).await
@@ -294,28 +300,32 @@ impl Pager {
         let mut filtered = false;
         let start = self.start(marker);
         let step = || {
-            let had = rows.len();
             let missing = self.limit - rows.len();
             let size = if last_read.is_none() { FIRST_BATCH_SIZE } else { BATCH_SIZE };
+            // Once the filter has dropped a row, reading only the missing number could take very many steps.
             let wanted = if filtered { size } else { size.min(missing) };
             let mut batch = next(last_read.as_ref().or(start.as_ref()), wanted)?;
             let more = batch.len() == wanted;
-            last_read = batch.last().filter(|_| more).map(|row| self.position_of(row));
-            self.charge_passed(batch.extract_if(.., |row| !keep(row)).map(|row| row.encoded_len()).sum())?;
+            last_read = batch.last().map(|row| self.position_of(row));
+
+            let dropped = batch.extract_if(.., |row| !keep(row));
+            self.charge_passed(dropped.map(|row| row.encoded_len()).sum())?;
             filtered |= batch.len() < wanted;
-            batch.truncate(missing);
-            let last = batch.iter().position(|row| {
+
+            for row in batch.into_iter().take(missing) {
                 bytes += row.encoded_len();
-                bytes >= PAGE_BYTES_MAX
-            });
-            rows.append(&mut batch);
-            if let Some(last) = last {
-                rows.truncate(had + last + 1);
+                rows.push(row);
+                if bytes >= PAGE_BYTES_MAX {
+                    break;
+                }
             }
             self.charge::<R>(rows.len(), bytes)?;
-            Ok((last.is_some() || !more || rows.len() == self.limit).then_some(last.is_some()))
+            let done = bytes >= PAGE_BYTES_MAX || !more || rows.len() == self.limit;
+            Ok(done.then_some(()))
         };
-        (self.cut, self._lock) = self.scan(step).await?;
+        let ((), lock) = self.scan(step).await?;
+        self._lock = lock;
+        self.cut = bytes >= PAGE_BYTES_MAX;
         Ok(rows)
     }
 
@@ -327,7 +337,7 @@ impl Pager {
         fetch: impl Fn(&lookup::Page) -> Result<Vec<R>, Fault>,
     ) -> Result<Vec<R>, Error> {
         let behind =
-            |one: &(Key, u64), other: &(Key, u64)| if self.descending { one < other } else { one > other };
+            |one: &Position, other: &Position| if self.descending { one < other } else { one > other };
         let after = self.start(marker);
         let mut kept = PageBuffer { rows: BTreeMap::new(), bytes: 0, end: None };
         let mut page = lookup::Page::first(FIRST_BATCH_SIZE);
@@ -339,16 +349,17 @@ impl Pager {
             self.charge_passed(rows.iter().map(R::encoded_len).sum())?;
             for row in rows.into_iter().filter(&keep) {
                 let position = self.position_of(&row);
-                if after.as_ref().is_none_or(|after| behind(&position, after))
-                    && kept.end.as_ref().is_none_or(|end| behind(end, &position))
-                {
+                let is_after_start = after.as_ref().is_none_or(|after| behind(&position, after));
+                let is_before_end = kept.end.as_ref().is_none_or(|end| behind(end, &position));
+                if is_after_start && is_before_end {
                     kept.add(position, row, self.limit, self.descending);
                 }
             }
             self.charge::<R>(kept.rows.len(), kept.bytes)?;
             Ok(done.then_some(()))
         };
-        ((), self._lock) = self.scan(step).await?;
+        let ((), lock) = self.scan(step).await?;
+        self._lock = lock;
         self.cut = kept.bytes >= PAGE_BYTES_MAX;
         let rows = kept.rows.into_values();
         Ok(if self.descending { rows.rev().collect() } else { rows.collect() })
@@ -367,7 +378,10 @@ impl Pager {
 
     /// Returns the link to the next page, if and only if this page is full.
     async fn next<R: Row>(&self, call: &Call<'_>, rows: &[R]) -> Option<String> {
-        let last = rows.last().filter(|_| self.cut || rows.len() == self.limit)?;
+        if !self.cut && rows.len() != self.limit {
+            return None;
+        }
+        let last = rows.last()?;
         let direction = if self.descending { "desc" } else { "asc" };
         // The link may reach a member of an earlier release, which refuses the parameter. This read must not
         // raise the page's index.
@@ -375,10 +389,10 @@ impl Pager {
         let is_known = reading.is_ok_and(|reading| {
             model::meta::cluster_version(&*reading.view).is_ok_and(|version| version >= POSITIONS_SINCE)
         });
-        let position =
-            position::format(&last.marker(), &self.sort_key, &self.position_of(last)).filter(|_| is_known);
-        let position =
-            position.map(|position| format!("position={}&", encoded(&position))).unwrap_or_default();
+        let position = match position::format(&last.marker(), &self.sort_key, &self.position_of(last)) {
+            Some(position) if is_known => format!("position={}&", encoded(&position)),
+            _ => String::new(),
+        };
         let mut next = format!(
             "{}{}?{position}sort_key={}&sort_dir={direction}&limit={}&marker={}",
             call.base,
@@ -396,15 +410,15 @@ impl Pager {
 
 /// The best candidates for the page among the rows scanned so far.
 struct PageBuffer<R> {
-    rows: BTreeMap<(Key, u64), R>,
+    rows: BTreeMap<Position, R>,
     bytes: usize,
     /// The first position known to be beyond the page.
-    end: Option<(Key, u64)>,
+    end: Option<Position>,
 }
 
 impl<R: Message> PageBuffer<R> {
     /// Adds a row, and evicts the last ones while the page is over its limits.
-    fn add(&mut self, position: (Key, u64), row: R, limit: usize, descending: bool) {
+    fn add(&mut self, position: Position, row: R, limit: usize, descending: bool) {
         self.bytes += row.encoded_len();
         self.rows.insert(position, row);
         loop {

@@ -109,9 +109,13 @@ pub(crate) fn allow_removals(document: &mut Object, root: &str, body: &[u8], rul
     let Some((_, Value::Map(entries))) = document.iter_mut().find(|(name, _)| name == root) else { return };
     // Applying the patch reports its errors.
     each(body, rules, |operation| {
-        let removed = operation.entry.filter(|_| operation.verb == Verb::Remove && operation.root == root);
-        let missing = removed.filter(|removed| entries.iter().all(|(name, _)| name != removed));
-        entries.extend(missing.map(|name| (name, Value::Text(String::new()))));
+        if operation.verb == Verb::Remove
+            && operation.root == root
+            && let Some(removed) = operation.entry
+            && entries.iter().all(|(name, _)| *name != removed)
+        {
+            entries.push((removed, Value::Text(String::new())));
+        }
         Ok(())
     })
     .ok();
@@ -131,7 +135,8 @@ fn each(
     }
     let mut errors = ValidationErrors::default();
     for (position, item) in items.into_iter().enumerate() {
-        if let Err(error) = read(item).and_then(|operation| rules.permit(operation)).and_then(&mut visit) {
+        let permitted = read(item).and_then(|operation| rules.permit(operation));
+        if let Err(error) = permitted.and_then(&mut visit) {
             errors.add(error.with_context(&format!("operation {}", position + 1)).to_string());
         }
     }
@@ -258,11 +263,10 @@ fn within(
         entries.remove(&name);
         return Ok(());
     }
-    let text = value.as_ref().and_then(scalar::printed);
-    entries.insert(
-        name,
-        Value::Text(text.ok_or_else(|| Error::invalid("value must be a string or an integer"))?),
-    );
+    let Some(text) = value.as_ref().and_then(scalar::printed) else {
+        return Err(Error::invalid("value must be a string or an integer"));
+    };
+    entries.insert(name, Value::Text(text));
     Ok(())
 }
 

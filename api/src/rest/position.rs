@@ -5,11 +5,16 @@
 use super::page::Key;
 use crate::error::Error;
 
-/// A row's sort value and its serial.
-pub(super) type Position = (Key, u64);
+/// A row's place in the order: its sort value, and its serial to break a tie.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Position {
+    pub(super) key: Key,
+    pub(super) serial: u64,
+}
 
 /// Returns `MARKER.SORT_KEY.SERIAL.VALUE`, unless the value would make the link too long for a proxy.
-pub(super) fn format(marker: &str, sort_key: &str, (key, serial): &Position) -> Option<String> {
+pub(super) fn format(marker: &str, sort_key: &str, position: &Position) -> Option<String> {
+    let Position { key, serial } = position;
     let value = match key {
         Key::None => String::new(),
         Key::Number(number) => format!("n{number}"),
@@ -31,5 +36,8 @@ pub(super) fn parse(text: &str, marker: Option<&str>, sort_key: &str) -> Result<
         _ => return Err(invalid()),
     };
     let serial = serial.parse().ok().filter(|serial| *serial < u64::MAX).ok_or_else(invalid)?;
-    Ok((marker == Some(own_marker) && sort_key == own_sort_key).then_some((key, serial)))
+    if marker != Some(own_marker) || sort_key != own_sort_key {
+        return Ok(None);
+    }
+    Ok(Some(Position { key, serial }))
 }

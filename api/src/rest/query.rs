@@ -30,11 +30,15 @@ impl Query {
         name: &str,
         range: std::ops::RangeInclusive<u32>,
     ) -> Result<Option<u32>, Error> {
-        let invalid =
-            || Error::invalid(format!("{name} must be an integer from {} to {}", range.start(), range.end()));
-        self.get(name)
-            .map(|text| text.parse().ok().filter(|number| range.contains(number)).ok_or_else(invalid))
-            .transpose()
+        let Some(text) = self.get(name) else { return Ok(None) };
+        match text.parse() {
+            Ok(number) if range.contains(&number) => Ok(Some(number)),
+            _ => Err(Error::invalid(format!(
+                "{name} must be an integer from {} to {}",
+                range.start(),
+                range.end()
+            ))),
+        }
     }
 
     /// Returns all parameters except those in `but`.

@@ -31,7 +31,7 @@ use crate::{
         memory::{Account, Charge, estimate},
         query,
         reply::UntypedReply,
-        route::{Form, Matched},
+        route::{Form, Matched, Route},
         version::{self, Version},
     },
 };
@@ -66,12 +66,16 @@ struct Ids<'a> {
 /// Returns the global request id that OpenStack services pass on, `req-<uuid>`. Other values are dropped to
 /// prevent log injection.
 fn global_id(headers: &HeaderMap) -> String {
-    let given = headers.get(REQUEST_ID).and_then(|id| id.to_str().ok()).map(str::trim);
-    let uuid = given
-        .and_then(|id| id.strip_prefix("req-"))
-        .filter(|uuid| uuid.len() == 36)
-        .and_then(|uuid| Uuid::try_parse(uuid).ok());
-    uuid.map(|uuid| format!("req-{uuid}")).unwrap_or_default()
+    global_uuid(headers).map(|uuid| format!("req-{uuid}")).unwrap_or_default()
+}
+
+fn global_uuid(headers: &HeaderMap) -> Option<Uuid> {
+    let given = headers.get(REQUEST_ID)?.to_str().ok()?;
+    let uuid = given.trim().strip_prefix("req-")?;
+    if uuid.len() != 36 {
+        return None;
+    }
+    Uuid::try_parse(uuid).ok()
 }
 
 /// Handles every request.
@@ -94,7 +98,12 @@ pub(crate) async fn answer(
         Ok(reply) => reply.respond(),
         Err(error) => {
             if error.status().is_server_error() && !global_id.is_empty() {
-                tracing::info!(request_id = %id, global_request_id = %global_id, status = error.status().as_u16(), "request failed");
+                tracing::info!(
+                    request_id = %id,
+                    global_request_id = %global_id,
+                    status = error.status().as_u16(),
+                    "request failed"
+                );
             }
             error.respond(&id, &app.settings.auth_uri)
         }
@@ -110,7 +119,7 @@ pub(crate) async fn answer(
 fn start_span(app: &Shared, parts: &Parts, matched: Option<&Matched>) -> (Uuid, Span) {
     let random = app.handle.platform().rng.uuid();
     let route = matched.map(|matched| matched.route);
-    if route.is_some_and(|route| matches!(route.form, Form::Public | Form::PublicVersioned)) {
+    if route.is_some_and(Route::is_public) {
         return (random, Span::default());
     }
     let method = metrics::named(&parts.method);
@@ -184,12 +193,10 @@ async fn serve(
     wire::check_framing(parts)?;
     let token = token(&parts.headers);
     let (caller, admin) = admit(app, parts, token, &matched).await?;
-    let public = matched
-        .as_ref()
-        .is_ok_and(|matched| matches!(matched.route.form, Form::Public | Form::PublicVersioned));
+    let public = matched.as_ref().is_ok_and(|matched| matched.route.is_public());
     let account = if public { Account::Anonymous } else { Account::of(&caller, admin) };
     let activity = parts.extensions.get::<Peer>().map(|peer| &peer.activity);
-    if let Some(activity) = activity.filter(|_| !public) {
+    if !public && let Some(activity) = activity {
         activity.set_project(account.id());
     }
     let Matched { route, params } = matched?;
@@ -274,7 +281,7 @@ async fn admit(
     if route.is_some_and(|route| route.path == crate::join::PATH) {
         app.guard.join(parts).inspect_err(|_| app.metrics.limited("source"))?;
     }
-    if route.is_some_and(|route| matches!(route.form, Form::Public | Form::PublicVersioned)) {
+    if route.is_some_and(Route::is_public) {
         return Ok((app.anonymous.clone(), false));
     }
     let rate_limited = |after| {
@@ -307,7 +314,11 @@ async fn admit(
 /// Returns the request's single token. Headers in which the client claims an identity are ignored.
 fn token(headers: &HeaderMap) -> Option<&str> {
     let mut tokens = headers.get_all(TOKEN).iter();
-    tokens.next().filter(|_| tokens.next().is_none())?.to_str().ok()
+    let token = tokens.next()?;
+    if tokens.next().is_some() {
+        return None;
+    }
+    token.to_str().ok()
 }
 
 /// Fails with 406 if the route returns JSON and the client does not accept it.

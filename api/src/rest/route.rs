@@ -82,6 +82,11 @@ pub(crate) struct Route {
 }
 
 impl Route {
+    /// Whether the route is served without a token.
+    pub(crate) fn is_public(&self) -> bool {
+        matches!(self.form, Form::Public | Form::PublicVersioned)
+    }
+
     /// Whether the route supports dry runs ([`crate::rest::dry_run`]).
     pub(crate) fn supports_dry_run(&self) -> bool {
         self.supports_sequence()
@@ -124,8 +129,21 @@ pub(crate) struct Matched {
 }
 
 /// The collections that the version document links to.
-#[rustfmt::skip]
 pub(crate) const COLLECTIONS: [&str; 16] = [
-    "baymodels", "bays", "certificates", "clusters", "clustertemplates", "containers", "credentials", "federations", "mservices", "nodes",
-    "pods", "quotas", "rcs", "services", "stats", "x509keypairs",
+    "baymodels",
+    "bays",
+    "certificates",
+    "clusters",
+    "clustertemplates",
+    "containers",
+    "credentials",
+    "federations",
+    "mservices",
+    "nodes",
+    "pods",
+    "quotas",
+    "rcs",
+    "services",
+    "stats",
+    "x509keypairs",
 ];

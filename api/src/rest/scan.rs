@@ -93,8 +93,13 @@ impl Scanner {
         is_heavy: impl Fn() -> bool,
         mut step: impl FnMut() -> Result<Option<T>, Error>,
     ) -> Result<(T, PageLock), Error> {
-        if let Some(result) = (0..FIRST_STEPS).take_while(|_| !is_heavy()).find_map(|_| step().transpose()) {
-            return Ok((result?, None));
+        for _ in 0..FIRST_STEPS {
+            if is_heavy() {
+                break;
+            }
+            if let Some(result) = step()? {
+                return Ok((result, None));
+            }
         }
         let pages = Arc::clone(&self.scans.pages[self.queue]);
         let mut lock = if is_heavy() {
@@ -105,11 +110,14 @@ impl Scanner {
         let mut slices = 0;
         loop {
             let steps = if is_heavy() { 1 } else { SLICE_STEPS };
-            if let Some(result) = self.slice(|| (0..steps).find_map(|_| step().transpose())).await? {
+            let run_steps = || (0..steps).find_map(|_| step().transpose());
+            if let Some(result) = self.slice(run_steps).await? {
                 return Ok((result?, lock));
             }
             slices += 1;
-            lock = lock.filter(|_| slices < FIRST_STEPS);
+            if slices >= FIRST_STEPS {
+                lock = None;
+            }
             // Lets the server notice a closed connection.
             tokio::task::yield_now().await;
         }
@@ -193,7 +201,11 @@ mod tests {
             scanner(&scans, &project.to_lowercase()).run_weighted(|| true, step).await.unwrap();
         };
         let permit = scans.slices.acquire().await;
-        tokio::join!(biased; join_all(["a", "A", "b"].map(scan)), async { steps.lock().unwrap().push('-'); drop(permit) });
+        let release = async {
+            steps.lock().unwrap().push('-');
+            drop(permit);
+        };
+        tokio::join!(biased; join_all(["a", "A", "b"].map(scan)), release);
         assert_eq!(*steps.lock().unwrap(), "-ababaAbAA");
     }
 

@@ -84,7 +84,7 @@ impl Version {
 /// Parses up to six digits, without a sign.
 fn number(text: &str) -> Option<u32> {
     let valid = !text.is_empty() && text.len() <= 6 && text.bytes().all(|byte| byte.is_ascii_digit());
-    valid.then(|| text.parse().ok())?
+    if valid { text.parse().ok() } else { None }
 }
 
 /// Sets the version headers: the supported range and the version served. With `None`, the requested version

@@ -11,29 +11,57 @@ use super::{
     defaults::{self, DEFAULTS},
 };
 
-/// The path, the current rule prefix and the classic one.
-const WORDS: [(&str, &str, &str); 2] =
-    [("/v1/bays", "cluster:", "bay:"), ("/v1/baymodels", "clustertemplate:", "baymodel:")];
+/// A classic collection, and the prefixes of its rules in both APIs.
+struct Prefixes {
+    path: &'static str,
+    current: &'static str,
+    classic: &'static str,
+}
+
+const PREFIXES: [Prefixes; 2] = [
+    Prefixes { path: "/v1/bays", current: "cluster:", classic: "bay:" },
+    Prefixes { path: "/v1/baymodels", current: "clustertemplate:", classic: "baymodel:" },
+];
+
+/// A rule that is overridden only under its old name.
+pub(super) struct Renamed {
+    pub(super) old: &'static str,
+    pub(super) new: String,
+    pub(super) check: Check,
+}
 
 /// Returns the rule name for the request's API. Rules without a classic equivalent keep their name.
 pub(crate) fn rule<'r>(path: &str, rule: &'r str) -> &'r str {
-    let word = WORDS.iter().find(|(of, ..)| path.starts_with(of));
-    word.and_then(|(_, current, old)| defaults::of(&[old, rule.strip_prefix(current)?].concat()))
-        .map_or(rule, |old| old.name)
+    let Some(prefixes) = PREFIXES.iter().find(|prefixes| path.starts_with(prefixes.path)) else {
+        return rule;
+    };
+    let Some(action) = rule.strip_prefix(prefixes.current) else { return rule };
+    defaults::of(&[prefixes.classic, action].concat()).map_or(rule, |classic| classic.name)
 }
 
-/// Returns the old name, new name and check of each rule that is overridden only under its old name.
-pub(super) fn renamed(written: &BTreeMap<String, Check>, usual: &Rules) -> Vec<(String, String, Check)> {
+/// Returns the current name of a classic rule.
+fn current_name(old: &str) -> Option<String> {
+    PREFIXES.iter().find_map(|prefixes| {
+        let action = old.strip_prefix(prefixes.classic)?;
+        Some([prefixes.current, action].concat())
+    })
+}
+
+/// Returns the rules that are overridden only under their old names.
+pub(super) fn renamed(written: &BTreeMap<String, Check>, usual: &Rules) -> Vec<Renamed> {
     let mut all = usual.clone();
     all.extend(written.clone());
-    let pairs = DEFAULTS.iter().filter_map(|rule| {
-        let (_, new, old) = WORDS.iter().find(|(.., old)| rule.name.starts_with(old))?;
-        Some((rule.name, format!("{new}{}", rule.name.strip_prefix(old)?)))
-    });
-    let only_old = pairs.filter(|(_, new)| !written.contains_key(new));
-    let said = only_old.filter_map(|(old, new)| Some((old.to_owned(), written.get(old)?.clone(), new)));
-    // Skip old rules that refer to the new one; copying them would create a cycle.
-    said.filter(|(old, _, new)| !leads(&all, old, new)).map(|(old, check, new)| (old, new, check)).collect()
+    let mut renamed = Vec::new();
+    for rule in DEFAULTS {
+        let old = rule.name;
+        let Some(new) = current_name(old) else { continue };
+        let Some(check) = written.get(old) else { continue };
+        // Skip old rules that refer to the new one; copying them would create a cycle.
+        if !written.contains_key(&new) && !leads(&all, old, &new) {
+            renamed.push(Renamed { old, new, check: check.clone() });
+        }
+    }
+    renamed
 }
 
 /// Whether rule `from` refers to rule `to`, directly or indirectly.

@@ -20,11 +20,9 @@ pub(super) fn check(rules: &Rules) -> Result<(), Error> {
     let admin = find(rules, "context_is_admin")
         .map_or(0, |check| Counter { rules, admin: 0, known: BTreeMap::new() }.count(check, DEPTH));
     let mut counter = Counter { rules, admin, known: BTreeMap::new() };
-    match rules
-        .iter()
-        .filter(|(_, check)| counter.count(check, DEPTH) > CHECKS_MAX)
-        .min_by_key(|(name, _)| *name)
-    {
+    let too_costly = rules.iter().filter(|(_, check)| counter.count(check, DEPTH) > CHECKS_MAX);
+    // The map has no order, and the message must name the same rule each time.
+    match too_costly.min_by_key(|(name, _)| *name) {
         Some((rule, _)) => Err(Error::Rule {
             rule: rule.clone(),
             reason: format!("its references expand to more than {CHECKS_MAX} checks"),

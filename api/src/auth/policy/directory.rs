@@ -54,7 +54,9 @@ fn file(path: &Path) -> Result<File, Error> {
     }
     let text = input::read(path).map_err(Error::Input)?;
     let mut file = File::parse(&text).map_err(|error| within(path, error))?;
-    file.warnings.iter_mut().for_each(|warning| *warning = format!("{}: {warning}", path.display()));
+    for warning in &mut file.warnings {
+        *warning = format!("{}: {warning}", path.display());
+    }
     Ok(file)
 }
 

@@ -150,10 +150,10 @@ impl Written {
         }
         let read = match self {
             Self::Text(text) => parse::text(&text, &mut invalid_checks),
-            Self::List(alternatives) => parse::list(
-                &alternatives.into_iter().map(Alternative::all).collect::<Vec<_>>(),
-                &mut invalid_checks,
-            ),
+            Self::List(alternatives) => {
+                let alternatives: Vec<_> = alternatives.into_iter().map(Alternative::all).collect();
+                parse::list(&alternatives, &mut invalid_checks)
+            }
             Self::Nothing(()) => {
                 warnings.push(format!(
                     "rule {rule} has no check, so it allows everybody; write \"@\" if that is intended"
@@ -161,11 +161,9 @@ impl Written {
                 Ok(Check::Always)
             }
         };
-        warnings.extend(
-            invalid_checks
-                .iter()
-                .map(|error| format!("rule {rule} has an invalid check, which evaluates to false: {error}")),
-        );
+        for error in invalid_checks {
+            warnings.push(format!("rule {rule} has an invalid check, which evaluates to false: {error}"));
+        }
         match read {
             Err(error @ parse::ParseError::Remote(_)) => {
                 Err(Error::Rule { rule: rule.to_owned(), reason: error.to_string() })
@@ -183,11 +181,16 @@ impl Written {
 pub(super) fn lint(rules: &BTreeMap<String, Check>, warnings: &mut Vec<String>) {
     let referred: Vec<&str> = rules.values().flat_map(Check::refers).collect();
     let known = |name: &str| defaults::of(name).is_some() || name == FALLBACK || referred.contains(&name);
-    warnings.extend(rules.keys().filter(|name| !known(name)).map(|name| format!("rule {name} is unused")));
-    let missing = |name: &&&str| !rules.contains_key(**name);
-    warnings.extend(
-        referred.iter().filter(missing).map(|name| format!("rule {name} is referenced but not defined")),
-    );
+    for name in rules.keys() {
+        if !known(name) {
+            warnings.push(format!("rule {name} is unused"));
+        }
+    }
+    for name in referred {
+        if !rules.contains_key(name) {
+            warnings.push(format!("rule {name} is referenced but not defined"));
+        }
+    }
 }
 
 impl Alternative {

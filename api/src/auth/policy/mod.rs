@@ -77,13 +77,10 @@ impl Policy {
             written.extend(file.rules);
             policy.warnings.extend(file.warnings);
         }
-        let renamed = classic::renamed(&written, &policy.rules);
-        policy.warnings.extend(
-            renamed
-                .iter()
-                .map(|(old, new, _)| format!("rule {old} was renamed to {new}; its check applies to both")),
-        );
-        policy.rules.extend(renamed.into_iter().map(|(_, new, check)| (new, check)));
+        for classic::Renamed { old, new, check } in classic::renamed(&written, &policy.rules) {
+            policy.warnings.push(format!("rule {old} was renamed to {new}; its check applies to both"));
+            policy.rules.insert(new, check);
+        }
         policy.rules.extend(written);
         file::lint(&BTreeMap::from_iter(policy.rules.clone()), &mut policy.warnings);
         policy.validate()?;
@@ -154,9 +151,10 @@ impl Policy {
         path: &mut Vec<&'a str>,
         verified: &mut BTreeMap<&'a str, usize>,
     ) -> Result<(), Error> {
-        let Some(check) = self.rules.get(name).filter(|_| verified.get(name) < Some(&path.len())) else {
+        if verified.get(name).is_some_and(|depth| *depth >= path.len()) {
             return Ok(());
-        };
+        }
+        let Some(check) = self.rules.get(name) else { return Ok(()) };
         for next in check.refers() {
             if path.contains(&next) || path.len() >= DEPTH {
                 path.push(next);

@@ -172,7 +172,7 @@ fn single_or_never(text: &str, invalid_checks: &mut Vec<ParseError>) -> Result<C
         ("@", _) => Ok(Check::Always),
         ("!", _) => Ok(Check::Never),
         _ if quoted => Err(unread()),
-        (_, Some((kind, right))) => single(kind, right).transpose().unwrap_or_else(|| Err(unread())),
+        (_, Some((kind, right))) => single(kind, right)?.ok_or_else(unread),
         (_, None) => {
             invalid_checks.push(unread());
             Ok(Check::Never)
@@ -187,11 +187,15 @@ fn single(kind: &str, right: &str) -> Result<Option<Check>, ParseError> {
         "http" | "https" => return Err(ParseError::Remote(kind.to_owned())),
         _ => {}
     }
-    Ok(template(right).map(|right| match (kind, literally(kind)) {
-        ("role", _) => Check::Role(right),
-        (_, Some(left)) => Check::Literal(left, right),
-        (_, None) => Check::Caller(kind.split('.').map(str::to_owned).collect(), right),
-    }))
+    let Some(right) = template(right) else { return Ok(None) };
+    let check = if kind == "role" {
+        Check::Role(right)
+    } else if let Some(left) = literally(kind) {
+        Check::Literal(left, right)
+    } else {
+        Check::Caller(kind.split('.').map(str::to_owned).collect(), right)
+    };
+    Ok(Some(check))
 }
 
 /// Formats a Python literal as `str()` would. JSON's constants, which the literal parser accepts, are not

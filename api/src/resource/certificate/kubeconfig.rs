@@ -11,7 +11,7 @@ use secrets::Secret;
 use serde::Serialize;
 
 use super::{
-    login::{API_VERSION, ROLES, Role},
+    login::{API_VERSION, Role},
     operations::{self, Access},
 };
 use crate::{
@@ -94,13 +94,10 @@ struct Context<'a> {
 
 /// `GET /v1/clusters/{cluster}/kubeconfig`
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Config<'static>>, Error> {
-    let find = |name| {
-        ROLES
-            .into_iter()
-            .find(|role| role.name == name)
-            .ok_or_else(|| Error::invalid("role must be viewer or admin"))
+    let role = match call.query.get("role") {
+        Some(name) => Some(Role::named(name).ok_or_else(|| Error::invalid("role must be viewer or admin"))?),
+        None => None,
     };
-    let role = call.query.get("role").map(find).transpose()?;
     let access = operations::access(call, role).await?;
     let key = access.issued.as_ref().map(|issued| Secret::from(STANDARD.encode(issued.key.pem())));
     Ok(Reply::json(&config(&access, key.as_ref(), role))?.with(header::CACHE_CONTROL, "no-store"))

@@ -34,8 +34,14 @@ pub(super) struct Role {
     group: &'static str,
 }
 
+impl Role {
+    pub(super) fn named(name: &str) -> Option<Self> {
+        ROLES.into_iter().find(|role| role.name == name)
+    }
+}
+
 const VIEWER: Role = Role { name: "viewer", rule: "credential:viewer", group: "jeroboam:viewers" };
-pub(super) const ROLES: [Role; 2] =
+const ROLES: [Role; 2] =
     [VIEWER, Role { name: "admin", rule: "credential:admin", group: "kubeadm:cluster-admins" }];
 
 #[derive(Serialize, JsonSchema)]
@@ -57,7 +63,7 @@ struct Status<'a> {
 
 fn read(fields: &mut Fields) -> (Role, Option<u32>) {
     let name = fields.choice("role", &ROLES.map(|role| role.name)).some();
-    let role = ROLES.into_iter().find(|role| Some(role.name) == name.as_deref()).unwrap_or(VIEWER);
+    let role = name.as_deref().and_then(Role::named).unwrap_or(VIEWER);
     (role, fields.integer("lifetime", MIN_LIFETIME_S, MAX_LIFETIME_S).some())
 }
 
@@ -75,9 +81,10 @@ pub(crate) async fn issue(call: &Call<'_>) -> Result<Reply<ExecCredential<'stati
     fields.finish()?;
     call.allow_any(role.rule)?;
     let max_s = u32::try_from(call.app.settings.credential_lifetime.as_secs()).unwrap_or(MAX_LIFETIME_S);
-    let lifetime_s = Some(lifetime_s.unwrap_or(max_s)).filter(|seconds| *seconds <= max_s);
-    let lifetime_s = lifetime_s
-        .ok_or_else(|| Error::invalid(format!("lifetime must be at most {max_s} seconds in this cloud")))?;
+    let lifetime_s = lifetime_s.unwrap_or(max_s);
+    if lifetime_s > max_s {
+        return Err(Error::invalid(format!("lifetime must be at most {max_s} seconds in this cloud")));
+    }
     let view = call.read_newest().await?.view;
     let cluster = allowed(call, &*view, call.param(0), role.rule)?;
     driver::require_maintenance(call, &cluster.driver, "issue short-lived credentials")?;
@@ -106,21 +113,16 @@ pub(crate) async fn issue(call: &Call<'_>) -> Result<Reply<ExecCredential<'stati
         now_ms,
         valid,
     };
-    let issued = encrypt::authority(call, &secrets, Purpose::Cluster)
-        .await?
-        .issue_client(&client)
-        .map_err(|error| signing_error(&error))?;
+    let authority = encrypt::authority(call, &secrets, Purpose::Cluster).await?;
+    let issued = authority.issue_client(&client).map_err(|error| signing_error(&error))?;
+    drop(authority);
     let not_after =
         certificates::CertificateAuthority::not_after(&issued.certificate_pem).map_err(Error::internal)?;
     let expiration_timestamp = jiff::Timestamp::from_second(not_after).map_err(Error::internal)?.to_string();
     // Load balancers add a key to every write. No private key is stored, so a repetition gets a new
     // credential, which needs its own event.
-    call.write_each_time(Command::ClusterAccess(ClusterAccess {
-        id: cluster.id,
-        role: role.name.to_owned(),
-        lifetime_s,
-    }))
-    .await?;
+    let access = ClusterAccess { id: cluster.id, role: role.name.to_owned(), lifetime_s };
+    call.write_each_time(Command::ClusterAccess(access)).await?;
     let status = Status {
         expiration_timestamp,
         client_certificate_data: &issued.certificate_pem,

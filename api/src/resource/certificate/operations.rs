@@ -99,7 +99,12 @@ pub(super) async fn sign(
 
 /// Signing changes no state and so creates no event. This log line is its only record.
 fn log_signing(call: &Call<'_>, cluster: &Cluster) {
-    tracing::info!(request_id = call.id, cluster = %cluster.id, user_id = call.caller.user_id, "signed a certificate");
+    tracing::info!(
+        request_id = call.id,
+        cluster = %cluster.id,
+        user_id = call.caller.user_id,
+        "signed a certificate"
+    );
 }
 
 /// Maps a CA's failure to sign a valid request.

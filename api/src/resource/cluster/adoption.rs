@@ -75,10 +75,15 @@ impl AdoptionResponse {
             || Error::class(Class::Conflict, format!("cluster {id} was not adopted from Magnum"));
         let (origin, adoption) =
             Origin::of(&cluster).zip(cluster.adoption.as_ref()).ok_or_else(not_adopted)?;
-        let inventory = driver::capabilities(call, &cluster.driver)
-            .map(|driver| Ok::<_, Error>(driver.inventory(&ledger::rows(view, id, "")?)));
-        let resources =
-            inventory.transpose()?.transpose().map_err(Error::internal)?.unwrap_or_default().resources;
+        let resources = match driver::capabilities(call, &cluster.driver) {
+            Some(driver) => {
+                let rows = ledger::rows(view, id, "")?;
+                driver.inventory(&rows).map_err(Error::internal)?.resources
+            }
+            None => Vec::new(),
+        };
+        let servers = resources.into_iter().filter(|resource| resource.kind == "server");
+        let groups = nodegroup::query::of_cluster(view, id)?;
         Ok(Self {
             uuid: id.to_string(),
             name: cluster.wanted.name.clone(),
@@ -86,15 +91,8 @@ impl AdoptionResponse {
             origin,
             status: cluster.status().word(),
             status_reason: cluster.status_reason.clone(),
-            node_counts: nodegroup::query::of_cluster(view, id)?
-                .into_iter()
-                .map(|group| (group.name, group.node_count))
-                .collect(),
-            servers: resources
-                .into_iter()
-                .filter(|resource| resource.kind == "server")
-                .filter_map(|resource| resource.id)
-                .collect(),
+            node_counts: groups.into_iter().map(|group| (group.name, group.node_count)).collect(),
+            servers: servers.filter_map(|resource| resource.id).collect(),
         })
     }
 }
@@ -135,12 +133,8 @@ pub(crate) async fn advance(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, 
     drop(view);
     if before.origin.stage == Stage::Held.word() && matches!(stage, Stage::Managed | Stage::Deletable) {
         let owner = owner.ok_or_else(|| Error::busy("the cluster has no owner yet"))?;
-        let request = ObserveClusterRequest { cluster: cluster.id };
-        let response = call
-            .app
-            .handle
-            .call(owner, method::SURVEY, request.encode_to_vec().into(), call.deadline)
-            .await?;
+        let request = ObserveClusterRequest { cluster: cluster.id }.encode_to_vec();
+        let response = call.app.handle.call(owner, method::SURVEY, request.into(), call.deadline).await?;
         let Findings { notes, .. } = Findings::decode(response).map_err(Error::internal)?;
         if !notes.is_empty() {
             return Err(Error::class(
@@ -153,14 +147,13 @@ pub(crate) async fn advance(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, 
         AdoptionMove { id: cluster.id, stage: stage.into(), operation: OperationId::new(call.uuid()) };
     let applied =
         call.write_as(Actor { all_projects: true, ..call.actor() }, Command::AdoptionMove(command)).await?;
-    // The records of a returned cluster may be gone already.
-    let response = AdoptionResponse::of(call, &*call.read_after(applied.index).await?.view, cluster.id);
-    Reply::json(
-        &response.unwrap_or(AdoptionResponse {
-            origin: Origin { stage: stage.word(), ..before.origin },
-            ..before
-        }),
-    )
+    let view = call.read_after(applied.index).await?.view;
+    let response = match AdoptionResponse::of(call, &*view, cluster.id) {
+        Ok(response) => response,
+        // The records of a returned cluster may be gone already.
+        Err(_) => AdoptionResponse { origin: Origin { stage: stage.word(), ..before.origin }, ..before },
+    };
+    Reply::json(&response)
 }
 
 /// Deletes the application credential of a cluster whose deletion has been accepted. Only its creator or an
@@ -170,8 +163,11 @@ pub(super) async fn delete_credential(call: &Call<'_>, cluster: &Cluster) {
         return;
     };
     let user = &cluster.user_id;
-    let lookups = call.app.settings.lookups.as_ref();
-    if async { lookups?.delete_credential(call.requester(), user, id).await }.await.is_none() {
+    let is_deleted = match &call.app.settings.lookups {
+        Some(lookups) => lookups.delete_credential(call.requester(), user, id).await.is_some(),
+        None => false,
+    };
+    if !is_deleted {
         call.warn(&format!(
             "the cluster's application credential {id} is kept; the user {user} or an administrator can \
              delete it"

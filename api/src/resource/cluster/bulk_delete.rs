@@ -75,11 +75,10 @@ fn filter(call: &Call<'_>, view: &(impl View + ?Sized)) -> Result<Filter, Error>
     let text = |name: &str| call.query.get(name).filter(|text| !text.is_empty()).map(str::to_owned);
     let template = match text("cluster_template_id") {
         None => None,
-        Some(name) => Some(
-            require_one(template::query::find(view, ident(&name), call.own_scope())?, "template", &name)?
-                .id
-                .uuid(),
-        ),
+        Some(name) => {
+            let found = template::query::find(view, ident(&name), call.own_scope())?;
+            Some(require_one(found, "template", &name)?.id.uuid())
+        }
     };
     let filter = Filter { status: text("status"), name: text("name").filter(|name| name != "*"), template };
     if filter.status.is_none() && filter.name.is_none() && filter.template.is_none() {
@@ -181,8 +180,10 @@ pub(crate) async fn delete(
         begun.push(operation.map(|operation| operation.id.uuid()));
     }
     drop(reading);
-    for (cluster, _) in clusters.iter().zip(&begun).filter(|(_, operation)| operation.is_some()) {
-        Box::pin(super::adoption::delete_credential(call, cluster)).await;
+    for (cluster, operation) in clusters.iter().zip(&begun) {
+        if operation.is_some() {
+            Box::pin(super::adoption::delete_credential(call, cluster)).await;
+        }
     }
     let rows = to_response(&clusters, |at| begun.get(at).copied().flatten());
     Ok(Either::Left(Reply::json(&Deleted { dry_run: false, clusters: rows })?.replayed(applied.replayed)))

@@ -203,11 +203,8 @@ pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<BayResponse<
 /// `GET /v1/bays/{bay}`
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<BayResponse<'static>>, Error> {
     let details = operations::show(call, call.param(0)).await?;
-    Ok(Reply::json(&BayResponse {
-        bay_faults: current::faults(&details),
-        ..BayResponse::new(call, &details)
-    })?
-    .revision(details.cluster.revision))
+    let bay = BayResponse { bay_faults: current::faults(&details), ..BayResponse::new(call, &details) };
+    Ok(Reply::json(&bay)?.revision(details.cluster.revision))
 }
 
 fn read(fields: &mut Fields) -> CreateRequest {

@@ -21,27 +21,30 @@ pub(super) fn check(
     subject: Subject<'_>,
     fixed_subnet: Option<Cidr>,
 ) -> Result<(), Error> {
-    let Some(driver) = driver::capabilities(call, driver)
-        .filter(|driver| driver.honours(subject, Setting::Label(CONTAINER_NETWORK.name)))
-    else {
+    let Some(driver) = driver::capabilities(call, driver) else { return Ok(()) };
+    if !driver.honours(subject, Setting::Label(CONTAINER_NETWORK.name)) {
         return Ok(());
-    };
+    }
     let labels = &subject.cluster.labels;
     let refuse = |invalid: labels::Invalid| Error::invalid(invalid.to_string());
     let is_on = CONTAINER_NETWORK.boolean(labels).map_err(refuse)?;
     let range = CONTAINER_NETWORK_CIDR.cidr(labels).map_err(refuse)?;
+    if is_on != Some(true) {
+        return Ok(());
+    }
     let servers = subject.template.dns_nameserver.iter().flat_map(|list| list.split(','));
     let servers = servers.filter_map(|server| server.trim().parse::<Ipv4Addr>().ok()).map(Cidr::from);
-    let mut used = DOCKERS_OWN
+    let in_use = DOCKERS_OWN
         .into_iter()
         .filter_map(network::parse)
         .chain(fixed_subnet)
         .chain(driver.own_subnet(subject))
         .chain(servers);
-    let conflict = used.find(|used| is_on == Some(true) && network::overlap(*used, range));
-    conflict.map_or(Ok(()), |used| {
-        Err(refuse(
-            CONTAINER_NETWORK_CIDR.invalid(format_args!("outside {used}, which the nodes use, not {range}")),
-        ))
-    })
+    for used in in_use {
+        if network::overlap(used, range) {
+            let wanted = format!("outside {used}, which the nodes use, not {range}");
+            return Err(refuse(CONTAINER_NETWORK_CIDR.invalid(wanted)));
+        }
+    }
+    Ok(())
 }

@@ -203,8 +203,8 @@ pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<ClusterRespo
 /// `GET /v1/clusters/{cluster}`
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<ClusterResponse<'static>>, Error> {
     let details = operations::show(call, call.param(0)).await?;
-    Ok(Reply::json(&ClusterResponse { faults: faults(&details), ..ClusterResponse::new(call, &details) })?
-        .revision(details.cluster.revision))
+    let cluster = ClusterResponse { faults: faults(&details), ..ClusterResponse::new(call, &details) };
+    Ok(Reply::json(&cluster)?.revision(details.cluster.revision))
 }
 
 fn read(fields: &mut Fields, version: Version) -> CreateRequest {

@@ -12,15 +12,38 @@ use crate::{
     settings::Settings,
 };
 
-/// Magnum's own drivers through all its releases: name, server type, distribution, engine.
-const MAGNUM: [(&str, &str, &str, &str); 7] = [
-    ("k8s_coreos_v1", "vm", "coreos", "kubernetes"),
-    ("k8s_fedora_atomic_v1", "vm", "fedora-atomic", "kubernetes"),
-    ("k8s_fedora_coreos_v1", "vm", "fedora-coreos", "kubernetes"),
-    ("k8s_fedora_ironic_v1", "bm", "fedora", "kubernetes"),
-    ("mesos_ubuntu_v1", "vm", "ubuntu", "mesos"),
-    ("swarm_fedora_atomic_v1", "vm", "fedora-atomic", "swarm"),
-    ("swarm_fedora_atomic_v2", "vm", "fedora-atomic", "swarm-mode"),
+/// One of Magnum's drivers, and the templates for which Magnum selects it.
+struct MagnumDriver {
+    name: &'static str,
+    server_type: &'static str,
+    distro: &'static str,
+    coe: &'static str,
+}
+
+/// Magnum's own drivers through all its releases.
+const MAGNUM: [MagnumDriver; 7] = [
+    MagnumDriver { name: "k8s_coreos_v1", server_type: "vm", distro: "coreos", coe: "kubernetes" },
+    MagnumDriver {
+        name: "k8s_fedora_atomic_v1",
+        server_type: "vm",
+        distro: "fedora-atomic",
+        coe: "kubernetes",
+    },
+    MagnumDriver {
+        name: "k8s_fedora_coreos_v1",
+        server_type: "vm",
+        distro: "fedora-coreos",
+        coe: "kubernetes",
+    },
+    MagnumDriver { name: "k8s_fedora_ironic_v1", server_type: "bm", distro: "fedora", coe: "kubernetes" },
+    MagnumDriver { name: "mesos_ubuntu_v1", server_type: "vm", distro: "ubuntu", coe: "mesos" },
+    MagnumDriver { name: "swarm_fedora_atomic_v1", server_type: "vm", distro: "fedora-atomic", coe: "swarm" },
+    MagnumDriver {
+        name: "swarm_fedora_atomic_v2",
+        server_type: "vm",
+        distro: "fedora-atomic",
+        coe: "swarm-mode",
+    },
 ];
 
 /// Precedes the ID of a Docker Engine in announced drivers and in stored backend ids
@@ -46,7 +69,8 @@ pub(crate) fn check(
     driver: &str,
     check: impl FnOnce(&dyn Capabilities) -> Result<(), String>,
 ) -> Result<(), Error> {
-    capabilities(call, driver).map_or(Ok(()), check).map_err(Error::invalid)
+    let Some(driver) = capabilities(call, driver) else { return Ok(()) };
+    check(driver).map_err(Error::invalid)
 }
 
 /// # Errors
@@ -75,8 +99,10 @@ pub(super) fn choose(
     template: &TemplateSpec,
     settings: &Settings,
 ) -> Result<String, Error> {
-    select(template, settings, &announced(view, settings)?, model::meta::cluster_version(view)?)
-        .map(str::to_owned)
+    let announced = announced(view, settings)?;
+    let cluster_version = model::meta::cluster_version(view)?;
+    let driver = select(template, settings, &announced, cluster_version)?;
+    Ok(driver.to_owned())
 }
 
 fn select<'a>(
@@ -86,29 +112,11 @@ fn select<'a>(
     cluster_version: u32,
 ) -> Result<&'a str, Error> {
     let coe = template.coe.as_str();
-    let is_announced = |driver: &str| announced.iter().any(|name| name == driver);
     let driver = match template.driver.as_deref().or(settings.drivers.default.as_deref()) {
         Some(driver) if !is_magnum(driver) => driver,
         magnum => {
-            let defaults = || {
-                settings
-                    .catalog
-                    .iter()
-                    .filter(|driver| driver.coes().contains(&coe) && driver.is_default_for(coe))
-            };
-            let on_members = || defaults().filter(|driver| is_announced(driver.name()));
-            let usable = on_members().find(|driver| is_usable(**driver, settings, cluster_version));
-            let names = Vec::from_iter(defaults().map(|driver| driver.name()));
-            if names.len() > 1 && on_members().next().is_none() {
-                return Err(not_on_any_member(&names.join(" or "), coe));
-            }
-            let driver = usable.or_else(|| on_members().next()).or_else(|| defaults().next());
-            let driver = driver.ok_or_else(|| {
-                Error::invalid(format!(
-                    "there is no default driver for the COE {coe}; name one in the template"
-                ))
-            })?;
-            check_magnum_driver(template, magnum, *driver, settings)?;
+            let driver = default_for(coe, settings, announced, cluster_version)?;
+            check_magnum_driver(template, magnum, driver, settings)?;
             driver.name()
         }
     };
@@ -116,11 +124,38 @@ fn select<'a>(
         return Err(unsupported_coe(driver, coe));
     }
     enabled(driver, settings)?;
-    if !is_announced(driver) {
+    if !announced.iter().any(|name| name == driver) {
         return Err(not_on_any_member(driver, coe));
     }
-    declared(settings, driver).map_or(Ok(()), |driver| check_version(driver, cluster_version))?;
+    if let Some(declared) = declared(settings, driver) {
+        check_version(declared, cluster_version)?;
+    }
     Ok(driver)
+}
+
+/// Returns the first usable default driver of a COE. Without one, it returns the one that comes closest, so
+/// that the caller's checks can name the obstacle.
+fn default_for(
+    coe: &str,
+    settings: &Settings,
+    announced: &[String],
+    cluster_version: u32,
+) -> Result<&'static dyn Capabilities, Error> {
+    let mut defaults = settings.catalog.to_vec();
+    defaults.retain(|driver| driver.coes().contains(&coe) && driver.is_default_for(coe));
+    let mut on_members = defaults.clone();
+    on_members.retain(|driver| announced.iter().any(|name| name == driver.name()));
+    if defaults.len() > 1 && on_members.is_empty() {
+        let names: Vec<&str> = defaults.iter().map(|driver| driver.name()).collect();
+        return Err(not_on_any_member(&names.join(" or "), coe));
+    }
+    let usable = on_members.iter().find(|driver| is_usable(**driver, settings, cluster_version));
+    match usable.or(on_members.first()).or(defaults.first()) {
+        Some(driver) => Ok(*driver),
+        None => Err(Error::invalid(format!(
+            "there is no default driver for the COE {coe}; name one in the template"
+        ))),
+    }
 }
 
 /// The drivers that a new cluster may name.
@@ -136,7 +171,7 @@ pub(crate) fn usable<'a>(
 }
 
 fn is_usable(driver: &dyn Capabilities, settings: &Settings, cluster_version: u32) -> bool {
-    enabled(driver.name(), settings).and(check_version(driver, cluster_version)).is_ok()
+    enabled(driver.name(), settings).is_ok() && check_version(driver, cluster_version).is_ok()
 }
 
 /// A driver may need commands that are written only after the upgrade is finalized.
@@ -166,12 +201,13 @@ fn check_magnum_driver(
     let kind = template.server_type.as_str();
     let distro = template.cluster_distro.as_deref();
     let coe = template.coe.as_str();
-    let fits = |magnum: &&(&str, &str, &str, &str)| match named {
-        Some(name) => magnum.0 == name && magnum.3 == coe,
-        None => magnum.1 == kind && distro.is_none_or(|distro| magnum.2 == distro) && magnum.3 == coe,
+    let fits = |magnum: &&MagnumDriver| match named {
+        Some(name) => magnum.name == name,
+        None => magnum.server_type == kind && distro.is_none_or(|distro| magnum.distro == distro),
     };
-    match (MAGNUM.iter().find(fits), named) {
-        (Some((name, ..)), _) => enabled(name, settings),
+    let found = MAGNUM.iter().filter(|magnum| magnum.coe == coe).find(fits);
+    match (found, named) {
+        (Some(magnum), _) => enabled(magnum.name, settings),
         (None, Some(name)) => Err(unsupported_coe(name, coe)),
         (None, None) if driver.accepts_any_image() => Ok(()),
         (None, None) => Err(Error::invalid(format!(
@@ -187,7 +223,7 @@ fn declared(settings: &Settings, driver: &str) -> Option<&'static dyn Capabiliti
 }
 
 fn is_magnum(driver: &str) -> bool {
-    MAGNUM.iter().any(|(name, ..)| *name == driver)
+    MAGNUM.iter().any(|magnum| magnum.name == driver)
 }
 
 fn unsupported_coe(driver: &str, coe: &str) -> Error {
@@ -326,6 +362,6 @@ mod tests {
 
     #[test]
     fn magnums_drivers_are_sorted_and_unique() {
-        assert!(MAGNUM.windows(2).all(|pair| matches!(pair, [one, two] if one.0 < two.0)));
+        assert!(MAGNUM.windows(2).all(|pair| matches!(pair, [one, two] if one.name < two.name)));
     }
 }

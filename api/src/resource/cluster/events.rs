@@ -17,7 +17,7 @@ use uuid::Uuid;
 use crate::{
     error::Error,
     rest::{
-        call::{Call, ident, require_one},
+        call::{Call, PolicyObject, ident, require_one},
         decode::scalar,
         reply::Reply,
         time::{self, Timestamp},
@@ -144,7 +144,10 @@ fn parse_cursor(text: &str) -> Option<(u64, u32)> {
 fn find(call: &Call<'_>, view: &dyn View, name: &str) -> Result<ClusterId, Error> {
     let found = require_one(query::find(view, ident(name), call.visible_scope())?, "cluster", name);
     match (found, ident(name)) {
-        (Ok(cluster), _) => call.allow_cluster("cluster:events", &cluster).map(|()| cluster.id),
+        (Ok(cluster), _) => {
+            call.allow_cluster("cluster:events", &cluster)?;
+            Ok(cluster.id)
+        }
         (Err(error), Ident::Id(uuid)) if error.is(Class::Missing) => {
             let id = ClusterId::new(uuid);
             let any = EventFilter {
@@ -158,9 +161,14 @@ fn find(call: &Call<'_>, view: &dyn View, name: &str) -> Result<ClusterId, Error
             let first = story(view, id, &any)?.events.pop().ok_or(error)?;
             // Only the creation event names the creator. Once it has expired, policy sees no creator.
             let created = first.object == "cluster" && first.action == "created";
-            let (maker, name) =
-                if created { (first.user_id.as_str(), first.name.as_str()) } else { ("", "") };
-            call.allow_to("cluster:events", (&first.project_id, maker), uuid, name).map(|()| id)
+            let object = PolicyObject {
+                project_id: &first.project_id,
+                user_id: if created { &first.user_id } else { "" },
+                id: uuid,
+                name: if created { &first.name } else { "" },
+            };
+            call.allow_to("cluster:events", object)?;
+            Ok(id)
         }
         (Err(error), _) => Err(error),
     }

@@ -38,7 +38,8 @@ const DESCRIPTION_MAX: usize = 900 << 10;
 struct Request {
     cluster: Cluster,
     groups: Vec<NodeGroup>,
-    ca: [String; 2],
+    ca_certificate: String,
+    ca_key: String,
     description: String,
 }
 
@@ -137,13 +138,17 @@ fn read(fields: &mut Fields) -> Request {
     let mut groups = fields.objects("nodegroups", GROUPS_MAX, read_group).or(Vec::new());
     // The names of later nodes need a number before apply has assigned one. Any later group gets a higher
     // one.
-    groups
-        .iter_mut()
-        .filter(|group| !group.is_default)
-        .zip(1..)
-        .for_each(|(group, serial)| group.former_serial = Some(serial));
-    let ca = ["ca_certificate", "ca_key"].map(|key| fields.required_within(key, PEM_MAX));
-    Request { cluster, groups, ca, description: fields.required_within("description", DESCRIPTION_MAX) }
+    let additional = groups.iter_mut().filter(|group| !group.is_default);
+    for (group, serial) in additional.zip(1..) {
+        group.former_serial = Some(serial);
+    }
+    Request {
+        cluster,
+        groups,
+        ca_certificate: fields.required_within("ca_certificate", PEM_MAX),
+        ca_key: fields.required_within("ca_key", PEM_MAX),
+        description: fields.required_within("description", DESCRIPTION_MAX),
+    }
 }
 
 /// Declares the request body for the OpenAPI document.
@@ -166,14 +171,12 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, E
     }
     drop(reading);
     let applied = call.write_as(Actor { all_projects: true, ..call.actor() }, command).await?;
-    Reply::json(&AdoptionResponse::of(call, &*call.read_after(applied.index).await?.view, id)?)
+    let view = call.read_after(applied.index).await?.view;
+    Reply::json(&AdoptionResponse::of(call, &*view, id)?)
 }
 
-fn compose(
-    call: &Call<'_>,
-    view: &dyn View,
-    Request { mut cluster, groups, ca, description }: Request,
-) -> Result<ClusterAdopt, Error> {
+fn compose(call: &Call<'_>, view: &dyn View, request: Request) -> Result<ClusterAdopt, Error> {
+    let Request { mut cluster, groups, ca_certificate: certificate, ca_key: key, description } = request;
     let missing = || {
         Error::invalid(format!(
             "the template {} does not exist; run `jeroboam import magnum` first",
@@ -193,12 +196,14 @@ fn compose(
     let group = |name: &str| groups.iter().find(|group| group.name == name).cloned().unwrap_or_default();
     let masters = group(DEFAULT_MASTER);
     let workers = group(DEFAULT_WORKER);
-    let image = masters.resolved_image;
-    let master_flavor = masters.resolved_flavor;
-    let flavor = workers.resolved_flavor;
-    cluster.resolved = image
-        .is_some()
-        .then(|| Box::new(ResolvedIds { image, flavor, master_flavor, ..ResolvedIds::default() }));
+    if masters.resolved_image.is_some() {
+        cluster.resolved = Some(Box::new(ResolvedIds {
+            image: masters.resolved_image,
+            flavor: workers.resolved_flavor,
+            master_flavor: masters.resolved_flavor,
+            ..ResolvedIds::default()
+        }));
+    }
     let adopted = driver
         .adopt(Records { cluster: &cluster, template: &template, groups: &groups }, &description)
         .map_err(Error::invalid)?;
@@ -206,7 +211,6 @@ fn compose(
     cluster.observed =
         Some(Observed { backend_id, api_address: Some(adopted.api_address), ..Observed::default() });
 
-    let [certificate, key] = ca;
     CertificateAuthority::from_pem(&certificate, &key)
         .map_err(|error| Error::invalid(format!("the CA cannot be used: {error}")))?;
     // The other two CAs are new. As in every cluster of this driver, the real ones sign nothing for tenants.

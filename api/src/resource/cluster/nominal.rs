@@ -10,8 +10,10 @@ use super::driver;
 use crate::rest::call::Call;
 
 fn reason(call: &Call<'_>, Cluster { driver: name, coe, .. }: &Cluster) -> Option<&'static str> {
-    let driver = driver::capabilities(call, name)
-        .filter(|driver| !driver.creates_servers() && !driver.has_privileged_nodes(coe))?;
+    let driver = driver::capabilities(call, name)?;
+    if driver.creates_servers() || driver.has_privileged_nodes(coe) {
+        return None;
+    }
     Some(if driver.shares_host(coe) {
         "the Docker Engine's host is its only node"
     } else {
@@ -28,11 +30,9 @@ pub(crate) fn warn(call: &Call<'_>, cluster: &Cluster) {
 pub(super) fn warn_of_any<'a>(call: &Call<'_>, clusters: impl Iterator<Item = &'a Cluster>) {
     let mut nominal = clusters.filter_map(|cluster| Some((&cluster.wanted.name, reason(call, cluster)?)));
     let Some((name, reason)) = nominal.next() else { return };
-    let others = Some(nominal.count())
-        .filter(|count| *count > 0)
-        .map(|count| format!("; so are those of {count} more in this list"));
-    call.warn(&format!(
-        "the node counts of cluster {name} are only recorded, because {reason}{}",
-        others.unwrap_or_default()
-    ));
+    let others = match nominal.count() {
+        0 => String::new(),
+        count => format!("; so are those of {count} more in this list"),
+    };
+    call.warn(&format!("the node counts of cluster {name} are only recorded, because {reason}{others}"));
 }

@@ -40,25 +40,19 @@ pub(crate) async fn check(
     // Any other refusal is left to the write, which stores it under the idempotency key.
     let planned = || {
         let (done, state) = dry_run::preview(call, &*reading.view, reading, command.clone()).ok()?;
-        let operation =
-            operation::query::by_id(&state, OperationId::new(uuid::Uuid::from_slice(&done.operation).ok()?))
-                .ok()??;
-        Some((operation, nodegroup::query::of_cluster(&state, cluster.id).ok()?))
+        let id = OperationId::new(uuid::Uuid::from_slice(&done.operation).ok()?);
+        let operation = operation::query::by_id(&state, id).ok()??;
+        let groups = nodegroup::query::of_cluster(&state, cluster.id).ok()?;
+        Some((operation, groups))
     };
     let Some((operation, groups)) = planned() else { return Ok(()) };
     let request = ObserveClusterRequest { cluster: cluster.id }.encode_to_vec();
     let now = Instant::now();
-    let response = call
-        .app
-        .handle
-        .call(
-            owner,
-            method::OBSTACLES,
-            request.into(),
-            now + call.deadline.saturating_duration_since(now) / 2,
-        )
-        .await;
+    let halfway = now + call.deadline.saturating_duration_since(now) / 2;
+    let response = call.app.handle.call(owner, method::OBSTACLES, request.into(), halfway).await;
     let found = response.ok().and_then(|response| Obstacles::decode(response).ok()).unwrap_or_default();
-    obstacle::stopping(&found.obstacles, &operation, &groups)
-        .map_or(Ok(()), |obstacle| Err(Error::class(Class::Conflict, obstacle.reason.clone())))
+    match obstacle::stopping(&found.obstacles, &operation, &groups) {
+        Some(obstacle) => Err(Error::class(Class::Conflict, obstacle.reason.clone())),
+        None => Ok(()),
+    }
 }

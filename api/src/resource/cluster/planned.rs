@@ -34,10 +34,9 @@ pub(crate) async fn answer(
     let plan = preview.plan(call).await?;
     let reading = call.app.handle.read(raft::Consistency::Stale, call.deadline).await?;
     let now = Moment::now(&call.app.handle);
-    let operation = preview
-        .operation
-        .as_ref()
-        .map(|planned| operation::to_response(&*reading.view, planned, now))
-        .transpose()?;
+    let operation = match &preview.operation {
+        Some(planned) => Some(operation::to_response(&*reading.view, planned, now)?),
+        None => None,
+    };
     dry_run::reply(&Planned { dry_run: true, cluster, operation, plan })
 }

@@ -58,9 +58,8 @@ pub(crate) async fn resync(call: &Call<'_>) -> Result<Reply<Resynced>, Error> {
     let owner = owner.ok_or_else(|| Error::busy("the cluster has no owner yet"))?;
     drop(reading);
     let request = ObserveClusterRequest { cluster: cluster.id }.encode_to_vec();
-    let mut findings =
-        Findings::decode(call.app.handle.call(owner, method::SURVEY, request.into(), call.deadline).await?)
-            .map_err(Error::internal)?;
+    let survey = call.app.handle.call(owner, method::SURVEY, request.into(), call.deadline).await?;
+    let mut findings = Findings::decode(survey).map_err(Error::internal)?;
 
     let reading = call.read_newest().await?;
     let template = match_template(&*reading.view, &cluster, &mut findings)?;
@@ -68,8 +67,8 @@ pub(crate) async fn resync(call: &Call<'_>) -> Result<Reply<Resynced>, Error> {
     let command =
         Command::ClusterResync(ClusterResync { id: cluster.id, expected_revision, findings, template });
     if call.options.dry_run {
-        return dry_run::preview(call, &*reading.view, &reading, command)
-            .and_then(|_| dry_run::reply(&response));
+        dry_run::preview(call, &*reading.view, &reading, command)?;
+        return dry_run::reply(&response);
     }
     drop(reading);
     let applied = call.write(command).await?;
@@ -86,7 +85,10 @@ fn match_template(
     let mut templates = template::query::list(view, Scope::Project(&cluster.project_id), &Page::ALL)?;
     templates
         .retain(|Template { spec, .. }| spec.coe == cluster.coe && findings.image.contains(&spec.image_id));
-    let found = templates.first().filter(|_| templates.len() == 1).map(|template| template.id);
+    let found = match templates.as_slice() {
+        [only] => Some(only.id),
+        _ => None,
+    };
     findings.notes.push(match found {
         Some(id) => format!("the cluster has been upgraded to the template {id}"),
         None => format!(

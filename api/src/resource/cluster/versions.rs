@@ -41,7 +41,8 @@ fn running(cluster: &Cluster) -> Option<KubeVersion> {
 /// # Errors
 /// 400 if its label contradicts the image.
 pub(super) fn create(cluster: &ClusterSpec, image: Option<KubeVersion>) -> Result<(), Error> {
-    skew::control_plane(image, tag(&cluster.labels)).map(drop).map_err(Error::invalid)
+    skew::control_plane(image, tag(&cluster.labels)).map_err(Error::invalid)?;
+    Ok(())
 }
 
 /// Checks a new node group whose image has the version `image`.
@@ -54,13 +55,12 @@ pub(crate) fn create_group(
     group: &NodeGroup,
     image: Option<KubeVersion>,
 ) -> Result<(), Error> {
-    let applies = apply_to(call, &cluster.driver, Subject { cluster: &cluster.wanted, template });
-    match running(cluster).or_else(|| tag(&cluster.wanted.labels)).zip(image).filter(|_| applies) {
-        Some((masters, kubelet)) => {
-            skew::check_kubelet(masters, (&group.name, kubelet)).map_err(Error::invalid)
-        }
-        None => Ok(()),
+    if !apply_to(call, &cluster.driver, Subject { cluster: &cluster.wanted, template }) {
+        return Ok(());
     }
+    let masters = running(cluster).or_else(|| tag(&cluster.wanted.labels));
+    let (Some(masters), Some(kubelet)) = (masters, image) else { return Ok(()) };
+    skew::check_kubelet(masters, (&group.name, kubelet)).map_err(Error::invalid)
 }
 
 /// Checks that the cluster's masters can read a snapshot.
@@ -69,8 +69,8 @@ pub(crate) fn create_group(
 /// 400 if that would be a downgrade, or skip a minor version.
 pub(super) fn restore(cluster: &Cluster, snapshot: &Snapshot) -> Result<(), Error> {
     let stored = snapshot.contents.as_ref().and_then(|contents| KubeVersion::parse(&contents.kube_version));
-    let checked = stored.zip(running(cluster)).map_or(Ok(()), |(from, to)| skew::check_upgrade(from, to));
-    checked.map_err(|reason| {
+    let (Some(from), Some(to)) = (stored, running(cluster)) else { return Ok(()) };
+    skew::check_upgrade(from, to).map_err(|reason| {
         Error::invalid(format!("the snapshot does not suit the masters' version: {reason}"))
     })
 }
@@ -106,15 +106,19 @@ impl Upgrade<'_> {
         let running = running(cluster);
         let recorded = images.get(&from.image_id).copied().or_else(|| tag(&from.labels));
         if let Some(group) = self.only {
-            return running
-                .map_or(Ok(()), |masters| skew::check_kubelet(masters, (&group.name, target)))
-                .map(|()| None);
+            if let Some(masters) = running {
+                skew::check_kubelet(masters, (&group.name, target))?;
+            }
+            return Ok(None);
+        }
+        if let Some(running) = running {
+            skew::check_upgrade(running, target)?;
         }
         // After a failed upgrade, the masters may have the old version as well as the one that an API server
         // reports.
         let unsettled = running.is_none() || is_unfinished(cluster);
-        for current in running.into_iter().chain(recorded.filter(|_| unsettled)) {
-            skew::check_upgrade(current, target)?;
+        if unsettled && let Some(recorded) = recorded {
+            skew::check_upgrade(recorded, target)?;
         }
         let unchanged = [running, tag(&from.labels)].contains(&Some(target));
         if from.image_id == to.image_id && tag(&to.labels).is_some() && !unchanged {
@@ -125,9 +129,9 @@ impl Upgrade<'_> {
         }
         for group in self.groups.iter().filter(|group| !group.is_default) {
             let image = group.image_id.as_ref().and_then(|image| images.get(image).copied());
-            image
-                .or_else(|| tag(&group.labels))
-                .map_or(Ok(()), |kubelet| skew::check_kubelet(target, (&group.name, kubelet)))?;
+            if let Some(kubelet) = image.or_else(|| tag(&group.labels)) {
+                skew::check_kubelet(target, (&group.name, kubelet))?;
+            }
         }
         Ok(None)
     }

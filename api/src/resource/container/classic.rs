@@ -135,10 +135,8 @@ fn reply<const STATUS: u16>(
     call: &Call<'_>,
     container: &Container,
 ) -> Result<Reply<ContainerResponse<'static>, STATUS>, Error> {
-    Ok(dry_run::mark(
-        call,
-        Reply::json(&ContainerResponse::new(container, &call.base))?.revision(container.revision),
-    ))
+    let reply = Reply::json(&ContainerResponse::new(container, &call.base))?;
+    Ok(dry_run::mark(call, reply.revision(container.revision)))
 }
 
 /// `GET /v1/containers`
@@ -197,7 +195,8 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<CreatedOrPreviewed<Contain
 pub(crate) async fn update(call: &Call<'_>) -> Result<Reply<ContainerResponse<'static>>, Error> {
     let force = call.query.flag("force")?.unwrap_or(false);
     let change = |old: &Container| {
-        Ok(update::versioned(call, &old.spec, spec::patched(&old.spec, &call.body, &PATCH)?, force))
+        let patched = spec::patched(&old.spec, &call.body, &PATCH)?;
+        Ok(update::versioned(call, &old.spec, patched, force))
     };
     let changed = update::store(call, call.param(0), change)
         .await

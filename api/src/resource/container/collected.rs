@@ -113,7 +113,7 @@ mod tests {
     use super::*;
     use crate::rest::memory::{Account, Budget};
 
-    /// Collects 1 MiB that ends in "end", while the project's other requests have `reserved` bytes of its 7 MiB.
+    /// Collects 1 MiB that ends in "end", while other requests have `reserved` of the project's 7 MiB.
     fn collect(max: usize, reserved: usize, committed: bool) -> Result<String, Error> {
         let others = Charge::new(&Arc::new(Budget::new(16 << 20)), Account::Project(1));
         others.force(reserved);

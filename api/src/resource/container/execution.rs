@@ -28,10 +28,14 @@ pub(crate) async fn collect(call: &Call<'_>, applied: &Applied) -> Result<Execut
     }
     let request = ExecuteRequest { operation: operation.id, index: applied.index }.encode_to_vec();
     let stream = owner::stream(call, operation.cluster, method::EXECUTE, &request).await;
-    let output = async { owner::collect(call, stream?).await }.await;
+    let output = match stream {
+        Ok(stream) => owner::collect(call, stream).await,
+        Err(error) => Err(error),
+    };
     if applied.replayed && output.is_err() {
         // The owner refuses a reader if the command has started for the first attempt meanwhile.
-        ensure_waiting(&find(&call.read_newest().await?, applied)?)?;
+        let operation = find(&call.read_newest().await?, applied)?;
+        ensure_waiting(&operation)?;
     }
     let output = output?;
     let Some(ended) = &output.ended else {
@@ -44,34 +48,33 @@ pub(crate) async fn collect(call: &Call<'_>, applied: &Applied) -> Result<Execut
 }
 
 fn find(reading: &Reading, applied: &Applied) -> Result<Operation, Error> {
-    let found = applied
-        .operation()
-        .map(|id| query::by_id(&*reading.view, OperationId::new(id)))
-        .transpose()?
-        .flatten();
-    found.ok_or_else(|| {
-        if applied.replayed {
-            requested_before()
-        } else {
-            Error::missing("the command was deleted before it started")
-        }
-    })
+    if let Some(id) = applied.operation()
+        && let Some(operation) = query::by_id(&*reading.view, OperationId::new(id))?
+    {
+        return Ok(operation);
+    }
+    if applied.replayed {
+        return Err(requested_before());
+    }
+    Err(Error::missing("the command was deleted before it started"))
 }
 
 fn ensure_waiting(operation: &Operation) -> Result<(), Error> {
     let reason = operation.reason.as_deref().unwrap_or(operation.state().word());
-    Err(match (operation.steps.is_empty(), operation.state()) {
-        (true, _) if operation.open() => return Ok(()),
-        (true, _) => conflict(format!(
-            "the command with this idempotency key did not run ({reason}); send it with a new key"
-        )),
-        (false, State::Failed) => {
-            conflict(format!("the command with this idempotency key failed ({reason})"))
+    if operation.steps.is_empty() {
+        if operation.open() {
+            return Ok(());
         }
-        (false, State::Succeeded) => {
+        return Err(conflict(format!(
+            "the command with this idempotency key did not run ({reason}); send it with a new key"
+        )));
+    }
+    Err(match operation.state() {
+        State::Failed => conflict(format!("the command with this idempotency key failed ({reason})")),
+        State::Succeeded => {
             conflict("this command was run before under the same idempotency key; its output is not kept")
         }
-        (false, _) => requested_before(),
+        _ => requested_before(),
     })
 }
 

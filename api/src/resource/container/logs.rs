@@ -106,11 +106,8 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<
         ..LogsRequest::default()
     };
     if !follow {
-        let collected = owner::collect(
-            call,
-            owner::stream(call, container.cluster, method::LOGS, &request.encode_to_vec()).await?,
-        )
-        .await?;
+        let output = owner::stream(call, container.cluster, method::LOGS, &request.encode_to_vec()).await?;
+        let collected = owner::collect(call, output).await?;
         return match &collected.ended {
             Some(ended) if ended.reason.is_some() => Err(fault::of_stream(ended)),
             _ => Reply::json(&Output { output: collected.text() }).map(Either::Left),
@@ -118,10 +115,12 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<
     }
 
     let after = call.last_event().map(Cursor::parse).transpose()?;
-    let since = after
-        .map(|after| u32::try_from((after.time / NANOSECONDS).saturating_sub(1)).unwrap_or(u32::MAX))
-        .max(since);
-    let request = LogsRequest { timestamps: true, since, tail: tail.filter(|_| after.is_none()), ..request };
+    let mut request = LogsRequest { timestamps: true, ..request };
+    if let Some(after) = after {
+        let second_before = (after.time / NANOSECONDS).saturating_sub(1);
+        request.since = since.max(Some(u32::try_from(second_before).unwrap_or(u32::MAX)));
+        request.tail = None;
+    }
     let relay = Relay::reserve(call, RULE, &container)?;
     // Without earlier lines there is no timestamp of the engine to resume from.
     let now = (tail == Some(0)).then(|| Cursor {

@@ -24,7 +24,7 @@ use crate::{
     encrypt,
     error::Error,
     rest::{
-        call::{Applied, Call, ident, require_one},
+        call::{Applied, Call, PolicyObject, ident, require_one},
         dry_run,
         memory::estimate,
         page::{Key, Pager, Row},
@@ -131,10 +131,10 @@ pub(super) fn find(
         Some(cluster) => {
             let id = require_one(cluster::query::find(view, ident(cluster), scope)?, "cluster", cluster)?.id;
             let found = match ident(name) {
-                Ident::Id(uuid) => query::find(view, Ident::Id(uuid), scope)?
-                    .one()
-                    .filter(|container| container.cluster == id)
-                    .into(),
+                Ident::Id(uuid) => {
+                    let found = query::find(view, Ident::Id(uuid), scope)?.one();
+                    found.filter(|container| container.cluster == id).into()
+                }
                 Ident::Name(name) => {
                     let mut all = query::of_cluster(view, id, &Page::ALL)?;
                     all.retain(|container| container.spec.name == name && scope.sees(&container.project_id));
@@ -144,12 +144,13 @@ pub(super) fn find(
             require_one(found, NOUN, &format!("{name} of cluster {cluster}"))?
         }
     };
-    call.allow_to(
-        rule,
-        (&container.project_id, &container.user_id),
-        container.id.uuid(),
-        &container.spec.name,
-    )?;
+    let object = PolicyObject {
+        project_id: &container.project_id,
+        user_id: &container.user_id,
+        id: container.id.uuid(),
+        name: &container.spec.name,
+    };
+    call.allow_to(rule, object)?;
     // Most callers keep the container while they wait for its owner.
     call.memory.grow_to(estimate::request(container.encoded_len()))?;
     Ok(container)
@@ -159,8 +160,8 @@ pub(super) fn find(
 pub(super) async fn show(call: &Call<'_>, name: &str) -> Result<Container, Error> {
     call.allow_any("container:get")?;
     let reading = call.read().await?;
-    let container =
-        encrypt::decrypted(call, &*reading.view, find(call, &*reading.view, name, "container:get")?)?;
+    let stored = find(call, &*reading.view, name, "container:get")?;
+    let container = encrypt::decrypted(call, &*reading.view, stored)?;
     drop(reading);
     let mut container = if call.options.stale { container } else { owner::refreshed(call, container).await };
     locate(call, std::slice::from_mut(&mut container)).await?;
@@ -226,7 +227,7 @@ fn new_container(
         ..ContainerCreate::default()
     };
     host::protect(call, view, &cluster, &mut create)?;
-    create.data_key = encrypt_spec(call, view, (cluster.id, id), &mut create.spec)?;
+    create.data_key = encrypt_spec(call, view, cluster.id, id, &mut create.spec)?;
     Ok(create)
 }
 
@@ -235,14 +236,14 @@ fn new_container(
 pub(super) fn encrypt_spec(
     call: &Call<'_>,
     view: &(impl View + ?Sized),
-    (cluster, id): (ClusterId, ContainerId),
+    cluster: ClusterId,
+    id: ContainerId,
     spec: &mut ContainerSpec,
 ) -> Result<Option<DataKey>, Error> {
-    let data_key = encrypt::encrypt_spec(call, view, (cluster, id.bytes()), spec)?;
-    if data_key.is_none()
-        && (spec.registry.is_some()
-            || spec.previous.as_ref().is_some_and(|previous| previous.registry.is_some()))
-    {
+    let data_key = encrypt::encrypt_spec(call, view, cluster, id.bytes(), spec)?;
+    let has_login =
+        spec.registry.is_some() || spec.previous.as_ref().is_some_and(|previous| previous.registry.is_some());
+    if has_login && data_key.is_none() {
         super::relay::require_upgrade(view)?;
         return Err(Error::busy(
             "a registry login needs an encryption key on every member; the operator must set \
@@ -310,7 +311,7 @@ pub(super) async fn act(call: &Call<'_>, name: &str, kind: Kind, rule: &str) -> 
     call.allow_any(rule)?;
     let changes = call.app.handle.changes();
     let applied = accept(call, name, kind, None, rule).await?;
-    let operation = applied.operation().filter(|_| !call.options.dry_run);
+    let operation = if call.options.dry_run { None } else { applied.operation() };
     let ended = match operation {
         Some(operation) => match outcome::wait(call, changes, OperationId::new(operation)).await {
             // A deletion removes the container together with its operations.

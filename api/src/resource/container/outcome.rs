@@ -45,11 +45,9 @@ pub(crate) async fn wait(call: &Call<'_>, mut changes: Changes, id: OperationId)
                 }
                 Ok(Changed::Lagged) => break,
                 Ok(Changed::Some(committed)) => {
-                    if committed
-                        .changes
-                        .iter()
-                        .any(|change| matches!(change, Change::Operation(other, _) if *other == id))
-                    {
+                    let concerns_it =
+                        |change: &Change| matches!(change, Change::Operation(other, _) if *other == id);
+                    if committed.changes.iter().any(concerns_it) {
                         break;
                     }
                 }

@@ -121,21 +121,19 @@ pub(super) async fn open(
     let mut last_error = None;
     loop {
         if let Some(owner) = owner(call, cluster).await? {
-            match call
-                .app
-                .handle
-                .call_stream(owner, method, Bytes::copy_from_slice(body), call.deadline)
-                .await
-            {
-                Ok(mut stream) => match timeout_at(wait_until, stream.next())
-                    .await
-                    .map_err(|_| unfinished())?
-                {
-                    // A remote owner reports `NotNow` as the first item of the stream.
-                    Some(Err(error)) if is_retryable(&error) => last_error = Some(error),
-                    Some(first) => return Ok((owner, futures::stream::iter([first]).chain(stream).boxed())),
-                    None => return Ok((owner, futures::stream::empty().boxed())),
-                },
+            let body = Bytes::copy_from_slice(body);
+            match call.app.handle.call_stream(owner, method, body, call.deadline).await {
+                Ok(mut stream) => {
+                    let first = timeout_at(wait_until, stream.next()).await.map_err(|_| unfinished())?;
+                    match first {
+                        // A remote owner reports `NotNow` as the first item of the stream.
+                        Some(Err(error)) if is_retryable(&error) => last_error = Some(error),
+                        Some(first) => {
+                            return Ok((owner, futures::stream::iter([first]).chain(stream).boxed()));
+                        }
+                        None => return Ok((owner, futures::stream::empty().boxed())),
+                    }
+                }
                 Err(error) if is_retryable(&error) => last_error = Some(error),
                 Err(error) => return Err(words(error)),
             }

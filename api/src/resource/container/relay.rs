@@ -12,7 +12,6 @@ use futures::{StreamExt as _, stream};
 use model::{
     Class, View,
     container::Container,
-    operation::Kind,
     peer::{Ended, Output},
     workload::Workload,
 };
@@ -56,23 +55,33 @@ pub(super) fn require_version(view: &(impl View + ?Sized), version: u32) -> Resu
     .tagged("upgrade-not-finalized"))
 }
 
-/// The project, user, ID and name of the object whose output is relayed.
-pub(super) struct Source([String; 4]);
+/// The object whose output is relayed, as the policy sees it.
+pub(super) struct Source {
+    project_id: String,
+    user_id: String,
+    id: String,
+    name: String,
+}
 
 impl From<&Container> for Source {
     fn from(container: &Container) -> Self {
-        Self([
-            container.project_id.clone(),
-            container.user_id.clone(),
-            container.id.to_string(),
-            container.spec.name.clone(),
-        ])
+        Self {
+            project_id: container.project_id.clone(),
+            user_id: container.user_id.clone(),
+            id: container.id.to_string(),
+            name: container.spec.name.clone(),
+        }
     }
 }
 
 impl From<&Workload> for Source {
     fn from(pod: &Workload) -> Self {
-        Self([pod.project_id.clone(), pod.user_id.clone(), pod.id.to_string(), pod.spec.name.clone()])
+        Self {
+            project_id: pod.project_id.clone(),
+            user_id: pod.user_id.clone(),
+            id: pod.id.to_string(),
+            name: pod.spec.name.clone(),
+        }
     }
 }
 
@@ -120,14 +129,10 @@ impl Relay {
             .next()
             .await
             .ok_or_else(|| Error::bad_gateway("the cluster's owner has closed the stream"))?;
-        if let Some(ended) =
-            Output::decode(first.map_err(super::owner::words)?).map_err(Error::internal)?.ended
-        {
-            return Err(fault::of(
-                Kind::ContainerExecute,
-                ended.failure(),
-                ended.reason.as_deref().unwrap_or_default(),
-            ));
+        let first = first.map_err(super::owner::words)?;
+        let first = Output::decode(first).map_err(Error::internal)?;
+        if let Some(ended) = &first.ended {
+            return Err(fault::of_stream(ended));
         }
         let items = stream::unfold((self, output), |(mut relay, mut output)| async move {
             let item = relay.next(&mut output).await?;
@@ -160,10 +165,9 @@ impl Relay {
         self.app = self.app.reloaded().unwrap_or_else(|| Arc::clone(&self.app));
         self.next_check = Instant::now() + self.app.settings.keep_alive;
         let caller = self.app.identity.caller(self.token.expose()).await.ok()??;
-        let [project_id, user_id, id, name] = &self.source.0;
-        self.app
-            .policy
-            .allows(&caller, self.rule, &Target { project_id, user_id, id, name, ..Target::default() })
-            .then_some(None)
+        let Source { project_id, user_id, id, name } = &self.source;
+        let target = Target { project_id, user_id, id, name, ..Target::default() };
+        let is_allowed = self.app.policy.allows(&caller, self.rule, &target);
+        is_allowed.then_some(None)
     }
 }

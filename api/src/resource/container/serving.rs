@@ -121,28 +121,24 @@ impl<'a> From<&'a Container> for ServingResponse<'a> {
 
 /// Returns the fields as a patch finds them. The login is left out, because its password is never shown.
 pub(super) fn document(spec: &ContainerSpec) -> [(&'static str, Value); 5] {
-    let object = |(name, text): (&str, &str), numbers: &[(&str, u32)]| {
-        let numbers = numbers.iter().map(|(name, number)| ((*name).to_owned(), Value::number(Some(*number))));
-        Value::Map(numbers.chain([(name.to_owned(), Value::text(Some(text)))]).collect())
-    };
+    let number = |number: u32| Value::Integer(number.into());
     let port = |port: &Port| {
-        object(
-            ("protocol", port.protocol()),
-            &[("container_port", port.container_port), ("host_port", port.host_port)],
-        )
+        Value::Map(vec![
+            ("container_port".to_owned(), number(port.container_port)),
+            ("host_port".to_owned(), number(port.host_port)),
+            ("protocol".to_owned(), Value::Text(port.protocol().to_owned())),
+        ])
     };
-    let check = spec.health_check.as_ref().map_or(
-        Value::Null,
-        |HealthCheck { command, interval_s, timeout_s, retries, start_period_s }| {
-            let numbers = [
-                ("interval", *interval_s),
-                ("timeout", *timeout_s),
-                ("retries", *retries),
-                ("start_period", *start_period_s),
-            ];
-            object(("command", command), &numbers)
-        },
-    );
+    let check = match &spec.health_check {
+        None => Value::Null,
+        Some(HealthCheck { command, interval_s, timeout_s, retries, start_period_s }) => Value::Map(vec![
+            ("interval".to_owned(), number(*interval_s)),
+            ("timeout".to_owned(), number(*timeout_s)),
+            ("retries".to_owned(), number(*retries)),
+            ("start_period".to_owned(), number(*start_period_s)),
+            ("command".to_owned(), Value::Text(command.clone())),
+        ]),
+    };
     [
         ("ports", Value::List(spec.ports.iter().map(port).collect())),
         ("restart_policy", Value::text(Some(spec.restart_policy().word()))),
@@ -154,11 +150,8 @@ pub(super) fn document(spec: &ContainerSpec) -> [(&'static str, Value); 5] {
 
 /// Adds the fields to a spec.
 pub(super) fn read(fields: &mut Fields, spec: ContainerSpec) -> ContainerSpec {
-    let restart_policy = match fields
-        .choice("restart_policy", &["no", "on-failure", "always", "unless-stopped"])
-        .some()
-        .as_deref()
-    {
+    let word = fields.choice("restart_policy", &["no", "on-failure", "always", "unless-stopped"]).some();
+    let restart_policy = match word.as_deref() {
         None | Some("no") => RestartPolicy::No,
         Some("on-failure") => RestartPolicy::OnFailure,
         Some(_) => RestartPolicy::Always,

@@ -102,9 +102,12 @@ fn read_open(fields: &mut Fields, kind: Kind) -> SessionOpen {
         SessionOpen { command: fields.required_within("command", COMMAND_MAX), ..SessionOpen::default() };
     match kind {
         Kind::Container => {
-            let terminal = fields
-                .object("terminal", |fields| (read_size(fields), fields.text("type").or("xterm".to_owned())));
-            (open.terminal, open.term) = terminal.map(|(size, term)| (Some(size), term)).unwrap_or_default();
+            let read_terminal =
+                |fields: &mut Fields| (read_size(fields), fields.text("type").or("xterm".to_owned()));
+            if let Some((size, term)) = fields.object("terminal", read_terminal) {
+                open.terminal = Some(size);
+                open.term = term;
+            }
             open.replica = fields.exact_integer("replica", 1, MAX_REPLICAS).or(1) - 1;
         }
         // Kubernetes cannot set TERM.
@@ -118,11 +121,11 @@ fn read_open(fields: &mut Fields, kind: Kind) -> SessionOpen {
 }
 
 fn read_input(fields: &mut Fields) -> SessionInput {
-    let data =
-        STANDARD.decode(fields.text_within("data", 0, DATA_MAX).or(String::new())).unwrap_or_else(|_| {
-            fields.add_error("data must be Base64");
-            Vec::new()
-        });
+    let encoded = fields.text_within("data", 0, DATA_MAX).or(String::new());
+    let data = STANDARD.decode(encoded).unwrap_or_else(|_| {
+        fields.add_error("data must be Base64");
+        Vec::new()
+    });
     let close = fields.boolean("close").or(false);
     let offset = fields.exact_integer("offset", 0, u32::MAX).some();
     // Otherwise all input after the first would be taken for a repetition.
@@ -196,11 +199,8 @@ async fn start(call: &Call<'_>, kind: Kind) -> Result<Reply<Raw<EventStream>>, E
     let (member, output) = owner::open(call, cluster, method::SESSION_OPEN, &request.encode_to_vec()).await?;
     let opening = sse_event("open", None, &json!({"session": format!("{}.{}", member.0, request.key.id)}));
     let format = |output: Output| {
-        Some(sse_event(
-            if output.stderr { "stderr" } else { "stdout" },
-            None,
-            &json!({"data": STANDARD.encode(output.data)}),
-        ))
+        let name = if output.stderr { "stderr" } else { "stdout" };
+        Some(sse_event(name, None, &json!({"data": STANDARD.encode(output.data)})))
     };
     relay.respond(output, opening, format).await
 }
@@ -211,25 +211,17 @@ async fn forward(call: &Call<'_>, kind: Kind) -> Result<NoContent, Error> {
     let input = read_input(&mut fields);
     fields.finish()?;
     let missing = || Error::missing("the session could not be found");
-    let (member, id) = call
-        .param(1)
-        .split_once('.')
-        .and_then(|(member, id)| Some((MemberId(member.parse().ok()?), id)))
-        .ok_or_else(missing)?;
+    let (member, id) = call.param(1).split_once('.').ok_or_else(missing)?;
+    let member = MemberId(member.parse().map_err(|_| missing())?);
     let reading = call.read().await?;
     let key = kind.find(call, &*reading.view, id.to_owned())?.key;
-    model::member::query::all(&*reading.view)?
-        .iter()
-        .find(|known| known.id() == member)
-        .ok_or_else(missing)?;
+    let is_known = model::member::query::all(&*reading.view)?.iter().any(|known| known.id() == member);
+    if !is_known {
+        return Err(missing());
+    }
     drop(reading);
-    let input = SessionInput { key, ..input };
-    match call
-        .app
-        .handle
-        .call(member, method::SESSION_INPUT, input.encode_to_vec().into(), call.deadline)
-        .await
-    {
+    let body = SessionInput { key, ..input }.encode_to_vec();
+    match call.app.handle.call(member, method::SESSION_INPUT, body.into(), call.deadline).await {
         Ok(_) => Ok(Reply::nothing()),
         Err(raft::Error::Refused(reason)) => Err(Error::class(Class::Conflict, reason)),
         Err(error) => Err(Error::busy(error.to_string())),

@@ -56,7 +56,10 @@ fn bytes_of(memory: &str) -> Option<u64> {
         "g" => 1 << 30,
         _ => return None,
     };
-    let number: u64 = digits.bytes().all(|byte| byte.is_ascii_digit()).then(|| digits.parse().ok())??;
+    if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let number: u64 = digits.parse().ok()?;
     number.checked_mul(unit).filter(|bytes| i64::try_from(*bytes).is_ok())
 }
 
@@ -97,8 +100,8 @@ pub(super) fn patched(spec: &ContainerSpec, body: &[u8], rules: &Rules) -> Resul
     fields.finish()?;
     if !named.iter().any(|name| name == "registry") {
         // Otherwise a user who may update the container could have the password sent to any host.
-        new.registry =
-            spec.registry.clone().filter(|_| registry_host(&new.image) == registry_host(&spec.image));
+        let is_same_host = registry_host(&new.image) == registry_host(&spec.image);
+        new.registry = if is_same_host { spec.registry.clone() } else { None };
     }
     Ok(new)
 }

@@ -52,14 +52,13 @@ pub(super) fn versioned(
     if spec.name.is_empty() {
         spec.name.clone_from(&old.name);
     }
-    match [old]
-        .into_iter()
-        .chain(old.previous.as_deref())
-        .find(|known| !force && settings(known) == settings(&spec))
-    {
-        Some(known) => ContainerSpec { version: known.version, ports: known.ports.clone(), ..spec },
-        None => ContainerSpec { version: call.app.handle.platform().rng.number(), ..spec },
+    if !force {
+        let mut versions = [old].into_iter().chain(old.previous.as_deref());
+        if let Some(known) = versions.find(|known| settings(known) == settings(&spec)) {
+            return ContainerSpec { version: known.version, ports: known.ports.clone(), ..spec };
+        }
     }
+    ContainerSpec { version: call.app.handle.platform().rng.number(), ..spec }
 }
 
 /// Returns the spec before the last update, with the present name and number of replicas.
@@ -69,13 +68,12 @@ pub(super) fn rolled_back(container: &Container) -> Result<ContainerSpec, Error>
         .previous
         .clone()
         .ok_or_else(|| Error::class(Class::Conflict, "the container has no earlier version"))?;
-    // The earlier password may have been replaced since.
-    let registry = previous.registry.clone().map(|old| {
-        spec.registry
-            .clone()
-            .filter(|_| registry_host(&spec.image) == registry_host(&previous.image))
-            .unwrap_or(old)
-    });
+    let is_same_host = registry_host(&spec.image) == registry_host(&previous.image);
+    let registry = match (&previous.registry, &spec.registry) {
+        // The earlier password may have been replaced since.
+        (Some(_), Some(present)) if is_same_host => Some(present.clone()),
+        (earlier, _) => earlier.clone(),
+    };
     Ok(ContainerSpec { name: spec.name.clone(), replicas: spec.replicas, registry, ..*previous })
 }
 
@@ -124,7 +122,7 @@ fn command(
     let expected_revision = old.revision;
     let is_unchanged = spec == old.spec;
     let keeps_replicas = ContainerSpec { name: old.spec.name.clone(), ..spec.clone() } == old.spec;
-    let data_key = encrypt_spec(call, view, (old.cluster, id), &mut spec)?;
+    let data_key = encrypt_spec(call, view, old.cluster, id, &mut spec)?;
     // The same request repeats an update that has failed.
     if keeps_replicas && !(is_unchanged && old.rollout_failure.is_some()) {
         // A new envelope would count as a change.

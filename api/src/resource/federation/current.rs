@@ -207,11 +207,11 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<Accepted, Error> {
         fields.finish()?;
         Ok(Change::Properties(properties))
     });
-    accepted(
-        &changed.await.map_err(|error| {
-            if joins.is_some() { error } else { PATCH.prefer_malformed(&call.body, error) }
-        })?,
-    )
+    match changed.await {
+        Ok(changed) => accepted(&changed),
+        Err(error) if joins.is_some() => Err(error),
+        Err(error) => Err(PATCH.prefer_malformed(&call.body, error)),
+    }
 }
 
 /// `DELETE /v1/federations/{federation}`

@@ -15,7 +15,7 @@ use uuid::Uuid;
 use crate::{
     error::Error,
     rest::{
-        call::{Applied, Call, ident, require_one},
+        call::{Applied, Call, PolicyObject, ident, require_one},
         page::{Key, Pager, Row},
     },
 };
@@ -61,12 +61,13 @@ fn cluster_of(call: &Call<'_>, view: &(impl View + ?Sized), name: &str) -> Resul
 fn found(call: &Call<'_>, view: &(impl View + ?Sized), rule: &str) -> Result<Federation, Error> {
     let federation: Federation =
         require_one(query::find(view, ident(call.param(0)), call.own_scope())?, NOUN, call.param(0))?;
-    call.allow_to(
-        rule,
-        (&federation.project_id, &federation.user_id),
-        federation.id.uuid(),
-        &federation.name,
-    )?;
+    let object = PolicyObject {
+        project_id: &federation.project_id,
+        user_id: &federation.user_id,
+        id: federation.id.uuid(),
+        name: &federation.name,
+    };
+    call.allow_to(rule, object)?;
     Ok(federation)
 }
 
@@ -77,11 +78,10 @@ pub(super) async fn list(call: &Call<'_>, rule: &str) -> Result<(Vec<Federation>
     let reading = call.read().await?;
     let view = &*reading.view;
     let marker = match pager.marker {
-        Some(uuid) => Some(require_one(
-            query::find(view, model::Ident::Id(uuid), call.own_scope())?,
-            NOUN,
-            &uuid.to_string(),
-        )?),
+        Some(uuid) => {
+            let found = query::find(view, model::Ident::Id(uuid), call.own_scope())?;
+            Some(require_one(found, NOUN, &uuid.to_string())?)
+        }
         None => None,
     };
     let rows = pager
@@ -108,11 +108,10 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
         return read_back(call, &applied, Federation::default()).await;
     }
     let host = cluster_of(call, &*reading.view, &request.host)?.id;
-    let members = request
-        .members
-        .iter()
-        .map(|name| Ok(cluster_of(call, &*reading.view, name)?.id))
-        .collect::<Result<Vec<_>, Error>>()?;
+    let mut members = Vec::new();
+    for name in &request.members {
+        members.push(cluster_of(call, &*reading.view, name)?.id);
+    }
     drop(reading);
     let rng = &call.app.handle.platform().rng;
     let name =

@@ -14,7 +14,7 @@ use crate::{
     encrypt,
     error::Error,
     rest::{
-        call::{Applied, Call, ident, require_one},
+        call::{Applied, Call, PolicyObject, ident, require_one},
         page::{Key, Pager, Row},
     },
 };
@@ -68,7 +68,13 @@ pub(super) async fn list(call: &Call<'_>, rule: &str) -> Result<(Vec<KeyPair>, P
 fn find(call: &Call<'_>, view: &(impl View + ?Sized), name: &str, rule: &str) -> Result<KeyPair, Error> {
     let pair: KeyPair = require_one(query::find(view, ident(name), &call.caller.project_id)?, NOUN, name)?;
     let named = pair.spec.name.as_deref().unwrap_or_default();
-    call.allow_to(rule, (&pair.project_id, &pair.user_id), pair.id.uuid(), named)?;
+    let object = PolicyObject {
+        project_id: &pair.project_id,
+        user_id: &pair.user_id,
+        id: pair.id.uuid(),
+        name: named,
+    };
+    call.allow_to(rule, object)?;
     Ok(pair)
 }
 
@@ -106,17 +112,14 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Ke
         if let Some(applied) = call.prior_outcome(&reading)? {
             return read_back(call, &applied).await;
         }
-        let found = require_one(
-            cluster::query::find(&*reading.view, ident(&request.cluster), call.own_scope())?,
-            "cluster",
-            &request.cluster,
-        );
-        let cluster = found.map_err(|error| error.reclassify(Class::Missing, Class::Invalid))?;
-        let data_key = request
-            .private_key
-            .as_ref()
-            .map(|_| encrypt::data_key(call, &*reading.view, cluster.id))
-            .transpose()?;
+        let found = cluster::query::find(&*reading.view, ident(&request.cluster), call.own_scope())?;
+        let cluster = require_one(found, "cluster", &request.cluster)
+            .map_err(|error| error.reclassify(Class::Missing, Class::Invalid))?;
+        let data_key = if request.private_key.is_some() {
+            Some(encrypt::data_key(call, &*reading.view, cluster.id)?)
+        } else {
+            None
+        };
         drop(reading);
         let id = KeyPairId::new(call.uuid());
         let mut spec = KeyPairSpec {

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use crate::{
     error::Error,
     rest::{
-        call::{Applied, Call},
+        call::{Applied, Call, PolicyObject},
         decode::fields::shortened,
         page::{Key, Pager, Row},
     },
@@ -36,7 +36,9 @@ fn id(name: &str) -> Result<NodeId, Error> {
 /// Finds a node in the caller's project and checks `rule` on it.
 fn find(call: &Call<'_>, view: &(impl View + ?Sized), name: &str, rule: &str) -> Result<Node, Error> {
     let node = query::find(view, id(name)?, call.own_scope())?.ok_or_else(|| missing(name))?;
-    call.allow_to(rule, (&node.project_id, &node.user_id), node.id.uuid(), "")?;
+    let object =
+        PolicyObject { project_id: &node.project_id, user_id: &node.user_id, id: node.id.uuid(), name: "" };
+    call.allow_to(rule, object)?;
     Ok(node)
 }
 

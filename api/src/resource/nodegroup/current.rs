@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::{
     node_metadata,
-    operations::{self, Change, CreateRequest, NodeGroupDetails, NodeMetadata, WriteResult},
+    operations::{self, Bounds, Change, CreateRequest, NodeGroupDetails, NodeMetadata, WriteResult},
 };
 use crate::{
     error::Error,
@@ -188,7 +188,7 @@ async fn respond<T>(
     written: impl FnOnce(&NodeGroupDetails, bool) -> Result<T, Error>,
 ) -> Result<OrPlanned<T>, Error> {
     match result {
-        WriteResult::Written(details, replayed) => written(&details, replayed).map(Either::Left),
+        WriteResult::Written { details, replayed } => written(&details, replayed).map(Either::Left),
         WriteResult::Previewed(previewed) => actions::planned(call, &previewed).await.map(Either::Right),
     }
 }
@@ -211,11 +211,11 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<NodeGroupResponse<'sta
     reply(call, &operations::show(call).await?)
 }
 
-fn bounds(fields: &mut Fields) -> (u32, Option<u32>) {
-    (
-        fields.integer("min_node_count", 0, NODES_MAX).or(0),
-        fields.integer("max_node_count", 0, NODES_MAX).some(),
-    )
+fn bounds(fields: &mut Fields) -> Bounds {
+    Bounds {
+        min: fields.integer("min_node_count", 0, NODES_MAX).or(0),
+        max: fields.integer("max_node_count", 0, NODES_MAX).some(),
+    }
 }
 
 /// Reads the node labels and taints.
@@ -262,11 +262,9 @@ pub(crate) async fn create(
     let mut fields = call.fields()?;
     let (request, node_metadata) = read(&mut fields);
     fields.finish()?;
-    accepted(
-        call,
-        operations::create(call, CreateRequest { node_metadata: node_metadata?, ..request }).await?,
-    )
-    .await
+    let request = CreateRequest { node_metadata: node_metadata?, ..request };
+    let created = operations::create(call, request).await?;
+    accepted(call, created).await
 }
 
 /// Returns the mutable fields as a patch document.
@@ -304,11 +302,12 @@ pub(crate) async fn update(
         fields.finish()?;
         Ok(Change { bounds, node_metadata: node_metadata?, flavor_id, image_id, labels, names_settings })
     });
-    accepted(call, changed.await.map_err(|error| PATCH.prefer_malformed(&call.body, error))?).await
+    let changed = changed.await.map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
+    accepted(call, changed).await
 }
 
 /// `DELETE /v1/clusters/{cluster}/nodegroups/{nodegroup}`
 pub(crate) async fn delete(call: &Call<'_>) -> Result<OrPlanned<NoContent>, Error> {
-    respond(call, operations::delete(call).await?, |_, replayed| Ok(Reply::nothing().replayed(replayed)))
-        .await
+    let deleted = operations::delete(call).await?;
+    respond(call, deleted, |_, replayed| Ok(Reply::nothing().replayed(replayed))).await
 }

@@ -110,7 +110,9 @@ pub(super) fn document(taints: &[Taint]) -> Value {
     let entry = |taint: &Taint| {
         let mut object =
             Object::from([("key".to_owned(), text(&taint.key)), ("effect".to_owned(), text(&taint.effect))]);
-        object.extend(taint.value.as_deref().map(|value| ("value".to_owned(), text(value))));
+        if let Some(value) = &taint.value {
+            object.push(("value".to_owned(), text(value)));
+        }
         Value::Map(object)
     };
     Value::List(taints.iter().map(entry).collect())

@@ -20,7 +20,7 @@ use crate::{
     lookup,
     resource::cluster::{admission, change, driver, nominal, obstacles, operations, versions},
     rest::{
-        call::{Applied, Call, ident, require_one},
+        call::{Applied, Call, PolicyObject, ident, require_one},
         decode::fields::shortened,
         page::{self, Key, Pager, Row},
     },
@@ -52,7 +52,8 @@ impl NodeGroupDetails {
                 .filter_map(|node| node.address)
                 .collect()
         };
-        let of_cluster = cluster.observed.as_ref().and_then(driver::backend_id).filter(|_| group.is_default);
+        let of_cluster =
+            if group.is_default { cluster.observed.as_ref().and_then(driver::backend_id) } else { None };
         Ok(Self {
             inherited: cluster.wanted.labels.clone(),
             project_id: cluster.project_id.clone(),
@@ -63,13 +64,20 @@ impl NodeGroupDetails {
     }
 }
 
+/// The limits of a group's node count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Bounds {
+    pub(super) min: u32,
+    pub(super) max: Option<u32>,
+}
+
 /// The fields of a create request.
 #[derive(Clone, Debug)]
 pub(super) struct CreateRequest {
     pub(super) name: String,
     pub(super) role: String,
     pub(super) node_count: u32,
-    pub(super) bounds: (u32, Option<u32>),
+    pub(super) bounds: Bounds,
     pub(super) docker_volume_size: Option<u32>,
     pub(super) labels: BTreeMap<String, String>,
     pub(super) merge_labels: bool,
@@ -81,7 +89,7 @@ pub(super) struct CreateRequest {
 /// The fields of a group after a patch.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Change {
-    pub(super) bounds: (u32, Option<u32>),
+    pub(super) bounds: Bounds,
     pub(super) node_metadata: NodeMetadata,
     pub(super) flavor_id: Option<String>,
     pub(super) image_id: Option<String>,
@@ -114,7 +122,10 @@ impl NodeMetadata {
 #[derive(Debug)]
 pub(super) enum WriteResult {
     /// The group afterwards, and whether the request was a replay.
-    Written(Box<NodeGroupDetails>, bool),
+    Written {
+        details: Box<NodeGroupDetails>,
+        replayed: bool,
+    },
     Previewed(Box<operations::WriteResult>),
 }
 
@@ -144,7 +155,13 @@ fn named(
     rule: &str,
 ) -> Result<NodeGroup, Error> {
     let group = find(view, cluster, call.param(1))?;
-    call.allow_to(rule, (&cluster.project_id, &cluster.user_id), group.id.uuid(), &group.name)?;
+    let object = PolicyObject {
+        project_id: &cluster.project_id,
+        user_id: &cluster.user_id,
+        id: group.id.uuid(),
+        name: &group.name,
+    };
+    call.allow_to(rule, object)?;
     Ok(group)
 }
 
@@ -196,12 +213,8 @@ pub(super) async fn show(call: &Call<'_>) -> Result<NodeGroupDetails, Error> {
     warn_of_counts(call, &cluster, std::slice::from_ref(&group));
     // The cluster autoscaler finds a flavor only by its ID, and otherwise invents its size. Other
     // clients compare the field with the name that they sent.
-    if call
-        .headers
-        .get(http::header::USER_AGENT)
-        .and_then(|agent| agent.to_str().ok())
-        .is_some_and(|agent| agent.contains("cluster-autoscaler/"))
-    {
+    let agent = call.headers.get(http::header::USER_AGENT).and_then(|agent| agent.to_str().ok());
+    if agent.is_some_and(|agent| agent.contains("cluster-autoscaler/")) {
         group.flavor_id = group.resolved_flavor.clone().or(group.flavor_id);
     }
     Ok(NodeGroupDetails::of(&*reading.view, &cluster, group)?)
@@ -226,8 +239,8 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
         name: request.name,
         role: request.role,
         node_count: request.node_count,
-        min_node_count: request.bounds.0,
-        max_node_count: request.bounds.1,
+        min_node_count: request.bounds.min,
+        max_node_count: request.bounds.max,
         flavor_id: request.flavor_id.clone().or_else(|| cluster.wanted.flavor_id.clone()),
         image_id: request.image_id.clone().or_else(|| Some(template.spec.image_id.clone())),
         docker_volume_size: request.docker_volume_size,
@@ -237,11 +250,8 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
         ..NodeGroup::default()
     };
     let warning = admission::create_group(call, &cluster, &template.spec, &group)?;
-    let addressed = cluster
-        .observed
-        .as_ref()
-        .is_some_and(|seen| seen.api_address.as_deref().is_some_and(|address| !address.is_empty()));
-    if !addressed {
+    let api_address = cluster.observed.as_ref().and_then(|observed| observed.api_address.as_deref());
+    if api_address.is_none_or(str::is_empty) {
         return Err(Error::class(
             Class::Conflict,
             "the cluster has no API address yet; create node groups when it is complete",
@@ -250,15 +260,11 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
     // Labels that replace the cluster's can take away the boot volume that its flavor needs.
     let loses_volume =
         lookup::root_volume(&cluster.wanted.labels) > 0 && lookup::root_volume(&group.labels) == 0;
-    let inherited = cluster
-        .resolved
-        .as_ref()
-        .and_then(|ids| ids.flavor.as_deref())
-        .or(cluster.wanted.flavor_id.as_deref());
-    let flavor = request
-        .flavor_id
-        .as_deref()
-        .or(inherited.filter(|_| loses_volume && driver::creates_servers(call, &cluster.driver)));
+    let mut flavor = request.flavor_id.as_deref();
+    if flavor.is_none() && loses_volume && driver::creates_servers(call, &cluster.driver) {
+        let resolved = cluster.resolved.as_ref().and_then(|ids| ids.flavor.as_deref());
+        flavor = resolved.or(cluster.wanted.flavor_id.as_deref());
+    }
     let facts = lookup::machines(call, flavor, request.image_id.as_deref(), &group.labels).await?;
     let subject = Subject { cluster: &cluster.wanted, template: &template.spec };
     let candidate = admission::candidate(call, &cluster, subject);
@@ -338,14 +344,7 @@ async fn update_command(
     previous: &NodeGroup,
     patch: Change,
 ) -> Result<Command, Error> {
-    let Change {
-        bounds: (min_node_count, max_node_count),
-        node_metadata,
-        flavor_id,
-        image_id,
-        labels,
-        names_settings,
-    } = patch;
+    let Change { bounds, node_metadata, flavor_id, image_id, labels, names_settings } = patch;
     node_metadata.validate(previous.role == model::nodegroup::ROLE_MASTER)?;
     let relabeled = NodeGroup {
         node_labels: node_metadata.labels,
@@ -357,19 +356,13 @@ async fn update_command(
     let is_unfinished = previous.status() == Status::UpdateFailed || cluster::change::has_diverged(cluster);
     let replaces_nodes = group != *previous || (names_settings && is_unfinished);
     if group != relabeled || (replaces_nodes && driver::maintains_clusters(call, &cluster.driver)) {
-        if (min_node_count, max_node_count) != (previous.min_node_count, previous.max_node_count) {
+        if bounds.min != previous.min_node_count || bounds.max != previous.max_node_count {
             return Err(Error::invalid(
                 "a change of the nodes' settings needs a request without min_node_count and max_node_count",
             ));
         }
-        return change::command(
-            call,
-            view,
-            cluster,
-            target(view, cluster, previous, group)?,
-            change::max_batch_size(call)?,
-        )
-        .await;
+        let target = target(view, cluster, previous, group)?;
+        return change::command(call, view, cluster, target, change::max_batch_size(call)?).await;
     }
     change::refuse_batch_size(call)?;
     // Magnum would not get the new bounds, labels or taints with a cluster that is handed back.
@@ -382,7 +375,7 @@ async fn update_command(
     } else {
         admission::relabel_group(call, cluster, &template.spec, &group)?
     };
-    let group = NodeGroup { min_node_count, max_node_count, ..group };
+    let group = NodeGroup { min_node_count: bounds.min, max_node_count: bounds.max, ..group };
     let operation = OperationId::new(call.uuid());
     Ok(Command::NodeGroupUpdate(NodeGroupUpdate {
         group,
@@ -401,7 +394,7 @@ fn target(
 ) -> Result<Target, Error> {
     let mut target = Target::of(cluster, &query::of_cluster(view, cluster.id)?);
     if group.is_default {
-        if (&group.image_id, &group.labels) != (&previous.image_id, &previous.labels) {
+        if group.image_id != previous.image_id || group.labels != previous.labels {
             return Err(Error::invalid(
                 "a default node group has the image and the labels of its cluster; upgrade or update that \
                  instead",
@@ -422,7 +415,7 @@ pub(super) async fn delete(call: &Call<'_>) -> Result<WriteResult, Error> {
     call.require_version(crate::rest::version::NODE_GROUPS)?;
     let reading = call.read_newest().await?;
     if let Some(applied) = call.prior_outcome(&reading)? {
-        return Ok(WriteResult::Written(Box::default(), applied.replayed));
+        return Ok(WriteResult::Written { details: Box::default(), replayed: applied.replayed });
     }
     let cluster = cluster_of(call, &*reading.view, call.own_scope())?;
     let group = named(call, &*reading.view, &cluster, "nodegroup:delete")?;
@@ -437,7 +430,8 @@ pub(super) async fn delete(call: &Call<'_>) -> Result<WriteResult, Error> {
         return previewed(call, &reading, &cluster, command);
     }
     drop(reading);
-    Ok(WriteResult::Written(Box::default(), call.write(command).await?.replayed))
+    let applied = call.write(command).await?;
+    Ok(WriteResult::Written { details: Box::default(), replayed: applied.replayed })
 }
 
 /// Reads the group after a write. Falls back to `before` if it has already been deleted.
@@ -453,8 +447,10 @@ async fn read_back(
         None => query::find(view, applied.object().into(), ident(call.param(1)))?,
         found => found,
     };
-    let cluster =
-        present.as_ref().map(|group| cluster::query::by_id(view, group.cluster)).transpose()?.flatten();
+    let cluster = match &present {
+        Some(group) => cluster::query::by_id(view, group.cluster)?,
+        None => None,
+    };
     let details = match (present, cluster) {
         (Some(group), Some(cluster)) => NodeGroupDetails::of(view, &cluster, group)?,
         _ if applied.replayed => {
@@ -465,7 +461,7 @@ async fn read_back(
         }
         _ => before,
     };
-    Ok(WriteResult::Written(Box::new(details), applied.replayed))
+    Ok(WriteResult::Written { details: Box::new(details), replayed: applied.replayed })
 }
 
 impl Row for NodeGroup {

@@ -15,7 +15,7 @@ use crate::{
     error::Error,
     resource::cluster::trust,
     rest::{
-        call::{Applied, Call, ident, require_one},
+        call::{Applied, Call, PolicyObject, ident, require_one},
         decode::fields::shortened,
     },
 };
@@ -71,7 +71,9 @@ fn gone(call: &Call<'_>, view: &(impl View + ?Sized), name: &str) -> Result<Clus
             } else {
                 ""
             };
-            call.allow_to("operation:get_all", (&operation.owner_id, maker), uuid, "").map(|()| id)
+            let object = PolicyObject { project_id: &operation.owner_id, user_id: maker, id: uuid, name: "" };
+            call.allow_to("operation:get_all", object)?;
+            Ok(id)
         }
         _ => Err(missing()),
     }
@@ -97,7 +99,8 @@ fn find(call: &Call<'_>, view: &(impl View + ?Sized), name: &str, rule: &str) ->
         return Err(missing(name));
     }
     let project_id = if own { &call.caller.project_id } else { &operation.owner_id };
-    call.allow_to(rule, (project_id, &operation.user_id), operation.id.uuid(), "")?;
+    let object = PolicyObject { project_id, user_id: &operation.user_id, id: operation.id.uuid(), name: "" };
+    call.allow_to(rule, object)?;
     Ok(operation)
 }
 
@@ -153,7 +156,8 @@ pub(super) async fn retry(call: &Call<'_>, name: &str) -> Result<WriteResult, Er
     let applied = match call.prior_outcome(&reading)? {
         Some(applied) => applied,
         None => {
-            retry_rules::allow(call, &*reading.view, &find(call, &*reading.view, name, "operation:retry")?)?;
+            let found = find(call, &*reading.view, name, "operation:retry")?;
+            retry_rules::allow(call, &*reading.view, &found)?;
             let retry = OperationId::new(call.uuid());
             let secrets = trust_for_retry(call, &*reading.view, operation)?;
             trust::check_caller(call, secrets.as_ref()).await?;
@@ -167,8 +171,8 @@ pub(super) async fn retry(call: &Call<'_>, name: &str) -> Result<WriteResult, Er
 /// Prepares a new trust if the failed operation did not get as far as creating its own.
 fn trust_for_retry(call: &Call<'_>, view: &dyn View, id: OperationId) -> Result<Option<Secrets>, Error> {
     let Some(old) = query::by_id(view, id)?.filter(|old| old.trustor.is_some()) else { return Ok(None) };
-    let cluster = cluster::query::by_id(view, old.cluster)?;
-    Ok(cluster.map(|cluster| trust::another(call, view, &cluster)).transpose()?.flatten())
+    let Some(cluster) = cluster::query::by_id(view, old.cluster)? else { return Ok(None) };
+    trust::another(call, view, &cluster)
 }
 
 async fn read_back(call: &Call<'_>, applied: &Applied, id: OperationId) -> Result<WriteResult, Error> {

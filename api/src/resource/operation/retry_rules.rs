@@ -9,7 +9,11 @@ use model::{
     workload::{self, WorkloadKind},
 };
 
-use crate::{error::Error, resource::cluster::privileged, rest::call::Call};
+use crate::{
+    error::Error,
+    resource::cluster::privileged,
+    rest::call::{Call, PolicyObject},
+};
 
 /// Returns the policy rule for an operation of `kind`; `workload` is the kind of its target, if that is a
 /// workload.
@@ -49,21 +53,31 @@ pub(super) fn allow(
             if kind == Kind::ClusterCreate {
                 privileged::allow(call, &cluster.driver, &cluster.coe)?;
             }
-            if operation.force { call.allow_cluster("cluster:force_delete", &cluster) } else { Ok(()) }
+            if operation.force {
+                call.allow_cluster("cluster:force_delete", &cluster)?;
+            }
+            Ok(())
         }
         Subject::Container(id) => {
             let Some(container) = container::query::by_id(view, id)? else { return Ok(()) };
-            call.allow_to(
-                &rule(kind, None),
-                (&container.project_id, &container.user_id),
-                id.uuid(),
-                &container.spec.name,
-            )
+            let object = PolicyObject {
+                project_id: &container.project_id,
+                user_id: &container.user_id,
+                id: id.uuid(),
+                name: &container.spec.name,
+            };
+            call.allow_to(&rule(kind, None), object)
         }
         Subject::Workload(id) => {
             let Some(workload) = workload::query::by_id(view, id)? else { return Ok(()) };
             let rule = rule(kind, Some(workload.spec.kind()));
-            call.allow_to(&rule, (&workload.project_id, &workload.user_id), id.uuid(), &workload.spec.name)
+            let object = PolicyObject {
+                project_id: &workload.project_id,
+                user_id: &workload.user_id,
+                id: id.uuid(),
+                name: &workload.spec.name,
+            };
+            call.allow_to(&rule, object)
         }
     }
 }

@@ -106,13 +106,19 @@ fn limit(fields: &mut Fields) -> u32 {
     fields.integer("hard_limit", 0, i32::MAX.unsigned_abs()).or(LIMIT)
 }
 
-/// Reads the limit, the project and the resource.
-pub(super) fn read_new(fields: &mut Fields) -> (u32, String, String) {
-    (
-        limit(fields),
-        fields.required("project_id"),
-        fields.choice("resource", &Resource::ALL.map(Resource::name)).or(CLUSTER.to_owned()),
-    )
+/// The fields of a create request.
+pub(super) struct CreateRequest {
+    pub(super) hard_limit: u32,
+    pub(super) project_id: String,
+    pub(super) resource: String,
+}
+
+pub(super) fn read_new(fields: &mut Fields) -> CreateRequest {
+    CreateRequest {
+        hard_limit: limit(fields),
+        project_id: fields.required("project_id"),
+        resource: fields.choice("resource", &Resource::ALL.map(Resource::name)).or(CLUSTER.to_owned()),
+    }
 }
 
 /// The new limit, and the resource that the body names; empty if it names none.
@@ -138,7 +144,7 @@ pub(crate) fn declare_change(fields: &mut Fields) {
 pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<QuotaResponse<'static>, 201>, Error> {
     call.allow("quota:create")?;
     let mut fields = call.fields()?;
-    let (hard_limit, project_id, resource) = read_new(&mut fields);
+    let CreateRequest { hard_limit, project_id, resource } = read_new(&mut fields);
     fields.finish()?;
     reply(&operations::create(call, project_id, resource, hard_limit).await?)
 }

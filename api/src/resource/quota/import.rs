@@ -13,7 +13,7 @@ fn read(fields: &mut Fields) -> QuotaImport {
     // A quota is addressed by project and resource. Its number only orders lists, and is assigned anew.
     fields.ignore(&["id"]);
     let Timestamps { created_ms, updated_ms } = Timestamps::read(fields);
-    let (hard_limit, project_id, resource) = current::read_new(fields);
+    let current::CreateRequest { hard_limit, project_id, resource } = current::read_new(fields);
     QuotaImport { project_id, resource, hard_limit, created_ms, updated_ms }
 }
 

@@ -37,11 +37,10 @@ pub(super) async fn list(call: &Call<'_>, all: bool) -> Result<(Vec<Quota>, Page
     let view = &*reading.view;
     let marker = match pager.marker {
         Some(uuid) => {
-            let found = u64::try_from(uuid.as_u128())
-                .ok()
-                .map(|serial| query::by_serial(view, serial))
-                .transpose()?
-                .flatten();
+            let found = match u64::try_from(uuid.as_u128()) {
+                Ok(serial) => query::by_serial(view, serial)?,
+                Err(_) => None,
+            };
             let seen = found.filter(|quota| scope.sees(&quota.project_id));
             Some(seen.ok_or_else(|| Error::missing("the marker could not be found"))?)
         }
@@ -68,10 +67,11 @@ pub(super) async fn validate_new(call: &Call<'_>, project_id: &str, resource: &s
     if !known {
         return Err(Error::missing(format!("project {} could not be found", shortened(project_id))));
     }
-    if resource != CLUSTER
-        && !Gate::QuotasForAllResources
-            .is_open(model::meta::cluster_version(&*call.read_newest().await?.view)?)
-    {
+    if resource == CLUSTER {
+        return Ok(());
+    }
+    let view = call.read_newest().await?.view;
+    if !Gate::QuotasForAllResources.is_open(model::meta::cluster_version(&*view)?) {
         return Err(Error::class(
             Class::Conflict,
             format!("a quota for {resource} needs cluster version 6; run `jeroboam upgrade finalize`"),

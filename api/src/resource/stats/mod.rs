@@ -45,7 +45,8 @@ async fn count(call: &Call<'_>, scope: Scope<'_>) -> Result<Counted, Error> {
     loop {
         let clusters = cluster::query::list(view, scope, &page)?;
         for cluster in &clusters {
-            let counts = nodegroup::query::counts(&nodegroup::query::of_cluster(view, cluster.id)?);
+            let groups = nodegroup::query::of_cluster(view, cluster.id)?;
+            let counts = nodegroup::query::counts(&groups);
             counted.clusters += 1;
             counted.nodes += u64::from(counts.masters) + u64::from(counts.nodes);
         }

@@ -60,10 +60,8 @@ fn reply<const STATUS: u16>(
     call: &Call<'_>,
     template: &Template,
 ) -> Result<Reply<TemplateResponse<'static>, STATUS>, Error> {
-    Ok(dry_run::mark(
-        call,
-        Reply::json(&TemplateResponse::new(template, &call.base))?.revision(template.revision),
-    ))
+    let reply = Reply::json(&TemplateResponse::new(template, &call.base))?;
+    Ok(dry_run::mark(call, reply.revision(template.revision)))
 }
 
 async fn listing(call: &Call<'_>, rule: &str) -> Result<Reply<Listing<TemplateResponse<'static>>>, Error> {

@@ -78,29 +78,27 @@ async fn insert(call: &Call<'_>, request: &Request) -> Result<Imported, Error> {
     let project_id = request.project_id.clone();
     let user_id = request.user_id.clone();
     let Timestamps { created_ms, updated_ms } = request.timestamps;
-    import::write(
-        call,
-        Command::TemplateImport(TemplateImport {
-            id: request.id,
-            spec,
-            project_id,
-            user_id,
-            created_ms,
-            updated_ms,
-        }),
-    )
-    .await
+    let command = TemplateImport { id: request.id, spec, project_id, user_id, created_ms, updated_ms };
+    import::write(call, Command::TemplateImport(command)).await
 }
 
 /// Names the fields that differ. Timestamps do not count, nor does the name generated for a template that had
 /// none.
 fn differences(request: &Request, existing: &Template) -> Vec<String> {
-    let owners = [
-        ("project_id", request.project_id != existing.project_id),
-        ("user_id", request.user_id != existing.user_id),
-    ];
-    let owners = owners.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name.to_owned());
-    let pairs = common::document(&request.spec).into_iter().zip(common::document(&existing.spec));
-    let changed = pairs.filter(|(wanted, present)| wanted != present).map(|((name, _), _)| name);
-    owners.chain(changed.filter(|name| name != "name" || !request.spec.name.is_empty())).collect()
+    let mut fields = Vec::new();
+    if request.project_id != existing.project_id {
+        fields.push("project_id".to_owned());
+    }
+    if request.user_id != existing.user_id {
+        fields.push("user_id".to_owned());
+    }
+    let wanted = common::document(&request.spec);
+    let present = common::document(&existing.spec);
+    for ((name, wanted), (_, present)) in wanted.into_iter().zip(present) {
+        let is_generated = name == "name" && request.spec.name.is_empty();
+        if wanted != present && !is_generated {
+            fields.push(name);
+        }
+    }
+    fields
 }

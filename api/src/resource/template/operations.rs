@@ -14,7 +14,7 @@ use crate::{
     lookup,
     resource::cluster::{admission, driver},
     rest::{
-        call::{Applied, Call, ident, require_one},
+        call::{Applied, Call, PolicyObject, ident, require_one},
         dry_run,
         page::Pager,
     },
@@ -39,11 +39,10 @@ pub(super) async fn list(call: &Call<'_>, rule: &str) -> Result<(Vec<Template>, 
     let mut pager = Pager::of::<Template>(call)?;
     let reading = call.read().await?;
     let marker = match pager.marker {
-        Some(uuid) => Some(require_one(
-            query::find(&*reading.view, model::Ident::Id(uuid), scope)?,
-            NOUN,
-            &uuid.to_string(),
-        )?),
+        Some(uuid) => {
+            let found = query::find(&*reading.view, model::Ident::Id(uuid), scope)?;
+            Some(require_one(found, NOUN, &uuid.to_string())?)
+        }
         None => None,
     };
     let rows = pager
@@ -58,7 +57,13 @@ pub(super) async fn list(call: &Call<'_>, rule: &str) -> Result<(Vec<Template>, 
 
 /// Checks `rule` on a template.
 fn allow(call: &Call<'_>, rule: &str, template: &Template) -> Result<(), Error> {
-    call.allow_to(rule, (&template.project_id, &template.user_id), template.id.uuid(), &template.spec.name)
+    let object = PolicyObject {
+        project_id: &template.project_id,
+        user_id: &template.user_id,
+        id: template.id.uuid(),
+        name: &template.spec.name,
+    };
+    call.allow_to(rule, object)
 }
 
 /// Returns a template by id or name. A public one is visible to every caller who may read templates.
@@ -160,11 +165,11 @@ pub(super) async fn update(
             admission::validate_labels(&spec.labels)?;
             admission::advise_on_template(call, &spec, &template.spec.labels);
         }
-        if (&spec.coe, &spec.network_driver) != (&template.spec.coe, &template.spec.network_driver) {
+        if spec.coe != template.spec.coe || spec.network_driver != template.spec.network_driver {
             check_network_driver(call, &spec)?;
         }
-        if let Some(driver) =
-            spec.driver.as_ref().filter(|driver| Some(*driver) != template.spec.driver.as_ref())
+        if spec.driver != template.spec.driver
+            && let Some(driver) = &spec.driver
         {
             driver::check_exists(call, &*reading.view, driver)?;
         }
@@ -172,19 +177,15 @@ pub(super) async fn update(
         if spec.name.is_empty() {
             spec.name.clone_from(&template.spec.name);
         }
-        if (spec.public, spec.hidden) != (template.spec.public, template.spec.hidden) {
+        if spec.public != template.spec.public || spec.hidden != template.spec.hidden {
             allow(call, "clustertemplate:publish", &template)?;
         }
         lookup::template(call, &mut spec, Some(&template.spec)).await?;
         let command =
             TemplateUpdate { id: template.id, expected_revision: template.revision, spec: spec.clone() };
         if call.options.dry_run {
-            return previewed(
-                call,
-                &call.read_newest().await?,
-                template.id,
-                Command::TemplateUpdate(command),
-            );
+            let reading = call.read_newest().await?;
+            return previewed(call, &reading, template.id, Command::TemplateUpdate(command));
         }
         match call.write(Command::TemplateUpdate(command)).await {
             Ok(applied) => {
@@ -241,7 +242,8 @@ async fn read_back(
 ) -> Result<WriteResult, Error> {
     let reading = call.read_after(applied.index).await?;
     let present = query::by_id(&*reading.view, TemplateId::new(applied.object()))?;
-    let template = match (present, written.filter(|_| !applied.replayed)) {
+    let written = if applied.replayed { None } else { written };
+    let template = match (present, written) {
         (Some(present), written) if written.is_none() || present.revision == applied.done.revision => present,
         (_, Some(written)) => written.clone(),
         (_, None) => {

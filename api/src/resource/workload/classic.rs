@@ -246,13 +246,8 @@ pub(crate) fn find_pod(
     view: &(impl model::View + ?Sized),
     rule: &str,
 ) -> Result<Workload, Error> {
-    operations::named(
-        call,
-        &PODS,
-        &WorkloadRef { name: call.param(0), cluster: call.named_cluster() },
-        view,
-        rule,
-    )
+    let reference = WorkloadRef { name: call.param(0), cluster: call.named_cluster() };
+    operations::named(call, &PODS, &reference, view, rule)
 }
 
 /// `GET /v1/<collection>`
@@ -325,9 +320,8 @@ pub(crate) async fn delete<K: KindFields>(call: &Call<'_>) -> Result<NoContent, 
 
 /// `GET /v1/pods/{pod}/logs?container=`
 pub(crate) async fn logs(call: &Call<'_>) -> Result<Reply<Output>, Error> {
-    Reply::json(&Output {
-        output: output::logs(call, &PODS, &reference(call), call.query.get("container")).await?,
-    })
+    let output = output::logs(call, &PODS, &reference(call), call.query.get("container")).await?;
+    Reply::json(&Output { output })
 }
 
 /// `PUT /v1/pods/{pod}/execute?command=&container=`
@@ -336,9 +330,9 @@ pub(crate) async fn execute(call: &Call<'_>) -> Result<Reply<Executed>, Error> {
     let command = call.query.get("command").filter(|command| !command.trim().is_empty());
     let command =
         command.ok_or_else(|| Error::invalid("command is mandatory: ?command=<command line>"))?.to_owned();
-    Reply::json(
-        &output::execute(call, &PODS, &reference(call), (call.query.get("container"), command)).await?,
-    )
+    let container = call.query.get("container");
+    let executed = output::execute(call, &PODS, &reference(call), container, command).await?;
+    Reply::json(&executed)
 }
 
 fn rules(collection: &Collection) -> Rules {

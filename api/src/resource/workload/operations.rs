@@ -20,7 +20,7 @@ use crate::{
     error::Error,
     resource::container::outcome,
     rest::{
-        call::{Applied, Call, ident, require_one},
+        call::{Applied, Call, PolicyObject, ident, require_one},
         memory::estimate,
         page::{Key, Pager, Row},
     },
@@ -59,11 +59,10 @@ pub(super) async fn list(
     let scope = call.own_scope();
     let kind = collection.kind;
     let marker = match pager.marker {
-        Some(uuid) => Some(require_one(
-            query::find(view, kind, None, model::Ident::Id(uuid), scope)?,
-            collection.noun,
-            &uuid.to_string(),
-        )?),
+        Some(uuid) => {
+            let found = query::find(view, kind, None, model::Ident::Id(uuid), scope)?;
+            Some(require_one(found, collection.noun, &uuid.to_string())?)
+        }
         None => None,
     };
     let rows = match cluster {
@@ -112,12 +111,15 @@ pub(super) fn named(
         }
         None => None,
     };
-    let workload: Workload = require_one(
-        query::find(view, collection.kind, cluster, ident(reference.name), call.own_scope())?,
-        collection.noun,
-        reference.name,
-    )?;
-    call.allow_to(rule, (&workload.project_id, &workload.user_id), workload.id.uuid(), &workload.spec.name)?;
+    let found = query::find(view, collection.kind, cluster, ident(reference.name), call.own_scope())?;
+    let workload: Workload = require_one(found, collection.noun, reference.name)?;
+    let object = PolicyObject {
+        project_id: &workload.project_id,
+        user_id: &workload.user_id,
+        id: workload.id.uuid(),
+        name: &workload.spec.name,
+    };
+    call.allow_to(rule, object)?;
     // Most callers keep the workload, with its manifest, while they wait for the owner.
     call.memory.grow_to(estimate::request(workload.encoded_len()))?;
     Ok(workload)
@@ -131,11 +133,8 @@ pub(super) async fn show(
 ) -> Result<Workload, Error> {
     call.allow_any(collection.rules.get)?;
     let reading = call.read().await?;
-    encrypt::decrypted(
-        call,
-        &*reading.view,
-        named(call, collection, reference, &*reading.view, collection.rules.get)?,
-    )
+    let stored = named(call, collection, reference, &*reading.view, collection.rules.get)?;
+    encrypt::decrypted(call, &*reading.view, stored)
 }
 
 /// Creates a workload and waits until the engine has it. On timeout, returns the workload in its current
@@ -152,12 +151,9 @@ pub(super) async fn create(
     let applied = match call.prior_outcome(&reading)? {
         Some(applied) => applied,
         None => {
-            let found = require_one(
-                cluster::query::find(&*reading.view, ident(cluster), call.own_scope())?,
-                "cluster",
-                cluster,
-            );
-            let cluster = found.map_err(|error| error.reclassify(Class::Missing, Class::Invalid))?;
+            let found = cluster::query::find(&*reading.view, ident(cluster), call.own_scope())?;
+            let cluster = require_one(found, "cluster", cluster)
+                .map_err(|error| error.reclassify(Class::Missing, Class::Invalid))?;
             drop(reading);
             let id = WorkloadId::new(call.uuid());
             let spec = source::read(call, collection, source).await?;
@@ -168,12 +164,7 @@ pub(super) async fn create(
             loop {
                 let mut command =
                     WorkloadCreate { id, cluster, spec: spec.clone(), operation, timeout_ms, data_key: None };
-                command.data_key = encrypt::encrypt_spec(
-                    call,
-                    &*call.read_local().await?.view,
-                    (cluster, id.bytes()),
-                    &mut command.spec,
-                )?;
+                command.data_key = encrypt_spec(call, cluster, id, &mut command.spec).await?;
                 match call.write(Command::WorkloadCreate(command)).await {
                     // The cluster's data key has changed.
                     Err(error) if call.should_retry(attempt, &error) => attempt += 1,
@@ -186,11 +177,23 @@ pub(super) async fn create(
     read_back(call, &applied).await
 }
 
+/// Encrypts with the data key that this member knows. Apply refuses the command if that has changed.
+async fn encrypt_spec(
+    call: &Call<'_>,
+    cluster: ClusterId,
+    id: WorkloadId,
+    spec: &mut WorkloadSpec,
+) -> Result<Option<model::cluster_secrets::DataKey>, Error> {
+    let view = call.read_local().await?.view;
+    encrypt::encrypt_spec(call, &*view, cluster, id.bytes(), spec)
+}
+
 /// Waits for the accepted operation to end.
 async fn ended(call: &Call<'_>, changes: raft::Changes, applied: &Applied) -> Result<(), Error> {
     let Some(operation) = applied.operation() else { return Ok(()) };
     let ended = outcome::wait(call, changes, OperationId::new(operation)).await;
-    ended.map(|_| ()).map_err(|error| error.replayed(applied.replayed))
+    ended.map_err(|error| error.replayed(applied.replayed))?;
+    Ok(())
 }
 
 /// Reads the workload after a write.
@@ -228,12 +231,7 @@ pub(super) async fn update(
         drop(reading);
         call.check_revision(workload.revision)?;
         let mut spec = source::read(call, collection, change(&workload.spec)?).await?;
-        let data_key = encrypt::encrypt_spec(
-            call,
-            &*call.read_local().await?.view,
-            (workload.cluster, workload.id.bytes()),
-            &mut spec,
-        )?;
+        let data_key = encrypt_spec(call, workload.cluster, workload.id, &mut spec).await?;
         let command = WorkloadUpdate {
             id: workload.id,
             expected_revision: workload.revision,
@@ -280,7 +278,8 @@ pub(super) async fn delete(
     match ended(call, changes, &applied).await {
         // A deletion removes the workload together with its operations.
         Err(error) if error.is(Class::Missing) => Ok(applied.replayed),
-        ended => ended.map(|()| applied.replayed),
+        Err(error) => Err(error),
+        Ok(()) => Ok(applied.replayed),
     }
 }
 

@@ -45,7 +45,8 @@ pub(super) async fn execute(
     call: &Call<'_>,
     collection: &Collection,
     reference: &WorkloadRef<'_>,
-    (container, command): (Option<&str>, String),
+    container: Option<&str>,
+    command: String,
 ) -> Result<Executed, Error> {
     call.allow_any("pod:execute")?;
     let reading = call.read_newest().await?;

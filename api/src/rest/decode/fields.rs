@@ -288,7 +288,8 @@ impl Fields {
                 }
             }
         }
-        if entries.iter().map(|(name, text)| name.len() + text.len()).sum::<usize>() > max {
+        let bytes: usize = entries.iter().map(|(name, text)| name.len() + text.len()).sum();
+        if bytes > max {
             self.add_error(format!("{key} may have {max} bytes at most"));
             return Given::Absent;
         }
@@ -391,7 +392,9 @@ impl Fields {
 
     /// Drops fields that are accepted without effect.
     pub(crate) fn ignore(&mut self, keys: &[&str]) {
-        keys.iter().for_each(|key| self.note(key, || Kind::Any));
+        for key in keys {
+            self.note(key, || Kind::Any);
+        }
         self.object.retain(|(name, _)| !keys.contains(&name.as_str()));
     }
 

@@ -59,6 +59,11 @@ impl Reader<'_> {
         }
     }
 
+    /// Consumes a token that must come next.
+    fn require(&mut self, token: char) -> Option<()> {
+        self.eat(token).then_some(())
+    }
+
     fn value(&mut self, depth: usize) -> Option<Value> {
         self.skip();
         match self.rest.chars().next()? {
@@ -72,13 +77,13 @@ impl Reader<'_> {
 
     fn object(&mut self, depth: usize) -> Option<Value> {
         let mut object = Object::new();
-        self.eat('{').then_some(())?;
+        self.require('{')?;
         while !self.eat('}') {
             let Value::Text(key) = self.value(depth)? else { return None };
-            self.eat(':').then_some(())?;
+            self.require(':')?;
             object.push((key, self.value(depth)?));
             if !self.eat(',') {
-                self.eat('}').then_some(())?;
+                self.require('}')?;
                 break;
             }
         }
@@ -87,11 +92,11 @@ impl Reader<'_> {
 
     fn list(&mut self, open: char, close: char, depth: usize) -> Option<Value> {
         let mut list = Vec::new();
-        self.eat(open).then_some(())?;
+        self.require(open)?;
         while !self.eat(close) {
             list.push(self.value(depth)?);
             if !self.eat(',') {
-                self.eat(close).then_some(())?;
+                self.require(close)?;
                 break;
             }
         }
@@ -127,14 +132,20 @@ impl Reader<'_> {
             "None" | "null" => Some(Value::Null),
             "True" | "true" => Some(Value::Bool(true)),
             "False" | "false" => Some(Value::Bool(false)),
-            _ => super::scalar::digits(word).map(Value::Integer).or_else(|| {
-                let number: f64 = word
-                    .starts_with(|char: char| char.is_ascii_digit() || char == '-')
-                    .then(|| word.parse().ok())??;
-                number.is_finite().then_some(Value::Float(number))
-            }),
+            _ => number(word),
         }
     }
+}
+
+fn number(word: &str) -> Option<Value> {
+    if let Some(integer) = super::scalar::digits(word) {
+        return Some(Value::Integer(integer));
+    }
+    if !word.starts_with(|char: char| char.is_ascii_digit() || char == '-') {
+        return None;
+    }
+    let number: f64 = word.parse().ok()?;
+    number.is_finite().then_some(Value::Float(number))
 }
 
 fn escape(chars: &mut std::str::CharIndices<'_>) -> Option<char> {
@@ -160,7 +171,9 @@ fn utf16(chars: &mut std::str::CharIndices<'_>) -> Option<u32> {
     if !(0xd800..0xdc00).contains(&first) {
         return Some(first.into());
     }
-    ((chars.next()?.1, chars.next()?.1) == ('\\', 'u')).then_some(())?;
+    if chars.next()?.1 != '\\' || chars.next()?.1 != 'u' {
+        return None;
+    }
     let second = u16::try_from(hex(chars, 4)?).ok()?;
     char::decode_utf16([first, second]).next()?.ok().map(u32::from)
 }

@@ -30,7 +30,7 @@ pub(crate) fn json(body: &[u8]) -> Result<Value, Error> {
     if text.is_empty() {
         return Err(Error::invalid("this request needs a JSON body"));
     }
-    Value::parse(&text).map_err(|reason| invalid(reason + input::json_hint(&text)))
+    Value::parse(&text).map_err(|error| invalid(format!("{error}{}", input::json_hint(&text))))
 }
 
 #[cfg(test)]

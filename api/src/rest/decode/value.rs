@@ -34,10 +34,10 @@ pub(crate) type Object = Vec<(String, Value)>;
 
 impl Value {
     /// Parses JSON. The error gives the position and the reason.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, serde_json::Error> {
         let mut reader = serde_json::Deserializer::from_str(text);
-        let value = Depth(DEPTH_MAX).deserialize(&mut reader).map_err(|error| error.to_string())?;
-        reader.end().map_err(|error| error.to_string())?;
+        let value = Depth(DEPTH_MAX).deserialize(&mut reader)?;
+        reader.end()?;
         Ok(value)
     }
 

@@ -1,7 +1,7 @@
 //! Rate limits and wire-level checks that run before a request is handled.
 //!
 //! [`wire`] rejects ambiguous requests, [`bucket`] rate-limits sources and projects, [`limiter`] bounds the
-//! watches, [`activity`] tells the listener whose connections it holds, and [`cors`] admits browser origins.
+//! watches, [`activity`] tells the listener whose connections it has, and [`cors`] admits browser origins.
 //! Sizes and durations are limited where they arise: heads and connections by the listener, bodies by `body`,
 //! JSON by `decode`, pages by `page`. `memory` bounds their sum.
 //!
@@ -87,20 +87,21 @@ impl Guard {
         if !self.sources.counts() {
             return Ok(());
         }
-        source(parts, self.trust_forwarded).map_or(Ok(()), |source| self.sources.take(&source))
+        let Some(source) = source(parts, self.trust_forwarded) else { return Ok(()) };
+        self.sources.take(&source)
     }
 
     /// Counts an uncached token from a source that is over its limit. The error is the retry delay.
     pub(crate) fn unknown_token(&self, parts: &Parts) -> Result<(), Duration> {
-        source(parts, self.trust_forwarded).map_or(Ok(()), |source| self.unknown_tokens.take(&source))
+        let Some(source) = source(parts, self.trust_forwarded) else { return Ok(()) };
+        self.unknown_tokens.take(&source)
     }
 
     /// Counts a console login. Fails with 429.
     pub(crate) fn login(&self, parts: &Parts) -> Result<(), Error> {
-        let counted =
-            self.logins.take(&source(parts, self.trust_forwarded)).and_then(|()| self.all_logins.take(&()));
-        counted
-            .map_err(|after| Error::too_many(after, "too many login attempts; wait a moment and try again"))
+        let refuse = |after| Error::too_many(after, "too many login attempts; wait a moment and try again");
+        self.logins.take(&source(parts, self.trust_forwarded)).map_err(refuse)?;
+        self.all_logins.take(&()).map_err(refuse)
     }
 
     /// Counts a booting node's request. Fails with 429.
@@ -129,9 +130,11 @@ fn source(parts: &Parts, trust_forwarded: bool) -> Option<IpAddr> {
         let last = parts.headers.get_all(FORWARDED_FOR).iter().next_back()?.to_str().ok()?;
         last.rsplit(',').next()?.trim().parse().ok()
     };
-    let address =
-        trust_forwarded.then(forwarded).flatten().or_else(|| parts.extensions.get::<Peer>()?.address)?;
-    Some(grouped(address))
+    if trust_forwarded && let Some(address) = forwarded() {
+        return Some(grouped(address));
+    }
+    let peer = parts.extensions.get::<Peer>()?;
+    peer.address.map(grouped)
 }
 
 /// Maps an address to its rate-limiting key. IPv6 addresses are grouped by /64, because one client controls
