@@ -23,9 +23,8 @@ impl Completion {
     pub fn run<S: Selection + FromArgMatches>(&self, mut root: clap::Command) -> Result<(), Error> {
         if let Some(line) = &self.names {
             let names = commands::complete::<S>(root, line).unwrap_or_default();
-            return self
-                .output
-                .print(&names, &names.iter().map(|name| format!("{name}\n")).collect::<String>());
+            let text: String = names.iter().map(|name| format!("{name}\n")).collect();
+            return self.output.print(&names, &text);
         }
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut root, program(), &mut script);

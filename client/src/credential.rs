@@ -11,6 +11,7 @@ use clap::Args;
 use http::Method;
 use jiff::{SignedDuration, Timestamp};
 use openstack_client::Limits;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
@@ -46,17 +47,30 @@ pub struct Credential {
     output: Output,
 }
 
+/// Kubernetes' `ExecCredential`.
+#[derive(Deserialize)]
+struct ExecCredential {
+    status: Status,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Status {
+    expiration_timestamp: Timestamp,
+}
+
 fn cached(file: &Path) -> Option<Value> {
     let credential: Value = serde_json::from_slice(&fs::read(file).ok()?).ok()?;
-    let expires: Timestamp = credential["status"]["expirationTimestamp"].as_str()?.parse().ok()?;
-    (expires.duration_since(Timestamp::now()) > MARGIN).then_some(credential)
+    let ExecCredential { status } = ExecCredential::deserialize(&credential).ok()?;
+    let left = status.expiration_timestamp.duration_since(Timestamp::now());
+    (left > MARGIN).then_some(credential)
 }
 
 /// Several kubectl may run at once, so the file is replaced by a rename.
 fn store(file: &Path, credential: &Value) -> io::Result<()> {
-    file.parent()
-        .map(|directory| DirBuilder::new().recursive(true).mode(0o700).create(directory))
-        .transpose()?;
+    if let Some(directory) = file.parent() {
+        DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    }
     let new = file.with_extension(std::process::id().to_string());
     OpenOptions::new()
         .write(true)
@@ -77,25 +91,24 @@ impl Credential {
                 .filter(|(name, _)| name.starts_with("OS_") && name != "OS_PASSWORD"),
         );
         login.sort();
-        let name = data_encoding::HEXLOWER.encode(&Sha256::digest(
-            json!([login, selection.cloud_name(), self.role, self.lifetime]).to_string(),
-        ));
+        let key = json!([login, selection.cloud_name(), self.role, self.lifetime]).to_string();
+        let name = data_encoding::HEXLOWER.encode(&Sha256::digest(key));
         Some(std::env::home_dir()?.join(format!(".kube/cache/jeroboam/{}-{name:.16}.json", self.cluster)))
     }
 
     /// Prints the credential.
     pub fn run(&self, selection: &dyn Selection) -> Result<(), Error> {
         let file = self.cache_file(selection);
-        if let Some(credential) = file.as_deref().filter(|_| !self.refresh).and_then(cached) {
+        if !self.refresh
+            && let Some(credential) = file.as_deref().and_then(cached)
+        {
             return self.output.print(&credential, &format!("{credential}\n"));
         }
-        let missing = || {
-            Error::Usage(
+        let Some(profile) = login::profile(selection.cloud_name(), &login::variables(selection))? else {
+            return Err(Error::Usage(
                 "there is no login to the cloud; set OS_CLOUD or the other OS_* variables".to_owned(),
-            )
+            ));
         };
-        let profile =
-            login::profile(selection.cloud_name(), &login::variables(selection))?.ok_or_else(missing)?;
         let session = profile.service_session(Limits::default(), &api::OPTION_TYPES).map_err(convert)?;
         let path = format!("/clusters/{}/credentials", self.cluster);
         let body = json!({"role": self.role, "lifetime": self.lifetime});
@@ -104,7 +117,9 @@ impl Credential {
             .map_err(convert)?;
         let credential: Value = serde_json::from_slice(&response.body)
             .map_err(|error| Error::Unreachable(format!("invalid response: {error}")))?;
-        if let Some(Err(error)) = file.map(|file| store(&file, &credential)) {
+        if let Some(file) = file
+            && let Err(error) = store(&file, &credential)
+        {
             note!("jeroboam: warning: cannot cache the credential: {error}");
         }
         self.output.print(&credential, &format!("{credential}\n"))

@@ -1,6 +1,6 @@
 //! The development servers that this user is running, so that the tenants' commands find one without flags.
 //!
-//! Each holds a lock on a file with its URL and token. A file without a lock is that of a killed server,
+//! Each locks a file with its URL and token. A file without a lock is that of a killed server,
 //! whose port may be another program's by now, so its token is not used.
 
 use std::{
@@ -30,8 +30,11 @@ pub struct Entry {
 }
 
 fn directory() -> Option<PathBuf> {
-    let state = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    Some(state.or_else(|| Some(std::env::home_dir()?.join(".local/state")))?.join("jeroboam/dev"))
+    let state = match std::env::var_os("XDG_STATE_HOME").map(PathBuf::from) {
+        Some(path) if path.is_absolute() => path,
+        _ => std::env::home_dir()?.join(".local/state"),
+    };
+    Some(state.join("jeroboam/dev"))
 }
 
 fn files(directory: &Path) -> impl Iterator<Item = PathBuf> {
@@ -47,11 +50,12 @@ fn is_locked(path: &Path) -> bool {
 pub fn add(entry: &Entry) -> io::Result<NamedTempFile> {
     let directory = directory().ok_or_else(|| io::Error::other("there is no home directory"))?;
     DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
-    for path in files(&directory)
-        .filter(|path| fs::metadata(path).is_ok_and(|file| file.len() != EMPTY) && !is_locked(path))
-    {
-        // Another server may have removed it first.
-        let _gone = fs::remove_file(path);
+    for path in files(&directory) {
+        let is_written = fs::metadata(&path).is_ok_and(|file| file.len() != EMPTY);
+        if is_written && !is_locked(&path) {
+            // Another server may have removed it first.
+            let _gone = fs::remove_file(path);
+        }
     }
     let mut file = tempfile::Builder::new().prefix("server-").suffix(SUFFIX).tempfile_in(&directory)?;
     file.as_file().lock()?;
@@ -59,10 +63,9 @@ pub fn add(entry: &Entry) -> io::Result<NamedTempFile> {
     Ok(file)
 }
 
-/// Returns the servers that hold their lock.
+/// Returns the servers whose file is locked.
 pub fn running() -> Vec<Entry> {
+    let Some(directory) = directory() else { return Vec::new() };
     let read = |path: PathBuf| serde_json::from_slice(&fs::read(path).ok()?).ok();
-    directory()
-        .map(|directory| files(&directory).filter(|path| is_locked(path)).filter_map(read).collect())
-        .unwrap_or_default()
+    files(&directory).filter(|path| is_locked(path)).filter_map(read).collect()
 }

@@ -47,6 +47,11 @@ impl Error {
         |source| Self::System(subject, source)
     }
 
+    /// The user has named a file that cannot be read. The message has its path and the cause.
+    fn unreadable(error: input::Error) -> Self {
+        Self::Usage(error.to_string())
+    }
+
     /// Returns the exit status.
     pub fn exit_code(&self) -> u8 {
         if matches!(self, Self::Usage(_)) { 2 } else { 1 }

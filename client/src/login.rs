@@ -7,9 +7,11 @@ use crate::{Error, Selection, api::convert, environment, terminal};
 
 /// Returns the environment, with the flags in place of their variables.
 pub fn variables(selection: &dyn Selection) -> Environment {
-    environment()
-        .chain(selection.region_name().map(|region| ("OS_REGION_NAME".to_owned(), region.to_owned())))
-        .collect()
+    let mut variables: Environment = environment().collect();
+    if let Some(region) = selection.region_name() {
+        variables.insert("OS_REGION_NAME".to_owned(), region.to_owned());
+    }
+    variables
 }
 
 /// Like [`Profile::find`], but asks for a missing password, or says how to give it.
@@ -26,22 +28,22 @@ fn find(
 ) -> Result<Option<Profile>, Error> {
     let profile = Profile::find(name, variables).map_err(convert)?;
     let Some(problem) = profile.as_ref().and_then(missing_password) else { return Ok(profile) };
-    let with = |password: String| {
-        Profile::find(
-            name,
-            &variables.clone().into_iter().chain([("OS_PASSWORD".to_owned(), password)]).collect(),
-        )
-        .map_err(convert)
+    let with_password = |password: String| {
+        let mut variables = variables.clone();
+        variables.insert("OS_PASSWORD".to_owned(), password);
+        Profile::find(name, &variables).map_err(convert)
     };
-    if with("any".to_owned())?.as_ref().and_then(missing_password).is_some() {
+    // A trial shows whether a typed password would be used at all.
+    let trial = with_password("any".to_owned())?;
+    if trial.as_ref().and_then(missing_password).is_some() {
         return Err(Error::Usage(format!(
             "{problem}, and OS_PASSWORD is ignored while OS_AUTH_URL names another cloud"
         )));
     }
-    let password = ask().map_err(Error::system("failed to read the password"))?;
-    with(password.ok_or_else(|| {
-        Error::Usage(format!("{problem}; set OS_PASSWORD, or type the password on a terminal"))
-    })?)
+    match ask().map_err(Error::system("failed to read the password"))? {
+        Some(password) => with_password(password),
+        None => Err(Error::Usage(format!("{problem}; set OS_PASSWORD, or type the password on a terminal"))),
+    }
 }
 
 /// Returns the error of a profile that lacks its password.

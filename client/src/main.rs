@@ -54,8 +54,11 @@ fn main() -> ExitCode {
         Command::Credential(credential) => credential.run(&cloud).map(|()| 0),
         Command::Completion(completion) => completion.run::<Cloud>(Cli::command()).map(|()| 0),
     };
-    status
-        .inspect_err(|error| jeroboam_client::note!("jeroboam: {error}"))
-        .unwrap_or_else(|error| error.exit_code())
-        .into()
+    match status {
+        Ok(status) => status.into(),
+        Err(error) => {
+            jeroboam_client::note!("jeroboam: {error}");
+            error.exit_code().into()
+        }
+    }
 }

@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# Offers the names of clusters and other objects, which only the API knows. They are quoted, and never evaluated.
+# Offers the names of clusters and other objects, which only the API knows. They are quoted, and never
+# evaluated.
 _jeroboam_with_names() {
     local name names=()
     while IFS= read -r name; do

@@ -3,6 +3,7 @@
 //! Each write has an idempotency key, so any request can be repeated, also at another member, without a
 //! second effect.
 
+pub(crate) mod objects;
 mod request;
 mod stream;
 
@@ -12,8 +13,9 @@ use std::{
     time::Duration,
 };
 
-use http::{HeaderName, HeaderValue, Method, StatusCode, header::RETRY_AFTER};
-use openstack_client::{BodyStream, HttpResponse, Limits, Profile, Session, Target};
+use http::{HeaderValue, Method, StatusCode, header::RETRY_AFTER};
+use openstack_client::{BodyStream, Environment, HttpResponse, Limits, Profile, Session, Target};
+use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 use tokio::{runtime::Runtime, time::Instant};
 
@@ -50,6 +52,23 @@ pub struct Response {
     pub body: Value,
 }
 
+/// A page of a list.
+#[derive(Deserialize)]
+struct Page {
+    next: Option<String>,
+}
+
+/// The body of a refusal.
+#[derive(Deserialize)]
+struct Refusal {
+    errors: Vec<RefusalEntry>,
+}
+
+#[derive(Deserialize)]
+struct RefusalEntry {
+    code: String,
+}
+
 /// The endpoints of the API, with a login.
 #[derive(Debug)]
 pub struct Api {
@@ -69,13 +88,13 @@ impl Api {
     pub fn new(profile: &Profile, endpoints: &[String], patience: Duration) -> Result<Self, Error> {
         let limits = Limits { whole: request::ENGINE_TIMEOUT, bytes: MAX_RESPONSE, ..Limits::default() };
         let session = || profile.service_session(limits, &OPTION_TYPES).map_err(convert);
-        let sessions = match endpoints {
-            [] => vec![session()?],
-            _ => endpoints
-                .iter()
-                .map(|url| Ok(session()?.with_endpoint(Some(url))))
-                .collect::<Result<_, Error>>()?,
-        };
+        let mut sessions = Vec::new();
+        for url in endpoints {
+            sessions.push(session()?.with_endpoint(Some(url)));
+        }
+        if sessions.is_empty() {
+            sessions.push(session()?);
+        }
         Ok(Self {
             sessions,
             current: Cell::new(0),
@@ -87,15 +106,14 @@ impl Api {
 
     /// Creates a client that sends a static token.
     pub fn with_token(token: &str, endpoints: &[String], patience: Duration) -> Result<Self, Error> {
-        let options = [("OS_TOKEN", token), ("OS_ENDPOINT", endpoints.first().map_or("", String::as_str))];
-        let profile =
-            Profile::find(None, &options.map(|(name, value)| (name.to_owned(), value.to_owned())).into())
-                .map_err(convert)?;
-        Self::new(
-            &profile.ok_or_else(|| Error::Usage("the token or the URL is empty".to_owned()))?,
-            endpoints,
-            patience,
-        )
+        let variables = Environment::from([
+            ("OS_TOKEN".to_owned(), token.to_owned()),
+            ("OS_ENDPOINT".to_owned(), endpoints.first().cloned().unwrap_or_default()),
+        ]);
+        let Some(profile) = Profile::find(None, &variables).map_err(convert)? else {
+            return Err(Error::Usage("the token or the URL is empty".to_owned()));
+        };
+        Self::new(&profile, endpoints, patience)
     }
 
     /// Sends a request, and fails unless it succeeds.
@@ -105,7 +123,26 @@ impl Api {
 
     /// [`Self::send`] for use within [`Self::block_on`].
     pub(crate) async fn send_async(&self, request: &Request) -> Result<Response, Error> {
-        parse(&self.repeat(request).await?.0)
+        let (response, _) = self.repeat(request).await?;
+        parse(&response)
+    }
+
+    /// Sends a request, and parses the body of its response.
+    pub(crate) fn fetch<T: DeserializeOwned>(&self, request: &Request) -> Result<T, Error> {
+        self.block_on(self.fetch_async(request))
+    }
+
+    /// [`Self::fetch`] for use within [`Self::block_on`].
+    pub(crate) async fn fetch_async<T: DeserializeOwned>(&self, request: &Request) -> Result<T, Error> {
+        decode(self.send_async(request).await?.body)
+    }
+
+    /// Like [`Self::fetch`], but returns `None` if the object does not exist.
+    pub(crate) fn find<T: DeserializeOwned>(&self, request: &Request) -> Result<Option<T>, Error> {
+        match self.send_unless(request, &[StatusCode::NOT_FOUND])? {
+            Some(response) => decode(response.body).map(Some),
+            None => Ok(None),
+        }
     }
 
     /// Sends a request whose response lasts, and returns its body. Only the request is repeated, not a body
@@ -121,9 +158,9 @@ impl Api {
         request: &Request,
         has_fallback: bool,
     ) -> Result<Result<BodyStream, String>, Error> {
-        let (response, body) =
-            self.repeat(&Request { is_streamed: true, has_fallback, ..request.clone() }).await?;
-        if let Some(reason) = lacks_stream(&response).filter(|_| has_fallback) {
+        let request = Request { is_streamed: true, has_fallback, ..request.clone() };
+        let (response, body) = self.repeat(&request).await?;
+        if has_fallback && let Some(reason) = lacks_stream(&response) {
             return Ok(Err(reason.to_owned()));
         }
         parse(&response)?;
@@ -142,26 +179,30 @@ impl Api {
         statuses: &[StatusCode],
     ) -> Result<Option<Response>, Error> {
         let (response, _) = self.runtime.block_on(self.repeat(request))?;
-        (!statuses.contains(&response.status)).then(|| parse(&response)).transpose()
+        if statuses.contains(&response.status) {
+            return Ok(None);
+        }
+        parse(&response).map(Some)
     }
 
     /// Returns the list under `key`, from all pages.
-    pub(crate) fn list(&self, request: &Request, key: &str) -> Result<Vec<Value>, Error> {
+    pub(crate) fn list<T: DeserializeOwned>(&self, request: &Request, key: &str) -> Result<Vec<T>, Error> {
         let mut request = request.clone();
         let mut all = Vec::new();
         for _ in 0..MAX_PAGES {
             let mut page = self.send(&request)?.body;
-            all.append(
-                page.get_mut(key)
-                    .and_then(Value::as_array_mut)
-                    .ok_or_else(|| invalid_response(&format!("{key} is missing")))?,
-            );
+            let Some(rows) = page.get_mut(key).filter(|rows| rows.is_array()) else {
+                return Err(invalid_response(&format!("{key} is missing")));
+            };
+            all.append(&mut decode(rows.take())?);
+            let Page { next } = decode(page)?;
             // Only the link's query is used: its host may be unreachable from here, and must not get the
             // token.
-            let Some((_, query)) = page["next"].as_str().and_then(|link| link.split_once('?')) else {
+            let Some((_, query)) = next.as_deref().and_then(|link| link.split_once('?')) else {
                 return Ok(all);
             };
-            request.path = format!("{}?{query}", request.path.split('?').next().unwrap_or_default());
+            let path = request.path.split('?').next().unwrap_or_default();
+            request.path = format!("{path}?{query}");
         }
         Err(invalid_response(&format!("the list has over {MAX_PAGES} pages")))
     }
@@ -176,14 +217,11 @@ impl Api {
         let mut is_in_doubt = false;
         loop {
             let (problem, wait) = match self.attempt(request).await {
-                Ok(exchange)
-                    if !is_transient(&exchange.0)
-                        || (request.has_fallback && lacks_stream(&exchange.0).is_some()) =>
-                {
+                Ok((response, body)) if is_final(request, &response) => {
                     if request.prints_warnings {
-                        self.print_warnings(&exchange.0);
+                        self.print_warnings(&response);
                     }
-                    return Ok(exchange);
+                    return Ok((response, body));
                 }
                 Ok((response, _)) => {
                     is_in_doubt |= response.status != StatusCode::TOO_MANY_REQUESTS
@@ -198,7 +236,8 @@ impl Api {
                 }
             };
             let problem = printable(&problem);
-            if first_failure.get_or_insert_with(Instant::now).elapsed() + wait > self.patience {
+            let failing_for = first_failure.get_or_insert_with(Instant::now).elapsed();
+            if failing_for + wait > self.patience {
                 let is_write = request.method != Method::GET && !request.is_dry_run;
                 let doubt = if is_write && is_in_doubt { "; the request may have taken effect" } else { "" };
                 return Err(Error::Unreachable(problem + doubt));
@@ -213,9 +252,8 @@ impl Api {
     }
 
     fn print_warnings(&self, response: &HttpResponse) {
-        for warning in
-            response.headers.get_all("jeroboam-warning").iter().filter_map(|value| value.to_str().ok())
-        {
+        for header in response.headers.get_all("jeroboam-warning") {
+            let Ok(warning) = header.to_str() else { continue };
             if self.warned.borrow_mut().insert(warning.to_owned()) {
                 note!("jeroboam: warning: {}", printable(warning));
             }
@@ -226,16 +264,7 @@ impl Api {
         &self,
         request: &Request,
     ) -> Result<(HttpResponse, Option<BodyStream>), openstack_client::Error> {
-        let headers = [
-            ("openstack-api-version", Some("container-infra 1.14".to_owned())),
-            ("x-openstack-request-id", Some(request.global_id())),
-            ("idempotency-key", (request.method != Method::GET).then(|| request.id.to_string())),
-            ("jeroboam-dry-run", request.is_dry_run.then(|| "true".to_owned())),
-        ];
-        let header = |(name, value): (_, Option<String>)| {
-            Some((HeaderName::from_static(name), HeaderValue::try_from(value?).ok()?))
-        };
-        let headers = Vec::from_iter(headers.into_iter().filter_map(header));
+        let headers = request.headers();
         let session = &self.sessions[self.current.get()];
         let response = session.exchange(
             (MEMBERS, request.method.clone(), &request.path),
@@ -265,6 +294,11 @@ pub fn cloud_runtime(profile: &Profile) -> Result<Runtime, Error> {
         .map_err(Error::system("failed to start the async runtime"))
 }
 
+/// Whether the caller gets this response. One with a fallback does not wait for a free stream.
+fn is_final(request: &Request, response: &HttpResponse) -> bool {
+    !is_transient(response) || (request.has_fallback && lacks_stream(response).is_some())
+}
+
 /// Whether another attempt could get another response.
 fn is_transient(response: &HttpResponse) -> bool {
     match response.status {
@@ -279,14 +313,17 @@ fn is_transient(response: &HttpResponse) -> bool {
 
 /// Returns why the member has refused a stream, if it could serve a plain request.
 fn lacks_stream(response: &HttpResponse) -> Option<&'static str> {
-    // Only the errors of routing have an empty code.
-    let is_unrouted =
-        || serde_json::from_slice::<Value>(&response.body).is_ok_and(|body| body["errors"][0]["code"] == "");
     match response.headers.get(NO_EFFECT).map(HeaderValue::as_bytes) {
         Some(b"upgrade-not-finalized") => Some("the operator has not finalized an upgrade"),
         Some(b"too-many-streams") => Some("the member has too many open streams"),
-        _ => is_unrouted().then_some("the member runs an older release"),
+        _ => is_unrouted(response).then_some("the member runs an older release"),
     }
+}
+
+/// Only the errors of routing have an empty code.
+fn is_unrouted(response: &HttpResponse) -> bool {
+    let Ok(Refusal { errors }) = serde_json::from_slice(&response.body) else { return false };
+    errors.first().is_some_and(|error| error.code.is_empty())
 }
 
 fn number(response: &HttpResponse, header: &str) -> Option<u64> {
@@ -311,6 +348,11 @@ fn parse(response: &HttpResponse) -> Result<Response, Error> {
     Ok(Response { status: response.status, index: number(response, "jeroboam-index").unwrap_or(0), body })
 }
 
+/// Parses a response's body, or a part of it.
+pub(crate) fn decode<T: DeserializeOwned>(json: Value) -> Result<T, Error> {
+    serde_json::from_value(json).map_err(|error| invalid_response(&printable(&error.to_string())))
+}
+
 pub(crate) fn convert(error: openstack_client::Error) -> Error {
     match error {
         openstack_client::Error::Settings(message) => Error::Usage(message),
@@ -332,8 +374,15 @@ pub(crate) fn printable(text: &str) -> String {
         .collect()
 }
 
+/// [`printable`] for a field that may be null.
+pub(crate) fn printable_or_empty(text: Option<&str>) -> String {
+    printable(text.unwrap_or_default())
+}
+
 #[cfg(test)]
 mod tests {
+    use http::HeaderName;
+
     use super::*;
 
     #[test]

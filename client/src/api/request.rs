@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use http::Method;
+use http::{HeaderName, HeaderValue, Method};
 use input::percent::encoded;
 use serde_json::Value;
 use uuid::Uuid;
@@ -17,10 +17,10 @@ pub(super) const ENGINE_TIMEOUT: Duration = Duration::from_secs(150);
 /// A request that can be repeated.
 #[derive(Clone, Debug)]
 pub struct Request {
-    pub(super) method: Method,
+    pub(crate) method: Method,
     /// The path below `/v1`, with the query.
     pub(super) path: String,
-    pub(super) body: Option<Value>,
+    pub(crate) body: Option<Value>,
     /// The idempotency key and the global request ID. All attempts have the same.
     pub(super) id: Uuid,
     pub(super) timeout: Duration,
@@ -56,7 +56,8 @@ impl Request {
         if let Some(name) = segments.iter().find(|segment| matches!(**segment, "" | "." | ".." | "detail")) {
             return Err(Error::Usage(format!("{name:?} cannot be used as a name; give the UUID")));
         }
-        Ok(Self::raw(method, segments.iter().map(|segment| format!("/{}", encoded(segment))).collect()))
+        let path = segments.iter().map(|segment| format!("/{}", encoded(segment))).collect();
+        Ok(Self::raw(method, path))
     }
 
     /// [`Self::new`] for a read.
@@ -75,7 +76,9 @@ impl Request {
 
     /// Sets the body. An object's null fields are left out, so that they get the server's defaults.
     pub fn json(self, mut body: Value) -> Self {
-        body.as_object_mut().into_iter().for_each(|fields| fields.retain(|_, value| !value.is_null()));
+        if let Value::Object(fields) = &mut body {
+            fields.retain(|_, value| !value.is_null());
+        }
         self.body(body)
     }
 
@@ -105,6 +108,24 @@ impl Request {
 
     pub(crate) fn dry_run(self) -> Self {
         Self { is_dry_run: true, ..self }
+    }
+
+    pub(super) fn headers(&self) -> Vec<(HeaderName, HeaderValue)> {
+        let mut headers = Vec::new();
+        let mut add = |name, value: &str| {
+            if let Ok(value) = HeaderValue::from_str(value) {
+                headers.push((HeaderName::from_static(name), value));
+            }
+        };
+        add("openstack-api-version", "container-infra 1.14");
+        add("x-openstack-request-id", &self.global_id());
+        if self.method != Method::GET {
+            add("idempotency-key", &self.id.to_string());
+        }
+        if self.is_dry_run {
+            add("jeroboam-dry-run", "true");
+        }
+        headers
     }
 
     /// Returns the request as a step of `POST /v1/dry-runs`.

@@ -37,16 +37,18 @@ impl Events {
             if let Some(position) = self.buffer[searched..].windows(2).position(|pair| pair == b"\n\n") {
                 break searched + position + 2;
             }
-            searched =
-                Some(self.buffer.len().saturating_sub(1)).filter(|length| *length < MAX_EVENT_BYTES)?;
-            self.buffer.extend_from_slice(&timeout(IDLE_TIMEOUT, self.body.next()).await.ok()??.ok()?);
+            // The separator may be split between two chunks.
+            searched = self.buffer.len().saturating_sub(1);
+            if searched >= MAX_EVENT_BYTES {
+                return None;
+            }
+            let Ok(Some(Ok(chunk))) = timeout(IDLE_TIMEOUT, self.body.next()).await else { return None };
+            self.buffer.extend_from_slice(&chunk);
         };
+        let bytes = self.buffer.split_to(end);
+        let text = std::str::from_utf8(&bytes).ok()?;
         let mut event = Event::default();
-        for (field, value) in std::str::from_utf8(&self.buffer.split_to(end))
-            .ok()?
-            .lines()
-            .filter_map(|line| line.split_once(": "))
-        {
+        for (field, value) in text.lines().filter_map(|line| line.split_once(": ")) {
             match field {
                 "event" => value.clone_into(&mut event.name),
                 "id" => event.id = Some(value.to_owned()),

@@ -1,13 +1,21 @@
 //! The commands of `jeroboam cluster` for kubeconfigs, certificates and rotations.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use http::{Method, StatusCode};
-use serde_json::json;
+use serde::Deserialize;
+use serde_json::{Value, json};
 
-use super::{Client, change::Wait, kubeconfig, render::inline};
-use crate::{Error, api::Request};
+use super::{Client, change::Wait, kubeconfig};
+use crate::{
+    Error,
+    api::{
+        Request,
+        objects::{Cluster, Document},
+        printable,
+    },
+};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Access {
@@ -54,12 +62,60 @@ pub(crate) enum Access {
     },
 }
 
+#[derive(Deserialize)]
+struct Kubeconfig {
+    #[serde(rename = "current-context")]
+    current_context: String,
+}
+
 fn is_deleted(client: &Client, uuid: &str) -> bool {
-    matches!(
-        Request::get(&["clusters", uuid])
-            .and_then(|request| client.api.send_unless(&request, &[StatusCode::NOT_FOUND])),
-        Ok(None)
-    )
+    let Ok(request) = Request::get(&["clusters", uuid]) else { return false };
+    matches!(client.api.send_unless(&request, &[StatusCode::NOT_FOUND]), Ok(None))
+}
+
+/// Returns a kubeconfig whose plugin, if it has one, is this program.
+fn fetch_kubeconfig(
+    client: &Client,
+    cluster: &str,
+    role: Option<&str>,
+) -> Result<Document<Kubeconfig>, Error> {
+    let request = Request::get(&["clusters", cluster, "kubeconfig"])?.query("role", role);
+    let mut kubeconfig: Document<Kubeconfig> = client.api.fetch(&request)?;
+    if let Some(command) = kubeconfig.json.pointer_mut("/users/0/user/exec/command") {
+        *command = crate::program().into();
+    }
+    Ok(kubeconfig)
+}
+
+/// Prints a kubeconfig, or writes it to a new file.
+fn save_kubeconfig(client: &Client, kubeconfig: &Value, file: Option<&Path>) -> Result<(), Error> {
+    let text = format!("{kubeconfig:#}\n");
+    let Some(file) = file else { return client.output.print(kubeconfig, &text) };
+    kubeconfig::write_new(file, &text).map_err(Error::system(file.display().to_string()))?;
+    client.output.print(&json!({"file": file.to_string_lossy()}), &format!("wrote {}\n", file.display()))
+}
+
+fn merge_kubeconfig(
+    client: &Client,
+    cluster: &str,
+    role: Option<&str>,
+    file: Option<&Path>,
+) -> Result<(), Error> {
+    let cluster: Cluster = client.api.fetch(&Request::get(&["clusters", cluster])?)?;
+    let new = fetch_kubeconfig(client, &cluster.uuid, role)?;
+    let file = match file {
+        Some(file) => file.to_owned(),
+        None => kubeconfig::default_path()?,
+    };
+    let origin = kubeconfig::Origin {
+        uuid: &cluster.uuid,
+        project_id: cluster.project_id.as_deref(),
+        is_deleted: &|uuid| is_deleted(client, uuid),
+    };
+    let name = format!("jeroboam-{}", printable(&new.current_context));
+    let context = kubeconfig::merge(&file, &new.json, &name, &origin)?;
+    let text = format!("the current context of {} is now {context}\n", file.display());
+    client.output.print(&json!({"file": file.to_string_lossy(), "context": context}), &text)
 }
 
 impl Access {
@@ -74,48 +130,16 @@ impl Access {
                 if is_printed && *merge {
                     note!("jeroboam: warning: --merge has no effect with --file -");
                 }
-                let merged = (*merge && !is_printed)
-                    .then(|| client.api.send(&Request::get(&["clusters", cluster])?))
-                    .transpose()?;
-                let cluster =
-                    merged.as_ref().and_then(|found| found.body["uuid"].as_str()).unwrap_or(cluster);
-                let mut kubeconfig = client
-                    .api
-                    .send(&Request::get(&["clusters", cluster, "kubeconfig"])?.query("role", role.as_ref()))?
-                    .body;
-                if let Some(command) = kubeconfig.pointer_mut("/users/0/user/exec/command") {
-                    *command = crate::program().into();
+                let file = if is_printed { None } else { file.as_deref() };
+                if *merge && !is_printed {
+                    return merge_kubeconfig(client, cluster, role.as_deref(), file);
                 }
-                if let Some(found) = &merged {
-                    let file = file.clone().map_or_else(kubeconfig::default_path, Ok)?;
-                    let origin = kubeconfig::Origin {
-                        cluster: &found.body,
-                        is_deleted: &|uuid| is_deleted(client, uuid),
-                    };
-                    let context = kubeconfig::merge(
-                        &file,
-                        &kubeconfig,
-                        &format!("jeroboam-{}", inline(&kubeconfig["current-context"])),
-                        &origin,
-                    )?;
-                    let text = format!("the current context of {} is now {context}\n", file.display());
-                    return client
-                        .output
-                        .print(&json!({"file": file.to_string_lossy(), "context": context}), &text);
-                }
-                let text = format!("{kubeconfig:#}\n");
-                let Some(file) = file.as_ref().filter(|_| !is_printed) else {
-                    return client.output.print(&kubeconfig, &text);
-                };
-                kubeconfig::write_new(file, &text).map_err(Error::system(file.display().to_string()))?;
-                client
-                    .output
-                    .print(&json!({"file": file.to_string_lossy()}), &format!("wrote {}\n", file.display()))
+                let kubeconfig = fetch_kubeconfig(client, cluster, role.as_deref())?;
+                save_kubeconfig(client, &kubeconfig.json, file)
             }
             Self::Ca { cluster } => client.print_field(&Request::get(&["certificates", cluster])?, "pem"),
             Self::Sign { cluster, csr } => {
-                let csr = input::read_with(csr, input::pem::request)
-                    .map_err(|error| Error::Usage(error.to_string()))?;
+                let csr = input::read_with(csr, input::pem::request).map_err(Error::unreadable)?;
                 let body = json!({"cluster_uuid": client.cluster(cluster)?.uuid, "csr": csr.as_str()});
                 client.print_field(&Request::new(Method::POST, &["certificates"])?.json(body), "pem")
             }

@@ -8,7 +8,11 @@ use serde_json::json;
 use super::{Client, Resolved, progress::Progress, render, warnings};
 use crate::{
     Error,
-    api::{Request, printable},
+    api::{
+        Request,
+        objects::{Document, DryRun},
+        printable,
+    },
     parse_duration,
 };
 
@@ -46,9 +50,10 @@ impl Wait {
             return client.output.print(&json!({"cluster": uuid}), &text);
         }
         let operation = Progress::new(&client.api, cluster, self.timeout()).of_request(request)?;
-        let outcome = operation["kind"]
-            .as_str()
-            .map_or("the request is done".to_owned(), |kind| printable(kind) + " succeeded");
+        let outcome = match &operation {
+            Some(operation) => format!("{} succeeded", printable(&operation.kind)),
+            None => "the request is done".to_owned(),
+        };
         client
             .output
             .print(&json!({"cluster": uuid, "operation": operation}), &format!("cluster {name}: {outcome}\n"))
@@ -81,6 +86,6 @@ impl Change {
 }
 
 fn print_plan(client: &Client, request: Request) -> Result<(), Error> {
-    let response = client.api.send(&request.dry_run())?.body;
+    let response: Document<DryRun> = client.api.fetch(&request.dry_run())?;
     client.output.print(&response, &render::plan(&response))
 }

@@ -19,7 +19,15 @@ use super::{
     snapshot::Snapshot,
     warnings,
 };
-use crate::{Error, api::Request, parse_duration};
+use crate::{
+    Error,
+    api::{
+        Request, decode,
+        objects::{self, Document, Ledger, Resync},
+        printable, printable_or_empty,
+    },
+    parse_duration,
+};
 
 const CLUSTERS: &str = "clusters";
 const COLUMNS: [&str; 7] =
@@ -138,7 +146,7 @@ pub(crate) struct NewSize {
 
 impl NewSize {
     pub(super) fn run(&self, client: &Client, cluster: &str, nodegroup: Option<&str>) -> Result<(), Error> {
-        let nodes = Some(&self.remove).filter(|nodes| !nodes.is_empty());
+        let nodes = fields::unless_empty(&self.remove);
         let body = json!({"node_count": self.count, "nodegroup": nodegroup, "nodes_to_remove": nodes});
         self.rollout.act(client, cluster, "resize", body)
     }
@@ -148,11 +156,8 @@ impl Rollout {
     fn act(&self, client: &Client, cluster: &str, action: &str, mut body: Value) -> Result<(), Error> {
         let cluster = client.cluster(cluster)?;
         body["max_batch_size"] = self.max_batch_size.into();
-        self.change.submit(
-            client,
-            &cluster,
-            Request::new(Method::POST, &[CLUSTERS, &cluster.uuid, "actions", action])?.json(body),
-        )
+        let request = Request::new(Method::POST, &[CLUSTERS, &cluster.uuid, "actions", action])?;
+        self.change.submit(client, &cluster, request.json(body))
     }
 
     /// Patches the cluster, or the object at the path `below` it.
@@ -215,7 +220,8 @@ impl Create {
             "master_flavor_id": self.master_flavor,
             "keypair": self.keypair,
         });
-        let body = fields::with_merged_labels(fields::extend(body, &self.field)?, &self.label)?;
+        let body = fields::extend(body, &self.field)?;
+        let body = fields::with_merged_labels(body, &self.label)?;
         if confirm::warn_if_used(&client.api, CLUSTERS, &self.name) && !self.change.plan {
             self.consent.ask("Create another?")?;
         }
@@ -239,22 +245,24 @@ pub(crate) struct Delete {
 
 impl Delete {
     fn run(&self, client: &Client) -> Result<(), Error> {
-        let found = client.api.send(&Request::get(&[CLUSTERS, &self.target.cluster])?)?;
+        let response = client.api.send(&Request::get(&[CLUSTERS, &self.target.cluster])?)?;
+        let found: Document<objects::Cluster> = decode(response.body)?;
         // The API has no dry run for the deletion of one cluster.
         if self.plan {
-            let refusal = &found.body["adoption"]["deletion_refusal"];
-            if refusal.is_string() {
-                return Err(Error::Refused(render::inline(refusal)));
+            if let Some(adoption) = &found.adoption
+                && let Some(refusal) = &adoption.deletion_refusal
+            {
+                return Err(Error::Refused(printable(refusal)));
             }
-            let table = render::list(std::slice::from_ref(&found.body), &COLUMNS);
+            let table = render::list([&found.json], &COLUMNS);
             let text = format!(
                 "{table}\nThis cluster would be deleted, with its containers and snapshots.\nNothing was \
                  changed.\n"
             );
-            return client.output.print(&json!({"dry_run": true, "cluster": found.body}), &text);
+            return client.output.print(&json!({"dry_run": true, "cluster": found}), &text);
         }
-        let cluster = Resolved::new(&found.body, found.index)?;
-        let project = render::inline(&found.body["project_id"]);
+        let cluster = Resolved { index: response.index, ..Resolved::new(&found.uuid, &found.name) };
+        let project = printable_or_empty(found.project_id.as_deref());
         self.consent.ask(&format!(
             "Delete cluster {} of project {project}, with its containers and snapshots?",
             cluster.name
@@ -265,20 +273,24 @@ impl Delete {
 
 fn list(client: &Client, name: Option<&str>, status: Option<&str>, width: &Width) -> Result<(), Error> {
     let read = |path: &str| {
-        client.api.list(
-            &Request::raw(Method::GET, path.to_owned()).query("name", name).query("status", status).shown(),
-            CLUSTERS,
-        )
+        let request = Request::raw(Method::GET, path.to_owned()).query("name", name).query("status", status);
+        client.api.list::<Document<objects::Cluster>>(&request.shown(), CLUSTERS)
     };
-    // Only the details have the project, and a policy may forbid them.
-    let rows = match (!client.output.json).then(|| read("/clusters/detail")) {
-        None | Some(Err(Error::Refused(_))) => read("/clusters"),
-        Some(result) => result,
-    }?;
-    if !width.is_wide() && rows.iter().any(|row| row["project_id"] != rows[0]["project_id"]) {
+    let clusters = if client.output.json {
+        read("/clusters")?
+    } else {
+        // Only the details have the project, and a policy may forbid them.
+        match read("/clusters/detail") {
+            Err(Error::Refused(_)) => read("/clusters")?,
+            details => details?,
+        }
+    };
+    let spans_projects = clusters.iter().any(|cluster| cluster.project_id != clusters[0].project_id);
+    if spans_projects && !width.is_wide() {
         note!("jeroboam: warning: these clusters belong to several projects; --wide shows them");
     }
-    client.output.print(&rows, &width.list(&rows, &COLUMNS, "project_id"))
+    let rows = clusters.iter().map(|cluster| &cluster.json);
+    client.output.print(&clusters, &width.list(rows, &COLUMNS, "project_id"))
 }
 
 impl Cluster {
@@ -286,11 +298,12 @@ impl Cluster {
         match self {
             Self::List { name, status, width } => list(client, name.as_deref(), status.as_deref(), width),
             Self::Show(Named { cluster }) => {
-                let cluster = client.api.send(&Request::get(&[CLUSTERS, cluster])?.shown())?.body;
-                client.output.print(&cluster, &render::object(&cluster))?;
+                let request = Request::get(&[CLUSTERS, cluster])?.shown();
+                let cluster: Document<objects::Cluster> = client.api.fetch(&request)?;
+                client.output.print(&cluster, &render::object(&cluster.json))?;
                 // Scripts poll with --json, and should not read all events each time.
                 if !client.output.json {
-                    warnings::of_cluster(&client.api, &render::inline(&cluster["uuid"]));
+                    warnings::of_cluster(&client.api, &cluster.uuid);
                 }
                 Ok(())
             }
@@ -320,12 +333,14 @@ impl Cluster {
                 client.list(&Request::get(&[CLUSTERS, cluster, "nodes"])?, "nodes", &columns)
             }
             Self::Resources(Named { cluster }) => {
-                let ledger = client.api.send(&Request::get(&[CLUSTERS, cluster, "resources"])?)?.body;
+                let request = Request::get(&[CLUSTERS, cluster, "resources"])?;
+                let ledger: Document<Ledger> = client.api.fetch(&request)?;
                 client.output.print(&ledger, &render::ledger(&ledger))
             }
             Self::Resync { target, plan } => {
                 let request = Request::new(Method::POST, &[CLUSTERS, &target.cluster, "actions", "resync"])?;
-                let response = client.api.send(&if *plan { request.dry_run() } else { request })?.body;
+                let request = if *plan { request.dry_run() } else { request };
+                let response: Document<Resync> = client.api.fetch(&request)?;
                 client.output.print(&response, &render::differences(&response))
             }
             Self::Access(access) => access.run(client),

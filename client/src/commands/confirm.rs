@@ -7,7 +7,7 @@ use clap::Args;
 use super::template::TEMPLATES;
 use crate::{
     Error,
-    api::{Api, Request, printable},
+    api::{Api, Request, objects::Identity, printable},
     terminal,
 };
 
@@ -41,13 +41,13 @@ impl Consent {
 /// counts as free.
 pub(super) fn warn_if_used(api: &Api, collection: &str, name: &str) -> bool {
     let Ok(request) = Request::get(&[collection, name]) else { return false };
-    let is_used =
-        match api.block_on(async { tokio::time::timeout(LOOKUP_TIMEOUT, api.send_async(&request)).await }) {
-            Ok(Ok(response)) => response.body["name"] == name,
-            // Several objects have the name.
-            Ok(Err(Error::Refused(message))) => message.ends_with("(HTTP 409)"),
-            _ => false,
-        };
+    let lookup = async { tokio::time::timeout(LOOKUP_TIMEOUT, api.fetch_async::<Identity>(&request)).await };
+    let is_used = match api.block_on(lookup) {
+        Ok(Ok(found)) => found.name == name,
+        // Several objects have the name.
+        Ok(Err(Error::Refused(message))) => message.ends_with("(HTTP 409)"),
+        _ => false,
+    };
     if is_used {
         let noun = if collection == TEMPLATES { "template" } else { collection.trim_end_matches('s') };
         note!(

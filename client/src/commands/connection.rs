@@ -34,22 +34,20 @@ pub(super) struct Connection {
 
 /// Parses a value of `--url`.
 pub fn parse_url(text: &str) -> Result<String, String> {
-    let is_plain = |url: &reqwest::Url| {
-        url.query().is_none() && url.fragment().is_none() && !url.authority().contains('@')
-    };
-    let url = reqwest::Url::parse(text)
-        .ok()
-        .filter(|url| matches!(url.scheme(), "http" | "https") && is_plain(url));
-    let url =
-        url.ok_or("must be a URL such as https://magnum.example.org:9511, without a user or a query")?;
+    const EXPECTED: &str = "must be a URL such as https://magnum.example.org:9511, without a user or a query";
+    let url = reqwest::Url::parse(text).map_err(|_| EXPECTED)?;
+    let is_plain = url.query().is_none() && url.fragment().is_none() && !url.authority().contains('@');
+    if !is_plain || !matches!(url.scheme(), "http" | "https") {
+        return Err(EXPECTED.to_owned());
+    }
     Ok(url.as_str().trim_end_matches('/').trim_end_matches("/v1").to_owned())
 }
 
 /// Connects as the tenants' commands do, for another command.
 pub fn connect(selection: &dyn Selection, url: &[String]) -> Result<Api, Error> {
-    Ok(Connection { url: url.to_vec(), retry_for: Duration::from_secs(30), output: Output { json: false } }
-        .open(selection)?
-        .api)
+    let connection =
+        Connection { url: url.to_vec(), retry_for: Duration::from_secs(30), output: Output { json: false } };
+    Ok(connection.open(selection)?.api)
 }
 
 impl Connection {
@@ -83,7 +81,7 @@ impl Connection {
         variables.retain(|_, value| !value.is_empty());
         let has_keystone = selection.cloud_name().is_some()
             || ["OS_CLOUD", "OS_AUTH_URL"].iter().any(|name| variables.contains_key(*name));
-        if let Some(url) = self.url.first().filter(|_| !has_keystone) {
+        if !has_keystone && let Some(url) = self.url.first() {
             variables.insert("OS_ENDPOINT".to_owned(), url.clone());
         }
         login::profile(selection.cloud_name(), &variables)

@@ -6,12 +6,15 @@ use std::{
 };
 
 use clap::Args;
-use serde_json::Value;
 
-use super::{Client, render::inline};
+use super::Client;
 use crate::{
     Error,
-    api::{Api, Request},
+    api::{
+        Api, Request,
+        objects::{ClusterEvent, Document},
+        printable, printable_or_empty,
+    },
 };
 
 pub(super) const POLL: Duration = Duration::from_millis(500);
@@ -26,24 +29,23 @@ pub(super) struct Cursor<'a> {
 
 impl Cursor<'_> {
     /// Returns the events since the last call.
-    pub(super) fn advance(&mut self, api: &Api) -> Result<Vec<Value>, Error> {
-        let events = api.list(
-            &Request::get(&["clusters", self.cluster, "events"])?.query("after", Some(&self.after)),
-            "events",
-        )?;
-        if let Some(last) = events.last().and_then(|event| event["id"].as_str()) {
-            last.clone_into(&mut self.after);
+    pub(super) fn advance(&mut self, api: &Api) -> Result<Vec<Document<ClusterEvent>>, Error> {
+        let request = Request::get(&["clusters", self.cluster, "events"])?.query("after", Some(&self.after));
+        let events: Vec<Document<ClusterEvent>> = api.list(&request, "events")?;
+        if let Some(last) = events.last() {
+            self.after.clone_from(&last.id);
         }
         Ok(events)
     }
 }
 
 /// Formats an event as a line.
-pub(super) fn describe(event: &Value) -> String {
-    let [kind, name, detail, reason] =
-        ["type", "name", "detail", "reason"].map(|field| inline(&event[field]));
-    let time =
-        event["time"].as_str().and_then(|time| time.parse::<jiff::Timestamp>().ok()).unwrap_or_default();
+pub(super) fn describe(event: &ClusterEvent) -> String {
+    let kind = printable(&event.kind);
+    let name = printable(&event.name);
+    let detail = printable(&event.detail);
+    let reason = printable_or_empty(event.reason.as_deref());
+    let time: jiff::Timestamp = event.time.parse().unwrap_or_default();
     // This detail is the status before the deletion.
     let detail = if kind == "cluster.deleted" || detail == name { String::new() } else { detail };
     let reason = if detail.contains(&reason) { String::new() } else { format!(": {reason}") };
@@ -65,21 +67,17 @@ impl Events {
         let mut cursor = Cursor { cluster: &uuid, after: "0".to_owned() };
         if !self.follow {
             let events = cursor.advance(&client.api)?;
-            return client
-                .output
-                .print(&events, &events.iter().map(|event| describe(event) + "\n").collect::<String>());
+            let text: String = events.iter().map(|event| describe(event) + "\n").collect();
+            return client.output.print(&events, &text);
         }
         loop {
             for event in cursor.advance(&client.api)? {
-                match writeln!(
-                    std::io::stdout(),
-                    "{}",
-                    if client.output.json { event.to_string() } else { describe(&event) }
-                ) {
+                let line = if client.output.json { event.json.to_string() } else { describe(&event) };
+                match writeln!(std::io::stdout(), "{line}") {
                     Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(()),
                     result => result.map_err(Error::system("standard output"))?,
                 }
-                if event["type"] == "cluster.deleted" {
+                if event.kind == "cluster.deleted" {
                     return Ok(());
                 }
             }

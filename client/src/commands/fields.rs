@@ -1,6 +1,8 @@
 //! Flags that become fields of a request. The API reads numbers and booleans from strings, so values are sent
 //! as they were typed.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use serde_json::{Map, Value, json};
 
@@ -20,9 +22,10 @@ fn given_twice(key: &str) -> Error {
 /// Adds `pairs` to the fields of `object`, whose null fields count as absent.
 pub(super) fn extend(mut object: Value, pairs: &[Pair]) -> Result<Value, Error> {
     for (key, value) in pairs {
-        if !std::mem::replace(&mut object[key], value.as_str().into()).is_null() {
+        if !object[key].is_null() {
             return Err(given_twice(key));
         }
+        object[key] = value.as_str().into();
     }
     Ok(object)
 }
@@ -32,13 +35,23 @@ pub(super) fn dictionary(pairs: &[Pair]) -> Result<Value, Error> {
     if pairs.is_empty() { Ok(Value::Null) } else { extend(Map::new().into(), pairs) }
 }
 
+/// Returns `None` without items, so that the server's default applies.
+pub(super) fn unless_empty<T>(items: &[T]) -> Option<&[T]> {
+    if items.is_empty() { None } else { Some(items) }
+}
+
 /// Adds labels to a new object. Unlike by Magnum's default, it keeps those that it inherits.
 pub(super) fn with_merged_labels(mut object: Value, labels: &[Pair]) -> Result<Value, Error> {
-    if !labels.is_empty() {
-        if !std::mem::replace(&mut object["labels"], dictionary(&super::labels::split(labels))?).is_null() {
-            return Err(given_twice("labels"));
-        }
-        object["merge_labels"] = object.get("merge_labels").cloned().unwrap_or(true.into());
+    if labels.is_empty() {
+        return Ok(object);
+    }
+    let labels = dictionary(&super::labels::split(labels))?;
+    if !object["labels"].is_null() {
+        return Err(given_twice("labels"));
+    }
+    object["labels"] = labels;
+    if object.get("merge_labels").is_none() {
+        object["merge_labels"] = true.into();
     }
     Ok(object)
 }
@@ -63,20 +76,22 @@ pub(crate) struct Patch {
 
 impl Patch {
     pub(super) fn body(&self) -> Result<Value, Error> {
-        let paths = Vec::from_iter(self.values.iter().map(|(path, _)| path).chain(&self.remove));
-        if let Some((_, path)) = paths.iter().enumerate().find(|(index, path)| paths[..*index].contains(path))
-        {
-            return Err(given_twice(path));
+        let mut seen = BTreeSet::new();
+        for path in self.values.iter().map(|(path, _)| path).chain(&self.remove) {
+            if !seen.insert(path) {
+                return Err(given_twice(path));
+            }
         }
-        // In Magnum's dialect, only `add` accepts both new and existing entries, and only `replace` both
-        // empty and set fields.
-        let verb = |path: &str| if path.contains('/') { "add" } else { "replace" };
-        let set = self
-            .values
-            .iter()
-            .map(|(path, value)| json!({"op": verb(path), "path": format!("/{path}"), "value": value}));
-        Ok(set
-            .chain(self.remove.iter().map(|path| json!({"op": "remove", "path": format!("/{path}")})))
-            .collect())
+        let mut patch = Vec::new();
+        for (path, value) in &self.values {
+            // In Magnum's dialect, only `add` accepts both new and existing entries, and only `replace` both
+            // empty and set fields.
+            let verb = if path.contains('/') { "add" } else { "replace" };
+            patch.push(json!({"op": verb, "path": format!("/{path}"), "value": value}));
+        }
+        for path in &self.remove {
+            patch.push(json!({"op": "remove", "path": format!("/{path}")}));
+        }
+        Ok(patch.into())
     }
 }

@@ -1,4 +1,4 @@
-//! Writes kubeconfig files.
+//! Writes kubeconfig files. They are edited as untyped documents, so that the user's other entries stay.
 
 use std::{
     collections::BTreeSet,
@@ -11,8 +11,7 @@ use input::yaml;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-use super::render::inline;
-use crate::Error;
+use crate::{Error, api::printable};
 
 /// The extension of a cluster's entry that holds its UUID and project. kubectl keeps it.
 const EXTENSION: &str = "jeroboam";
@@ -21,7 +20,8 @@ const EXTENSION: &str = "jeroboam";
 fn stage(path: &Path, text: &str) -> std::io::Result<NamedTempFile> {
     let mut file = NamedTempFile::new_in(path.parent().unwrap_or(path))?;
     file.write_all(text.as_bytes())?;
-    file.as_file().sync_all().map(|()| file)
+    file.as_file().sync_all()?;
+    Ok(file)
 }
 
 /// Never replaces a file, which may be the kubeconfig of the user's other clusters.
@@ -39,8 +39,8 @@ pub(super) fn default_path() -> Result<PathBuf, Error> {
 
 /// The cluster that a kubeconfig is for.
 pub(super) struct Origin<'a> {
-    /// As the API shows it.
-    pub(super) cluster: &'a Value,
+    pub(super) uuid: &'a str,
+    pub(super) project_id: Option<&'a str>,
     /// Whether the project's cluster with this UUID is gone.
     pub(super) is_deleted: &'a dyn Fn(&str) -> bool,
 }
@@ -58,9 +58,9 @@ impl Origin<'_> {
             };
             return old[key] == new[key];
         };
-        mark["uuid"] == self.cluster["uuid"]
-            || (mark["project_id"] == self.cluster["project_id"]
-                && mark["uuid"].as_str().is_some_and(self.is_deleted))
+        let Some(uuid) = mark["uuid"].as_str() else { return false };
+        let is_same_project = mark["project_id"].as_str() == self.project_id;
+        uuid == self.uuid || (is_same_project && (self.is_deleted)(uuid))
     }
 
     /// Returns `name`, with the UUID if `file` uses the name for another cluster.
@@ -77,7 +77,7 @@ impl Origin<'_> {
             "jeroboam: warning: {name} is kept for another cluster; `kubectl config delete-context {name}` \
              frees the name"
         );
-        format!("{name}-{}", inline(&self.cluster["uuid"]))
+        format!("{name}-{}", printable(self.uuid))
     }
 }
 
@@ -98,21 +98,29 @@ pub(super) fn merge(path: &Path, new: &Value, name: &str, origin: &Origin<'_>) -
     std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed())?;
     let _lock =
         Lock::take(path).map_err(|error| invalid(&format_args!("cannot create its .lock file: {error}")))?;
-    let text = target.exists().then(|| input::read(&target)).transpose().map_err(|error| invalid(&error))?;
-    let existing = parse(&text.unwrap_or_default()).map_err(|error| invalid(&error))?;
+    let existing = if target.exists() {
+        let text = input::read(&target).map_err(|error| invalid(&error))?;
+        parse(&text).map_err(|error| invalid(&error))?
+    } else {
+        None
+    };
     let mut merged = existing.unwrap_or_else(|| json!({"apiVersion": "v1", "kind": "Config"}));
-    if merged["kind"] != "Config" && !(merged["kind"].is_null() && merged["clusters"].is_array()) {
+    let is_kubeconfig =
+        merged["kind"] == "Config" || (merged["kind"].is_null() && merged["clusters"].is_array());
+    if !is_kubeconfig {
         return Err(invalid(&"it is not a kubeconfig"));
     }
-    let context = origin.context(&merged, &new["clusters"][0]["cluster"], name);
-    let mut cluster = new["clusters"][0]["cluster"].as_object().cloned().unwrap_or_default();
-    let mark = json!({"uuid": origin.cluster["uuid"], "project_id": origin.cluster["project_id"]});
+    let new_cluster = &new["clusters"][0]["cluster"];
+    let context = origin.context(&merged, new_cluster, name);
+    let mut cluster = new_cluster.as_object().cloned().unwrap_or_default();
+    let mark = json!({"uuid": origin.uuid, "project_id": origin.project_id});
     cluster.insert("extensions".to_owned(), json!([{"name": EXTENSION, "extension": mark}]));
     // The namespace is the user's choice.
     let mut settings = named(&merged["contexts"], &context)
         .and_then(|old| old["context"].as_object().cloned())
         .unwrap_or_default();
-    settings.extend(["cluster", "user"].map(|key| (key.to_owned(), json!(context))));
+    settings.insert("cluster".to_owned(), json!(context));
+    settings.insert("user".to_owned(), json!(context));
     let entries = [
         ("clusters", json!({"name": context, "cluster": cluster})),
         ("users", json!({"name": context, "user": new["users"][0]["user"]})),
@@ -125,12 +133,12 @@ pub(super) fn merge(path: &Path, new: &Value, name: &str, origin: &Origin<'_>) -
             _ => return Err(invalid(&format_args!("{key} is not a list"))),
         };
         list.retain(|other| other["name"] != context);
-        merged[key] = list.into_iter().chain([entry]).collect();
+        list.push(entry);
+        merged[key] = list.into();
     }
     merged["current-context"] = context.as_str().into();
-    stage(&target, &format!("{merged:#}\n"))
-        .and_then(|file| file.persist(&target).map(drop).map_err(|error| error.error))
-        .map_err(failed())?;
+    let staged = stage(&target, &format!("{merged:#}\n")).map_err(failed())?;
+    staged.persist(&target).map_err(|error| failed()(error.error))?;
     Ok(context)
 }
 
@@ -140,7 +148,9 @@ fn parse(text: &str) -> Result<Option<Value>, yaml::Error> {
     // The last duplicate key wins, so rewriting two concatenated kubeconfigs would lose the first.
     let mut seen = BTreeSet::new();
     for (key, _) in document.pairs().unwrap_or_default() {
-        if let Some(name) = key.text().filter(|name| !seen.insert(*name)) {
+        if let Some(name) = key.text()
+            && !seen.insert(name)
+        {
             return Err(yaml::Error {
                 line: key.line,
                 cause: format!("the key {name:?} is repeated; keep each kubeconfig in its own file"),
@@ -157,7 +167,8 @@ impl Lock {
     fn take(path: &Path) -> std::io::Result<Self> {
         let mut name = path.as_os_str().to_owned();
         name.push(".lock");
-        std::fs::File::create_new(&name).map(|_| Self(name.into()))
+        std::fs::File::create_new(&name)?;
+        Ok(Self(name.into()))
     }
 }
 
@@ -203,10 +214,7 @@ mod tests {
             ("1", "ours", "b", false, "web"),
             ("4", "ours", "c", true, "web"),
         ] {
-            let origin = Origin {
-                cluster: &json!({"uuid": uuid, "project_id": project}),
-                is_deleted: &|_| is_deleted,
-            };
+            let origin = Origin { uuid, project_id: Some(project), is_deleted: &|_| is_deleted };
             assert_eq!(
                 merge(&path, &json!({"clusters": [{"cluster": {"server": server}}]}), "web", &origin)
                     .unwrap(),
@@ -224,7 +232,7 @@ mod tests {
     fn merging_keeps_other_entries_and_leaves_a_foreign_file_alone() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("new/config");
-        let origin = Origin { cluster: &json!({"uuid": "1"}), is_deleted: &|_| false };
+        let origin = Origin { uuid: "1", project_id: None, is_deleted: &|_| false };
         let merge = |path: &Path, new: &Value, name| merge(path, new, name, &origin).map(drop);
         let new = |server: &str| {
             json!({

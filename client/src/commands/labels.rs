@@ -15,9 +15,8 @@ pub(super) fn split(flags: &[Pair]) -> Vec<Pair> {
     let labels = if is_list { labels } else { flags.to_vec() };
     for (key, value) in &labels {
         // Magnum's labels have an underscore, and the keys within Kubernetes' options have none.
-        if let Some(inner) =
-            value.split(SEPARATORS).skip(1).filter_map(leading_key).find(|inner| inner.contains('_'))
-        {
+        let mut inner_keys = value.split(SEPARATORS).skip(1).filter_map(leading_key);
+        if let Some(inner) = inner_keys.find(|inner| inner.contains('_')) {
             note!(
                 "jeroboam: warning: {inner} is part of the value of {}; if it is a label, give it its own \
                  flag",

@@ -7,11 +7,12 @@ use std::{
 
 use clap::Args;
 use jiff::{SignedDuration, Timestamp, ZonedDateTime};
+use serde::Deserialize;
 
-use super::{Client, render::inline};
+use super::Client;
 use crate::{
     Error,
-    api::{Event, Events, Request},
+    api::{Event, Events, Request, decode, printable},
 };
 
 const RECONNECT_PAUSE: Duration = Duration::from_millis(500);
@@ -55,9 +56,24 @@ pub(super) enum End {
     ClosedPipe,
 }
 
+/// The data of an event `output`.
+#[derive(Deserialize)]
+struct Line {
+    output: String,
+}
+
+/// The data of an event `error`.
+#[derive(Deserialize)]
+struct Failure {
+    message: String,
+}
+
 /// Returns the error that an event `error` reports.
-pub(super) fn failure(event: &Event) -> Error {
-    Error::Refused(inline(&event.data["message"]))
+pub(super) fn failure(event: Event) -> Error {
+    match decode(event.data) {
+        Ok(Failure { message }) => Error::Refused(printable(&message)),
+        Err(error) => error,
+    }
 }
 
 impl Logs {
@@ -79,18 +95,22 @@ pub(super) async fn follow(client: &Client, request: Request) -> Result<End, Err
     let mut has_warned = false;
     while empty_streams < MAX_EMPTY_STREAMS {
         empty_streams += 1;
-        let mut events = Events::new(client.api.open(&request.clone().query("after", after.as_ref())).await?);
+        let resumed = request.clone().query("after", after.as_ref());
+        let mut events = Events::new(client.api.open(&resumed).await?);
         while let Some(mut event) = events.next().await {
             after = event.id.take().or(after);
             let text = match event.name.as_str() {
                 "open" => continue,
                 "end" => return Ok(End::Exited),
-                "error" => return Err(failure(&event)),
+                "error" => return Err(failure(event)),
                 "output" if client.output.json => format!("{}\n", event.data),
-                _ => event.data["output"].as_str().unwrap_or_default().to_owned(),
+                "output" => decode::<Line>(event.data)?.output,
+                // A keep-alive comment is a sign of life too.
+                _ => String::new(),
             };
             empty_streams = 0;
-            if text.contains(char::REPLACEMENT_CHARACTER) && !std::mem::replace(&mut has_warned, true) {
+            if !has_warned && text.contains(char::REPLACEMENT_CHARACTER) {
+                has_warned = true;
                 note!(
                     "jeroboam: warning: logs are text, so bytes that are not UTF-8 were replaced; \
                      `container exec` keeps them"

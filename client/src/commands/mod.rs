@@ -25,6 +25,8 @@ mod template;
 mod warnings;
 mod workload;
 
+use std::path::Path;
+
 use clap::{Args, Subcommand};
 use http::{Method, StatusCode};
 use serde_json::Value;
@@ -36,7 +38,11 @@ pub use self::{
 };
 use crate::{
     Error, Selection,
-    api::{Api, Request, invalid_response, printable},
+    api::{
+        Api, Request, Response, decode, invalid_response,
+        objects::{Document, Identity},
+        printable,
+    },
     output::Output,
 };
 pub(super) use names::complete;
@@ -80,24 +86,24 @@ impl Command {
     /// Returns the exit status.
     pub fn run(&self, selection: &dyn Selection) -> Result<u8, Error> {
         match self {
-            Self::Template(Group { command, connection }) => command.run(&connection.open(selection)?),
-            Self::Cluster(Group { command, connection }) => command.run(&connection.open(selection)?),
-            Self::Nodegroup(Group { command, connection }) => command.run(&connection.open(selection)?),
             Self::Container(Group { command, connection }) => {
                 return command.run(&connection.open(selection)?);
             }
             Self::Pod(Group { command, connection }) => return command.run(&connection.open(selection)?),
+            Self::Template(Group { command, connection }) => command.run(&connection.open(selection)?)?,
+            Self::Cluster(Group { command, connection }) => command.run(&connection.open(selection)?)?,
+            Self::Nodegroup(Group { command, connection }) => command.run(&connection.open(selection)?)?,
             Self::Service(Group { command, connection }) => {
-                command.run(&connection.open(selection)?, &workload::SERVICES)
+                command.run(&connection.open(selection)?, &workload::SERVICES)?
             }
             Self::Rc(Group { command, connection }) => {
-                command.run(&connection.open(selection)?, &workload::CONTROLLERS)
+                command.run(&connection.open(selection)?, &workload::CONTROLLERS)?
             }
-            Self::Apply(apply) => apply.run(selection),
-            Self::Export(export) => export.run(selection),
-            Self::Api(raw) => raw.run(selection),
+            Self::Apply(apply) => apply.run(selection)?,
+            Self::Export(export) => export.run(selection)?,
+            Self::Api(raw) => raw.run(selection)?,
         }
-        .map(|()| 0)
+        Ok(0)
     }
 }
 
@@ -115,23 +121,25 @@ struct Resolved {
     uuid: String,
     /// Safe to print.
     name: String,
-    /// The log index of the lookup.
+    /// The log index of the lookup, or 0 for the start of the log.
     index: u64,
 }
 
 impl Resolved {
-    fn new(object: &Value, index: u64) -> Result<Self, Error> {
-        let uuid = printable(object["uuid"].as_str().ok_or_else(|| invalid_response("uuid is missing"))?);
-        let name =
-            object["name"].as_str().filter(|name| !name.is_empty()).map_or_else(|| uuid.clone(), printable);
-        Ok(Self { uuid, name, index })
+    fn new(uuid: &str, name: &str) -> Self {
+        let name = if name.is_empty() { uuid } else { name };
+        Self { uuid: printable(uuid), name: printable(name), index: 0 }
+    }
+
+    fn from_response(response: Response) -> Result<Self, Error> {
+        let Identity { uuid, name } = decode(response.body)?;
+        Ok(Self { index: response.index, ..Self::new(&uuid, &name) })
     }
 }
 
 impl Client {
     fn resolve(&self, request: &Request) -> Result<Resolved, Error> {
-        let response = self.api.send(request)?;
-        Resolved::new(&response.body, response.index)
+        Resolved::from_response(self.api.send(request)?)
     }
 
     fn cluster(&self, name: &str) -> Result<Resolved, Error> {
@@ -146,22 +154,23 @@ impl Client {
 
     /// A deleted cluster is known only by its UUID, and only from its events.
     fn cluster_or_deleted(&self, name: &str) -> Result<Resolved, Error> {
-        self.cluster_unless(
-            name,
-            if uuid::Uuid::try_parse(name).is_ok() { &[StatusCode::NOT_FOUND] } else { &[] },
-        )
+        if uuid::Uuid::try_parse(name).is_ok() {
+            self.cluster_unless(name, &[StatusCode::NOT_FOUND])
+        } else {
+            self.cluster(name)
+        }
     }
 
     fn cluster_unless(&self, name: &str, allowed: &[StatusCode]) -> Result<Resolved, Error> {
         match self.api.send_unless(&Request::get(&["clusters", name])?, allowed)? {
-            Some(response) => Resolved::new(&response.body, response.index),
-            None => Resolved::new(&serde_json::json!({"uuid": name}), 0),
+            Some(response) => Resolved::from_response(response),
+            None => Ok(Resolved::new(name, "")),
         }
     }
 
     /// Prints the list under `key`, as a table of these fields.
     fn list(&self, request: &Request, key: &str, columns: &[&str]) -> Result<(), Error> {
-        let rows = self.api.list(&request.shown(), key)?;
+        let rows: Vec<Value> = self.api.list(&request.shown(), key)?;
         self.output.print(&rows, &render::list(&rows, columns))
     }
 
@@ -174,16 +183,17 @@ impl Client {
     /// Prints one field of the response unchanged, such as a program's output.
     fn print_field(&self, request: &Request, field: &str) -> Result<(), Error> {
         let object = self.api.send(request)?.body;
-        self.output.print(
-            &object,
-            object[field].as_str().ok_or_else(|| invalid_response(&format!("{field} is missing")))?,
-        )
+        let Some(text) = object.get(field).and_then(Value::as_str) else {
+            return Err(invalid_response(&format!("{field} is missing")));
+        };
+        self.output.print(&object, text)
     }
 
     /// Sends a request whose response is the object, and says that it is now `state`.
     fn write(&self, request: &Request, noun: &str, state: &str) -> Result<(), Error> {
-        let object = self.api.send(request)?.body;
-        self.output.print(&object, &format!("{noun} {} is {state}\n", Resolved::new(&object, 0)?.name))
+        let object: Document<Identity> = self.api.fetch(request)?;
+        let name = Resolved::new(&object.uuid, &object.name).name;
+        self.output.print(&object, &format!("{noun} {name} is {state}\n"))
     }
 
     /// Deletes the object that `lookup` finds in a collection.
@@ -191,10 +201,8 @@ impl Client {
         let object = self.resolve(lookup)?;
         self.api.send(&Request::new(Method::DELETE, &[collection, &object.uuid])?.waits_for_engine())?;
         // The response is the same if the member has stopped waiting for the engine.
-        let is_gone = self
-            .api
-            .send_unless(&Request::get(&[collection, &object.uuid])?, &[StatusCode::NOT_FOUND])?
-            .is_none();
+        let request = Request::get(&[collection, &object.uuid])?;
+        let is_gone = self.api.send_unless(&request, &[StatusCode::NOT_FOUND])?.is_none();
         self.confirm(noun, &object, if is_gone { "deleted" } else { "being deleted" })
     }
 
@@ -204,10 +212,15 @@ impl Client {
     }
 }
 
-/// Returns the exit status in the result of a command.
-fn exit_status(result: &Value) -> Result<u8, Error> {
-    let code = result["exit_code"]
-        .as_i64()
-        .ok_or_else(|| Error::Refused("the command has run, but its exit status is unknown".to_owned()))?;
+/// Converts a command's exit code to an exit status of this process.
+fn exit_status(code: Option<i64>) -> Result<u8, Error> {
+    let Some(code) = code else {
+        return Err(Error::Refused("the command has run, but its exit status is unknown".to_owned()));
+    };
     Ok(u8::try_from(code).unwrap_or(u8::MAX))
+}
+
+/// Returns the file that an argument names, where `-` is standard input.
+fn file_or_stdin(argument: &Path) -> &Path {
+    if argument.as_os_str() == "-" { Path::new("/dev/stdin") } else { argument }
 }

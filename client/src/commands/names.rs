@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::{ArgMatches, FromArgMatches, Subcommand as _};
+use serde_json::Value;
 
 use super::{Command, connection::Connection, template::TEMPLATES, workload};
 use crate::{
@@ -22,21 +23,19 @@ pub(crate) fn complete<S: Selection + FromArgMatches>(
     line: &str,
 ) -> Option<Vec<String>> {
     let mut words = shlex::split(&format!("{line}{CURSOR}"))?;
-    let prefix = std::mem::replace(words.last_mut()?, CURSOR.to_owned()).trim_end_matches(CURSOR).to_owned();
+    let last = std::mem::replace(words.last_mut()?, CURSOR.to_owned());
+    let prefix = last.trim_end_matches(CURSOR);
     let matches = root.ignore_errors(true).try_get_matches_from(words).ok()?;
     let (group, inner) = matches.subcommand().filter(|(group, _)| Command::has_subcommand(group))?;
     let leaf = std::iter::successors(Some(inner), |matches| Some(matches.subcommand()?.1)).last()?;
     let (path, field) = source(group, leaf)?;
     let connection = Connection { retry_for: Duration::ZERO, ..Connection::from_arg_matches(leaf).ok()? };
     let api = connection.open(&S::from_arg_matches(leaf).ok()?).ok()?.api;
-    let rows = api.list(&Request::get(&path).ok()?.timeout(TIMEOUT), path.last()?).ok()?;
+    let request = Request::get(&path).ok()?.timeout(TIMEOUT);
+    let rows: Vec<Value> = api.list(&request, path.last()?).ok()?;
     let names = rows.iter().filter_map(|row| row[field].as_str());
-    Some(
-        names
-            .filter(|name| name.starts_with(&prefix) && !name.is_empty() && printable(name) == *name)
-            .map(str::to_owned)
-            .collect(),
-    )
+    let is_offered = |name: &&str| name.starts_with(prefix) && !name.is_empty() && printable(name) == *name;
+    Some(names.filter(is_offered).map(str::to_owned).collect())
 }
 
 /// Returns the path of the list for the argument at the cursor, and the field that names its objects.

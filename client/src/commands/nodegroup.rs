@@ -99,7 +99,10 @@ pub(crate) struct Create {
 
 fn parse_taint(text: &str) -> Result<Value, String> {
     let (pair, effect) = text.rsplit_once(':').ok_or("must be KEY:EFFECT or KEY=VALUE:EFFECT")?;
-    let (key, value) = pair.split_once('=').map_or((pair, None), |(key, value)| (key, Some(value)));
+    let (key, value) = match pair.split_once('=') {
+        Some((key, value)) => (key, Some(value)),
+        None => (pair, None),
+    };
     Ok(json!({"key": key, "value": value, "effect": effect}))
 }
 
@@ -113,15 +116,13 @@ impl Create {
             "flavor_id": self.flavor,
             "image_id": self.image,
             "node_labels": fields::dictionary(&super::labels::split(&self.node_label))?,
-            "node_taints": Some(&self.taint).filter(|taints| !taints.is_empty()),
+            "node_taints": fields::unless_empty(&self.taint),
         });
-        let body = fields::with_merged_labels(fields::extend(body, &self.field)?, &self.label)?;
+        let body = fields::extend(body, &self.field)?;
+        let body = fields::with_merged_labels(body, &self.label)?;
         let cluster = client.cluster(&self.cluster)?;
-        self.change.submit(
-            client,
-            &cluster,
-            Request::new(Method::POST, &["clusters", &cluster.uuid, GROUPS])?.json(body),
-        )
+        let request = Request::new(Method::POST, &["clusters", &cluster.uuid, GROUPS])?;
+        self.change.submit(client, &cluster, request.json(body))
     }
 }
 
@@ -157,11 +158,8 @@ impl NodeGroup {
                         target.nodegroup, cluster.name
                     ))?;
                 }
-                change.submit(
-                    client,
-                    &cluster,
-                    Request::new(Method::DELETE, &["clusters", &cluster.uuid, GROUPS, &target.nodegroup])?,
-                )
+                let path = ["clusters", &cluster.uuid, GROUPS, &target.nodegroup];
+                change.submit(client, &cluster, Request::new(Method::DELETE, &path)?)
             }
         }
     }

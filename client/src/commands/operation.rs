@@ -2,15 +2,16 @@
 
 use clap::{Args, Subcommand};
 use http::Method;
-use serde_json::Value;
 
-use super::{
-    Client,
-    change::Wait,
-    progress::Progress,
-    render::{self, inline},
+use super::{Client, change::Wait, progress::Progress, render};
+use crate::{
+    Error,
+    api::{
+        Request,
+        objects::{self, Document},
+        printable,
+    },
 };
-use crate::{Error, api::Request};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Operation {
@@ -47,8 +48,12 @@ pub(crate) struct Id {
 }
 
 impl Id {
-    fn act(&self, client: &Client, action: &str) -> Result<Value, Error> {
-        Ok(client.api.send(&Request::new(Method::POST, &["operations", &self.operation, action])?)?.body)
+    fn fetch(&self, client: &Client) -> Result<Document<objects::Operation>, Error> {
+        client.api.fetch(&Request::get(&["operations", &self.operation])?)
+    }
+
+    fn act(&self, client: &Client, action: &str) -> Result<Document<objects::Operation>, Error> {
+        client.api.fetch(&Request::new(Method::POST, &["operations", &self.operation, action])?)
     }
 }
 
@@ -64,25 +69,23 @@ impl Operation {
                     &["operation", "kind", "state", "accepted_at", "reason"],
                 );
             }
-            Self::Show(Id { operation }) => {
-                let operation = client.api.send(&Request::get(&["operations", operation])?)?.body;
+            Self::Show(id) => {
+                let operation = id.fetch(client)?;
                 return client.output.print(&operation, &render::operation(&operation));
             }
             Self::Cancel(id) => (id.act(client, "cancel")?, "is cancelled"),
             Self::Pause(id) => (id.act(client, "pause")?, "is paused"),
             Self::Resume(id) => (id.act(client, "resume")?, "is resumed"),
             Self::Retry { id, wait } if wait.wait => {
-                let cluster = client.cluster(&inline(
-                    &client.api.send(&Request::get(&["operations", &id.operation])?)?.body["cluster"],
-                ))?;
-                let retry = inline(&id.act(client, "retry")?["operation"]);
-                (Progress::new(&client.api, &cluster, wait.timeout()).of_operation(&retry)?, "succeeded")
+                // The progress begins at the cluster's lookup, so that must come before the retry.
+                let cluster = client.cluster(&id.fetch(client)?.cluster)?;
+                let retry = id.act(client, "retry")?;
+                let mut progress = Progress::new(&client.api, &cluster, wait.timeout());
+                (progress.of_operation(&retry.uuid)?, "succeeded")
             }
             Self::Retry { id, .. } => (id.act(client, "retry")?, "is accepted"),
         };
-        client.output.print(
-            &operation,
-            &format!("{} {} {state}\n", inline(&operation["kind"]), inline(&operation["operation"])),
-        )
+        let text = format!("{} {} {state}\n", printable(&operation.kind), printable(&operation.uuid));
+        client.output.print(&operation, &text)
     }
 }

@@ -8,16 +8,18 @@ use std::{
 };
 
 use http::StatusCode;
-use serde_json::Value;
 
 use super::{
     Resolved,
     events::{Cursor, POLL, describe},
-    render::inline,
 };
 use crate::{
     Error,
-    api::{Api, Request},
+    api::{
+        Api, Request, decode,
+        objects::{Cluster, ClusterEvent, Document, Ledger, Operation},
+        printable, printable_or_empty,
+    },
 };
 
 /// A long operation is polled this often.
@@ -59,55 +61,69 @@ impl<'a> Progress<'a> {
         Self { only: Some(operation), has_stages: false, ..self }.of_operation(operation).map(drop)
     }
 
-    /// Waits for the operation that an accepted request has started, and returns it. It is null if there was
-    /// none.
-    pub(super) fn of_request(&mut self, request: &Request) -> Result<Value, Error> {
+    /// Waits for the operation that an accepted request has started, and returns it. Not every request starts
+    /// one.
+    pub(super) fn of_request(&mut self, request: &Request) -> Result<Option<Document<Operation>>, Error> {
         let mut events = self.print_events()?;
-        events.retain(|event| event["global_request_id"] == request.global_id());
+        events.retain(|event| event.is_caused_by(request));
         if events.is_empty() {
             // The request has changed nothing, or its events have expired. Only the cluster can tell.
-            return self.of_cluster().map(|()| Value::Null);
+            self.of_cluster()?;
+            return Ok(None);
         }
-        let mut accepted = events.iter().filter(|event| event["type"] == "operation.accepted");
-        accepted.try_fold(Value::Null, |_, event| self.of_operation(&inline(&event["operation"])))
+        let mut last = None;
+        for event in &events {
+            if event.kind == "operation.accepted"
+                && let Some(operation) = &event.operation
+            {
+                last = Some(self.of_operation(operation)?);
+            }
+        }
+        Ok(last)
     }
 
     /// Waits until the cluster is idle or deleted, and fails if its status is a failure.
     pub(super) fn of_cluster(&mut self) -> Result<(), Error> {
         loop {
-            let response = self
-                .api
-                .send_unless(&Request::get(&["clusters", &self.cluster.uuid])?, &[StatusCode::NOT_FOUND])?;
+            let cluster: Option<Cluster> =
+                self.api.find(&Request::get(&["clusters", &self.cluster.uuid])?)?;
             self.print_events()?;
-            let Some(cluster) = response.map(|response| response.body) else { return Ok(()) };
-            match inline(&cluster["status"]) {
-                status if status.ends_with("_IN_PROGRESS") => self.pause()?,
-                status if status.ends_with("_COMPLETE") && !status.starts_with("ROLLBACK") => return Ok(()),
-                status => {
-                    return Err(self.failure(&format!("its status is {status}"), &cluster["status_reason"]));
-                }
+            let Some(cluster) = cluster else { return Ok(()) };
+            let status = printable(&cluster.status);
+            if status.ends_with("_COMPLETE") && !status.starts_with("ROLLBACK") {
+                return Ok(());
             }
-        }
-    }
-
-    /// Waits for an operation and returns it, or fails unless it has succeeded.
-    pub(super) fn of_operation(&mut self, id: &str) -> Result<Value, Error> {
-        loop {
-            let operation = self.api.send(&Request::get(&["operations", id])?)?.body;
-            // After the operation, so that its last events are printed.
-            self.print_events()?;
-            let [kind, state] = ["kind", "state"].map(|field| inline(&operation[field]));
-            match state.as_str() {
-                "OPEN" => self.print_change(&kind, &inline(&operation["reason"])),
-                "SUCCEEDED" => return Ok(operation),
-                _ => return Err(self.failure(&format!("{kind} {id} ended as {state}"), &operation["reason"])),
+            if !cluster.is_busy() {
+                return Err(
+                    self.failure(&format!("its status is {status}"), cluster.status_reason.as_deref())
+                );
             }
             self.pause()?;
         }
     }
 
-    fn failure(&self, outcome: &str, reason: &Value) -> Error {
-        let reason = if reason.is_null() { String::new() } else { format!(": {}", inline(reason)) };
+    /// Waits for an operation and returns it, or fails unless it has succeeded.
+    pub(super) fn of_operation(&mut self, id: &str) -> Result<Document<Operation>, Error> {
+        loop {
+            let operation: Document<Operation> = self.api.fetch(&Request::get(&["operations", id])?)?;
+            // After the operation, so that its last events are printed.
+            self.print_events()?;
+            let kind = printable(&operation.kind);
+            let reason = operation.reason.as_deref();
+            match operation.state.as_str() {
+                "OPEN" => self.print_change(&kind, &printable_or_empty(reason)),
+                "SUCCEEDED" => return Ok(operation),
+                state => {
+                    let outcome = format!("{kind} {} ended as {}", printable(id), printable(state));
+                    return Err(self.failure(&outcome, reason));
+                }
+            }
+            self.pause()?;
+        }
+    }
+
+    fn failure(&self, outcome: &str, reason: Option<&str>) -> Error {
+        let reason = reason.map(|reason| format!(": {}", printable(reason))).unwrap_or_default();
         Error::Refused(format!("cluster {}: {outcome}{reason}", self.cluster.name))
     }
 
@@ -126,19 +142,14 @@ impl<'a> Progress<'a> {
     }
 
     /// Prints the new events that matter to a tenant, and returns all.
-    fn print_events(&mut self) -> Result<Vec<Value>, Error> {
+    fn print_events(&mut self) -> Result<Vec<Document<ClusterEvent>>, Error> {
         let events = self.events.advance(self.api)?;
-        let is_routine = |event: &&Value| {
-            let is_step = event["type"] == "operation.step.begun" || event["type"] == "operation.step.ended";
-            event["object"] == "ownership"
-                || event["type"] == "cluster.observed"
-                || (is_step && event["reason"].is_null())
-        };
-        let is_wanted = |event: &Value| self.only.is_none_or(|operation| event["operation"] == operation);
-        events
-            .iter()
-            .filter(|event| is_wanted(event) && !is_routine(event))
-            .for_each(|event| note!("{}", describe(event)));
+        for event in &events {
+            let is_wanted = self.only.is_none() || event.operation.as_deref() == self.only;
+            if is_wanted && !is_routine(event) {
+                note!("{}", describe(event));
+            }
+        }
         Ok(events)
     }
 
@@ -148,12 +159,16 @@ impl<'a> Progress<'a> {
         }
         let request = Request::get(&["clusters", &self.cluster.uuid, "resources"])?;
         let response = self.api.send_unless(&request, &[StatusCode::BAD_REQUEST, StatusCode::NOT_FOUND])?;
-        self.has_stages = response.is_some();
-        for node in response.iter().filter_map(|response| response.body["nodes"].as_array()).flatten() {
-            let stage = format!("{} {}", inline(&node["stage"]), inline(&node["reason"]));
-            let subject = format!("node {}", inline(&node["name"]));
+        let Some(response) = response else {
+            self.has_stages = false;
+            return Ok(());
+        };
+        let ledger: Ledger = decode(response.body)?;
+        for node in &ledger.nodes {
+            let stage = format!("{} {}", printable(&node.stage), printable_or_empty(node.reason.as_deref()));
+            let subject = format!("node {}", printable(&node.name));
             // A node that had joined before the change is no news.
-            if node["stage"] != "joined" || self.printed.contains_key(&subject) {
+            if node.stage != "joined" || self.printed.contains_key(&subject) {
                 self.print_change(&subject, stage.trim_end());
             }
         }
@@ -161,10 +176,14 @@ impl<'a> Progress<'a> {
     }
 
     fn print_change(&mut self, subject: &str, line: &str) {
-        if self.printed.insert(subject.to_owned(), line.to_owned()).is_none_or(|last| last != line)
-            && !line.is_empty()
-        {
+        let last = self.printed.insert(subject.to_owned(), line.to_owned());
+        if last.as_deref() != Some(line) && !line.is_empty() {
             note!("{subject}: {line}");
         }
     }
+}
+
+fn is_routine(event: &ClusterEvent) -> bool {
+    let is_step = matches!(event.kind.as_str(), "operation.step.begun" | "operation.step.ended");
+    event.object == "ownership" || event.kind == "cluster.observed" || (is_step && event.reason.is_none())
 }

@@ -37,11 +37,14 @@ fn parse_path(text: &str) -> Result<String, String> {
 
 fn read_body(argument: &str) -> Result<Value, Error> {
     let file = if matches!(argument, "-" | "@-") { Some("/dev/stdin") } else { argument.strip_prefix('@') };
-    let content = file
-        .map(|file| input::read(file.as_ref()))
-        .transpose()
-        .map_err(|error| Error::Usage(error.to_string()))?;
-    let text = content.as_ref().map_or(argument, |content| content.as_str());
+    let content;
+    let text = match file {
+        Some(file) => {
+            content = input::read(file.as_ref()).map_err(Error::unreadable)?;
+            content.as_str()
+        }
+        None => argument,
+    };
     serde_json::from_str(text)
         .map_err(|error| Error::Usage(format!("the body is not JSON: {error}{}", input::json_hint(text))))
 }
@@ -50,8 +53,12 @@ impl Raw {
     pub(super) fn run(&self, selection: &dyn Selection) -> Result<(), Error> {
         let body = self.body.as_deref().map(read_body).transpose()?;
         let client = self.connection.open(selection)?;
-        let request = Request::raw(self.method.clone(), self.path.clone()).waits_for_engine();
-        let body = client.api.send(&body.into_iter().fold(request, Request::body))?.body;
-        client.output.print(&body, &if body.is_null() { String::new() } else { format!("{body:#}\n") })
+        let mut request = Request::raw(self.method.clone(), self.path.clone()).waits_for_engine();
+        if let Some(body) = body {
+            request = request.body(body);
+        }
+        let response = client.api.send(&request)?.body;
+        let text = if response.is_null() { String::new() } else { format!("{response:#}\n") };
+        client.output.print(&response, &text)
     }
 }

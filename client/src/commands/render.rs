@@ -8,7 +8,10 @@ use comfy_table::Cell;
 use serde_json::Value;
 
 use crate::{
-    api::printable,
+    api::{
+        objects::{Document, DryRun, Ledger, Operation, Plan, Resync},
+        printable,
+    },
     table::{coloured, table, text},
 };
 
@@ -26,13 +29,22 @@ impl Width {
     }
 
     /// Like [`list`], but only a wide table has the field `extra`.
-    pub(super) fn list(&self, rows: &[Value], fields: &[&str], extra: &str) -> String {
-        list(rows, &Vec::from_iter(fields.iter().copied().filter(|field| *field != extra || self.is_wide())))
+    pub(super) fn list<'a>(
+        &self,
+        rows: impl IntoIterator<Item = &'a Value>,
+        fields: &[&str],
+        extra: &str,
+    ) -> String {
+        let mut fields = fields.to_vec();
+        if !self.is_wide() {
+            fields.retain(|field| *field != extra);
+        }
+        list(rows, &fields)
     }
 }
 
 /// Formats a value on one line.
-pub(super) fn inline(value: &Value) -> String {
+fn inline(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => printable(text),
@@ -67,83 +79,77 @@ fn cell(field: &str, value: &Value) -> Cell {
 }
 
 /// Formats a table with a column for each of these fields.
-pub(super) fn list(rows: &[Value], fields: &[&str]) -> String {
+pub(super) fn list<'a>(rows: impl IntoIterator<Item = &'a Value>, fields: &[&str]) -> String {
     let headings = Vec::from_iter(fields.iter().map(|field| field.to_uppercase()));
     let mut table = table(&Vec::from_iter(headings.iter().map(String::as_str)));
-    table.add_rows(rows.iter().map(|row| fields.iter().map(|field| cell(field, &row[*field]))));
+    for row in rows {
+        table.add_row(fields.iter().map(|field| cell(field, &row[*field])));
+    }
     text(&table)
 }
 
 /// Formats the fields that have a value.
 pub(super) fn object(object: &Value) -> String {
     let mut table = table(&["FIELD", "VALUE"]);
-    let fields = object.as_object().into_iter().flatten().filter(|(name, _)| *name != "links");
-    for (name, lines) in
-        fields.map(|(name, value)| (name, lines(value))).filter(|(_, lines)| !lines.is_empty())
-    {
-        table.add_row([printable(name), lines.join("\n")]);
+    for (name, value) in object.as_object().into_iter().flatten() {
+        let lines = lines(value);
+        if name != "links" && !lines.is_empty() {
+            table.add_row([printable(name), lines.join("\n")]);
+        }
     }
     text(&table)
 }
 
-fn rows(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
-}
-
-pub(super) fn ledger(ledger: &Value) -> String {
-    let resources = list(rows(&ledger["resources"]), &["type", "role", "state", "borrowed", "id"]);
+pub(super) fn ledger(ledger: &Ledger) -> String {
+    let resources = list(&ledger.resources, &["type", "role", "state", "borrowed", "id"]);
+    let nodes = list(ledger.nodes.iter().map(|node| &node.json), &["name", "nodegroup", "stage", "reason"]);
     let problems: String =
-        rows(&ledger["problems"]).iter().map(|problem| format!("problem: {}\n", inline(problem))).collect();
-    format!(
-        "{resources}\n{}{problems}",
-        list(rows(&ledger["nodes"]), &["name", "nodegroup", "stage", "reason"])
-    )
+        ledger.problems.iter().map(|problem| format!("problem: {}\n", printable(problem))).collect();
+    format!("{resources}\n{nodes}{problems}")
 }
 
-pub(super) fn operation(operation: &Value) -> String {
-    let fields = operation
-        .as_object()
-        .into_iter()
-        .flatten()
-        .filter(|(name, _)| *name != "steps" && !name.ends_with("_ms"));
-    let summary = object(&fields.map(|(name, value)| (name.clone(), value.clone())).collect());
-    format!("{summary}\n{}", list(rows(&operation["steps"]), &["name", "outcome", "attempts", "reason"]))
+pub(super) fn operation(operation: &Document<Operation>) -> String {
+    let mut summary = operation.json.clone();
+    if let Value::Object(fields) = &mut summary {
+        fields.retain(|name, _| name != "steps" && !name.ends_with("_ms"));
+    }
+    let steps = list(&operation.steps, &["name", "outcome", "attempts", "reason"]);
+    format!("{}\n{steps}", object(&summary))
 }
 
 /// Formats the response to a dry run.
-pub(super) fn plan(response: &Value) -> String {
-    let operation = &response["operation"];
-    let plan = &response["plan"];
-    let effect = match plan["servers"].as_array() {
-        None if operation.is_null() => "The request would be accepted, and start no operation.\n".to_owned(),
-        None => format!(
-            "The request would be accepted as {}. Its effect on servers is not known.\n",
-            inline(&operation["kind"])
-        ),
-        Some(servers) if servers.is_empty() => {
-            format!("{} would change no server.\n", inline(&operation["kind"]))
+pub(super) fn plan(response: &DryRun) -> String {
+    let kind = response.operation.as_ref().map(|operation| printable(&operation.kind));
+    let mut text = match (&response.plan, kind) {
+        (None, None) => "The request would be accepted, and start no operation.\n".to_owned(),
+        (None, Some(kind)) => {
+            format!("The request would be accepted as {kind}. Its effect on servers is not known.\n")
         }
-        Some(servers) => {
-            let table = list(servers, &["action", "nodegroup", "old_name", "new_name", "flavor"]);
-            let amount = |(name, value): (&String, &Value)| {
-                format!("{} {}", value.as_u64().map_or("unknown".into(), |n| n.to_string()), printable(name))
-            };
-            let quota =
-                Vec::from_iter(plan["quota"].as_object().into_iter().flatten().map(amount)).join(", ");
-            format!("{table}\nFurther quota needed: {quota}\n")
+        (Some(plan), kind) if plan.servers.is_empty() => {
+            format!("{} would change no server.\n", kind.unwrap_or_default())
         }
+        (Some(plan), _) => servers_and_quota(plan),
     };
-    let pause =
-        if plan["api_pause"] == true { "The cluster's API would stop for some minutes.\n" } else { "" };
-    effect + pause + "Nothing was changed.\n"
+    if response.plan.as_ref().is_some_and(|plan| plan.api_pause) {
+        text += "The cluster's API would stop for some minutes.\n";
+    }
+    text + "Nothing was changed.\n"
+}
+
+fn servers_and_quota(plan: &Plan) -> String {
+    let table = list(&plan.servers, &["action", "nodegroup", "old_name", "new_name", "flavor"]);
+    let mut needs = Vec::new();
+    for (resource, amount) in &plan.quota {
+        let amount = amount.as_u64().map_or("unknown".to_owned(), |amount| amount.to_string());
+        needs.push(format!("{amount} {}", printable(resource)));
+    }
+    format!("{table}\nFurther quota needed: {}\n", needs.join(", "))
 }
 
 /// Formats the response to a resync.
-pub(super) fn differences(response: &Value) -> String {
-    let lines = String::from_iter(
-        response["differences"].as_array().into_iter().flatten().map(|line| inline(line) + "\n"),
-    );
-    let is_pending = response["dry_run"] == true && !lines.is_empty();
+pub(super) fn differences(response: &Resync) -> String {
+    let lines: String = response.differences.iter().flatten().map(|line| printable(line) + "\n").collect();
+    let is_pending = response.dry_run && !lines.is_empty();
     lines + if is_pending { "Nothing was changed.\n" } else { "The records match the cloud.\n" }
 }
 
@@ -169,7 +175,7 @@ mod tests {
         let expected = "ACTION   NODEGROUP  OLD_NAME  NEW_NAME  FLAVOR\nreplace  pool       pool-0    \
                         pool-1    large\n\nFurther quota needed: 1 instances, unknown cores\nNothing was \
                         changed.\n";
-        assert_eq!(plan(&response), expected);
+        assert_eq!(plan(&crate::api::decode(response).unwrap()), expected);
     }
 
     #[test]

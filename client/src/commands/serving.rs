@@ -1,14 +1,16 @@
 //! The flags with which a container hosts a service.
 
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::{Value, json};
 
-use crate::{Error, parse_duration};
+use super::{fields, file_or_stdin};
+use crate::{
+    Error,
+    api::{objects::Container, printable},
+    parse_duration,
+};
 
 #[derive(Debug, Args)]
 pub(super) struct Serving {
@@ -47,8 +49,10 @@ pub(super) struct Serving {
 
 fn parse_port(text: &str) -> Result<Value, String> {
     let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
-    let (host, container) =
-        ports.split_once(':').map_or((None, ports), |(host, container)| (Some(host), container));
+    let (host, container) = match ports.split_once(':') {
+        Some((host, container)) => (Some(host), container),
+        None => (None, ports),
+    };
     let number =
         |text: &str| text.parse::<u16>().map_err(|_| "must be a port such as 80, 30080:80 or 53/udp");
     Ok(json!({
@@ -59,16 +63,11 @@ fn parse_port(text: &str) -> Result<Value, String> {
 }
 
 fn parse_seconds(text: &str) -> Result<u64, String> {
-    Some(parse_duration(text)?)
-        .filter(|time| time.subsec_nanos() == 0)
-        .as_ref()
-        .map(Duration::as_secs)
-        .ok_or_else(|| "must be whole seconds".to_owned())
-}
-
-fn password(file: &Path) -> Result<String, Error> {
-    let file = if file.as_os_str() == "-" { Path::new("/dev/stdin") } else { file };
-    Ok(input::read_password(file).map_err(|error| Error::Usage(error.to_string()))?.as_str().to_owned())
+    let time = parse_duration(text)?;
+    if time.subsec_nanos() != 0 {
+        return Err("must be whole seconds".to_owned());
+    }
+    Ok(time.as_secs())
 }
 
 impl Serving {
@@ -81,19 +80,18 @@ impl Serving {
             "retries": self.health_retries,
             "start_period": self.health_start_period,
         });
-        let password = self.registry_password_file.as_deref().map(password).transpose()?;
-        body["ports"] = json!(Some(&self.publish).filter(|ports| !ports.is_empty()));
+        let has_health_flag =
+            health_check.as_object().into_iter().flatten().any(|(_, value)| !value.is_null());
+        let mut registry = Value::Null;
+        if let Some(file) = &self.registry_password_file {
+            let password = input::read_password(file_or_stdin(file)).map_err(Error::unreadable)?;
+            registry = json!({"username": self.registry_user, "password": password.as_str()});
+        }
+        body["ports"] = json!(fields::unless_empty(&self.publish));
         body["restart_policy"] = json!(self.restart);
         body["replicas"] = json!(self.replicas);
-        body["health_check"] = json!(
-            Some(&health_check).filter(|check| check
-                .as_object()
-                .into_iter()
-                .flatten()
-                .any(|(_, value)| !value.is_null()))
-        );
-        body["registry"] =
-            json!(password.map(|password| json!({"username": self.registry_user, "password": password})));
+        body["health_check"] = if has_health_flag { health_check } else { Value::Null };
+        body["registry"] = registry;
         Ok(())
     }
 }
@@ -107,17 +105,14 @@ pub(super) fn require_health_command(check: &Value) -> Result<(), Error> {
 }
 
 /// Returns `ADDRESS->PORT/PROTOCOL` for each published address of a container.
-pub(super) fn addresses(container: &Value) -> Vec<String> {
-    let ports = container["ports"].as_array().into_iter().flatten();
-    let of_port = |port: &Value| {
-        let [number, protocol] =
-            ["container_port", "protocol"].map(|field| super::render::inline(&port[field]));
-        let addresses = port["addresses"].as_array().into_iter().flatten();
-        Vec::from_iter(
-            addresses.map(|address| format!("{}->{number}/{protocol}", super::render::inline(address))),
-        )
-    };
-    ports.flat_map(of_port).collect()
+pub(super) fn addresses(container: &Container) -> Vec<String> {
+    let mut addresses = Vec::new();
+    for port in &container.ports {
+        for address in &port.addresses {
+            addresses.push(printable(&format!("{address}->{}/{}", port.container_port, port.protocol)));
+        }
+    }
+    addresses
 }
 
 #[cfg(test)]

@@ -9,16 +9,17 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use clap::Args;
 use http::Method;
 use rustix::termios::{self, OptionalActions, Termios};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::{
     signal::unix::{SignalKind, signal},
     sync::mpsc,
 };
 
-use super::{Client, logs::failure, render::inline};
+use super::{Client, logs::failure};
 use crate::{
     Error,
-    api::{Api, Events, Request, invalid_response},
+    api::{Api, Events, Request, decode, invalid_response, objects::Document},
 };
 
 const CHUNK_BYTES: usize = 32 << 10;
@@ -46,6 +47,36 @@ pub(crate) struct InContainer {
     replica: Option<u32>,
 }
 
+/// The data of a session's first event.
+#[derive(Deserialize)]
+struct Opened {
+    session: String,
+}
+
+/// The data of an event `stdout` or `stderr`.
+#[derive(Deserialize)]
+struct Chunk {
+    /// In Base64.
+    data: String,
+}
+
+/// The data of the event `end`.
+#[derive(Deserialize)]
+struct Ended {
+    exit_code: Option<i64>,
+}
+
+/// The response to the action `execute`.
+#[derive(Deserialize)]
+struct Executed {
+    output: String,
+    exit_code: Option<i64>,
+    #[serde(default)]
+    truncated: bool,
+    #[serde(default)]
+    bytes_replaced: bool,
+}
+
 /// Restores the terminal's settings when it is dropped.
 struct RawMode(Termios);
 
@@ -68,14 +99,12 @@ impl Drop for RawMode {
 
 /// Returns the size of this process's terminal. Without one, the API's default applies.
 fn size() -> Value {
-    let size = termios::tcgetwinsize(stdout())
-        .or_else(|_| termios::tcgetwinsize(stdin()))
-        .ok()
-        .filter(|size| size.ws_row > 0 && size.ws_col > 0);
-    size.map_or_else(
-        || json!({}),
-        |size| json!({"rows": size.ws_row.min(1000), "columns": size.ws_col.min(1000)}),
-    )
+    match termios::tcgetwinsize(stdout()).or_else(|_| termios::tcgetwinsize(stdin())) {
+        Ok(size) if size.ws_row > 0 && size.ws_col > 0 => {
+            json!({"rows": size.ws_row.min(1000), "columns": size.ws_col.min(1000)})
+        }
+        _ => json!({}),
+    }
 }
 
 /// Reads standard input on a thread, which ends with the process.
@@ -125,11 +154,10 @@ impl Session<'_> {
         while let Some(input) = &mut input
             && input.recv_many(&mut chunks, BATCH).await > 0
         {
-            let data = chunks
-                .drain(..)
-                .collect::<Result<Vec<_>, _>>()
-                .map_err(Error::system("standard input"))?
-                .concat();
+            let mut data = Vec::new();
+            for chunk in chunks.drain(..) {
+                data.extend(chunk.map_err(Error::system("standard input"))?);
+            }
             self.send(json!({"offset": offset, "data": STANDARD.encode(&data)})).await?;
             offset += data.len();
         }
@@ -150,25 +178,36 @@ fn interrupted() -> Error {
     Error::Unreachable("the connection was lost; the command may still be running".to_owned())
 }
 
+fn output_bytes(data: Value) -> Result<Vec<u8>, Error> {
+    let Chunk { data } = decode(data)?;
+    STANDARD.decode(data).map_err(|error| invalid_response(&error.to_string()))
+}
+
 /// Prints the output, and returns the command's exit status.
 async fn print_output(mut events: Events) -> Result<u8, Error> {
     let mut unread = 0;
     loop {
         let event = events.next().await.ok_or_else(interrupted)?;
-        let data = STANDARD
-            .decode(event.data["data"].as_str().unwrap_or_default())
-            .map_err(|error| invalid_response(&error.to_string()))?;
         match event.name.as_str() {
-            "stdout" => match stdout().write_all(&data).and_then(|()| stdout().flush()) {
-                // As in `exec … | grep -q`, whose status is still the command's.
-                Err(error) if error.kind() == ErrorKind::BrokenPipe && unread < MAX_UNREAD => {
-                    unread += data.len()
+            "stdout" => {
+                let data = output_bytes(event.data)?;
+                match stdout().write_all(&data).and_then(|()| stdout().flush()) {
+                    // As in `exec … | grep -q`, whose status is still the command's.
+                    Err(error) if error.kind() == ErrorKind::BrokenPipe && unread < MAX_UNREAD => {
+                        unread += data.len();
+                    }
+                    result => result.map_err(Error::system("standard output"))?,
                 }
-                result => result.map_err(Error::system("standard output"))?,
-            },
-            "stderr" => stderr().write_all(&data).map_err(Error::system("standard error"))?,
-            "error" => return Err(failure(&event)),
-            "end" => return super::exit_status(&event.data),
+            }
+            "stderr" => {
+                let data = output_bytes(event.data)?;
+                stderr().write_all(&data).map_err(Error::system("standard error"))?;
+            }
+            "error" => return Err(failure(event)),
+            "end" => {
+                let Ended { exit_code } = decode(event.data)?;
+                return super::exit_status(exit_code);
+            }
             _ => {}
         }
     }
@@ -176,26 +215,26 @@ async fn print_output(mut events: Events) -> Result<u8, Error> {
 
 /// Sends the action `execute`, prints its output, and returns the command's exit status.
 fn collect(client: &Client, action: Request) -> Result<u8, Error> {
-    let result = client.api.send(&action.waits_for_engine())?.body;
-    client
-        .output
-        .print(&result, result["output"].as_str().ok_or_else(|| invalid_response("output is missing"))?)?;
-    for (field, damage) in [
-        ("truncated", "the output is incomplete"),
-        ("bytes_replaced", "bytes of the output that are not text were replaced"),
-    ] {
-        if result[field] == true {
-            // Only JSON has the field by which a script can tell.
-            if !client.output.json {
-                return Err(Error::Refused(format!(
-                    "the command has run, with exit status {}, but {damage}",
-                    result["exit_code"]
-                )));
-            }
-            note!("jeroboam: warning: {damage}; omit --json for the exact bytes");
+    let result: Document<Executed> = client.api.fetch(&action.waits_for_engine())?;
+    client.output.print(&result, &result.output)?;
+    let report = |damage: &str| {
+        // Only JSON has the field by which a script can tell.
+        if !client.output.json {
+            let status = json!(result.exit_code);
+            return Err(Error::Refused(format!(
+                "the command has run, with exit status {status}, but {damage}"
+            )));
         }
+        note!("jeroboam: warning: {damage}; omit --json for the exact bytes");
+        Ok(())
+    };
+    if result.truncated {
+        report("the output is incomplete")?;
     }
-    super::exit_status(&result)
+    if result.bytes_replaced {
+        report("bytes of the output that are not text were replaced")?;
+    }
+    super::exit_status(result.exit_code)
 }
 
 impl InContainer {
@@ -210,7 +249,7 @@ impl InContainer {
         });
         let action =
             Request::new(Method::PUT, &["containers", uuid, "execute"])?.json(json!({"command": command}));
-        self.interaction.run(client, ["containers", uuid], body, self.replica.is_none().then_some(action))
+        self.interaction.run(client, "containers", uuid, body, self.replica.is_none().then_some(action))
     }
 }
 
@@ -232,32 +271,36 @@ impl Interaction {
         let action = Request::new(Method::PUT, &["pods", uuid, "execute"])?
             .query("container", container)
             .query("command", command);
-        self.run(client, ["pods", uuid], body, Some(action))
+        self.run(client, "pods", uuid, body, Some(action))
     }
 
     /// `action` runs the same command without a session.
     fn run(
         &self,
         client: &Client,
-        [collection, uuid]: [&str; 2],
+        collection: &str,
+        uuid: &str,
         body: Value,
         action: Option<Request>,
     ) -> Result<u8, Error> {
         let is_raw = self.interactive && self.tty;
-        let action = action.filter(|_| !self.interactive && !self.tty);
+        // The action has neither input nor a terminal.
+        let action = if self.interactive || self.tty { None } else { action };
         if client.output.json {
-            let conflict = || {
-                Error::Usage("--json cannot be combined with --interactive, --tty or --replica".to_owned())
+            let Some(action) = action else {
+                return Err(Error::Usage(
+                    "--json cannot be combined with --interactive, --tty or --replica".to_owned(),
+                ));
             };
-            return collect(client, action.ok_or_else(conflict)?);
+            return collect(client, action);
         }
         if is_raw && !stdin().is_terminal() {
             return Err(Error::Usage("standard input is not a terminal; omit --tty".to_owned()));
         }
         let request =
             Request::new(Method::POST, &[collection, uuid, "sessions"])?.json(body).waits_for_engine();
-        let mut events = match (client.api.block_on(client.api.try_open(&request, action.is_some()))?, action)
-        {
+        let opened = client.api.block_on(client.api.try_open(&request, action.is_some()))?;
+        let mut events = match (opened, action) {
             (Err(reason), Some(action)) => {
                 note!(
                     "jeroboam: warning: {reason}, so the output is text of at most 1 MiB, with standard \
@@ -268,13 +311,16 @@ impl Interaction {
             (stream, _) => Events::new(stream.map_err(Error::Refused)?),
         };
         client.api.block_on(async {
-            let id = inline(&events.next().await.ok_or_else(interrupted)?.data["session"]);
+            let first = events.next().await.ok_or_else(interrupted)?;
+            let Opened { session: id } = decode(first.data)?;
             let session = Session { api: &client.api, collection, uuid, id };
             let mut terminated = signal(SignalKind::terminate()).map_err(Error::system("signals"))?;
-            let _raw = is_raw.then(RawMode::enter).transpose().map_err(Error::system("the terminal"))?;
+            let _raw =
+                if is_raw { Some(RawMode::enter().map_err(Error::system("the terminal"))?) } else { None };
+            let sending = async { tokio::try_join!(session.send_input(self), session.send_sizes(self.tty)) };
             tokio::select! {
                 status = print_output(events) => status,
-                Err(error) = async { tokio::try_join!(session.send_input(self), session.send_sizes(self.tty)) } => Err(error),
+                Err(error) = sending => Err(error),
                 // The default action would leave the terminal in raw mode.
                 _ = terminated.recv() => Ok(128 + 15),
             }

@@ -4,15 +4,18 @@ use std::time::Instant;
 
 use clap::Subcommand;
 use http::Method;
+use serde::Deserialize;
 use serde_json::json;
 
 use super::{
     Client, Resolved,
     change::{Change, Wait},
     events::POLL,
-    render::inline,
 };
-use crate::{Error, api::Request};
+use crate::{
+    Error,
+    api::{Request, printable, printable_or_empty},
+};
 
 const SNAPSHOTS: &str = "snapshots";
 
@@ -50,6 +53,12 @@ pub(crate) enum Snapshot {
     },
 }
 
+#[derive(Deserialize)]
+struct Status {
+    status: String,
+    status_reason: Option<String>,
+}
+
 fn create(client: &Client, cluster: &Resolved, wait: &Wait) -> Result<(), Error> {
     let began = Instant::now();
     let snapshot = client.resolve(&Request::new(Method::POST, &["clusters", &cluster.uuid, SNAPSHOTS])?)?;
@@ -58,16 +67,16 @@ fn create(client: &Client, cluster: &Resolved, wait: &Wait) -> Result<(), Error>
     }
     while began.elapsed() < wait.timeout() {
         client.api.sleep(2 * POLL);
-        let shown =
-            client.api.send(&Request::get(&["clusters", &cluster.uuid, SNAPSHOTS, &snapshot.uuid])?)?.body;
-        match inline(&shown["status"]).as_str() {
+        let request = Request::get(&["clusters", &cluster.uuid, SNAPSHOTS, &snapshot.uuid])?;
+        let shown: Status = client.api.fetch(&request)?;
+        match printable(&shown.status).as_str() {
             "CREATING" => {}
             "READY" => return client.confirm("snapshot", &snapshot, "ready"),
             status => {
                 return Err(Error::Refused(format!(
                     "snapshot {} is {status}: {}",
                     snapshot.uuid,
-                    inline(&shown["status_reason"])
+                    printable_or_empty(shown.status_reason.as_deref())
                 )));
             }
         }
@@ -97,7 +106,7 @@ impl Snapshot {
                 client
                     .api
                     .send(&Request::new(Method::DELETE, &["clusters", cluster, SNAPSHOTS, snapshot])?)?;
-                client.confirm("snapshot", &Resolved::new(&json!({"uuid": snapshot}), 0)?, "being deleted")
+                client.confirm("snapshot", &Resolved::new(snapshot, ""), "being deleted")
             }
         }
     }

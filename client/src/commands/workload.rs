@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::json;
 
-use super::{Client, fields, session::Interaction};
+use super::{Client, fields, file_or_stdin, session::Interaction};
 use crate::{Error, api::Request};
 
 #[derive(Debug)]
@@ -109,11 +109,8 @@ impl Manifest {
         let Some(file) = &self.file else {
             return Ok(("manifest_url", self.manifest_url.clone().unwrap_or_default()));
         };
-        let file = if file.as_os_str() == "-" { "/dev/stdin".as_ref() } else { file.as_path() };
-        Ok((
-            "manifest",
-            input::read(file).map_err(|error| Error::Usage(error.to_string()))?.as_str().to_owned(),
-        ))
+        let text = input::read(file_or_stdin(file)).map_err(Error::unreadable)?;
+        Ok(("manifest", text.as_str().to_owned()))
     }
 }
 
@@ -141,11 +138,8 @@ impl Workload {
                 let (field, value) = manifest.read()?;
                 let workload = client.resolve(&target.request(collection)?)?;
                 let patch = json!([{"op": "replace", "path": format!("/{field}"), "value": value}]);
-                client.write(
-                    &Request::new(Method::PATCH, &[path, &workload.uuid])?.json(patch).waits_for_engine(),
-                    noun,
-                    "updated",
-                )
+                let request = Request::new(Method::PATCH, &[path, &workload.uuid])?.json(patch);
+                client.write(&request.waits_for_engine(), noun, "updated")
             }
             Self::Delete(target) => client.delete(noun, path, &target.request(collection)?),
         }
@@ -162,18 +156,19 @@ impl Pod {
     /// Returns the exit status.
     pub(super) fn run(&self, client: &Client) -> Result<u8, Error> {
         match self {
-            Self::Workload(workload) => workload.run(client, &PODS).map(|()| 0),
+            Self::Workload(workload) => workload.run(client, &PODS)?,
             Self::Logs(pod) => {
-                let request = Request::get(&[PODS.path, &pod.uuid(client)?, "logs"])?
-                    .query("container", pod.pod_container.as_ref());
-                client.print_field(&request.waits_for_engine(), "output").map(|()| 0)
+                let uuid = pod.uuid(client)?;
+                let request =
+                    Request::get(&[PODS.path, &uuid, "logs"])?.query("container", pod.pod_container.as_ref());
+                client.print_field(&request.waits_for_engine(), "output")?;
             }
-            Self::Exec { pod, interaction, words } => interaction.in_pod(
-                client,
-                &pod.uuid(client)?,
-                pod.pod_container.as_deref(),
-                fields::command_line(words)?,
-            ),
+            Self::Exec { pod, interaction, words } => {
+                let uuid = pod.uuid(client)?;
+                let command = fields::command_line(words)?;
+                return interaction.in_pod(client, &uuid, pod.pod_container.as_deref(), command);
+            }
         }
+        Ok(0)
     }
 }

@@ -1,19 +1,41 @@
 //! Has the API check all requests of a plan, and finds the line of each refusal.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use http::Method;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{diff::entries, pass::Report, read::Entry};
+use super::{
+    diff::entries,
+    pass::Report,
+    read::{Entry, Mistake},
+};
 use crate::{
     Error,
     api::{Api, Request, invalid_response},
 };
 
+#[derive(Deserialize)]
+struct DryRuns {
+    /// One for each step.
+    results: Vec<Outcome>,
+}
+
+#[derive(Deserialize)]
+struct Outcome {
+    /// The reason why the request would be refused.
+    error: Option<String>,
+    /// The number of servers for each action.
+    #[serde(default)]
+    servers: BTreeMap<String, u64>,
+    #[serde(default)]
+    api_pause: bool,
+}
+
 /// A request of the plan.
 pub(super) struct Step {
-    pub(super) request: Value,
+    pub(super) request: Request,
     pub(super) subject: String,
     /// The subject of its template or cluster.
     pub(super) parent: String,
@@ -28,22 +50,28 @@ impl Step {
     /// Returns the line of the first field of the request that a refusal names, by itself or by one of its
     /// keys.
     fn line_of(&self, cause: &str) -> usize {
-        let body = &self.request["body"];
-        let is_patched = |name: &str| {
-            body.as_array().into_iter().flatten().any(|operation| operation["path"] == format!("/{name}"))
-        };
-        let sent = || {
-            entries(&self.entry.value)
-                .filter(|(name, _)| *name != "name" && (!body[*name].is_null() || is_patched(name)))
-        };
-        let field = cause.split(|char: char| !char.is_alphanumeric() && char != '_').find_map(|word| {
-            let is_named = |name: &str| matches!(name.strip_prefix(word), Some("" | "s" | "_id"));
-            // A key without an underscore may be an ordinary word.
-            sent().find(|(name, value)| {
-                is_named(name) || (word.contains('_') && value.get(0).unwrap_or(value).get(word).is_some())
-            })
-        });
-        field.map_or(self.line, |(name, _)| self.entry.line(name))
+        for word in cause.split(|char: char| !char.is_alphanumeric() && char != '_') {
+            for (name, value) in entries(&self.entry.value) {
+                let is_named = matches!(name.strip_prefix(word), Some("" | "s" | "_id"));
+                // A key without an underscore may be an ordinary word.
+                let has_key = word.contains('_') && value.get(0).unwrap_or(value).get(word).is_some();
+                if (is_named || has_key) && name != "name" && self.sets(name) {
+                    return self.entry.line(name);
+                }
+            }
+        }
+        self.line
+    }
+
+    /// Whether the request's object or patch has this field.
+    fn sets(&self, field: &str) -> bool {
+        match &self.request.body {
+            Some(Value::Array(patch)) => {
+                patch.iter().any(|operation| operation["path"] == format!("/{field}"))
+            }
+            Some(object) => !object[field].is_null(),
+            None => false,
+        }
     }
 }
 
@@ -52,28 +80,34 @@ pub(super) fn run(api: &Api, steps: &[Step], report: &mut Report) -> Result<(), 
     if steps.is_empty() {
         return Ok(());
     }
-    let body = json!({"requests": Vec::from_iter(steps.iter().map(|step| &step.request))});
-    let response = api.send(&Request::new(Method::POST, &["dry-runs"])?.json(body).waits_for_engine())?.body;
-    let results = response["results"].as_array().filter(|results| results.len() == steps.len());
-    let results = results.ok_or_else(|| invalid_response("a dry run has no result"))?;
+    let requests = Vec::from_iter(steps.iter().map(|step| step.request.to_step()));
+    let request = Request::new(Method::POST, &["dry-runs"])?.json(json!({"requests": requests}));
+    let DryRuns { results } = api.fetch(&request.waits_for_engine())?;
+    if results.len() != steps.len() {
+        return Err(invalid_response("a dry run has no result"));
+    }
     // The refusal of a new object also explains those of the objects that need it.
     let mut missing = BTreeSet::new();
-    for (step, cause) in
-        steps.iter().zip(results).filter_map(|(step, result)| Some((step, result["error"].as_str()?)))
-    {
+    for (step, result) in steps.iter().zip(&results) {
+        let Some(cause) = &result.error else { continue };
         if !missing.contains(&step.parent) {
-            report.mistakes.push((step.line_of(cause), format!("{}: {cause}", step.subject)));
+            let line = step.line_of(cause);
+            report.mistakes.push(Mistake { line, cause: format!("{}: {cause}", step.subject) });
         }
-        if step.request["method"] == "POST" {
+        if step.request.method == Method::POST {
             missing.insert(&step.subject);
         }
     }
-    for (step, result) in steps.iter().zip(results).rev() {
-        let servers =
-            entries(&result["servers"]).map(|(action, count)| format!("#     servers to {action}: {count}"));
-        let pause = (result["api_pause"] == true)
-            .then(|| "#     the cluster's API stops for some minutes".to_owned());
-        report.diff.splice(step.position..step.position, servers.chain(pause));
+    // From the end, so that an insertion moves no position that is still needed.
+    for (step, result) in steps.iter().zip(&results).rev() {
+        let mut effects = Vec::new();
+        for (action, count) in &result.servers {
+            effects.push(format!("#     servers to {action}: {count}"));
+        }
+        if result.api_pause {
+            effects.push("#     the cluster's API stops for some minutes".to_owned());
+        }
+        report.diff.splice(step.position..step.position, effects);
     }
     Ok(())
 }

@@ -1,97 +1,125 @@
 //! Applies a cluster's own fields.
 
 use http::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     format::{CLUSTER, Change, TEMPLATE_ID},
     pass::{Pass, patch},
-    project::{Project, named, problem, uuid},
+    project::{Live as _, Project, named},
     read::Entry,
 };
 use crate::{
     Error,
-    api::{Request, printable},
-    commands::{Resolved, progress::Progress, render::inline},
+    api::{
+        Request,
+        objects::{Cluster, Document, Template},
+        printable,
+    },
+    commands::{Resolved, progress::Progress},
 };
 
+/// The cluster that node groups and containers are applied to.
+pub(super) struct Parent {
+    /// The name stands for the UUID of a planned cluster.
+    pub(super) uuid: String,
+    /// Whether the plan has yet to create it.
+    pub(super) is_planned: bool,
+}
+
 impl Pass<'_> {
-    /// Returns the cluster, which may be [only planned](super::project::is_planned).
-    pub(super) fn cluster(&mut self, entry: &Entry) -> Result<Value, Error> {
-        let api = &self.client.api;
-        let mut live = self.settled(named(&self.project.clusters, entry.name())?)?;
-        self.note_problem(&live);
+    pub(super) fn cluster(&mut self, entry: &Entry) -> Result<Parent, Error> {
+        let Some(live) = named(&self.project.clusters, entry.name())? else {
+            return self.create_cluster(entry);
+        };
+        let mut live = self.settled(live.clone())?;
+        self.note_problem(live.problem());
         self.line = entry.line(TEMPLATE_ID);
-        let reference = entry.value[TEMPLATE_ID].as_str().or(live[TEMPLATE_ID].as_str());
-        let reference = reference
-            .ok_or_else(|| Error::Refused(format!("it does not exist, and a new one needs {TEMPLATE_ID}")))?;
-        let template = self.project.template(api, reference)?;
-        if template.is_null() && live[TEMPLATE_ID] != reference {
-            return Err(Error::Refused(format!(
-                "template {reference:?} is not in the file, not in the project and not public"
-            )));
+        let reference = entry.value[TEMPLATE_ID].as_str().unwrap_or(&live.cluster_template_id);
+        let template = self.project.template(&self.client.api, reference)?;
+        // A cluster may keep a template that this project cannot see.
+        if template.is_none() && live.cluster_template_id != reference {
+            return Err(unknown_template(reference));
         }
-        self.parent = format!("template {}", template["name"].as_str().unwrap_or_default());
-        if live.is_null() {
-            return self.create_cluster(entry, &template);
-        }
-        self.refuse_fixed(CLUSTER, entry, &live)?;
-        let is_upgraded = !template.is_null() && template["uuid"] != live[TEMPLATE_ID];
-        if is_upgraded {
-            let old = self.project.template(api, &inline(&live[TEMPLATE_ID]))?;
-            let shown = if old["name"] == template["name"] { "uuid" } else { "name" };
-            self.show(entry, TEMPLATE_ID, &old[shown], &entry.value[TEMPLATE_ID]);
-            let body = json!({"cluster_template": template["uuid"]});
-            live = self.submit(&live, |id| {
-                Ok(Request::new(Method::POST, &["clusters", id, "actions", "upgrade"])?.json(body))
-            })?;
-        }
-        // A patch has all labels, and the inherited ones are known only after the upgrade.
-        if let Some(changes) = self.changes(CLUSTER, Change::Patch, entry, &live)
-            && !(self.is_dry() && is_upgraded && changes["labels"].is_object())
+        self.parent = format!("template {}", template.as_ref().map_or("", |template| &template.name));
+        self.refuse_fixed(CLUSTER, entry, &live.json)?;
+        let upgrade = template.filter(|template| template.uuid != live.cluster_template_id);
+        if let Some(template) = &upgrade
+            && let Some(upgraded) = self.upgrade(entry, &live, template)?
         {
-            self.submit(&live, |id| patch(&["clusters", id], &changes))?;
+            live = upgraded;
         }
-        Ok(live)
+        if let Some(changes) = self.changes(CLUSTER, Change::Patch, entry, &live.json) {
+            // A patch has all labels, and the inherited ones are known only after the upgrade.
+            let is_unknown = self.is_dry() && upgrade.is_some() && changes["labels"].is_object();
+            if !is_unknown {
+                self.submit(&live.uuid, &patch(&["clusters", &live.uuid], &changes)?)?;
+            }
+        }
+        Ok(Parent { uuid: live.uuid.clone(), is_planned: false })
+    }
+
+    /// Returns the upgraded cluster, except in a dry pass.
+    fn upgrade(
+        &mut self,
+        entry: &Entry,
+        live: &Cluster,
+        template: &Template,
+    ) -> Result<Option<Document<Cluster>>, Error> {
+        let old = self.project.template(&self.client.api, &live.cluster_template_id)?;
+        let shown = old.as_ref().map(|old| if old.name == template.name { &old.uuid } else { &old.name });
+        self.show(entry, TEMPLATE_ID, &json!(shown), &entry.value[TEMPLATE_ID]);
+        let request = Request::new(Method::POST, &["clusters", &live.uuid, "actions", "upgrade"])?;
+        self.submit(&live.uuid, &request.json(json!({"cluster_template": template.uuid})))
     }
 
     /// Waits for a change in progress, such as that of an interrupted run.
-    fn settled(&self, mut live: Value) -> Result<Value, Error> {
+    fn settled(&self, mut live: Document<Cluster>) -> Result<Document<Cluster>, Error> {
         let api = &self.client.api;
-        let is_busy = |cluster: &Value| inline(&cluster["status"]).ends_with("_IN_PROGRESS");
-        if is_busy(&live) && !self.flags.plan && live["status"] != "DELETE_IN_PROGRESS" {
+        if live.is_busy() && !self.flags.plan && !live.is_being_deleted() {
+            let cluster = self.client.cluster(&live.uuid)?;
             // The status tells of a failure or a timeout.
-            let _outcome =
-                Progress::new(api, &self.client.cluster(uuid(&live))?, self.flags.timeout).of_cluster();
-            live = api.send(&Request::get(&["clusters", uuid(&live)])?)?.body;
+            let _outcome = Progress::new(api, &cluster, self.flags.timeout).of_cluster();
+            live = api.fetch(&Request::get(&["clusters", &live.uuid])?)?;
         }
-        if is_busy(&live) {
+        if live.is_busy() {
+            let status = printable(&live.status);
             return Err(Error::Refused(format!(
-                "its status is {}; try again after `jeroboam cluster wait`",
-                inline(&live["status"])
+                "its status is {status}; try again after `jeroboam cluster wait`"
             )));
         }
-        if live["status"] == "CREATE_FAILED" || live["status"] == "DELETE_FAILED" {
-            return Err(Error::Refused(
-                problem(&live).unwrap_or_default() + "; retry that operation, or delete the cluster",
-            ));
+        if matches!(live.status.as_str(), "CREATE_FAILED" | "DELETE_FAILED") {
+            let problem = live.problem().unwrap_or_default();
+            return Err(Error::Refused(format!("{problem}; retry that operation, or delete the cluster")));
         }
         Ok(live)
     }
 
-    fn create_cluster(&mut self, entry: &Entry, template: &Value) -> Result<Value, Error> {
-        self.line = entry.node.line;
+    fn create_cluster(&mut self, entry: &Entry) -> Result<Parent, Error> {
         let api = &self.client.api;
+        self.line = entry.line(TEMPLATE_ID);
+        let Some(reference) = entry.value[TEMPLATE_ID].as_str() else {
+            return Err(Error::Refused(format!("it does not exist, and a new one needs {TEMPLATE_ID}")));
+        };
+        let template = self.project.template(api, reference)?.ok_or_else(|| unknown_template(reference))?;
+        self.parent = format!("template {}", template.name);
+        self.line = entry.node.line;
         let mut body = self.creation(entry, &[])?;
-        body[TEMPLATE_ID] = template["uuid"].clone();
+        body[TEMPLATE_ID] = json!(template.uuid);
         body["merge_labels"] = (body["merge_labels"] != false).into();
         let request = Request::new(Method::POST, &["clusters"])?.json(body);
         if self.defer(&request) {
-            return Ok(json!({"uuid": entry.name()}));
+            return Ok(Parent { uuid: entry.name().to_owned(), is_planned: true });
         }
         let created = Resolved { name: printable(entry.name()), index: 0, ..self.client.resolve(&request)? };
         self.yield_to_earlier("clusters", &Project::read(api)?.clusters, &created.uuid)?;
         Progress::new(api, &created, self.flags.timeout).of_request(&request)?;
-        Ok(api.send(&Request::get(&["clusters", &created.uuid])?)?.body)
+        // The wait also ends if the cluster has been deleted meanwhile.
+        api.send(&Request::get(&["clusters", &created.uuid])?)?;
+        Ok(Parent { uuid: created.uuid, is_planned: false })
     }
+}
+
+fn unknown_template(reference: &str) -> Error {
+    Error::Refused(format!("template {reference:?} is not in the file, not in the project and not public"))
 }

@@ -1,26 +1,34 @@
 //! Applies a cluster's containers.
 
-use std::time::{Duration, Instant};
+use std::{
+    ops::{Deref, Range},
+    time::{Duration, Instant},
+};
 
 use http::{Method, StatusCode};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
+    cluster::Parent,
     format::{CONTAINER, Change},
     pass::{Pass, patch},
-    project::{self, is_planned, named, problem, uuid},
+    project::{self, Live as _, named},
     read::Entry,
 };
 use crate::{
     Error,
-    api::Request,
+    api::{
+        Request, decode,
+        objects::{Container, Document},
+        printable,
+    },
     commands::{
         container::{
             await_creation, perform,
             update::{await_rollout, keep_omitted},
         },
         events::POLL,
-        render::inline,
     },
 };
 
@@ -31,81 +39,131 @@ const SETTLE: Duration = Duration::from_secs(5);
 /// left.
 const TRIAL: &str = "jeroboam-apply-trial";
 
-fn deletion(container: &Value) -> Result<Request, Error> {
-    Ok(Request::new(Method::DELETE, &[CONTAINERS, uuid(container)])?.waits_for_engine())
+fn deletion(container: &Container) -> Result<Request, Error> {
+    Ok(Request::new(Method::DELETE, &[CONTAINERS, &container.uuid])?.waits_for_engine())
 }
 
-/// Returns whether two containers name the same host port or Cinder volume.
-fn competes(one: &Value, other: &Value) -> bool {
-    let claims = |container: &Value| {
-        let values = |list: &str, field: &'static str| {
-            container[list].as_array().into_iter().flatten().map(move |entry| &entry[field])
-        };
-        let ports = values("ports", "host_port").filter_map(Value::as_u64);
-        let ports =
-            ports.map(|first| first..first.saturating_add(container["replicas"].as_u64().unwrap_or(1)));
-        (Vec::from_iter(ports), Vec::from_iter(values("volumes", "id").filter(|id| id.is_string()).cloned()))
-    };
-    let (ports, volumes) = claims(one);
-    let (other_ports, other_volumes) = claims(other);
-    ports.iter().any(|own| other_ports.iter().any(|other| own.start < other.end && other.start < own.end))
-        || volumes.iter().any(|id| other_volumes.contains(id))
+fn subject(cluster: &Entry, name: &str) -> String {
+    format!("container {}/{name}", cluster.name())
+}
+
+fn refuse_problem(container: Option<&Container>) -> Result<(), Error> {
+    match container.and_then(Container::problem) {
+        Some(cause) => Err(Error::Refused(cause)),
+        None => Ok(()),
+    }
+}
+
+/// The host ports and Cinder volumes that a container names. The file and the API have the same fields.
+#[derive(Deserialize)]
+struct Claims {
+    replicas: Option<u64>,
+    #[serde(default)]
+    ports: Vec<PortClaim>,
+    #[serde(default)]
+    volumes: Vec<VolumeClaim>,
+}
+
+#[derive(Deserialize)]
+struct PortClaim {
+    host_port: Option<u64>,
+}
+
+#[derive(Deserialize)]
+struct VolumeClaim {
+    id: Option<String>,
+}
+
+impl Claims {
+    /// Replicas take consecutive ports.
+    fn host_ports(&self) -> impl Iterator<Item = Range<u64>> {
+        let count = self.replicas.unwrap_or(1);
+        self.ports
+            .iter()
+            .filter_map(|port| port.host_port)
+            .map(move |first| first..first.saturating_add(count))
+    }
+
+    fn volume_ids(&self) -> impl Iterator<Item = &str> {
+        self.volumes.iter().filter_map(|volume| volume.id.as_deref())
+    }
+
+    fn overlap(&self, other: &Self) -> bool {
+        let share_port = self
+            .host_ports()
+            .any(|own| other.host_ports().any(|other| own.start < other.end && other.start < own.end));
+        let share_volume = self.volume_ids().any(|own| other.volume_ids().any(|other| own == other));
+        share_port || share_volume
+    }
+}
+
+/// Returns whether any of these containers names a host port or a Cinder volume of `one`.
+fn competes<'a>(one: &Value, others: impl IntoIterator<Item = &'a Value>) -> Result<bool, Error> {
+    let claims: Claims = decode(one.clone())?;
+    for other in others {
+        if claims.overlap(&decode(other.clone())?) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 impl Pass<'_> {
-    pub(super) fn containers(&mut self, parent: &Entry, cluster: &Value) -> Result<(), Error> {
+    pub(super) fn containers(&mut self, parent: &Entry, cluster: &Parent) -> Result<(), Error> {
         let api = &self.client.api;
         let wanted = parent.children(CONTAINERS);
-        let containers = if is_planned(cluster) { Vec::new() } else { project::containers(api, cluster)? };
-        let unlisted = containers
-            .iter()
-            .filter(|live| self.flags.prune && wanted.iter().all(|entry| live["name"] != entry.name()));
-        // The others keep their data until their successors run.
-        let (obstacles, others): (Vec<_>, Vec<_>) =
-            unlisted.partition(|live| wanted.iter().any(|entry| competes(live, &entry.value)));
-        if !self.is_dry() {
-            for entry in
-                wanted.iter().filter(|entry| obstacles.iter().any(|live| competes(live, &entry.value)))
-            {
-                self.visit(format!("container {}/{}", parent.name(), entry.name()), entry, |pass| {
-                    pass.try_image(entry, cluster)
+        let containers =
+            if cluster.is_planned { Vec::new() } else { project::containers(api, &cluster.uuid)? };
+        // A pruned container that is no obstacle keeps its data until its successors run.
+        let mut obstacles = Vec::new();
+        let mut others = Vec::new();
+        for live in &containers {
+            if !self.flags.prune || wanted.iter().any(|entry| live.name == entry.name()) {
+                continue;
+            }
+            if competes(&live.json, wanted.iter().map(|entry| &entry.value))? {
+                obstacles.push(live);
+            } else {
+                others.push(live);
+            }
+        }
+        for entry in &wanted {
+            if !self.is_dry() && competes(&entry.value, obstacles.iter().map(|live| &live.json))? {
+                self.visit(subject(parent, entry.name()), entry, |pass| {
+                    pass.try_image(entry, &cluster.uuid)
                 })?;
             }
         }
-        obstacles.into_iter().try_for_each(|live| self.delete_container(parent, live))?;
+        for live in obstacles {
+            self.delete_container(parent, live)?;
+        }
         for entry in &wanted {
-            self.visit(format!("container {}/{}", parent.name(), entry.name()), entry, |pass| {
-                let live = named(&containers, entry.name())?;
-                if live.is_null() {
-                    return pass.create_container(entry, cluster);
+            self.visit(subject(parent, entry.name()), entry, |pass| {
+                match named(&containers, entry.name())? {
+                    Some(live) => pass.update_container(entry, live),
+                    None => pass.create_container(entry, &cluster.uuid),
                 }
-                if pass.is_dry() && (live["state"] == "stopped" || live["state"] == "paused") {
-                    note!(
-                        "jeroboam: warning: container {} is {}, and is left so",
-                        inline(&live["name"]),
-                        inline(&live["state"])
-                    );
-                }
-                pass.update_container(entry, &live)
             })?;
         }
         if !others.is_empty() && !self.is_dry() {
             self.await_settled();
-            let successors = project::containers(api, cluster)?;
+            let successors = project::containers(api, &cluster.uuid)?;
             for entry in &wanted {
-                let check = |_: &mut Self| {
-                    problem(&named(&successors, entry.name())?)
-                        .map_or(Ok(()), |cause| Err(Error::Refused(cause)))
-                };
-                self.visit(format!("container {}/{}", parent.name(), entry.name()), entry, check)?;
+                self.visit(subject(parent, entry.name()), entry, |_| {
+                    let successor = named(&successors, entry.name())?;
+                    refuse_problem(successor.map(Deref::deref))
+                })?;
             }
         }
-        others.into_iter().try_for_each(|live| self.delete_container(parent, live))
+        for live in others {
+            self.delete_container(parent, live)?;
+        }
+        Ok(())
     }
 
     /// A successor cannot start while its port or volume is taken. An unstarted copy without either shows at
     /// least that its image exists.
-    fn try_image(&self, entry: &Entry, cluster: &Value) -> Result<(), Error> {
+    fn try_image(&self, entry: &Entry, cluster: &str) -> Result<(), Error> {
         let fields = ["image", "registry", "command", "entrypoint"]
             .into_iter()
             .filter(|name| !entry.value[name].is_null());
@@ -114,39 +172,40 @@ impl Pass<'_> {
             return Ok(());
         }
         body["name"] = json!(TRIAL);
-        body["cluster_uuid"] = cluster["uuid"].clone();
-        let created = await_creation(
-            self.client,
-            &Request::new(Method::POST, &[CONTAINERS])?.json(body).waits_for_engine(),
-        );
-        for trial in
-            project::containers(&self.client.api, cluster)?.iter().filter(|live| live["name"] == TRIAL)
-        {
-            self.remove(trial)?;
+        body["cluster_uuid"] = json!(cluster);
+        let request = Request::new(Method::POST, &[CONTAINERS])?.json(body).waits_for_engine();
+        // A failed creation may leave a container too.
+        let created = await_creation(self.client, &request);
+        for live in project::containers(&self.client.api, cluster)? {
+            if live.name == TRIAL {
+                self.remove(&live)?;
+            }
         }
         created.map(drop)
     }
 
-    fn delete_container(&mut self, parent: &Entry, live: &Value) -> Result<(), Error> {
-        let delete = |pass: &mut Self| {
-            if pass.deletion(live) && !pass.defer(&deletion(live)?) { pass.remove(live) } else { Ok(()) }
-        };
-        self.visit(format!("container {}/{}", parent.name(), inline(&live["name"])), parent, delete).map(drop)
+    fn delete_container(&mut self, parent: &Entry, live: &Container) -> Result<(), Error> {
+        self.visit(subject(parent, &printable(&live.name)), parent, |pass| {
+            let is_approved = pass.deletion(&live.uuid, &live.volumes);
+            if is_approved && !pass.defer(&deletion(live)?) {
+                pass.remove(live)?;
+            }
+            Ok(())
+        })?;
+        Ok(())
     }
 
-    fn remove(&self, live: &Value) -> Result<(), Error> {
+    fn remove(&self, live: &Container) -> Result<(), Error> {
         self.client.api.send_unless(&deletion(live)?, &[StatusCode::NOT_FOUND])?;
-        self.await_container(live, Value::is_null).map(drop)
+        self.await_container(live, |now| now.is_none())?;
+        Ok(())
     }
 
     /// Only the cluster's owner splits a command line, so no dry run finds this mistake.
     fn check_quotes(&mut self, entry: &Entry, fields: &Value) -> Result<(), Error> {
         for name in ["command", "entrypoint", "health_check"] {
-            if fields[name]
-                .as_str()
-                .or(fields[name]["command"].as_str())
-                .is_some_and(|line| shlex::split(line).is_none())
-            {
+            let line = fields[name].as_str().or(fields[name]["command"].as_str());
+            if line.is_some_and(|line| shlex::split(line).is_none()) {
                 self.line = entry.line(name);
                 return Err(Error::Refused(format!("{name} has an unclosed quote or a trailing backslash")));
             }
@@ -154,87 +213,104 @@ impl Pass<'_> {
         Ok(())
     }
 
-    fn update_container(&mut self, entry: &Entry, live: &Value) -> Result<(), Error> {
-        self.refuse_fixed(CONTAINER, entry, live)?;
+    fn update_container(&mut self, entry: &Entry, live: &Document<Container>) -> Result<(), Error> {
+        if self.is_dry() && matches!(live.state.as_str(), "stopped" | "paused") {
+            note!("jeroboam: warning: container {} is {}, and is left so", printable(&live.name), live.state);
+        }
+        self.refuse_fixed(CONTAINER, entry, &live.json)?;
         // A container that has vanished, or could not be created or started, is replaced even without a
         // change.
-        let is_broken = live["state"] == "error";
-        let Some(mut changes) =
-            self.changes(CONTAINER, Change::Patch, entry, live).or_else(|| is_broken.then(|| json!({})))
-        else {
-            // The record matches as soon as an interrupted run's update is accepted. Until its end, a replica
-            // may be down.
-            if live["rollout"].is_object() && live["rollout"]["failure"].is_null() && !self.flags.plan {
-                await_rollout(self.client, live, self.flags.timeout)?;
-            } else {
-                self.note_problem(live);
-            }
-            return Ok(());
+        let is_broken = live.state == "error";
+        let mut changes = match self.changes(CONTAINER, Change::Patch, entry, &live.json) {
+            Some(changes) => changes,
+            None if is_broken => json!({}),
+            None => return self.check_unchanged(live),
         };
-        self.note_problem(live);
-        let needs_start = is_broken || live["state"] == "creating" || live["state"] == "created";
+        self.note_problem(live.problem());
+        let needs_start = is_broken || matches!(live.state.as_str(), "creating" | "created");
         if needs_start {
+            // The file has no such field, so errors stay with the line of the first change.
             let line = self.line;
-            self.show(entry, "state", &live["state"], &json!("running"));
+            self.show(entry, "state", &json!(live.state), &json!("running"));
             self.line = line;
         }
         if let Some(check) = changes.get_mut("health_check") {
-            keep_omitted(check, &live["health_check"]);
+            keep_omitted(check, &live.json["health_check"]);
         }
         // A password cannot be compared, and a new image may need the file's.
         if entry.value["registry"]["password"].is_string() {
             changes["registry"] = entry.value["registry"].clone();
         }
         self.check_quotes(entry, &changes)?;
-        let request = patch(&[CONTAINERS, uuid(live)], &changes)?.query("force", is_broken.then_some(true));
+        let request = patch(&[CONTAINERS, &live.uuid], &changes)?.query("force", is_broken.then_some(true));
         if self.defer(&request) {
             return Ok(());
         }
-        await_rollout(self.client, &self.client.api.send(&request)?.body, self.flags.timeout)?;
-        // The update has started it if it was to run, and a job must not run twice.
-        let is_unstarted = |now: Value| now["status"] == "Stopped" && now["exit_code"].is_null();
-        if needs_start && is_unstarted(self.await_container(live, |_| true)?) {
-            self.start_container(live)
-        } else {
-            Ok(())
+        let updated = self.client.api.fetch(&request)?;
+        await_rollout(self.client, &updated, self.flags.timeout)?;
+        if !needs_start {
+            return Ok(());
         }
+        // The update has started it if it was to run, and a job must not run twice.
+        let now = self.find_container(live)?;
+        if now.is_some_and(|now| now.status == "Stopped" && now.exit_code.is_none()) {
+            self.start_container(live)?;
+        }
+        Ok(())
     }
 
-    fn create_container(&mut self, entry: &Entry, cluster: &Value) -> Result<(), Error> {
+    /// The record matches as soon as an interrupted run's update is accepted. Until its end, a replica may be
+    /// down.
+    fn check_unchanged(&mut self, live: &Container) -> Result<(), Error> {
+        let is_updating = live.rollout.as_ref().is_some_and(|rollout| rollout.failure.is_none());
+        if is_updating && !self.flags.plan {
+            return await_rollout(self.client, live, self.flags.timeout);
+        }
+        self.note_problem(live.problem());
+        Ok(())
+    }
+
+    fn create_container(&mut self, entry: &Entry, cluster: &str) -> Result<(), Error> {
         let api = &self.client.api;
         let mut body = self.creation(entry, &["image"])?;
         self.check_quotes(entry, &body)?;
-        body["cluster_uuid"] = cluster["uuid"].clone();
+        body["cluster_uuid"] = json!(cluster);
         let request = Request::new(Method::POST, &[CONTAINERS])?.json(body).waits_for_engine();
         if self.defer(&request) {
             return Ok(());
         }
-        note!("container {}: starting", inline(&entry.value["name"]));
+        note!("container {}: starting", printable(entry.name()));
         let created = await_creation(self.client, &request)?;
-        self.yield_to_earlier(CONTAINERS, &project::containers(api, cluster)?, uuid(&created))?;
+        self.yield_to_earlier(CONTAINERS, &project::containers(api, cluster)?, &created.uuid)?;
         self.start_container(&created)
     }
 
-    fn start_container(&mut self, container: &Value) -> Result<(), Error> {
+    fn start_container(&mut self, container: &Container) -> Result<(), Error> {
         perform(self.client, container, "start", self.flags.timeout)?;
         // A crash loop never leaves `starting`.
-        let live =
-            self.await_container(container, |live| live["health"] != "starting" || problem(live).is_some())?;
-        if live["health"].is_null() {
+        let is_decided =
+            |live: &Container| live.health.as_deref() != Some("starting") || live.problem().is_some();
+        let live = self.await_container(container, |live| live.is_none_or(is_decided))?;
+        if live.as_ref().is_none_or(|live| live.health.is_none()) {
             self.settles = Instant::now() + SETTLE;
         }
-        problem(&live).map_or(Ok(()), |cause| Err(Error::Refused(cause)))
+        refuse_problem(live.as_ref())
     }
 
-    /// Polls a container, which is null once it is deleted.
-    fn await_container(&self, container: &Value, is_done: impl Fn(&Value) -> bool) -> Result<Value, Error> {
-        let api = &self.client.api;
+    fn find_container(&self, container: &Container) -> Result<Option<Container>, Error> {
+        self.client.api.find(&Request::get(&[CONTAINERS, &container.uuid])?)
+    }
+
+    /// Polls a container, which is `None` once it is deleted.
+    fn await_container(
+        &self,
+        container: &Container,
+        is_done: impl Fn(Option<&Container>) -> bool,
+    ) -> Result<Option<Container>, Error> {
         let began = Instant::now();
         loop {
-            let response =
-                api.send_unless(&Request::get(&[CONTAINERS, uuid(container)])?, &[StatusCode::NOT_FOUND])?;
-            let live = response.map(|response| response.body).unwrap_or_default();
-            if is_done(&live) {
+            let live = self.find_container(container)?;
+            if is_done(live.as_ref()) {
                 return Ok(live);
             }
             if began.elapsed() > self.flags.timeout {
@@ -243,7 +319,7 @@ impl Pass<'_> {
                     self.flags.timeout.as_secs()
                 )));
             }
-            api.sleep(POLL);
+            self.client.api.sleep(POLL);
         }
     }
 }

@@ -21,20 +21,24 @@ pub(super) fn declared(fields: &[Field], object: &Value) -> Value {
 
 /// Returns the fields that the file gives and that differ, with their new values.
 pub(super) fn differences<'a>(fields: &'a [Field], wanted: &Value, live: &Value) -> Vec<(&'a Field, Value)> {
-    let given =
-        fields.iter().filter(|field| field.change != Change::Ignored && !wanted[field.name].is_null());
-    let targets = given.map(|field| match field.name {
-        // Labels are inherited, so the file need not have all.
-        "labels" => (
-            field,
-            entries(&live["labels"])
-                .chain(entries(&wanted["labels"]))
-                .map(|(key, text)| (key, text.clone()))
-                .collect(),
-        ),
-        name => (field, wanted[name].clone()),
-    });
-    targets.filter(|(field, new)| !is_met(field, new, &live[field.name])).collect()
+    let mut found = Vec::new();
+    for field in fields {
+        let given = &wanted[field.name];
+        if field.change == Change::Ignored || given.is_null() {
+            continue;
+        }
+        let new = if field.name == "labels" {
+            // Labels are inherited, so the file need not have all.
+            let merged = entries(&live["labels"]).chain(entries(given));
+            merged.map(|(key, text)| (key, text.clone())).collect()
+        } else {
+            given.clone()
+        };
+        if !is_met(field, &new, &live[field.name]) {
+            found.push((field, new));
+        }
+    }
+    found
 }
 
 pub(super) fn entries(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
@@ -45,8 +49,8 @@ fn is_met(field: &Field, wanted: &Value, live: &Value) -> bool {
     match (field.kind, field.name) {
         (Type::Object(fields), _) => differences(fields, wanted, live).is_empty(),
         (Type::List(fields), _) => {
-            let [wanted, live] =
-                [wanted, live].map(|list| list.as_array().map(Vec::as_slice).unwrap_or_default());
+            let wanted = wanted.as_array().map(Vec::as_slice).unwrap_or_default();
+            let live = live.as_array().map(Vec::as_slice).unwrap_or_default();
             wanted.len() == live.len()
                 && wanted.iter().zip(live).all(|(wanted, live)| differences(fields, wanted, live).is_empty())
         }
@@ -63,24 +67,31 @@ fn is_met(field: &Field, wanted: &Value, live: &Value) -> bool {
 /// Formats the change of the field at `path`. Null stands for no value.
 pub(super) fn lines(path: &str, old: &Value, new: &Value) -> Vec<String> {
     if old.is_object() || new.is_object() {
-        let replaced = entries(old).filter(|_| path != "health_check");
-        let keys = BTreeSet::from_iter(replaced.chain(entries(new)).map(|(key, _)| key));
+        let mut keys = BTreeSet::from_iter(entries(new).map(|(key, _)| key));
+        // A health check keeps the fields that the file omits.
+        if path != "health_check" {
+            keys.extend(entries(old).map(|(key, _)| key));
+        }
         return keys
             .into_iter()
             .flat_map(|key| lines(&format!("{path}.{key}"), &old[key], &new[key]))
             .collect();
     }
-    let line = |(sign, value): (char, &Value)| {
-        let has_login = path.ends_with("_proxy") && value.as_str().is_some_and(|url| url.contains('@'));
-        let is_secret = has_login
-            || path.starts_with("environment.")
-            || path.ends_with("password")
-            || path.ends_with("passwd");
-        format!("{sign}     {path}: {}", if is_secret { "(hidden)".to_owned() } else { value.to_string() })
-    };
-    [('-', old), ('+', new)]
-        .into_iter()
-        .filter(|(_, value)| old != new && !value.is_null())
-        .map(line)
-        .collect()
+    let mut lines = Vec::new();
+    if old != new && !old.is_null() {
+        lines.push(format!("-     {path}: {}", shown(path, old)));
+    }
+    if old != new && !new.is_null() {
+        lines.push(format!("+     {path}: {}", shown(path, new)));
+    }
+    lines
+}
+
+fn shown(path: &str, value: &Value) -> String {
+    let has_login = path.ends_with("_proxy") && value.as_str().is_some_and(|url| url.contains('@'));
+    let is_secret = has_login
+        || path.starts_with("environment.")
+        || path.ends_with("password")
+        || path.ends_with("passwd");
+    if is_secret { "(hidden)".to_owned() } else { value.to_string() }
 }

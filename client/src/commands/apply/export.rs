@@ -6,10 +6,18 @@ use serde_json::{Value, json};
 use super::{
     diff::declared,
     format::{CLUSTER, CONTAINER, DEFAULT_GROUP_FIELDS, DEFAULT_WORKER, Field, GROUP, TEMPLATE, TEMPLATE_ID},
-    project::{self, Project, named},
+    project::{self, Live, Project, named},
     write,
 };
-use crate::{Error, Selection, api::Api, commands::Connection, table::print};
+use crate::{
+    Error, Selection,
+    api::{
+        Api,
+        objects::{Cluster, Document},
+    },
+    commands::Connection,
+    table::print,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct Export {
@@ -26,34 +34,42 @@ impl Export {
         let mut templates = project.templates.clone();
         let mut clusters = project.clusters.clone();
         if let Some(name) = &self.cluster {
-            clusters.retain(|cluster| cluster["name"] == *name || cluster["uuid"] == *name);
+            clusters.retain(|cluster| cluster.name == *name || cluster.uuid == *name);
             let cluster = clusters
                 .first()
                 .ok_or_else(|| Error::Refused(format!("the project has no cluster {name:?}")))?;
-            templates.retain(|template| template["uuid"] == cluster[TEMPLATE_ID]);
+            templates.retain(|template| template.uuid == cluster.cluster_template_id);
         }
         let file = json!({
-            "templates": each(&templates, |template| Ok(declared(TEMPLATE, template)))?,
+            "templates": each(&templates, |template| Ok(declared(TEMPLATE, &template.json)))?,
             "clusters": each(&clusters, |live| cluster(&client.api, &project, live))?,
         });
-        print(&if client.output.json {
-            write::json(&file) + "\n"
-        } else {
-            write::yaml(&file).join("\n") + "\n"
-        })
+        let text = if client.output.json { write::json(&file) } else { write::yaml(&file).join("\n") };
+        print(&(text + "\n"))
     }
 }
 
 /// Fails if two objects share a name, because a file cannot tell them apart.
-fn each(objects: &[Value], convert: impl Fn(&Value) -> Result<Value, Error>) -> Result<Vec<Value>, Error> {
-    objects
-        .iter()
-        .map(|object| convert(&named(objects, object["name"].as_str().unwrap_or_default())?))
-        .collect()
+fn each<T: Live>(
+    objects: &[Document<T>],
+    convert: impl Fn(&Document<T>) -> Result<Value, Error>,
+) -> Result<Vec<Value>, Error> {
+    let mut converted = Vec::new();
+    for object in objects {
+        // Of several with one name, those that are being deleted do not count.
+        if let Some(only) = named(objects, object.name())?
+            && only.uuid() == object.uuid()
+        {
+            converted.push(convert(object)?);
+        }
+    }
+    Ok(converted)
 }
 
 fn retain(object: &mut Value, keep: impl Fn(&str, &Value) -> bool) {
-    object.as_object_mut().into_iter().for_each(|fields| fields.retain(|key, value| keep(key, value)));
+    if let Value::Object(fields) = object {
+        fields.retain(|key, value| keep(key, value));
+    }
 }
 
 /// Leaves out inherited values, so that the file does not undo an upgrade.
@@ -64,32 +80,60 @@ fn own(fields: &[Field], live: &Value, parent: &Value) -> Value {
         retain(&mut object["labels"], |key, value| parent["labels"][key] != *value);
     }
     retain(&mut object, |key, value| {
-        !(key == "image_id" || key.ends_with("flavor_id")) || parent[key] != *value
+        let is_inheritable = key == "image_id" || key.ends_with("flavor_id");
+        !is_inheritable || parent[key] != *value
     });
     object
 }
 
-fn cluster(api: &Api, project: &Project, live: &Value) -> Result<Value, Error> {
-    let template = project.template(api, live[TEMPLATE_ID].as_str().unwrap_or_default())?;
-    let mut cluster = own(CLUSTER, live, &template);
-    let groups = project::groups(api, live)?;
-    if template["name"]
-        .as_str()
-        .is_some_and(|name| project.template(api, name).is_ok_and(|found| found["uuid"] == template["uuid"]))
+fn cluster(api: &Api, project: &Project, live: &Document<Cluster>) -> Result<Value, Error> {
+    let template = project.template(api, &live.cluster_template_id)?;
+    let inherited = template.as_ref().map_or(&Value::Null, |template| &template.json);
+    let mut cluster = own(CLUSTER, &live.json, inherited);
+    let groups = project::groups(api, &live.uuid)?;
+    // The template's name replaces its UUID only if `apply` would find the same template by it.
+    if let Some(template) = &template
+        && let Ok(Some(found)) = project.template(api, &template.name)
+        && found.uuid == template.uuid
     {
-        cluster[TEMPLATE_ID] = template["name"].clone();
+        cluster[TEMPLATE_ID] = json!(template.name);
     }
     // The API shows the sum of all groups, but takes the size of the default one.
-    cluster["node_count"] = named(&groups, DEFAULT_WORKER)?["node_count"].clone();
+    let default_workers = named(&groups, DEFAULT_WORKER)?;
+    cluster["node_count"] = json!(default_workers.and_then(|group| group.node_count));
+    let image = template.as_ref().and_then(|template| template.image_id.as_ref());
     let parent =
-        json!({"labels": live["labels"], "flavor_id": live["flavor_id"], "image_id": template["image_id"]});
-    let groups = groups.iter().filter(|group| group["role"] != "master").map(|live| {
-        let mut group = own(GROUP, live, &parent);
-        retain(&mut group, |key, _| live["is_default"] == false || DEFAULT_GROUP_FIELDS.contains(&key));
-        group
-    });
-    cluster["nodegroups"] = groups.collect();
-    cluster["containers"] =
-        each(&project::containers(api, live)?, |container| Ok(declared(CONTAINER, container)))?.into();
+        json!({"labels": live.json["labels"], "flavor_id": live.json["flavor_id"], "image_id": image});
+    let mut nodegroups = Vec::new();
+    for group in groups.iter().filter(|group| group.role != "master") {
+        let mut fields = own(GROUP, &group.json, &parent);
+        if group.is_default {
+            retain(&mut fields, |key, _| DEFAULT_GROUP_FIELDS.contains(&key));
+        }
+        nodegroups.push(fields);
+    }
+    cluster["nodegroups"] = nodegroups.into();
+    let containers = project::containers(api, &live.uuid)?;
+    cluster["containers"] = each(&containers, |container| Ok(declared(CONTAINER, &container.json)))?.into();
     Ok(declared(CLUSTER, &cluster))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_is_exported_once_while_its_namesake_is_deleted() {
+        let cluster = |uuid, status| {
+            json!({
+                "uuid": uuid,
+                "name": "web",
+                "cluster_template_id": "t",
+                "status": status,
+            })
+        };
+        let both = json!([cluster("old", "DELETE_IN_PROGRESS"), cluster("new", "CREATE_COMPLETE")]);
+        let both: Vec<Document<Cluster>> = crate::api::decode(both).unwrap();
+        assert_eq!(each(&both, |cluster| Ok(json!(cluster.uuid))).unwrap(), ["new"]);
+    }
 }

@@ -6,8 +6,9 @@ use self::{
     Type::{Choice, Dictionary, Flag, Integer, List, Object, Text, TextOrEmpty},
 };
 
+pub(super) const DEFAULT_MASTER: &str = "default-master";
 pub(super) const DEFAULT_WORKER: &str = "default-worker";
-pub(super) const DEFAULT_GROUPS: [&str; 2] = ["default-master", DEFAULT_WORKER];
+pub(super) const DEFAULT_GROUPS: [&str; 2] = [DEFAULT_MASTER, DEFAULT_WORKER];
 /// A default group's other fields are its cluster's.
 pub(super) const DEFAULT_GROUP_FIELDS: [&str; 5] =
     ["name", "min_node_count", "max_node_count", "node_labels", "node_taints"];

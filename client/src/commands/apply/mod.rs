@@ -25,7 +25,7 @@ use serde_json::json;
 
 pub(super) use self::export::Export;
 use self::{pass::Pass, read::Mistake};
-use super::{Connection, confirm::Consent};
+use super::{Connection, confirm::Consent, file_or_stdin};
 use crate::{Error, Selection, api::printable, parse_duration, table::print};
 
 #[derive(Debug, Args)]
@@ -50,8 +50,7 @@ pub(crate) struct Apply {
 
 impl Apply {
     pub(super) fn run(&self, selection: &dyn Selection) -> Result<(), Error> {
-        let path = if self.file.as_os_str() == "-" { "/dev/stdin".as_ref() } else { self.file.as_path() };
-        let text = input::read(path).map_err(|error| Error::Usage(error.to_string()))?;
+        let text = input::read(file_or_stdin(&self.file)).map_err(Error::unreadable)?;
         let file = read::file(&text).map_err(|mistakes| self.refusal(mistakes))?;
         let client = self.connection.open(selection)?;
         let plan = Pass::run(&client, self, &file, None)?;
@@ -65,9 +64,8 @@ impl Apply {
         let mut problems = plan.problems.clone();
         if is_applied {
             if !plan.deletions.is_empty() {
-                self.confirm(
-                    &Vec::from_iter(plan.deletions.values().map(|subject| printable(subject))).join(", "),
-                )?;
+                let subjects = Vec::from_iter(plan.deletions.values().map(|subject| printable(subject)));
+                self.confirm(&subjects.join(", "))?;
             }
             Pass::run(&client, self, &file, Some(&plan))?;
             let after = Pass::run(&client, self, &file, None)?;
@@ -78,11 +76,14 @@ impl Apply {
         }
         // A plan may be the repair, so it must not fail for the present state.
         let has_failed = !problems.is_empty() && !self.plan;
-        let summary = match (is_applied, plan.diff.is_empty()) {
-            _ if has_failed => "",
-            (true, _) => "The changes are applied.\n",
-            (_, true) => "There is nothing to change.\n",
-            _ => "Nothing was changed.\n",
+        let summary = if has_failed {
+            ""
+        } else if is_applied {
+            "The changes are applied.\n"
+        } else if plan.diff.is_empty() {
+            "There is nothing to change.\n"
+        } else {
+            "Nothing was changed.\n"
         };
         let problems = self.locate(problems);
         client
@@ -91,7 +92,9 @@ impl Apply {
         if has_failed {
             return Err(Error::Refused(problems.join("\n")));
         }
-        problems.iter().for_each(|problem| note!("jeroboam: warning: {problem}"));
+        for problem in &problems {
+            note!("jeroboam: warning: {problem}");
+        }
         Ok(())
     }
 
@@ -110,7 +113,7 @@ impl Apply {
         mistakes.dedup();
         mistakes
             .iter()
-            .map(|(line, cause)| printable(&format!("{}:{line}: {cause}", self.file.display())))
+            .map(|Mistake { line, cause }| printable(&format!("{}:{line}: {cause}", self.file.display())))
             .collect()
     }
 

@@ -4,66 +4,86 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::{
+    cluster::Parent,
     diff::entries,
-    format::{Change, DEFAULT_GROUP_FIELDS, DEFAULT_GROUPS, DEFAULT_WORKER, GROUP},
+    format::{Change, DEFAULT_GROUP_FIELDS, DEFAULT_GROUPS, DEFAULT_MASTER, DEFAULT_WORKER, GROUP},
     pass::{Pass, patch},
-    project::{self, is_planned, named, uuid},
+    project::{self, Live as _, named},
     read::Entry,
 };
-use crate::{Error, api::Request, commands::render::inline};
+use crate::{
+    Error,
+    api::{
+        Request, decode,
+        objects::{Document, NodeGroup},
+        printable,
+    },
+};
 
 const GROUPS: &str = "nodegroups";
 
 /// Returns the bound of a group that excludes a size. A maximum of 0 is none.
-fn excluding_bound(live: &Value, count: Option<u64>) -> Option<&'static str> {
-    if count < live["min_node_count"].as_u64() {
-        return Some("min_node_count");
+fn excluding_bound(live: &NodeGroup, count: u64) -> Option<&'static str> {
+    if live.min_node_count.is_some_and(|min| count < min) {
+        Some("min_node_count")
+    } else if live.max_node_count.is_some_and(|max| max != 0 && count > max) {
+        Some("max_node_count")
+    } else {
+        None
     }
-    live["max_node_count"].as_u64().filter(|max| *max != 0 && count > Some(*max)).map(|_| "max_node_count")
+}
+
+/// Returns the default groups that a planned cluster will have. Their names stand for their UUIDs.
+fn planned_groups(cluster: &Entry) -> Result<Vec<Document<NodeGroup>>, Error> {
+    let group = |name: &str, count: &Value| {
+        json!({
+            "uuid": name,
+            "name": name,
+            "is_default": true,
+            "node_count": count,
+        })
+    };
+    let masters = group(DEFAULT_MASTER, &cluster.value["master_count"]);
+    let workers = group(DEFAULT_WORKER, &cluster.value["node_count"]);
+    decode(json!([masters, workers]))
 }
 
 impl Pass<'_> {
-    pub(super) fn groups(&mut self, parent: &Entry, cluster: &Value) -> Result<(), Error> {
-        let planned = |(name, count): (&str, &str)| {
-            json!({
-                "uuid": name,
-                "name": name,
-                "node_count": parent.value[count],
-            })
-        };
-        let groups = if is_planned(cluster) {
-            DEFAULT_GROUPS.into_iter().zip(["master_count", "node_count"]).map(planned).collect()
+    pub(super) fn groups(&mut self, parent: &Entry, cluster: &Parent) -> Result<(), Error> {
+        let groups = if cluster.is_planned {
+            planned_groups(parent)?
         } else {
-            project::groups(&self.client.api, cluster)?
+            project::groups(&self.client.api, &cluster.uuid)?
         };
+        let subject = |name: &str| format!("nodegroup {}/{name}", parent.name());
+        let worker_count = &parent.value["node_count"];
         let mut wanted = parent.children(GROUPS);
-        if !parent.value["node_count"].is_null() && wanted.iter().all(|entry| entry.name() != DEFAULT_WORKER)
-        {
+        if !worker_count.is_null() && wanted.iter().all(|entry| entry.name() != DEFAULT_WORKER) {
             wanted.push(Entry { value: json!({"name": DEFAULT_WORKER}), node: parent.node.clone() });
         }
         for entry in &wanted {
-            self.visit(format!("nodegroup {}/{}", parent.name(), entry.name()), entry, |pass| {
-                let inherited = entries(&entry.value).find(|(name, _)| !DEFAULT_GROUP_FIELDS.contains(name));
-                if let Some((name, _)) = inherited.filter(|_| DEFAULT_GROUPS.contains(&entry.name())) {
-                    pass.line = entry.line(name);
-                    return Err(Error::Refused(format!("a default group takes {name} from its cluster")));
-                }
+            self.visit(subject(entry.name()), entry, |pass| {
+                pass.refuse_inherited(entry)?;
                 let mut entry = entry.clone();
                 if entry.name() == DEFAULT_WORKER {
-                    entry.value["node_count"] = parent.value["node_count"].clone();
+                    entry.value["node_count"] = worker_count.clone();
                 }
-                pass.group(&entry, cluster, &named(&groups, entry.name())?)
+                match named(&groups, entry.name())? {
+                    Some(live) => pass.update_group(&entry, &cluster.uuid, live),
+                    None => pass.create_group(&entry, &cluster.uuid),
+                }
             })?;
         }
         // Last, so that the workloads have the new groups to move to.
-        for live in groups.iter().filter(|live| {
-            live["is_default"] == false && wanted.iter().all(|entry| live["name"] != entry.name())
-        }) {
-            self.visit(format!("nodegroup {}/{}", parent.name(), inline(&live["name"])), parent, |pass| {
-                if pass.flags.prune && pass.deletion(live) {
-                    pass.submit(cluster, |id| {
-                        Request::new(Method::DELETE, &["clusters", id, GROUPS, uuid(live)])
-                    })?;
+        for live in &groups {
+            if live.is_default || wanted.iter().any(|entry| live.name == entry.name()) {
+                continue;
+            }
+            self.visit(subject(&printable(&live.name)), parent, |pass| {
+                if pass.flags.prune && pass.deletion(&live.uuid, &[]) {
+                    let request =
+                        Request::new(Method::DELETE, &["clusters", &cluster.uuid, GROUPS, &live.uuid])?;
+                    pass.submit(&cluster.uuid, &request)?;
                 }
                 Ok(())
             })?;
@@ -71,35 +91,52 @@ impl Pass<'_> {
         Ok(())
     }
 
-    fn group(&mut self, entry: &Entry, cluster: &Value, live: &Value) -> Result<(), Error> {
-        self.note_problem(live);
-        if live.is_null() {
-            let mut body = self.creation(entry, &[])?;
-            body["merge_labels"] = (body["merge_labels"] != false).into();
-            return self
-                .submit(cluster, |id| Ok(Request::new(Method::POST, &["clusters", id, GROUPS])?.json(body)))
-                .map(drop);
+    fn refuse_inherited(&mut self, entry: &Entry) -> Result<(), Error> {
+        if !DEFAULT_GROUPS.contains(&entry.name()) {
+            return Ok(());
         }
-        self.refuse_fixed(GROUP, entry, live)?;
-        let update = |pass: &mut Self, changes: &Value| {
-            pass.submit(cluster, |id| patch(&["clusters", id, GROUPS, uuid(live)], changes))
-        };
-        if let Some(changes) = self.changes(GROUP, Change::Patch, entry, live) {
-            update(self, &changes)?;
-        }
-        // The size must be within the bounds after each request.
-        if self.changes(GROUP, Change::Resize, entry, live).is_some() {
-            let count = entry.value["node_count"].as_u64();
-            if let Some(bound) = excluding_bound(live, count).filter(|bound| !entry.value[*bound].is_null()) {
-                update(self, &json!({bound: entry.value[bound]}))?;
+        for (name, _) in entries(&entry.value) {
+            if !DEFAULT_GROUP_FIELDS.contains(&name) {
+                self.line = entry.line(name);
+                return Err(Error::Refused(format!("a default group takes {name} from its cluster")));
             }
-            let body = json!({"node_count": count, "nodegroup": live["uuid"]});
-            self.submit(cluster, |id| {
-                Ok(Request::new(Method::POST, &["clusters", id, "actions", "resize"])?.json(body))
-            })?;
         }
-        if let Some(changes) = self.changes(GROUP, Change::Bounds, entry, live) {
-            update(self, &changes)?;
+        Ok(())
+    }
+
+    fn create_group(&mut self, entry: &Entry, cluster: &str) -> Result<(), Error> {
+        let mut body = self.creation(entry, &[])?;
+        body["merge_labels"] = (body["merge_labels"] != false).into();
+        let request = Request::new(Method::POST, &["clusters", cluster, GROUPS])?;
+        self.submit(cluster, &request.json(body))?;
+        Ok(())
+    }
+
+    fn update_group(
+        &mut self,
+        entry: &Entry,
+        cluster: &str,
+        live: &Document<NodeGroup>,
+    ) -> Result<(), Error> {
+        self.note_problem(live.problem());
+        self.refuse_fixed(GROUP, entry, &live.json)?;
+        let path = ["clusters", cluster, GROUPS, &live.uuid];
+        if let Some(changes) = self.changes(GROUP, Change::Patch, entry, &live.json) {
+            self.submit(cluster, &patch(&path, &changes)?)?;
+        }
+        let is_resized = self.changes(GROUP, Change::Resize, entry, &live.json).is_some();
+        if is_resized && let Some(count) = entry.value["node_count"].as_u64() {
+            // The size must be within the bounds after each request.
+            if let Some(bound) = excluding_bound(live, count)
+                && !entry.value[bound].is_null()
+            {
+                self.submit(cluster, &patch(&path, &json!({bound: entry.value[bound]}))?)?;
+            }
+            let request = Request::new(Method::POST, &["clusters", cluster, "actions", "resize"])?;
+            self.submit(cluster, &request.json(json!({"node_count": count, "nodegroup": live.uuid})))?;
+        }
+        if let Some(changes) = self.changes(GROUP, Change::Bounds, entry, &live.json) {
+            self.submit(cluster, &patch(&path, &changes)?)?;
         }
         Ok(())
     }

@@ -3,19 +3,22 @@
 use std::{collections::BTreeMap, time::Instant};
 
 use http::Method;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::{
     Apply,
     check::{self, Step},
     diff,
     format::{Change, Field},
-    project::{self, Project, uuid},
+    project::{Live, Project},
     read::{Entry, Mistake},
 };
 use crate::{
     Error,
-    api::Request,
+    api::{
+        Request,
+        objects::{Cluster, Document, Volume},
+    },
     commands::{Client, progress::Progress},
 };
 
@@ -83,9 +86,8 @@ impl<'a> Pass<'a> {
             pass.visit(format!("template {}", entry.name()), &entry, |pass| pass.template(&entry))?;
         }
         for entry in file.children("clusters") {
-            if let Some(cluster) =
-                pass.visit(format!("cluster {}", entry.name()), &entry, |pass| pass.cluster(&entry))?
-            {
+            let subject = format!("cluster {}", entry.name());
+            if let Some(cluster) = pass.visit(subject, &entry, |pass| pass.cluster(&entry))? {
                 pass.parent.clone_from(&pass.subject);
                 pass.groups(&entry, &cluster)?;
                 pass.containers(&entry, &cluster)?;
@@ -116,9 +118,7 @@ impl<'a> Pass<'a> {
         self.line = entry.node.line;
         self.has_heading = false;
         let mistake = match work(self) {
-            Err(Error::Refused(cause) | Error::Usage(cause)) => {
-                (self.line, format!("{}: {cause}", self.subject))
-            }
+            Err(Error::Refused(cause) | Error::Usage(cause)) => self.mistake(&cause),
             result => return result.map(Some),
         };
         if !self.is_dry() {
@@ -131,10 +131,14 @@ impl<'a> Pass<'a> {
         Ok(None)
     }
 
-    pub(super) fn note_problem(&mut self, live: &Value) {
-        self.report
-            .problems
-            .extend(project::problem(live).map(|cause| (self.line, format!("{}: {cause}", self.subject))));
+    fn mistake(&self, cause: &str) -> Mistake {
+        Mistake { line: self.line, cause: format!("{}: {cause}", self.subject) }
+    }
+
+    pub(super) fn note_problem(&mut self, problem: Option<String>) {
+        if let Some(cause) = problem {
+            self.report.problems.push(self.mistake(&cause));
+        }
     }
 
     /// Shows a new object, and returns its own fields.
@@ -142,19 +146,23 @@ impl<'a> Pass<'a> {
         if let Some(field) = needed.iter().find(|field| entry.value[**field].is_null()) {
             return Err(Error::Refused(format!("it does not exist, and a new one needs {field}")));
         }
-        let own =
-            || diff::entries(&entry.value).filter(|(name, _)| !matches!(*name, "nodegroups" | "containers"));
         self.report.diff.push(format!("+ {}", self.subject));
-        self.report.diff.extend(
-            own()
-                .filter(|(name, _)| *name != "name")
-                .flat_map(|(name, new)| diff::lines(name, &Value::Null, new)),
-        );
-        Ok(own().map(|(name, value)| (name, value.clone())).collect())
+        let mut own = Map::new();
+        for (name, value) in diff::entries(&entry.value) {
+            if matches!(name, "nodegroups" | "containers") {
+                continue;
+            }
+            if name != "name" {
+                self.report.diff.extend(diff::lines(name, &Value::Null, value));
+            }
+            own.insert(name.to_owned(), value.clone());
+        }
+        Ok(own.into())
     }
 
     pub(super) fn show(&mut self, entry: &Entry, field: &str, old: &Value, new: &Value) {
-        if !std::mem::replace(&mut self.has_heading, true) {
+        if !self.has_heading {
+            self.has_heading = true;
             self.report.diff.push(format!("~ {}", self.subject));
         }
         self.report.diff.extend(diff::lines(field, old, new));
@@ -172,8 +180,11 @@ impl<'a> Pass<'a> {
         let live = diff::declared(fields, live);
         let mut found = diff::differences(fields, &entry.value, &live);
         found.retain(|(field, _)| field.change == change);
-        found.iter().for_each(|(field, new)| self.show(entry, field.name, &live[field.name], new));
-        self.line = entry.line(found.first()?.0.name);
+        let (first, _) = found.first()?;
+        for (field, new) in &found {
+            self.show(entry, field.name, &live[field.name], new);
+        }
+        self.line = entry.line(first.name);
         Some(found.into_iter().map(|(field, new)| (field.name, new)).collect())
     }
 
@@ -191,32 +202,29 @@ impl<'a> Pass<'a> {
     }
 
     /// Shows a deletion, and returns false for one that the user has not seen in the plan.
-    pub(super) fn deletion(&mut self, live: &Value) -> bool {
+    pub(super) fn deletion(&mut self, uuid: &str, volumes: &[Volume]) -> bool {
         self.report.diff.push(format!("- {}", self.subject));
-        let own = live["volumes"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter(|volume| volume["name"].is_null() && volume["id"].is_null());
-        self.report.diff.extend(
-            own.map(|volume| format!("#     the data in its volume {} is deleted", volume["mount_path"])),
-        );
-        self.report.deletions.insert(uuid(live).to_owned(), self.subject.clone());
-        self.approved.is_none_or(|plan| plan.deletions.contains_key(uuid(live)))
+        for volume in volumes {
+            let is_own = volume.name.is_none() && volume.id.is_none();
+            if is_own {
+                let path = json!(volume.mount_path);
+                self.report.diff.push(format!("#     the data in its volume {path} is deleted"));
+            }
+        }
+        self.report.deletions.insert(uuid.to_owned(), self.subject.clone());
+        self.approved.is_none_or(|plan| plan.deletions.contains_key(uuid))
     }
 
     /// Names are not unique, so two runs at once may both create an object. The later one deletes its own,
     /// which is still unused.
-    pub(super) fn yield_to_earlier(
+    pub(super) fn yield_to_earlier<T: Live>(
         &self,
         collection: &str,
-        all: &[Value],
+        all: &[Document<T>],
         created: &str,
     ) -> Result<(), Error> {
-        let first = all
-            .iter()
-            .find(|other| other["name"] == self.entry.name() && other["status"] != "DELETE_IN_PROGRESS");
-        if first.is_none_or(|first| uuid(first) == created) {
+        let first = all.iter().find(|other| other.name() == self.entry.name() && !other.is_being_deleted());
+        if first.is_none_or(|first| first.uuid() == created) {
             return Ok(());
         }
         self.client.api.send(&Request::new(Method::DELETE, &[collection, created])?.waits_for_engine())?;
@@ -227,7 +235,7 @@ impl<'a> Pass<'a> {
     pub(super) fn defer(&mut self, request: &Request) -> bool {
         if self.is_dry() {
             self.steps.push(Step {
-                request: request.to_step(),
+                request: request.clone(),
                 subject: self.subject.clone(),
                 parent: self.parent.clone(),
                 entry: self.entry.clone(),
@@ -238,20 +246,19 @@ impl<'a> Pass<'a> {
         self.is_dry()
     }
 
-    /// Changes a cluster or its groups, waits, and returns the cluster.
+    /// Changes a cluster or its groups, waits, and returns the cluster. A dry pass returns `None`.
     pub(super) fn submit(
         &mut self,
-        cluster: &Value,
-        request: impl FnOnce(&str) -> Result<Request, Error>,
-    ) -> Result<Value, Error> {
-        let api = &self.client.api;
-        let request = request(uuid(cluster))?;
-        if self.defer(&request) {
-            return Ok(cluster.clone());
+        cluster: &str,
+        request: &Request,
+    ) -> Result<Option<Document<Cluster>>, Error> {
+        if self.defer(request) {
+            return Ok(None);
         }
-        let resolved = self.client.cluster(uuid(cluster))?;
-        api.send(&request)?;
-        Progress::new(api, &resolved, self.flags.timeout).of_request(&request)?;
-        Ok(api.send(&Request::get(&["clusters", uuid(cluster)])?)?.body)
+        let api = &self.client.api;
+        let resolved = self.client.cluster(cluster)?;
+        api.send(request)?;
+        Progress::new(api, &resolved, self.flags.timeout).of_request(request)?;
+        api.fetch(&Request::get(&["clusters", cluster])?).map(Some)
     }
 }

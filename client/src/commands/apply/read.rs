@@ -7,8 +7,12 @@ use serde_json::{Map, Value};
 
 use super::format::{FILE, Field, Type};
 
-/// A line, and the cause of the mistake there.
-pub(super) type Mistake = (usize, String);
+/// Mistakes sort by their line.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Mistake {
+    pub(super) line: usize,
+    pub(super) cause: String,
+}
 
 /// An object of the file.
 #[derive(Clone, Debug)]
@@ -29,18 +33,16 @@ impl Entry {
     }
 
     pub(super) fn children(&self, field: &str) -> Vec<Self> {
-        let pairs = self.value[field]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .zip(self.node.get(field).and_then(Node::items).unwrap_or_default());
-        pairs.map(|(value, node)| Self { value: value.clone(), node: node.clone() }).collect()
+        let values = self.value[field].as_array().into_iter().flatten();
+        let nodes = self.node.get(field).and_then(Node::items).unwrap_or_default();
+        values.zip(nodes).map(|(value, node)| Self { value: value.clone(), node: node.clone() }).collect()
     }
 }
 
 pub(super) fn file(text: &str) -> Result<Entry, Vec<Mistake>> {
-    let node = yaml::document(text).map_err(|error| vec![(error.line, error.cause)])?;
-    let node = node.ok_or_else(|| vec![(1, "the file is empty".to_owned())])?;
+    let node =
+        yaml::document(text).map_err(|error| vec![Mistake { line: error.line, cause: error.cause }])?;
+    let node = node.ok_or_else(|| vec![Mistake { line: 1, cause: "the file is empty".to_owned() }])?;
     let mut reader = Reader { text, mistakes: Vec::new() };
     let value = reader.value("the file", &node, Type::Object(FILE));
     if reader.mistakes.is_empty() { Ok(Entry { value, node }) } else { Err(reader.mistakes) }
@@ -52,9 +54,13 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
+    fn refuse(&mut self, node: &Node, cause: String) {
+        self.mistakes.push(Mistake { line: node.line, cause });
+    }
+
     fn value(&mut self, name: &str, node: &Node, kind: Type) -> Value {
         self.typed(name, node, kind).unwrap_or_else(|cause| {
-            self.mistakes.push((node.line, format!("{name} {cause}")));
+            self.refuse(node, format!("{name} {cause}"));
             Value::Null
         })
     }
@@ -71,24 +77,19 @@ impl Reader<'_> {
             _ if node.is_null() => Err("has no value; give one, or remove the key".into()),
             Type::Text if node.text() == Some("") => Err("must not be empty".into()),
             Type::Text | Type::TextOrEmpty => self.text(node),
-            Type::Choice(words) => words
-                .contains(&text)
-                .then(|| text.into())
-                .ok_or_else(|| format!("must be one of {}", words.join(", "))),
-            Type::Flag => node
-                .to_json()
-                .ok()
-                .filter(Value::is_boolean)
-                .ok_or_else(|| "must be true or false, without quotes".into()),
-            Type::Integer(min, max) => {
-                // 010 is 8 or 10, depending on the version of YAML.
-                let number =
-                    text.parse::<u32>().ok().filter(|number| (min..=max).contains(number)).map(Value::from);
-                let number = number.filter(|number| node.to_json().as_ref() == Ok(number));
-                number.ok_or_else(|| {
-                    format!("must be an integer from {min} to {max}, without quotes or leading zeros")
-                })
-            }
+            Type::Choice(words) if words.contains(&text) => Ok(text.into()),
+            Type::Choice(words) => Err(format!("must be one of {}", words.join(", "))),
+            Type::Flag => match node.to_json() {
+                Ok(flag @ Value::Bool(_)) => Ok(flag),
+                _ => Err("must be true or false, without quotes".into()),
+            },
+            Type::Integer(min, max) => match text.parse::<u32>() {
+                // 010 is 8 or 10, depending on the version of YAML, so both readings must agree.
+                Ok(number) if (min..=max).contains(&number) && node.to_json() == Ok(number.into()) => {
+                    Ok(number.into())
+                }
+                _ => Err(format!("must be an integer from {min} to {max}, without quotes or leading zeros")),
+            },
             Type::List(fields) => Ok(self.list(name, node.items().ok_or("must be a list")?, fields)),
             _ if node.pairs().is_none() => Err("must be a mapping, as in `key: value`".into()),
             Type::Object(fields) => Ok(self.object(node, fields)),
@@ -107,11 +108,11 @@ impl Reader<'_> {
     fn text(&self, node: &Node) -> Result<Value, String> {
         let text = node.text().ok_or("must be text")?;
         // YAML takes typographic quotes and odd spaces around an unquoted value as part of it.
-        let mut ends =
-            text.chars().next().into_iter().chain(text.chars().last().filter(|last| last.is_whitespace()));
-        if let Some(hint) =
-            ends.find_map(|end| Some(input::syntax_hint(&end.to_string())).filter(|hint| !hint.is_empty()))
-        {
+        let first = text.chars().next();
+        let trailing_space = text.chars().last().filter(|last| last.is_whitespace());
+        let mut hints =
+            first.into_iter().chain(trailing_space).map(|end| input::syntax_hint(&end.to_string()));
+        if let Some(hint) = hints.find(|hint| !hint.is_empty()) {
             let line = self.text.lines().nth(node.line.saturating_sub(1)).unwrap_or_default();
             let quoted =
                 [format!("'{text}'"), Value::from(text).to_string(), super::write::json(&text.into())];
@@ -130,11 +131,11 @@ impl Reader<'_> {
     fn list(&mut self, name: &str, items: &[Node], fields: &'static [Field]) -> Value {
         if fields.iter().any(|field| field.name == "name" && field.is_required) {
             let mut seen = BTreeSet::new();
-            let repeated =
-                items.iter().filter_map(|item| item.get("name")).filter(|name| !seen.insert(name.text()));
-            self.mistakes.extend(
-                repeated.map(|node| (node.line, format!("an earlier item of {name} has the same name"))),
-            );
+            for item_name in items.iter().filter_map(|item| item.get("name")) {
+                if !seen.insert(item_name.text()) {
+                    self.refuse(item_name, format!("an earlier item of {name} has the same name"));
+                }
+            }
         }
         items
             .iter()
@@ -150,7 +151,7 @@ impl Reader<'_> {
             if let Some(value) = entries.get(field.name) {
                 object.insert(field.name.to_owned(), self.value(field.name, value, field.kind));
             } else if field.is_required {
-                self.mistakes.push((node.line, format!("{} is missing", field.name)));
+                self.refuse(node, format!("{} is missing", field.name));
             }
         }
         object.into()
@@ -163,22 +164,18 @@ impl Reader<'_> {
                 (None | Some(""), _) => "a key must be text".to_owned(),
                 (Some(name), _) if !seen.insert(name) => format!("{name} is given twice"),
                 (Some("<<"), _) if !node.entries().contains_key("<<") => {
-                    value
-                        .items()
-                        .unwrap_or(std::slice::from_ref(value))
-                        .iter()
-                        .for_each(|merged| self.check_keys(merged, fields));
+                    for merged in value.items().unwrap_or(std::slice::from_ref(value)) {
+                        self.check_keys(merged, fields);
+                    }
                     continue;
                 }
                 (Some(name), Some(fields)) if fields.iter().all(|field| field.name != name) => {
-                    format!(
-                        "unknown field {name:?}; the fields are {}",
-                        Vec::from_iter(fields.iter().map(|field| field.name)).join(", ")
-                    )
+                    let names = Vec::from_iter(fields.iter().map(|field| field.name));
+                    format!("unknown field {name:?}; the fields are {}", names.join(", "))
                 }
                 _ => continue,
             };
-            self.mistakes.push((key.line, cause));
+            self.refuse(key, cause);
         }
     }
 }
@@ -189,10 +186,8 @@ mod tests {
 
     #[test]
     fn a_quoted_value_may_also_be_a_part_of_its_neighbor() {
-        assert_eq!(
-            file(r#"{"clusters": [{"name": "a “b", "keypair": "“b"}]}"#).unwrap().value["clusters"][0]["keypair"],
-            "“b"
-        );
+        let read = file(r#"{"clusters": [{"name": "a “b", "keypair": "“b"}]}"#).unwrap();
+        assert_eq!(read.value["clusters"][0]["keypair"], "“b");
     }
 
     #[test]
@@ -215,7 +210,7 @@ mod tests {
         ] {
             let mistakes = file(&format!("clusters:\n- name: a\n{line}\n")).unwrap_err();
             assert!(
-                matches!(&mistakes[..], [(3, message)] if message.contains(cause)),
+                matches!(&mistakes[..], [Mistake { line: 3, cause: message }] if message.contains(cause)),
                 "{line}: {mistakes:?}"
             );
         }

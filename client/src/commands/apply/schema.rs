@@ -13,12 +13,15 @@ fn schema(kind: Type) -> Value {
         Type::Flag => json!({"type": "boolean"}),
         Type::Dictionary => json!({"type": "object", "additionalProperties": schema(Type::TextOrEmpty)}),
         Type::List(fields) => json!({"type": "array", "items": schema(Type::Object(fields))}),
-        Type::Object(fields) => json!({
-            "type": "object",
-            "additionalProperties": false,
-            "required": Value::from_iter(fields.iter().filter(|field| field.is_required).map(|field| field.name)),
-            "properties": Value::from_iter(fields.iter().map(|field| (field.name, schema(field.kind)))),
-        }),
+        Type::Object(fields) => {
+            let required = fields.iter().filter(|field| field.is_required).map(|field| field.name);
+            json!({
+                "type": "object",
+                "additionalProperties": false,
+                "required": Value::from_iter(required),
+                "properties": Value::from_iter(fields.iter().map(|field| (field.name, schema(field.kind)))),
+            })
+        }
     }
 }
 

@@ -6,7 +6,8 @@ use serde_json::Value;
 pub(super) fn json(value: &Value) -> String {
     let is_unsafe = |char: char| {
         char.is_control()
-            || matches!(char, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
+            || matches!(char, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+            || matches!(char, '\u{feff}' | '\u{fffe}' | '\u{ffff}')
     };
     value
         .to_string()
@@ -29,12 +30,10 @@ fn scalar(value: &Value) -> String {
 pub(super) fn yaml(value: &Value) -> Vec<String> {
     let mut lines = Vec::new();
     for item in value.as_array().into_iter().flatten() {
-        lines.extend(
-            yaml(item)
-                .iter()
-                .enumerate()
-                .map(|(index, line)| format!("{} {line}", if index == 0 { '-' } else { ' ' })),
-        );
+        for (index, line) in yaml(item).iter().enumerate() {
+            let marker = if index == 0 { '-' } else { ' ' };
+            lines.push(format!("{marker} {line}"));
+        }
     }
     for (key, value) in super::diff::entries(value) {
         let key = scalar(&key.into());

@@ -50,16 +50,18 @@ fn parse_volume(text: &str) -> Result<Value, String> {
         _ => return Err("must be /PATH or NAME:/PATH, optionally with :ro or :rw".to_owned()),
     };
     let volume = json!({"mount_path": path, "name": name, "read_only": read_only});
-    fields::extend(volume, &parts.map(parse_pair).collect::<Result<Vec<_>, _>>()?)
-        .map_err(|error| error.to_string())
+    let pairs = parts.map(parse_pair).collect::<Result<Vec<_>, _>>()?;
+    fields::extend(volume, &pairs).map_err(|error| error.to_string())
 }
 
 impl Create {
     pub(super) fn request(&self, client: &Client) -> Result<Request, Error> {
         let mut body = json!({
-            "bay_uuid": self.cluster, "name": self.name, "image": self.words.first(),
+            "bay_uuid": self.cluster,
+            "name": self.name,
+            "image": self.words.first(),
             "command": fields::command_line(self.words.get(1..).unwrap_or_default())?,
-            "volumes": Some(&self.volume).filter(|volumes| !volumes.is_empty()),
+            "volumes": fields::unless_empty(&self.volume),
         });
         self.settings.add_to(&mut body)?;
         crate::commands::serving::require_health_command(&body["health_check"])?;

@@ -8,7 +8,10 @@ use serde_json::{Map, Value};
 use crate::{
     Error,
     api::printable,
-    commands::fields::{self, Pair, parse_pair},
+    commands::{
+        fields::{self, Pair, parse_pair},
+        file_or_stdin,
+    },
 };
 
 #[derive(Debug, Args)]
@@ -46,25 +49,24 @@ fn parse_line(line: &str) -> Result<Option<Pair>, String> {
 
 /// Names a part of a value that a shell or Compose would drop, but Docker keeps.
 fn surprise(value: &str) -> Option<&'static str> {
-    let findings = [
-        (value.starts_with(['"', '\'', '“', '‘']), "its quotes"),
-        (value != value.trim(), "the white space around it"),
-        (value.contains(" #") || value.contains("\t#"), "the text after #"),
-    ];
-    findings.into_iter().find_map(|(applies, part)| applies.then_some(part))
+    if value.starts_with(['"', '\'', '“', '‘']) {
+        Some("its quotes")
+    } else if value != value.trim() {
+        Some("the white space around it")
+    } else if value.contains(" #") || value.contains("\t#") {
+        Some("the text after #")
+    } else {
+        None
+    }
 }
 
 fn read_file(file: &Path) -> Result<Map<String, Value>, Error> {
-    let source = if file.as_os_str() == "-" { Path::new("/dev/stdin") } else { file };
-    let text = input::read(source).map_err(|error| Error::Usage(error.to_string()))?;
+    let text = input::read(file_or_stdin(file)).map_err(Error::unreadable)?;
     let mut variables = Map::new();
     for (line, number) in text.lines().zip(1..) {
         let place = printable(&format!("{}, line {number}", file.display()));
-        let Some((name, value)) =
-            parse_line(line).map_err(|error| Error::Usage(format!("{place}: {error}")))?
-        else {
-            continue;
-        };
+        let variable = parse_line(line).map_err(|error| Error::Usage(format!("{place}: {error}")))?;
+        let Some((name, value)) = variable else { continue };
         if let Some(part) = surprise(&value) {
             note!("jeroboam: warning: {place}: as with Docker, the value of {name} keeps {part}");
         }
@@ -85,7 +87,7 @@ impl Environment {
         if let Value::Object(given) = fields::dictionary(&self.env)? {
             variables.extend(given);
         }
-        Ok(Some(variables).filter(|variables| !variables.is_empty()))
+        Ok(if variables.is_empty() { None } else { Some(variables) })
     }
 }
 

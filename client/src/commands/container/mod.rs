@@ -10,7 +10,8 @@ use std::convert::Infallible;
 
 use clap::{Args, Subcommand};
 use http::{Method, StatusCode};
-use serde_json::Value;
+use serde::Deserialize;
+use serde_json::{Value, json};
 
 use self::{
     create::Create,
@@ -18,16 +19,17 @@ use self::{
     update::{Rollout, Update},
 };
 use super::{
-    Client, Resolved,
-    change::DEFAULT_TIMEOUT,
-    fields,
-    logs::Logs,
-    progress::Progress,
-    render::{Width, inline},
-    serving,
-    session::InContainer,
+    Client, Resolved, change::DEFAULT_TIMEOUT, fields, logs::Logs, progress::Progress, render::Width,
+    serving, session::InContainer,
 };
-use crate::{Error, api::Request};
+use crate::{
+    Error,
+    api::{
+        Request, decode,
+        objects::{self, Document},
+        printable,
+    },
+};
 
 const CONTAINERS: &str = "containers";
 /// The most characters of a command or a problem in the list.
@@ -108,30 +110,37 @@ impl Target {
     }
 
     fn at(&self, client: &Client, method: Method, action: &str) -> Result<Request, Error> {
-        Ok(Request::new(method, &[CONTAINERS, &client.resolve(&self.request()?)?.uuid, action])?
-            .waits_for_engine())
+        let container = client.resolve(&self.request()?)?;
+        Ok(Request::new(method, &[CONTAINERS, &container.uuid, action])?.waits_for_engine())
     }
+}
+
+/// The first page of the list.
+#[derive(Deserialize)]
+struct Page {
+    containers: Vec<objects::Container>,
+}
+
+/// The response to an action that has not ended yet.
+#[derive(Deserialize)]
+struct InProgress {
+    operation: String,
 }
 
 /// Sends the request that creates a container. The API retries a failing pull for minutes, so the cause is
 /// printed meanwhile.
-pub(super) fn await_creation(client: &Client, request: &Request) -> Result<Value, Error> {
+pub(super) fn await_creation(client: &Client, request: &Request) -> Result<objects::Container, Error> {
     let problems = Request::get(&[CONTAINERS])?.query("problem", Some(true));
-    let image = &request.to_step()["body"]["image"];
+    let image = request.body.as_ref().and_then(|body| body["image"].as_str());
     let report = async {
         loop {
             tokio::time::sleep(4 * super::events::POLL).await;
-            let listed = client.api.send_async(&problems).await.ok()?.body;
-            if let Some(own) = listed[CONTAINERS]
-                .as_array()?
-                .iter()
-                .find(|row| row["state"] == "creating" && row["image"] == *image)
-            {
-                note!(
-                    "jeroboam: container {}: {}; retrying",
-                    inline(&own["name"]),
-                    inline(&own["problem"]["cause"])
-                );
+            let page: Page = client.api.fetch_async(&problems).await.ok()?;
+            let is_own =
+                |row: &&objects::Container| row.state == "creating" && Some(row.image.as_str()) == image;
+            if let Some(own) = page.containers.iter().find(is_own) {
+                let cause = printable(own.cause().unwrap_or_default());
+                note!("jeroboam: container {}: {cause}; retrying", printable(&own.name));
                 return None::<Infallible>;
             }
         }
@@ -139,7 +148,7 @@ pub(super) fn await_creation(client: &Client, request: &Request) -> Result<Value
     client.api.block_on(async {
         tokio::select! {
             biased;
-            response = client.api.send_async(request) => Ok(response?.body),
+            response = client.api.fetch_async(request) => response,
             Some(never) = report => match never {},
         }
     })
@@ -148,91 +157,94 @@ pub(super) fn await_creation(client: &Client, request: &Request) -> Result<Value
 /// Sends an action, and returns when it has ended.
 pub(super) fn perform(
     client: &Client,
-    container: &Value,
+    container: &objects::Container,
     action: &str,
     timeout: std::time::Duration,
 ) -> Result<(), Error> {
-    let resolved = Resolved::new(container, 0)?;
-    let response = client
-        .api
-        .send(&Request::new(Method::PUT, &[CONTAINERS, &resolved.uuid, action])?.waits_for_engine())?;
+    let request = Request::new(Method::PUT, &[CONTAINERS, &container.uuid, action])?;
+    let response = client.api.send(&request.waits_for_engine())?;
     if response.status == StatusCode::ACCEPTED {
-        let cluster = client.cluster_of_container(&inline(&container["bay_uuid"]))?;
-        Progress::new(&client.api, &cluster, timeout).of_container(&inline(&response.body["operation"]))?;
+        let InProgress { operation } = decode(response.body)?;
+        let cluster = client.cluster_of_container(&container.cluster)?;
+        Progress::new(&client.api, &cluster, timeout).of_container(&operation)?;
     }
     Ok(())
 }
 
 /// Confirms an action, with the container's addresses.
-fn report(client: &Client, container: &Value, state: &str) -> Result<(), Error> {
-    let resolved = Resolved::new(container, 0)?;
-    if container["ports"].is_null() || client.output.json {
-        return client.confirm("container", &resolved, state);
+fn report(client: &Client, container: &objects::Container, state: &str) -> Result<(), Error> {
+    let mut text = state.to_owned();
+    if !container.ports.is_empty() && !client.output.json {
+        // Only replicas that run have addresses, so the action may have changed them.
+        let current = client.api.fetch(&Request::get(&[CONTAINERS, &container.uuid])?)?;
+        for address in serving::addresses(&current) {
+            text += &format!("\n  {address}");
+        }
     }
-    let addresses = serving::addresses(&client.api.send(&Request::get(&[CONTAINERS, &resolved.uuid])?)?.body);
-    client.confirm(
-        "container",
-        &resolved,
-        &(state.to_owned() + &String::from_iter(addresses.iter().map(|address| format!("\n  {address}")))),
-    )
+    client.confirm("container", &Resolved::new(&container.uuid, &container.name), &text)
 }
 
-fn shortened(value: &Value) -> Value {
-    let text = value.as_str().unwrap_or_default();
-    text.char_indices()
-        .nth(COLUMN_WIDTH)
-        .map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
-        .into()
+fn shortened(text: Option<&str>) -> String {
+    let text = text.unwrap_or_default();
+    match text.char_indices().nth(COLUMN_WIDTH) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
+/// Returns the status with its details, as in `Running (healthy, 2/3)`.
+fn status(container: &objects::Container) -> String {
+    let mut details = Vec::new();
+    if let Some(rollout) = &container.rollout {
+        let stage = if rollout.failure.is_none() { "updating" } else { "update failed" };
+        details.push(stage.to_owned());
+    }
+    if let Some(health) = &container.health {
+        details.push(health.clone());
+    }
+    if let Some(count) = container.replicas {
+        details.push(format!("{}/{count}", container.running_replicas.unwrap_or(0)));
+    }
+    if let Some(code) = container.exit_code {
+        details.push(format!("exit status {code}"));
+    }
+    // Magnum's status is `Running` in a crash loop.
+    let status = if container.state == "restarting" { "Restarting" } else { &container.status };
+    if details.is_empty() { status.to_owned() } else { format!("{status} ({})", details.join(", ")) }
 }
 
 /// Returns a container as a row of the list.
-fn row(container: &Value, is_wide: bool) -> Value {
-    let details = [
-        container.get("rollout").map(|rollout| {
-            if rollout["failure"].is_null() { "updating" } else { "update failed" }.to_owned()
-        }),
-        container["health"].as_str().map(str::to_owned),
-        container["replicas"].as_u64().map(|count| format!("{}/{count}", container["running_replicas"])),
-        container["exit_code"].as_i64().map(|code| format!("exit status {code}")),
-    ];
-    let details = Vec::from_iter(details.into_iter().flatten()).join(", ");
-    let mut row = container.clone();
-    row["ports"] = serving::addresses(container).join(" ").into();
-    if is_wide {
-        row["command"] = shortened(&container["command"]);
-        row["problem"] = shortened(&container["problem"]["cause"]);
-    }
-    if container["state"] == "restarting" {
-        row["status"] = "Restarting".into();
-    }
-    if !details.is_empty() {
-        row["status"] = format!("{} ({details})", inline(&row["status"])).into();
-    }
-    row
+fn row(container: &objects::Container, is_wide: bool) -> Value {
+    let command = container.command.as_deref();
+    json!({
+        "name": container.name,
+        "status": status(container),
+        "image": container.image,
+        "command": if is_wide { json!(shortened(command)) } else { json!(command) },
+        "ports": serving::addresses(container).join(" "),
+        "problem": shortened(container.cause()),
+        "uuid": container.uuid,
+    })
 }
 
 fn list(client: &Client, cluster: Option<&str>, width: &Width) -> Result<(), Error> {
-    let containers =
-        client.api.list(&Request::get(&[CONTAINERS])?.query("bay_ident", cluster), CONTAINERS)?;
+    let request = Request::get(&[CONTAINERS])?.query("bay_ident", cluster);
+    let containers: Vec<Document<objects::Container>> = client.api.list(&request, CONTAINERS)?;
     let is_wide = width.is_wide();
     let rows = Vec::from_iter(containers.iter().map(|container| row(container, is_wide)));
-    client.output.print(
-        &containers,
-        &width.list(&rows, &["name", "status", "image", "command", "ports", "problem", "uuid"], "problem"),
-    )?;
+    let columns = ["name", "status", "image", "command", "ports", "problem", "uuid"];
+    client.output.print(&containers, &width.list(&rows, &columns, "problem"))?;
     if !is_wide && !client.output.json {
-        containers.iter().for_each(print_problem);
+        for container in &containers {
+            print_problem(container);
+        }
     }
     Ok(())
 }
 
-fn print_problem(container: &Value) {
-    if !container["problem"].is_null() {
-        note!(
-            "jeroboam: container {}: {}",
-            inline(&container["name"]),
-            inline(&container["problem"]["cause"])
-        );
+fn print_problem(container: &objects::Container) {
+    if let Some(cause) = container.cause() {
+        note!("jeroboam: container {}: {}", printable(&container.name), printable(cause));
     }
 }
 
@@ -240,37 +252,33 @@ impl Container {
     /// Returns the exit status.
     pub(super) fn run(&self, client: &Client) -> Result<u8, Error> {
         let act_on = |target: &Target, action, state| {
-            let container = client.api.send(&target.request()?)?.body;
-            perform(client, &container, action, DEFAULT_TIMEOUT)
-                .and_then(|()| report(client, &container, state))
+            let container = client.api.fetch(&target.request()?)?;
+            perform(client, &container, action, DEFAULT_TIMEOUT)?;
+            report(client, &container, state)
         };
         match self {
-            Self::List { cluster, width } => list(client, cluster.as_deref(), width),
-            Self::Show(target) => client.show(&target.request()?),
+            Self::List { cluster, width } => list(client, cluster.as_deref(), width)?,
+            Self::Show(target) => client.show(&target.request()?)?,
             Self::Run(run) => return run.run(client),
-            Self::Create(create) => client.confirm(
-                "container",
-                &Resolved::new(&await_creation(client, &create.request(client)?)?, 0)?,
-                "created",
-            ),
-            Self::Update(update) => update.run(client),
-            Self::Scale { rollout, count } => rollout.scale(client, *count),
-            Self::Rollback(rollout) => rollout.roll_back(client),
-            Self::Start(target) => act_on(target, "start", "started"),
-            Self::Stop(target) => act_on(target, "stop", "stopped"),
-            Self::Restart(target) => act_on(target, "reboot", "restarted"),
-            Self::Pause(target) => act_on(target, "pause", "paused"),
-            Self::Unpause(target) => act_on(target, "unpause", "unpaused"),
-            Self::Logs { target, logs } => logs.run(client, target.at(client, Method::GET, "logs")?),
-            Self::Exec { target, interaction, words } => {
-                return interaction.run(
-                    client,
-                    &client.resolve(&target.request()?)?.uuid,
-                    fields::command_line(words)?,
-                );
+            Self::Create(create) => {
+                let container = await_creation(client, &create.request(client)?)?;
+                client.confirm("container", &Resolved::new(&container.uuid, &container.name), "created")?;
             }
-            Self::Delete(target) => client.delete("container", CONTAINERS, &target.request()?),
+            Self::Update(update) => update.run(client)?,
+            Self::Scale { rollout, count } => rollout.scale(client, *count)?,
+            Self::Rollback(rollout) => rollout.roll_back(client)?,
+            Self::Start(target) => act_on(target, "start", "started")?,
+            Self::Stop(target) => act_on(target, "stop", "stopped")?,
+            Self::Restart(target) => act_on(target, "reboot", "restarted")?,
+            Self::Pause(target) => act_on(target, "pause", "paused")?,
+            Self::Unpause(target) => act_on(target, "unpause", "unpaused")?,
+            Self::Logs { target, logs } => logs.run(client, target.at(client, Method::GET, "logs")?)?,
+            Self::Exec { target, interaction, words } => {
+                let container = client.resolve(&target.request()?)?;
+                return interaction.run(client, &container.uuid, fields::command_line(words)?);
+            }
+            Self::Delete(target) => client.delete("container", CONTAINERS, &target.request()?)?,
         }
-        .map(|()| 0)
+        Ok(0)
     }
 }

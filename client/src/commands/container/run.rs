@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use clap::Args;
 use http::Method;
-use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::{CONTAINERS, await_creation, create::Create, perform, print_problem, report};
 use crate::{
     Error,
-    api::Request,
-    commands::{Client, Resolved, events::Cursor, exit_status, logs, render::inline},
+    api::{Request, objects::Container, printable},
+    commands::{Client, Resolved, events::Cursor, exit_status, logs},
 };
 
-/// The polls for an exit status after the end of the logs, and the pause between them.
-const EXIT_POLLS: (u32, Duration) = (300, Duration::from_millis(200));
+/// The most polls for an exit status after the end of the logs.
+const EXIT_POLLS: u32 = 300;
+const EXIT_POLL_PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
 pub(crate) struct Run {
@@ -36,11 +36,12 @@ impl Run {
         let cluster = client.cluster_of_container(&self.create.cluster)?;
         let container = await_creation(client, &request)
             .inspect_err(|error| clean_up(error, || discard(client, &cluster, &request)))?;
-        let uuid = inline(&container["uuid"]);
+        let uuid = printable(&container.uuid);
         perform(client, &container, "start", super::DEFAULT_TIMEOUT)
             .inspect_err(|error| clean_up(error, || delete(client, &uuid)))?;
         if !self.wait && !self.rm {
-            return report(client, &container, "started").map(|()| 0);
+            report(client, &container, "started")?;
+            return Ok(0);
         }
         let status = client.api.block_on(attend(client, &uuid));
         let status = status.inspect_err(|_| {
@@ -66,21 +67,20 @@ async fn attend(client: &Client, uuid: &str) -> Result<u8, Error> {
 }
 
 async fn await_exit(client: &Client, uuid: &str) -> Result<u8, Error> {
-    if logs::follow(client, Request::get(&[CONTAINERS, uuid, "logs"])?.waits_for_engine()).await?
-        == logs::End::ClosedPipe
-    {
+    let request = Request::get(&[CONTAINERS, uuid, "logs"])?.waits_for_engine();
+    if logs::follow(client, request).await? == logs::End::ClosedPipe {
         return Ok(128 + 13);
     }
-    let mut container = Value::Null;
-    for _ in 0..EXIT_POLLS.0 {
-        container = client.api.send_async(&Request::get(&[CONTAINERS, uuid])?).await?.body;
-        if container["status"] == "Stopped" || container["status"] == "Error" {
-            break;
+    let mut polls = 0;
+    loop {
+        let container: Container = client.api.fetch_async(&Request::get(&[CONTAINERS, uuid])?).await?;
+        polls += 1;
+        if matches!(container.status.as_str(), "Stopped" | "Error") || polls == EXIT_POLLS {
+            print_problem(&container);
+            return exit_status(container.exit_code);
         }
-        tokio::time::sleep(EXIT_POLLS.1).await;
+        tokio::time::sleep(EXIT_POLL_PAUSE).await;
     }
-    print_problem(&container);
-    exit_status(&container)
 }
 
 /// Calls `remove` only after a refusal: after a lost connection, the container may be running.
@@ -95,11 +95,13 @@ fn clean_up(failure: &Error, remove: impl FnOnce() -> Result<(), Error>) {
 /// Deletes the container that `request` has created, if any. An error's response does not name it, and its
 /// name may be another's too.
 fn discard(client: &Client, cluster: &Resolved, request: &Request) -> Result<(), Error> {
-    let events = Cursor { cluster: &cluster.uuid, after: cluster.index.to_string() }.advance(&client.api)?;
-    let created = events.iter().find(|event| {
-        event["type"] == "container.created" && event["global_request_id"] == request.global_id()
-    });
-    created.map_or(Ok(()), |event| delete(client, &inline(&event["object_id"])))
+    let mut cursor = Cursor { cluster: &cluster.uuid, after: cluster.index.to_string() };
+    for event in cursor.advance(&client.api)? {
+        if event.kind == "container.created" && event.is_caused_by(request) {
+            return delete(client, &event.object_id);
+        }
+    }
+    Ok(())
 }
 
 fn delete(client: &Client, uuid: &str) -> Result<(), Error> {

@@ -9,8 +9,11 @@ use serde_json::{Value, json};
 use super::{CONTAINERS, Target, report, settings::Settings};
 use crate::{
     Error,
-    api::Request,
-    commands::{Client, change::DEFAULT_TIMEOUT, fields, progress::Progress, render::inline, serving},
+    api::{
+        Request,
+        objects::{Container, Document},
+    },
+    commands::{Client, change::DEFAULT_TIMEOUT, fields, progress::Progress, serving},
 };
 
 #[derive(Debug, Args)]
@@ -45,12 +48,12 @@ pub(crate) struct Update {
 /// Waits for the rollout that a container's response names, if any.
 pub(in crate::commands) fn await_rollout(
     client: &Client,
-    container: &Value,
+    container: &Container,
     timeout: Duration,
 ) -> Result<(), Error> {
-    let Some(operation) = container["rollout"]["operation"].as_str() else { return Ok(()) };
-    let cluster = client.cluster_of_container(&inline(&container["bay_uuid"]))?;
-    Progress::new(&client.api, &cluster, timeout).of_container(operation)
+    let Some(rollout) = &container.rollout else { return Ok(()) };
+    let cluster = client.cluster_of_container(&container.cluster)?;
+    Progress::new(&client.api, &cluster, timeout).of_container(&rollout.operation)
 }
 
 /// Adds the entries of `old` that `new` does not give, because a patch replaces an environment or a health
@@ -69,7 +72,7 @@ fn replacement(field: &str, value: &Value) -> Value {
 
 impl Rollout {
     fn send(&self, client: &Client, request: &Request, state: &str) -> Result<(), Error> {
-        let container = client.api.send(request)?.body;
+        let container = client.api.fetch(request)?;
         if self.no_wait {
             return report(client, &container, &format!("being {state}"));
         }
@@ -78,9 +81,10 @@ impl Rollout {
     }
 
     pub(super) fn scale(&self, client: &Client, count: u32) -> Result<(), Error> {
-        let request =
-            Request::new(Method::PATCH, &[CONTAINERS, &client.resolve(&self.target.request()?)?.uuid])?;
-        self.send(client, &request.body(json!([replacement("replicas", &count.into())])), "scaled")
+        let container = client.resolve(&self.target.request()?)?;
+        let patch = json!([replacement("replicas", &count.into())]);
+        let request = Request::new(Method::PATCH, &[CONTAINERS, &container.uuid])?;
+        self.send(client, &request.body(patch), "scaled")
     }
 
     pub(super) fn roll_back(&self, client: &Client) -> Result<(), Error> {
@@ -92,12 +96,13 @@ impl Update {
     pub(super) fn run(&self, client: &Client) -> Result<(), Error> {
         let mut given = json!({"image": self.image, "command": fields::command_line(&self.words)?});
         self.settings.add_to(&mut given)?;
-        let container = client.api.send(&self.rollout.target.request()?)?.body;
+        let container: Document<Container> = client.api.fetch(&self.rollout.target.request()?)?;
         let mut patch = Vec::new();
-        for (field, value) in
-            given.as_object_mut().into_iter().flatten().filter(|(_, value)| !value.is_null())
-        {
-            keep_omitted(value, &container[field]);
+        for (field, value) in given.as_object_mut().into_iter().flatten() {
+            if value.is_null() {
+                continue;
+            }
+            keep_omitted(value, &container.json[field]);
             patch.push(replacement(field, value));
         }
         serving::require_health_command(&given["health_check"])?;
@@ -107,7 +112,7 @@ impl Update {
                 "name a setting to change, such as --image, or give --force".to_owned(),
             ));
         }
-        let request = Request::new(Method::PATCH, &[CONTAINERS, &inline(&container["uuid"])])?
+        let request = Request::new(Method::PATCH, &[CONTAINERS, &container.uuid])?
             .query("force", self.force.then_some(true));
         self.rollout.send(client, &request.body(patch.into()), "updated")
     }
