@@ -15,9 +15,10 @@ const END_OF_FILE: char = '\u{1a}';
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
     let text = match transcode(bytes)? {
         Some(text) => Cow::Owned(strip(&text).to_owned()),
-        None => Cow::Borrowed(strip(
-            std::str::from_utf8(bytes).map_err(|error| not_utf8(bytes, error.valid_up_to()))?,
-        )),
+        None => {
+            let text = std::str::from_utf8(bytes).map_err(|error| not_utf8(bytes, error.valid_up_to()))?;
+            Cow::Borrowed(strip(text))
+        }
     };
     if text.contains('\0') { Err(has_nul()) } else { Ok(text) }
 }

@@ -71,8 +71,9 @@ pub fn read_token(path: &Path) -> Result<Text, Error> {
 /// # Errors
 /// The file is unreadable or too large, or the conversion fails.
 pub fn read_with<T>(path: &Path, convert: impl FnOnce(&[u8]) -> Result<T, Error>) -> Result<T, Error> {
-    let bytes = read_bytes(path).map_err(|error| Error(error.to_string()));
-    bytes.and_then(|bytes| convert(&bytes)).map_err(|error| Error(format!("{}: {error}", path.display())))
+    let located = |cause: &dyn std::fmt::Display| Error(format!("{}: {cause}", path.display()));
+    let bytes = read_bytes(path).map_err(|error| located(&error))?;
+    convert(&bytes).map_err(|error| located(&error))
 }
 
 fn read_bytes(path: &Path) -> std::io::Result<Zeroizing<Vec<u8>>> {

@@ -55,10 +55,9 @@ pub fn private_key(bytes: &[u8]) -> Result<Text, Error> {
     let blocks = select(&text, "private key", |label| {
         label.ends_with("PRIVATE KEY") && !label.starts_with("OPENSSH")
     })?;
-    match blocks
-        .iter()
-        .find(|block| !block.label.starts_with("ENCRYPTED") && !block.body.contains("Proc-Type:"))
-    {
+    let is_plain =
+        |block: &&Block<'_>| !block.label.starts_with("ENCRYPTED") && !block.body.contains("Proc-Type:");
+    match blocks.iter().find(is_plain) {
         Some(block) => block.standard(),
         None => Err(Error(
             "the private key is encrypted; remove the passphrase with `openssl pkey -in FILE`".to_owned(),
@@ -97,8 +96,10 @@ fn text(bytes: &[u8]) -> Result<Text, Error> {
 /// The blocks with a wanted label; at least one.
 fn select<'a>(text: &'a str, what: &str, wanted: fn(&str) -> bool) -> Result<Vec<Block<'a>>, Error> {
     let (found, others): (Vec<_>, Vec<_>) = blocks(text)?.into_iter().partition(|block| wanted(block.label));
+    if !found.is_empty() {
+        return Ok(found);
+    }
     match others.first() {
-        _ if !found.is_empty() => Ok(found),
         Some(other) => Err(Error(format!("there is no {what} in it: it is a {}", other.label))),
         None if text.contains('\0') => Err(encoding::has_nul()),
         None => Err(Error(format!(

@@ -47,7 +47,7 @@ pub enum Kind {
     Choice(&'static [&'static str]),
     #[display("an IPv4 CIDR with a prefix length from {_0} to {_1}, such as 10.100.0.0/16")]
     Network(u8, u8),
-    #[display("a global or unique local IPv6 CIDR with a prefix length {}", if _0 == _1 { format!("of {_0}") } else { format!("from {_0} to {_1}") })]
+    #[display("a global or unique local IPv6 CIDR with a prefix length {}", prefix_lengths(*_0, *_1))]
     Ipv6Network(u8, u8),
     #[display("1 to {MAX_CIDRS} IPv4 CIDRs, separated by commas")]
     Networks,
@@ -165,12 +165,17 @@ pub fn cidrs(text: &str) -> Option<Vec<Cidr>> {
     cidrs.filter(|cidrs| (1..=MAX_CIDRS).contains(&cidrs.len()))
 }
 
+fn prefix_lengths(min: u8, max: u8) -> String {
+    if min == max { format!("of {min}") } else { format!("from {min} to {max}") }
+}
+
 /// Parses [`Kind::Options`]: `--name=value --name value --name`.
 pub fn flags(text: &str) -> Option<Vec<Flag>> {
     // Heat would replace this placeholder with the node's index.
-    let words =
-        shlex::split(text).filter(|_| text.len() <= MAX_OPTIONS_BYTES && !text.contains("%index%"))?;
-    let mut words = words.into_iter().peekable();
+    if text.contains("%index%") || text.len() > MAX_OPTIONS_BYTES {
+        return None;
+    }
+    let mut words = shlex::split(text)?.into_iter().peekable();
     let mut flags = Vec::new();
     while let Some(word) = words.next() {
         let option = word.strip_prefix("--")?;

@@ -131,13 +131,14 @@ impl Label {
     /// Whether the cluster is older than the label. A change can adopt the newer labels, except those that
     /// only a creation reads.
     pub fn is_dormant(&self, cluster: &ClusterSpec) -> bool {
-        self.since
-            > if self.change == Change::Fixed { cluster.created_version } else { cluster.label_version }
+        let version =
+            if self.change == Change::Fixed { cluster.created_version } else { cluster.label_version };
+        self.since > version
     }
 
     /// Whether the cluster knows the label, and meets its condition.
     pub fn applies(&self, subject: Subject<'_>) -> bool {
-        !self.is_dormant(subject.cluster) && self.condition.is_none_or(|(_, holds)| holds(subject))
+        !self.is_dormant(subject.cluster) && self.condition.is_none_or(|(_, is_met)| is_met(subject))
     }
 
     /// Returns its text if it is set, valid or not.
@@ -147,11 +148,11 @@ impl Label {
 
     /// Returns its valid text, or its default.
     pub fn text<'a>(&self, labels: &'a Labels) -> Result<Option<&'a str>, Invalid> {
-        let text = self.given(labels).or(self.default);
-        if let Some(text) = text.filter(|_| self.kind == Kind::Hours) {
+        let Some(text) = self.given(labels).or(self.default) else { return Ok(None) };
+        if self.kind == Kind::Hours {
             Window::read(text).map_err(|expected| self.invalid(expected))?;
         }
-        if text.is_none_or(|text| self.kind.accepts(text)) { Ok(text) } else { Err(self.invalid(self.kind)) }
+        if self.kind.accepts(text) { Ok(Some(text)) } else { Err(self.invalid(self.kind)) }
     }
 
     /// Reads a CIDR, which must be set or have a default.

@@ -31,7 +31,8 @@ fn parse_as_first_release(text: &str) -> Option<Map<String, Value>> {
     if text.len() > MANIFEST_MAX {
         return None;
     }
-    let options = serde_saphyr::options! { budget: serde_saphyr::budget! { max_total_scalar_bytes: yaml::EXPANDED_MAX } };
+    let budget = serde_saphyr::budget! { max_total_scalar_bytes: yaml::EXPANDED_MAX };
+    let options = serde_saphyr::options! { budget: budget };
     serde_saphyr::from_str_with_options(text, options).ok()
 }
 
@@ -63,7 +64,9 @@ fn documents(text: &str) -> Result<Vec<Value>, Error> {
     let Some(after_brace) = text.trim_start().strip_prefix('{') else { return yaml_documents(text) };
     match serde_json::Deserializer::from_str(text).into_iter().collect::<Result<Vec<Value>, _>>() {
         Ok(mut documents) => {
-            documents.iter_mut().for_each(floats_to_integers);
+            for document in &mut documents {
+                floats_to_integers(document);
+            }
             Ok(documents)
         }
         // Flow-style YAML starts with a brace too. If the text is neither, the first key shows which was
@@ -117,9 +120,10 @@ fn list_items(mut document: Value) -> Vec<Value> {
 /// The defaults of the API server that every engine needs.
 fn apply_defaults(object: &mut Value) {
     for pointer in STRING_MAPS {
-        let values =
-            object.pointer_mut(pointer).and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut);
-        values.filter(|value| value.is_null()).for_each(|value| *value = "".into());
+        let Some(Value::Object(map)) = object.pointer_mut(pointer) else { continue };
+        for value in map.values_mut().filter(|value| value.is_null()) {
+            *value = "".into();
+        }
     }
     let labels =
         object.pointer("/spec/template/metadata/labels").filter(|labels| labels.is_object()).cloned();

@@ -25,12 +25,18 @@ const METADATA: [IpNet; 5] = [
 
 /// Parses a range of addresses, such as `10.0.0.0/8` or `::1`.
 pub fn parse_range(text: &str) -> Result<IpNet, Error> {
-    let (address, bits) = text.split_once('/').map_or((text, None), |(address, bits)| (address, Some(bits)));
+    let (address, bits) = match text.split_once('/') {
+        Some((address, bits)) => (address, Some(bits)),
+        None => (text, None),
+    };
     let Ok(address) = address.parse::<IpAddr>() else {
         return fail(format!("{text:?} is not an IP address or CIDR range"));
     };
-    let range = bits.map_or(Some(address.into()), |bits| IpNet::new(address, bits.parse().ok()?).ok());
-    range.map_or_else(|| fail(format!("{text:?} has an invalid prefix length")), Ok)
+    let Some(bits) = bits else { return Ok(address.into()) };
+    match bits.parse().map(|bits| IpNet::new(address, bits)) {
+        Ok(Ok(range)) => Ok(range),
+        _ => fail(format!("{text:?} has an invalid prefix length")),
+    }
 }
 
 /// The policy for outgoing requests: allows everything but local and metadata addresses.

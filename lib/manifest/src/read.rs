@@ -235,7 +235,8 @@ mod tests {
 
     #[test]
     fn each_kind_has_required_fields() {
-        let service = r#"{"metadata": {"name": "s"}, "spec": {"ports": [{"port": 88, "targetPort": 6379}], "selector": {"a": "b"}}}"#;
+        let service = r#"{"metadata": {"name": "s"},
+            "spec": {"ports": [{"port": 88, "targetPort": 6379}], "selector": {"a": "b"}}}"#;
         let service = spec(WorkloadKind::Service, service, Some("http://h/s".to_owned())).unwrap();
         assert_eq!(service.ports, [r#"{"port":88,"targetPort":6379,"name":"k8s-service","protocol":"TCP"}"#]);
         assert_eq!(service.manifest_url.as_deref(), Some("http://h/s"));

@@ -60,9 +60,12 @@ pub async fn named(session: &Session, name: &str) -> Result<Vec<String>, Error> 
     let path = format!("/secrets?name={}&limit=100", encoded(name));
     let found: Vec<Row> = page::all(session, TARGET, &path, "secrets").await?;
     // Barbican treats the name as a pattern.
-    let ours = found.into_iter().filter(|row| row.name.as_deref() == Some(name));
-    let mut ours: Vec<(String, String)> =
-        ours.map(|row| id(&row.secret_ref).map(|id| (row.created, id))).collect::<Result<_, Error>>()?;
+    let mut ours = Vec::new();
+    for row in found {
+        if row.name.as_deref() == Some(name) {
+            ours.push((row.created, id(&row.secret_ref)?));
+        }
+    }
     // Ties are broken by ID, so that all members see the same order.
     ours.sort_unstable();
     Ok(ours.into_iter().rev().map(|(_, id)| id).collect())

@@ -63,12 +63,9 @@ impl Collection {
 
     /// Lists the resources whose `field` has this value.
     pub async fn with(self, session: &Session, field: &str, value: &str) -> Result<Vec<Value>, Error> {
-        Ok(self
-            .list(session, &[(field, value)])
-            .await?
-            .into_iter()
-            .filter(|found| found[field] == value)
-            .collect())
+        let mut found = self.list(session, &[(field, value)]).await?;
+        found.retain(|resource| resource[field] == value);
+        Ok(found)
     }
 
     /// Lists the resources of Neutron or Octavia with this ID, or else this name.
@@ -95,20 +92,16 @@ impl Collection {
     /// scheduler hints.
     pub async fn create(self, session: &Session, resource: Value, mut body: Value) -> Result<String, Error> {
         body[self.key] = resource;
-        let created: Value = read_at(
-            self.target.name,
-            &self.send(session, Method::POST, self.path, Some(&body)).await?,
-            self.key,
-        )?;
+        let response = self.send(session, Method::POST, self.path, Some(&body)).await?;
+        let created: Value = read_at(self.target.name, &response, self.key)?;
         let id = created["id"].as_str().filter(|id| segment(id).is_some());
         id.map(str::to_owned).ok_or_else(|| invalid_response(self.target.name, "the new resource has no ID"))
     }
 
     /// Creates several resources in Neutron, either all or none.
     pub async fn create_all(self, session: &Session, resources: Vec<Value>) -> Result<(), Error> {
-        self.send(session, Method::POST, self.path, Some(&json!({format!("{}s", self.key): resources})))
-            .await
-            .map(drop)
+        let body = json!({format!("{}s", self.key): resources});
+        self.send(session, Method::POST, self.path, Some(&body)).await.map(drop)
     }
 
     /// Sends a `PUT` to a resource, or with a `suffix` such as `/members` to a path below it.
@@ -135,7 +128,7 @@ impl Collection {
     fn headers(self) -> Vec<(HeaderName, HeaderValue)> {
         let version =
             (HeaderName::from_static("openstack-api-version"), HeaderValue::from_static("compute 2.52"));
-        Vec::from_iter((self.target.name == Target::NOVA.name).then_some(version))
+        if self.target.name == Target::NOVA.name { vec![version] } else { Vec::new() }
     }
 
     async fn send(

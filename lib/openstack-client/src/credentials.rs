@@ -202,7 +202,9 @@ mod tests {
         assert_eq!(
             password.body(),
             json!({ "auth": {
-                "identity": { "methods": ["password"], "password": { "user": { "name": "jeroboam", "domain": { "id": "default" }, "password": "pw" } } },
+                "identity": { "methods": ["password"], "password": {
+                    "user": { "name": "jeroboam", "domain": { "id": "default" }, "password": "pw" },
+                } },
                 "scope": { "project": { "name": "service", "domain": { "name": "Default" } } },
             } })
         );
@@ -210,7 +212,8 @@ mod tests {
         assert_eq!(
             application.body(),
             json!({ "auth": { "identity": {
-                "methods": ["application_credential"], "application_credential": { "id": "i", "secret": "s" },
+                "methods": ["application_credential"],
+                "application_credential": { "id": "i", "secret": "s" },
             } } })
         );
         let token = Credentials::Token { token: Secret::new("t"), scope: Scope::Trust("x".to_owned()) };

@@ -70,7 +70,9 @@ impl KeyStore {
             status: 404,
             message: format!("secret {id} not found"),
         };
-        barbican::payload(&store.ok_or_else(unknown)?.session, id).await?.ok_or_else(gone).map(Some)
+        let store = store.ok_or_else(unknown)?;
+        let key = barbican::payload(&store.session, id).await?.ok_or_else(gone)?;
+        Ok(Some(key))
     }
 }
 

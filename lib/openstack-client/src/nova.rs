@@ -178,15 +178,27 @@ pub async fn any_flavor(session: &Session, ident: &str) -> Result<Option<Flavor>
     }
 }
 
+#[derive(Deserialize)]
+struct Zone {
+    #[serde(rename = "zoneName")]
+    name: Option<String>,
+    #[serde(rename = "zoneState")]
+    state: ZoneState,
+}
+
+#[derive(Deserialize)]
+struct ZoneState {
+    available: bool,
+}
+
 /// Returns the zones that have an enabled host. Nova lists one even if all its hosts are down.
 ///
 /// # Errors
 /// Fails if the request to Nova fails.
 pub async fn zones(session: &Session) -> Result<Vec<String>, Error> {
-    let zones: Vec<Value> =
+    let zones: Vec<Zone> =
         page::all(session, Target::NOVA, "/os-availability-zone?", "availabilityZoneInfo").await?;
-    let available = zones.iter().filter(|zone| zone["zoneState"]["available"] == true);
-    Ok(available.filter_map(|zone| zone["zoneName"].as_str()).map(str::to_owned).collect())
+    Ok(zones.into_iter().filter(|zone| zone.state.available).filter_map(|zone| zone.name).collect())
 }
 
 /// Whether [`any_flavor`] finds one.

@@ -49,9 +49,9 @@ pub(crate) async fn all_with_headers<T: DeserializeOwned>(
                     .map_err(|error| invalid_response(target.name, &error.to_string()))?,
             );
         }
-        match last.filter(|_| has_next_page(&body, key)) {
-            Some(last) => marker = format!("&marker={last}"),
-            None => return Ok(rows),
+        match last {
+            Some(last) if has_next_page(&body, key) => marker = format!("&marker={last}"),
+            _ => return Ok(rows),
         }
     }
     Err(invalid_response(target.name, &format!("the list {key} has more than {MAX_PAGES} pages")))

@@ -16,18 +16,18 @@ pub enum Removal {
 }
 
 impl Removal {
-    /// Interprets the response to a `DELETE`. Success maps to `begun`; `held` lists the statuses that mean
-    /// "in use".
+    /// Interprets the response to a `DELETE`. Success maps to `begun`; `in_use` lists the statuses that mean
+    /// that the resource is in use.
     pub(crate) fn of(
         target: Target,
         response: &HttpResponse,
         begun: Self,
-        held: &[StatusCode],
+        in_use: &[StatusCode],
     ) -> Result<Self, Error> {
         match response.status {
             status if status.is_success() => Ok(begun),
             StatusCode::NOT_FOUND => Ok(Self::Gone),
-            status if held.contains(&status) => Ok(Self::Held(response.message())),
+            status if in_use.contains(&status) => Ok(Self::Held(response.message())),
             status => Err(Error::Refused {
                 service: target.name.to_owned(),
                 status: status.as_u16(),

@@ -266,9 +266,8 @@ impl Session {
         }
         let response = ensure_success(name, response)?;
         let secret = response.headers.get(&SUBJECT).and_then(|value| value.to_str().ok());
-        let secret = Secret::new(
-            secret.ok_or_else(|| invalid_response(name, "the header X-Subject-Token is missing"))?,
-        );
+        let secret = secret.ok_or_else(|| invalid_response(name, "the header X-Subject-Token is missing"))?;
+        let secret = Secret::new(secret);
         let Envelope { token } = read(name, &response)?;
         tracing::debug!(user = token.user.id, life_s = token.life().as_secs(), "obtained a Keystone token");
         Ok((secret, token))
@@ -387,14 +386,11 @@ impl Session {
             (header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream")),
             (header::CONTENT_LENGTH, length.into()),
         ];
-        let request = self.request(
-            &Method::PUT,
-            &format!("{endpoint}{}{path}", target.version_prefix(endpoint)),
-            None,
-            &headers,
-        )?;
-        ensure_success(target.name, self.transport.upload(target.name, request.map(|_| body)).await?)
-            .map(drop)
+        let url = format!("{endpoint}{}{path}", target.version_prefix(endpoint));
+        let request = self.request(&Method::PUT, &url, None, &headers)?;
+        let response = self.transport.upload(target.name, request.map(|_| body)).await?;
+        ensure_success(target.name, response)?;
+        Ok(())
     }
 
     /// Sends a `GET` and parses the JSON response.

@@ -100,13 +100,8 @@ impl Throttle {
             let now = Instant::now();
             Arc::new(Service { in_flight, next_start: AsyncMutex::new(now), paused_until: Mutex::new(now) })
         };
-        Arc::clone(
-            self.services
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .entry(name.to_owned())
-                .or_insert_with(new),
-        )
+        let mut services = self.services.lock().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(services.entry(name.to_owned()).or_insert_with(new))
     }
 }
 
@@ -126,9 +121,12 @@ impl Transport for Throttle {
                     response.status,
                     StatusCode::SERVICE_UNAVAILABLE | StatusCode::PAYLOAD_TOO_LARGE
                 );
-                delay
-                    .filter(|delay| asks_for_pause && !delay.is_zero())
-                    .inspect(|delay| service.pause(*delay));
+                if asks_for_pause
+                    && let Some(delay) = delay
+                    && !delay.is_zero()
+                {
+                    service.pause(delay);
+                }
                 return Ok(response);
             }
             service.pause(delay.unwrap_or_default());

@@ -115,10 +115,13 @@ mod tests {
 
     #[test]
     fn keystone_token_response_is_parsed() {
-        let text = r#"{"token": {"methods": ["password"], "user": {"domain": {"id": "default", "name": "Default"}, "id": "u1",
-            "name": "alice", "password_expires_at": null}, "audit_ids": ["x"], "expires_at": "2026-11-20T18:00:00.000000Z",
-            "issued_at": "2026-11-20T17:00:00.000000Z", "project": {"domain": {"id": "default", "name": "Default"}, "id": "p1",
-            "name": "alpha"}, "is_domain": false, "roles": [{"id": "r1", "name": "member"}, {"id": "r2", "name": "reader"}]}}"#;
+        let text = r#"{"token": {"methods": ["password"],
+            "user": {"domain": {"id": "default", "name": "Default"}, "id": "u1", "name": "alice",
+                "password_expires_at": null},
+            "audit_ids": ["x"], "expires_at": "2026-11-20T18:00:00.000000Z",
+            "issued_at": "2026-11-20T17:00:00.000000Z",
+            "project": {"domain": {"id": "default", "name": "Default"}, "id": "p1", "name": "alpha"},
+            "is_domain": false, "roles": [{"id": "r1", "name": "member"}, {"id": "r2", "name": "reader"}]}}"#;
         let token = serde_json::from_str::<Envelope>(text).unwrap().token;
         assert_eq!(token.project.as_ref().unwrap().id, "p1");
         assert_eq!(token.roles.len(), 2);

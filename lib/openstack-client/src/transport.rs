@@ -205,7 +205,8 @@ impl HttpTransport {
 #[async_trait]
 impl Transport for HttpTransport {
     async fn send(&self, service: &str, request: Request<Bytes>) -> Result<HttpResponse, Error> {
-        self.read(service, self.execute(service, request, Some(self.limits.whole)).await?).await
+        let response = self.execute(service, request, Some(self.limits.whole)).await?;
+        self.read(service, response).await
     }
 
     async fn open(
@@ -231,7 +232,8 @@ impl Transport for HttpTransport {
     }
 
     async fn upload(&self, service: &str, request: Request<BodyStream>) -> Result<HttpResponse, Error> {
-        self.read(service, self.execute(service, request.map(reqwest::Body::wrap_stream), None).await?).await
+        let response = self.execute(service, request.map(reqwest::Body::wrap_stream), None).await?;
+        self.read(service, response).await
     }
 }
 

@@ -139,7 +139,7 @@ async fn find_or_create(session: &Session, token: &Token, spec: Spec<'_>) -> Res
             return Ok(trust.id.clone());
         }
     }
-    create(session, (trustor, project), spec, true).await
+    create(session, trustor, project, spec, true).await
 }
 
 /// Creates a trust from the session's user, a service account, on behalf of `requester`, and returns its ID.
@@ -162,7 +162,9 @@ pub async fn delegate_for(session: &Session, requester: &Session, spec: Spec<'_>
     else {
         return forbidden("the requester's token is not scoped to the cluster's project".to_owned());
     };
-    if let Some(role) = spec.roles.iter().find(|role| theirs.roles.iter().all(|held| held.name != **role)) {
+    if let Some(role) =
+        spec.roles.iter().find(|role| theirs.roles.iter().all(|granted| granted.name != **role))
+    {
         return forbidden(format!(
             "the requester lacks the role {role}, which the cluster's trust delegates"
         ));
@@ -177,12 +179,13 @@ pub async fn delegate_for(session: &Session, requester: &Session, spec: Spec<'_>
                 .to_owned(),
         );
     }
-    create(session, (&own.user.id, &project.id), spec, false).await
+    create(session, &own.user.id, &project.id, spec, false).await
 }
 
 async fn create(
     session: &Session,
-    (trustor, project): (&str, &str),
+    trustor: &str,
+    project: &str,
     spec: Spec<'_>,
     impersonation: bool,
 ) -> Result<String, Error> {

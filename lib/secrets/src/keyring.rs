@@ -142,10 +142,8 @@ impl Keyring {
         cluster: ClusterId,
         stored: &cluster_secrets::DataKey,
     ) -> Result<DataKey, Error> {
-        self.data_key(
-            *cluster.bytes(),
-            &Wrapped { by: stored.wrapped_by.clone(), bytes: stored.key.bytes.clone() },
-        )
+        let wrapped = Wrapped { by: stored.wrapped_by.clone(), bytes: stored.key.bytes.clone() };
+        self.data_key(*cluster.bytes(), &wrapped)
     }
 
     /// Rewraps a data key with the key named `by`.

@@ -58,11 +58,10 @@ pub fn encrypt(data_key: &DataKey, object: &[u8], spec: &mut impl Confidential) 
     let field = format!("spec.{}", URL_SAFE_NO_PAD.encode(random::<12>()?));
     let mut plaintext = Plaintext::default();
     spec.swap(&mut plaintext);
-    let contents = Encrypted {
-        bytes: Cipher::new(key.bytes())?.encrypt(object, &Secret::new(plaintext.encode_to_vec()))?,
-    };
-    *spec.envelope() =
-        Some(Envelope { key: Encrypted { bytes: data_key.encrypt(&field, &key)? }, field, contents });
+    let plaintext = Secret::new(plaintext.encode_to_vec());
+    let contents = Encrypted { bytes: Cipher::new(key.bytes())?.encrypt(object, &plaintext)? };
+    let key = Encrypted { bytes: data_key.encrypt(&field, &key)? };
+    *spec.envelope() = Some(Envelope { key, field, contents });
     Ok(())
 }
 
@@ -79,12 +78,11 @@ pub fn decrypt<H: Holder>(
     let Some(envelope) = holder.spec().envelope().take() else { return Ok(holder) };
     let (cluster, ..) = holder.place();
     let stored = cluster_secrets::query::of(view, cluster)?.ok_or(crate::Error::Damaged)?;
-    let key = keyring
-        .ok_or(Error::NoKey)?
-        .cluster_key(cluster, &stored.data_key)?
-        .decrypt(&envelope.field, &envelope.key.bytes)?;
+    let data_key = keyring.ok_or(Error::NoKey)?.cluster_key(cluster, &stored.data_key)?;
+    let key = data_key.decrypt(&envelope.field, &envelope.key.bytes)?;
     let contents = Cipher::new(key.bytes())?.decrypt(&holder.key(), &envelope.contents.bytes)?;
-    holder.spec().swap(&mut Plaintext::decode(contents.bytes()).map_err(|_| crate::Error::Damaged)?);
+    let mut plaintext = Plaintext::decode(contents.bytes()).map_err(|_| crate::Error::Damaged)?;
+    holder.spec().swap(&mut plaintext);
     Ok(holder)
 }
 

@@ -28,14 +28,20 @@ tokio::task_local! {
 struct Parent {
     recorder: Arc<Recorder>,
     context: SpanContext,
-    /// One moment on both clocks. Later times are measured from it, so a child lies within its parent even if
-    /// the wall clock is set.
-    origin: (u64, Instant),
+    origin: Origin,
+}
+
+/// One moment on both clocks. Later times are measured from it, so a child lies within its parent even if
+/// the wall clock is set.
+#[derive(Clone, Copy, Debug)]
+struct Origin {
+    unix_ns: u64,
+    instant: Instant,
 }
 
 impl Parent {
     fn now_ns(&self) -> u64 {
-        let (unix_ns, instant) = self.origin;
+        let Origin { unix_ns, instant } = self.origin;
         unix_ns.saturating_add(u64::try_from(instant.elapsed().as_nanos()).unwrap_or(u64::MAX))
     }
 }
@@ -44,7 +50,13 @@ impl Parent {
 /// it ends as cancelled.
 #[derive(Debug, Default)]
 #[must_use]
-pub struct Span(Option<Box<(Parent, otlp::Span)>>);
+pub struct Span(Option<Box<Recording>>);
+
+#[derive(Debug)]
+struct Recording {
+    own: Parent,
+    span: otlp::Span,
+}
 
 impl Span {
     /// Starts the first span of a trace on this member.
@@ -55,7 +67,8 @@ impl Span {
         kind: Kind,
         name: String,
     ) -> Self {
-        let origin = (recorder.environment.now_ms().saturating_mul(1_000_000), Instant::now());
+        let unix_ns = recorder.environment.now_ms().saturating_mul(1_000_000);
+        let origin = Origin { unix_ns, instant: Instant::now() };
         Self::start(Parent { recorder: Arc::clone(recorder), context, origin }, parent, kind, name)
     }
 
@@ -78,24 +91,24 @@ impl Span {
             start_time_unix_nano: own.now_ns(),
             ..otlp::Span::default()
         };
-        Self(Some(Box::new((own, span))))
+        Self(Some(Box::new(Recording { own, span })))
     }
 
     /// Runs `work` with this span as the current one.
     pub fn scope<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
-        CURRENT.scope(self.0.as_ref().map(|recording| recording.0.clone()), work)
+        CURRENT.scope(self.0.as_ref().map(|recording| recording.own.clone()), work)
     }
 
     /// Adds a text attribute.
     pub fn text(&mut self, key: &str, value: impl Display) {
-        if let Some((_, span)) = self.0.as_deref_mut() {
+        if let Some(Recording { span, .. }) = self.0.as_deref_mut() {
             span.attributes.push(attribute(key, Value::StringValue(shortened(&value))));
         }
     }
 
     /// Adds a numeric attribute.
     pub fn number(&mut self, key: &str, value: impl Into<u64>) {
-        if let Some((_, span)) = self.0.as_deref_mut() {
+        if let Some(Recording { span, .. }) = self.0.as_deref_mut() {
             span.attributes
                 .push(attribute(key, Value::IntValue(i64::try_from(value.into()).unwrap_or(i64::MAX))));
         }
@@ -103,7 +116,7 @@ impl Span {
 
     /// Marks the span as failed.
     pub fn fail(&mut self, reason: impl Display) {
-        if let Some((_, span)) = self.0.as_deref_mut() {
+        if let Some(Recording { span, .. }) = self.0.as_deref_mut() {
             span.status = Some(otlp::Status { code: StatusCode::Error.into(), message: shortened(&reason) });
         }
     }
@@ -126,7 +139,9 @@ impl Span {
     pub fn end_with_operation(mut self, request: Uuid, operation: Uuid) {
         self.text("jeroboam.operation.id", operation);
         let root = SpanContext::of_request(request);
-        if let Some((own, span)) = self.0.as_deref_mut().filter(|(own, _)| own.context != root) {
+        if let Some(Recording { own, span }) = self.0.as_deref_mut()
+            && own.context != root
+        {
             let link = root.link();
             own.recorder.finish(otlp::Span {
                 trace_id: link.trace_id.clone(),
@@ -143,7 +158,7 @@ impl Span {
     }
 
     fn finish(&mut self) {
-        if let Some((own, span)) = self.0.take().map(|recording| *recording) {
+        if let Some(Recording { own, span }) = self.0.take().map(|recording| *recording) {
             own.recorder.finish(otlp::Span { end_time_unix_nano: own.now_ns(), ..span });
         }
     }

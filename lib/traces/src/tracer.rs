@@ -90,17 +90,16 @@ impl Tracer {
     pub fn step(&self, request_id: &str, operation: Uuid, name: &str) -> Span {
         let Some(recorder) = &self.0 else { return Span::default() };
         let request = request_id.strip_prefix("req-").and_then(|id| Uuid::try_parse(id).ok());
-        if !request.map_or_else(|| recorder.samples(operation), context::is_sampled) {
+        let is_sampled = match request {
+            Some(id) => context::is_sampled(id),
+            None => recorder.samples(operation),
+        };
+        if !is_sampled {
             return Span::default();
         }
         let own = SpanContext { trace: request.unwrap_or(operation).as_u128(), span: recorder.span_id() };
-        Span::root(
-            recorder,
-            own,
-            request.map(|id| SpanContext::of_request(id).span),
-            Kind::Consumer,
-            name.to_owned(),
-        )
+        let parent = request.map(|id| SpanContext::of_request(id).span);
+        Span::root(recorder, own, parent, Kind::Consumer, name.to_owned())
     }
 
     /// The number of spans that were dropped because the queue was full.

@@ -61,7 +61,8 @@ impl CertificateAuthority {
     /// peer or at the CA's creation then cannot make it "not valid yet".
     pub fn issue_backdated(&self, request: &Request) -> Result<Issued, Error> {
         let now_ms = request.now_ms.max(self.period.from_s.saturating_mul(1000));
-        self.issue_for(request, ValidityPeriod { from_s: 0, ..self.period_for(now_ms, request.valid)? }, true)
+        let period = ValidityPeriod { from_s: 0, ..self.period_for(now_ms, request.valid)? };
+        self.issue_for(request, period, true)
     }
 
     fn issue_for(&self, request: &Request, period: ValidityPeriod, is_client: bool) -> Result<Issued, Error> {
@@ -70,7 +71,9 @@ impl CertificateAuthority {
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, request.name.as_str());
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        params.extended_key_usages.extend(is_client.then_some(ExtendedKeyUsagePurpose::ClientAuth));
+        if is_client {
+            params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
+        }
         self.issue_with_new_key(params, period)
     }
 

@@ -48,7 +48,9 @@ impl Node {
     fn insert_into(&self, map: &mut Map<String, Json>) -> Result<(), Error> {
         for (key, value) in self.pairs().unwrap_or_default() {
             if key.is_merge_key() {
-                value.merge_sources().try_for_each(|source| source.insert_into(map))?;
+                for source in value.merge_sources() {
+                    source.insert_into(map)?;
+                }
             } else {
                 map.insert(key.to_key()?, value.to_json()?);
             }
@@ -134,7 +136,11 @@ fn integer(text: &str) -> Option<i128> {
         _ if unsigned.starts_with('0') => (8, unsigned),
         _ => (10, unsigned),
     };
-    let magnitude = i128::from(u64::from_str_radix(digits, radix).ok().filter(|_| !digits.starts_with('+'))?);
+    // Rust would accept a second sign here.
+    if digits.starts_with('+') {
+        return None;
+    }
+    let magnitude = i128::from(u64::from_str_radix(digits, radix).ok()?);
     if text.starts_with('-') {
         Some(-magnitude).filter(|number| i64::try_from(*number).is_ok())
     } else {

@@ -100,7 +100,9 @@ fn syntax_error(text: &str, failure: &ScanError) -> Error {
         || (1..).zip(text.lines()).skip(line.saturating_sub(NEARBY_LINES + 1)).take(2 * NEARBY_LINES + 1);
     let tab =
         nearby().find(|(number, source)| *number >= line && source.trim_start_matches(' ').starts_with('\t'));
-    if let Some((number, _)) = tab.filter(|_| message.contains("tab")) {
+    if message.contains("tab")
+        && let Some((number, _)) = tab
+    {
         return error(number, "the indentation has a tab; indent with spaces");
     }
     let mut hints =
@@ -141,7 +143,10 @@ impl Node {
 
     /// The text of a scalar that is not null.
     pub fn text(&self) -> Option<&str> {
-        self.scalar().filter(|_| !self.is_null()).map(|scalar| scalar.text.as_str())
+        if self.is_null() {
+            return None;
+        }
+        self.scalar().map(|scalar| scalar.text.as_str())
     }
 
     /// The tag of a scalar, unless it is a standard one.

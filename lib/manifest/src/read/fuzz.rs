@@ -36,7 +36,10 @@ const SEEDS: &[(WorkloadKind, &str)] = &[
     ),
     (
         WorkloadKind::Pod,
-        r#"{ "kind" : "Pod" , "metadata" : { "name" : "web" } , "spec" : { "containers" : [ { "image" : "i" } ] } }"#,
+        concat!(
+            r#"{ "kind" : "Pod" , "metadata" : { "name" : "web" } , "#,
+            r#""spec" : { "containers" : [ { "image" : "i" } ] } }"#
+        ),
     ),
 ];
 
@@ -112,17 +115,26 @@ fn the_seeds_are_valid() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2000, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: 2000,
+        rng_seed: RngSeed::Fixed(1),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
     fn a_mutated_manifest_gives_a_short_error_or_survives_conversion_to_json((kind, text) in mutated()) {
         match spec(kind, &text, None) {
-            Err(error) => prop_assert!(error.0.len() <= MESSAGE_MAX, "{} bytes: {:.100}", error.0.len(), error.0),
+            Err(error) => {
+                prop_assert!(error.0.len() <= MESSAGE_MAX, "{} bytes: {:.100}", error.0.len(), error.0);
+            }
             Ok(read) => {
                 // Both become segments of a URL.
                 for name in [&read.name, &read.namespace] {
-                    let cluster_secrets = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte));
-                    prop_assert!(cluster_secrets && !name.is_empty() && !name.starts_with('.'), "{:?}", name);
+                    let is_safe = name.bytes().all(|byte| {
+                        byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte)
+                    });
+                    prop_assert!(is_safe && !name.is_empty() && !name.starts_with('.'), "{:?}", name);
                 }
                 let json = Value::Object(object(&text).unwrap()).to_string();
                 prop_assert_eq!(spec(kind, &json, None), Ok(WorkloadSpec { manifest: json, ..read }));
@@ -132,15 +144,25 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 50, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: 50,
+        rng_seed: RngSeed::Fixed(1),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
     fn aliases_expand_to_a_bounded_size(bytes in 1..20_000_usize, widths in vec(1..10_usize, 0..5)) {
-        let level = |(number, width): (usize, &usize)| format!("k{number}: &a{} [{}]\n", number + 1, vec![format!("*a{number}"); *width].join(","));
-        let text = format!("k: &a0 {}\n{}", "x".repeat(bytes), widths.iter().enumerate().map(level).collect::<String>());
+        let level = |(number, width): (usize, &usize)| {
+            format!("k{number}: &a{} [{}]\n", number + 1, vec![format!("*a{number}"); *width].join(","))
+        };
+        let levels: String = widths.iter().enumerate().map(level).collect();
+        let text = format!("k: &a0 {}\n{levels}", "x".repeat(bytes));
         match object(&text) {
             Ok(read) => prop_assert!(string_bytes(&Value::Object(read)) <= EXPANDED_MAX),
-            Err(error) => prop_assert!(bytes * widths.iter().product::<usize>() * 5 > EXPANDED_MAX / 2, "{}", error),
+            Err(error) => {
+                prop_assert!(bytes * widths.iter().product::<usize>() * 5 > EXPANDED_MAX / 2, "{}", error);
+            }
         }
     }
 }

@@ -61,9 +61,8 @@ pub(super) fn cloud(name: &str, environment: &Environment) -> Result<Options, Er
     }
     entry.overlay(own);
     let mut regions = std::mem::take(&mut entry.regions);
-    if let Some(region) =
-        variable("OS_REGION_NAME", environment).or(regions.first().map(|(name, _)| name)).cloned()
-    {
+    let first_region = regions.first().map(|(name, _)| name);
+    if let Some(region) = variable("OS_REGION_NAME", environment).or(first_region).cloned() {
         regions.retain(|(name, _)| *name == region);
         entry.overlay(regions.pop().map(|(_, values)| values).unwrap_or_default());
         entry.outer.insert("region_name".to_owned(), Secret::new(region));
@@ -127,11 +126,8 @@ impl File {
             path.is_file()
                 && std::fs::File::open(path).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
         };
-        let Some(path) =
-            named.map(PathBuf::from).into_iter().chain(usual).find(|path| path.exists() && !denied(path))
-        else {
-            return Ok(None);
-        };
+        let mut candidates = named.map(PathBuf::from).into_iter().chain(usual);
+        let Some(path) = candidates.find(|path| path.exists() && !denied(path)) else { return Ok(None) };
         let text = input::read(&path).map_err(|error| Error::Settings(error.to_string()))?;
         let root = yaml::document(&text).map_err(|error| {
             Error::Settings(format!("{}:{}: {}", path.display(), error.line, error.cause))
@@ -145,7 +141,10 @@ impl File {
 
     fn entry(&self, node: &Node) -> Result<Entry, Error> {
         let outer = self.options(node, "a cloud")?;
-        let auth = node.get("auth").map(|auth| self.options(auth, "auth")).transpose()?.unwrap_or_default();
+        let auth = match node.get("auth") {
+            Some(auth) => self.options(auth, "auth")?,
+            None => Options::default(),
+        };
         let mut regions = Vec::new();
         for region in node.get("regions").and_then(Node::items).unwrap_or_default() {
             let name = region
@@ -153,12 +152,15 @@ impl File {
                 .unwrap_or(region)
                 .text()
                 .ok_or_else(|| self.error(region, "a region must have a name"))?;
-            regions.push((
-                name.to_owned(),
-                region.get("values").map(|values| self.entry(values)).transpose()?.unwrap_or_default(),
-            ));
+            let values = match region.get("values") {
+                Some(values) => self.entry(values)?,
+                None => Entry::default(),
+            };
+            regions.push((name.to_owned(), values));
         }
-        if let Some(names) = outer.get("region_name").filter(|_| regions.is_empty()) {
+        if regions.is_empty()
+            && let Some(names) = outer.get("region_name")
+        {
             regions.extend(names.expose().split(',').map(|name| (name.to_owned(), Entry::default())));
         }
         Ok(Entry { auth, outer, regions })
@@ -173,13 +175,14 @@ impl File {
         for (name, value) in node.entries().into_iter().filter(|(_, value)| !value.is_null()) {
             let name = name.replace('-', "_");
             // These two may be lists, in order of preference.
-            let first = value
-                .items()
-                .and_then(<[Node]>::first)
-                .filter(|_| name == "region_name" || name.ends_with("interface"));
-            match first.unwrap_or(value).text().filter(|_| value.custom_tag().is_none()) {
-                Some(text) => found.push((name, Secret::new(text))),
-                None if OVERRIDABLE.contains(&name.as_str()) => {
+            let may_be_list = name == "region_name" || name.ends_with("interface");
+            let scalar = match value.items() {
+                Some([first, ..]) if may_be_list => first,
+                _ => value,
+            };
+            match scalar.text() {
+                Some(text) if value.custom_tag().is_none() => found.push((name, Secret::new(text))),
+                _ if OVERRIDABLE.contains(&name.as_str()) => {
                     return Err(self.error(
                         value,
                         &format!(
@@ -187,7 +190,7 @@ impl File {
                         ),
                     ));
                 }
-                None => {}
+                _ => {}
             }
         }
         Ok(options(found))

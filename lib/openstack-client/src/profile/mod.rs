@@ -157,14 +157,18 @@ impl Profile {
             specific("endpoint_override").or_else(|| specific("endpoint")).map(|url| self.expand(url));
         let transport = Arc::new(self.transport(limits)?);
         if matches!(self.auth_type(), "admin_token" | "token_endpoint") {
-            let endpoint = endpoint.map_or_else(|| self.require("endpoint").map(str::to_owned), Ok)?;
+            let endpoint = match endpoint {
+                Some(endpoint) => endpoint,
+                None => self.require("endpoint")?.to_owned(),
+            };
             return Ok(Session::with_static_token(&endpoint, Secret::new(self.require("token")?), transport));
         }
-        let interface =
-            specific("interface").or(self.get("interface")).map(str::parse::<Interface>).transpose();
-        let interface = interface
-            .map_err(|reason| self.option_error("interface", &format!("is wrong: {reason}")))?
-            .unwrap_or_default();
+        let interface = match specific("interface").or(self.get("interface")) {
+            Some(text) => text
+                .parse::<Interface>()
+                .map_err(|reason| self.option_error("interface", &format!("is wrong: {reason}")))?,
+            None => Interface::default(),
+        };
         let region = specific("region_name").or(self.get("region_name")).map(str::to_owned);
         let session = Session::new(&format!("{}/v3", self.auth_url()?), self.credentials()?, transport);
         Ok(session.at(interface, region).with_endpoint(endpoint.as_deref()))
@@ -258,16 +262,14 @@ impl Profile {
             }
             "applicationcredential" | "v3applicationcredential" => {
                 let secret = secret("application_credential_secret")?;
-                match self
-                    .get("application_credential_name")
-                    .filter(|_| self.get("application_credential_id").is_none())
-                {
-                    Some(name) => Ok(Credentials::NamedApplication {
+                let has_id = self.get("application_credential_id").is_some();
+                match self.get("application_credential_name") {
+                    Some(name) if !has_id => Ok(Credentials::NamedApplication {
                         name: name.to_owned(),
                         user: self.user()?,
                         secret,
                     }),
-                    None => Ok(Credentials::Application {
+                    _ => Ok(Credentials::Application {
                         id: self.require("application_credential_id")?.to_owned(),
                         secret,
                     }),
