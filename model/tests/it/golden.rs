@@ -10,7 +10,7 @@ use std::{
     collections::BTreeMap,
     fs::File,
     io::{BufRead, BufReader, Write as _},
-    path::Path,
+    path::{Path, PathBuf},
     process,
 };
 
@@ -180,8 +180,12 @@ fn replay(mut log: impl BufRead) -> Result<usize, String> {
     }
 }
 
+fn golden_path(version: u32) -> PathBuf {
+    Path::new("../tests/compat/fixtures").join(format!("v{version}/golden.log.gz"))
+}
+
 fn golden_log(version: u32) -> (process::Child, impl BufRead) {
-    let path = Path::new("../tests/compat/fixtures").join(format!("v{version}/golden.log.gz"));
+    let path = golden_path(version);
     let mut gzip =
         process::Command::new("gzip").arg("-dc").arg(path).stdout(process::Stdio::piped()).spawn().unwrap();
     let log = BufReader::with_capacity(64 << 10, gzip.stdout.take().unwrap());
@@ -191,6 +195,10 @@ fn golden_log(version: u32) -> (process::Child, impl BufRead) {
 #[test]
 fn apply_is_unchanged_at_every_cluster_version() {
     for version in version::FIRST..=model::VERSION {
+        // The newest version gets its log at its release. The gate in `node` fails if a release lacks one.
+        if version == model::VERSION && !golden_path(version).exists() {
+            continue;
+        }
         let (mut gzip, log) = golden_log(version);
         let replayed = replay(log);
         let is_whole = gzip.wait().unwrap().success();

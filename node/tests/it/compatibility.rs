@@ -1,5 +1,5 @@
-//! The compatibility gate: this build against the fixture of every cluster version and release, and against
-//! all released interfaces. See docs/internals/compatibility.md.
+//! The compatibility gate: this build against the fixture of every release and of the early cluster versions,
+//! and against all released interfaces. See docs/internals/compatibility.md.
 //!
 //! Each test also shows that the gate fails when an interface is missing.
 
@@ -9,10 +9,6 @@ use compat::{Fixture, Interfaces, Kind};
 use futures::StreamExt as _;
 
 const GROUPS_AT_ONCE: usize = 5;
-
-fn fixtures() -> impl Iterator<Item = Fixture> {
-    (model::version::FIRST..=model::VERSION).map(Fixture::new).chain(Fixture::releases())
-}
 
 fn binary() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_jeroboam"))
@@ -38,6 +34,15 @@ fn released_with(kind: Kind, made_up: &str) -> Interfaces {
     released
 }
 
+#[test]
+fn every_released_cluster_version_is_recorded() {
+    assert!(Fixture::all().contains(&Fixture::new(model::version::FIRST)));
+    assert_eq!(compat::unrecorded_versions(model::VERSION), [0; 0], "see docs/internals/compatibility.md");
+    // A build that opens a further version before this one is recorded.
+    let unreleased = compat::RELEASES.last().unwrap().cluster_version + 1;
+    assert_eq!(compat::unrecorded_versions(unreleased + 1), [unreleased]);
+}
+
 #[tokio::test]
 async fn released_data_opens_and_the_api_keeps_its_routes_fields_and_metrics() {
     let check = |fixture: Fixture| async move {
@@ -48,11 +53,12 @@ async fn released_data_opens_and_the_api_keeps_its_routes_fields_and_metrics() {
     // All groups at once would starve each other of processor time, until their leases expire and no
     // operation advances.
     let all: Vec<_> =
-        futures::stream::iter(fixtures()).map(check).buffer_unordered(GROUPS_AT_ONCE).collect().await;
-    // Some metrics and fields appear only at the newest cluster version.
-    let (newest, served) = all.iter().find(|(fixture, _)| *fixture == Fixture::new(model::VERSION)).unwrap();
+        futures::stream::iter(Fixture::all()).map(check).buffer_unordered(GROUPS_AT_ONCE).collect().await;
+    // Each check has finalized the upgrade, but only the newest data has every kind of object.
+    let newest = Fixture::releases().last().unwrap();
+    let (_, served) = all.iter().find(|(fixture, _)| *fixture == newest).unwrap();
     let released = Interfaces::released().unwrap();
-    assert_unbroken(newest, &released.lost_by_server(served));
+    assert_unbroken(&newest, &released.lost_by_server(served));
     for kind in [Kind::Routes, Kind::Fields, Kind::CliFields, Kind::Metrics] {
         let mut served = served.clone();
         let removed = released.clone().list_mut(kind).pop_first().unwrap();
@@ -64,8 +70,16 @@ async fn released_data_opens_and_the_api_keeps_its_routes_fields_and_metrics() {
 #[tokio::test]
 async fn released_backups_restore_whole() {
     assert!(Fixture::releases().all(|release| release.has_backup()));
-    for fixture in fixtures().filter(Fixture::has_backup) {
+    for fixture in Fixture::all().into_iter().filter(Fixture::has_backup) {
         assert_unbroken(&fixture, &fixture.check_backup(binary()).await.unwrap());
+    }
+}
+
+#[tokio::test]
+async fn the_setup_continues_in_released_directories() {
+    assert!(Fixture::releases().last().unwrap().has_user_files());
+    for release in Fixture::releases().filter(Fixture::has_user_files) {
+        release.check_setup(binary()).await.unwrap();
     }
 }
 

@@ -7,16 +7,18 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::Value;
 use tempfile::TempDir;
 use testkit::{
-    Clock, RandomSource,
+    Cli, Clock, RandomSource,
     backend::{Backend, BootingCloud, Journal, Script},
     group::{Settings, Token},
-    process::{Program, run},
+    process::{Program, run, stdout},
 };
 use tokio::time::{Instant, sleep};
 
 /// The numbers of the members.
 pub(crate) const MEMBERS: [usize; 3] = [1, 2, 3];
 const API_PORT: u16 = 19511;
+/// The project of all tokens and objects.
+pub(crate) const PROJECT: &str = "compat";
 /// The limit for every command, request and wait.
 pub(crate) const LIMIT: Duration = Duration::from_secs(90);
 
@@ -24,6 +26,7 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(90);
 #[derive(Debug)]
 pub struct Group {
     members: testkit::Group,
+    cli: Cli,
     /// Empty until the backend runs.
     drivers: Settings,
     subnet: u32,
@@ -51,7 +54,7 @@ impl Group {
             // log.
             .set("raft.purge_interval", "1h");
         for role in ["admin", "member"] {
-            builder = builder.token(Token::new(role, "compat", role, role));
+            builder = builder.token(Token::new(role, PROJECT, role, role));
         }
         let members = MEMBERS
             .iter()
@@ -60,7 +63,15 @@ impl Group {
             .await?;
         let client =
             reqwest::Client::builder().no_proxy().timeout(LIMIT).pool_max_idle_per_host(0).build()?;
-        Ok(Self { members, drivers: Settings::new(), subnet, client, directory, _lock: lock })
+        Ok(Self {
+            members,
+            cli: Cli::new(binary),
+            drivers: Settings::new(),
+            subnet,
+            client,
+            directory,
+            _lock: lock,
+        })
     }
 
     pub(crate) fn path(&self, name: &str) -> String {
@@ -102,7 +113,7 @@ impl Group {
     /// `openstack` on it.
     pub(crate) async fn cloud(&mut self) -> Result<BootingCloud> {
         let cloud = BootingCloud::start(host(self.subnet, 100).parse()?).await?;
-        self.drivers.extend(cloud.member_settings("compat", self.directory.path())?);
+        self.drivers.extend(cloud.member_settings(PROJECT, self.directory.path())?);
         Ok(cloud)
     }
 
@@ -113,6 +124,13 @@ impl Group {
     /// Runs a command of the CLI against a member and returns its output.
     pub async fn command(&self, member: usize, arguments: &[&str]) -> Result<String> {
         Ok(self.members.command(member, arguments).await?)
+    }
+
+    /// Runs a tenant's command as the administrator against member 1, and returns its output.
+    pub(crate) async fn tenant_command(&self, arguments: &[&str]) -> Result<String> {
+        let mut command = self.cli.command(arguments);
+        command.env_clear().env("JEROBOAM_URL", self.url(1)).env("OS_TOKEN", "admin");
+        Ok(stdout(command, LIMIT).await?)
     }
 
     /// An administrator's request at the latest microversion.
@@ -199,7 +217,7 @@ impl Group {
 
 /// Peer addresses are stored in the data, so they are fixed. Each fixture has its own, so that checks can run
 /// side by side.
-fn host(subnet: u32, member: usize) -> String {
+pub(crate) fn host(subnet: u32, member: usize) -> String {
     format!("127.95.{subnet}.{member}")
 }
 

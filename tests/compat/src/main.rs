@@ -1,5 +1,5 @@
-//! `record-compat BINARY MAKEFILE CLUSTER-VERSION|RELEASE`: writes a fixture. `cargo xtask record-compat`
-//! calls it.
+//! `record-compat BINARY MAKEFILE COMMIT`: writes the fixture of a release. `cargo xtask record-compat` calls
+//! it.
 
 use std::path::Path;
 
@@ -9,12 +9,11 @@ use compat::Fixture;
 #[tokio::main]
 async fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [binary, makefile, name] = arguments.as_slice() else {
-        bail!("usage: record-compat BINARY MAKEFILE CLUSTER-VERSION|RELEASE")
+    let [binary, makefile, commit] = arguments.as_slice() else {
+        bail!("usage: record-compat BINARY MAKEFILE COMMIT")
     };
-    let fixture = name.parse().ok().map(Fixture::new).or_else(|| Fixture::release(name));
-    fixture
-        .with_context(|| format!("{name} is neither a cluster version nor in RELEASES"))?
-        .record(Path::new(binary), Path::new(makefile))
-        .await
+    let fixture = Fixture::release(commit).with_context(|| {
+        format!("only a release has a fixture; add {commit} to RELEASES in tests/compat/src/lib.rs")
+    })?;
+    fixture.record(Path::new(binary), Path::new(makefile)).await
 }

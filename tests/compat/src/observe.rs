@@ -1,14 +1,15 @@
 //! Starts members on restored data directories and records their behaviour.
 
-use std::time::Duration;
+use std::{fs, path::Path, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Map, Value};
+use testkit::Wait;
 
 use crate::{
     Interfaces, Kind, Lines,
-    group::{Group, MEMBERS, json},
+    group::{Group, LIMIT, MEMBERS, json},
     json::fields,
     openapi, openstack,
     populate::keyed_create,
@@ -62,14 +63,20 @@ pub(crate) struct Observed {
     pub(crate) interfaces: Interfaces,
 }
 
-pub(crate) async fn observe(group: &mut Group) -> Result<Observed> {
+/// The export of the project as it is at the end of a run.
+pub(crate) enum Export<'a> {
+    Record(&'a Path),
+    Check(&'a Path),
+    Skip,
+}
+
+pub(crate) async fn observe(group: &mut Group, export: Export<'_>) -> Result<Observed> {
     let digests = digests(group).await?;
 
     for member in MEMBERS {
         group.start(member, &[])?;
     }
     let transcript = stored(group).await?;
-    let document = group.get(1, "/openapi.json").await?;
     group.kill_all().await?;
 
     let _backend = group.backend().await?;
@@ -83,13 +90,51 @@ pub(crate) async fn observe(group: &mut Group) -> Result<Observed> {
     if let Some(cloud) = &mut cloud {
         openstack::finish(group, cloud).await?;
     }
+    // Some metrics and fields appear only at the newest cluster version.
+    finalize(group).await?;
+    if let Some(cloud) = &mut cloud
+        && openstack::has_further_clusters(cloud)
+    {
+        openstack::replace_workers(group, cloud).await?;
+    }
+    let document = group.get(1, "/openapi.json").await?;
     let interfaces = Interfaces::from([
         (Kind::Routes, openapi::routes(&document)),
         (Kind::Fields, openapi::fields(&document)),
         (Kind::CliFields, cli_fields(group).await?),
         (Kind::Metrics, metrics(group).await?),
     ]);
+    match export {
+        Export::Record(file) => {
+            fs::write(file, group.tenant_command(&["export"]).await?)?;
+            check_applied(group, file).await?;
+        }
+        Export::Check(file) => check_applied(group, file).await?,
+        Export::Skip => {}
+    }
     Ok(Observed { responses: transcript.bodies.into(), digests, headers: transcript.headers, interfaces })
+}
+
+/// Raises the cluster version to the program's, once every member has announced that.
+async fn finalize(group: &Group) -> Result<()> {
+    let is_announced = async || {
+        let status = group.command(1, &["upgrade", "status", "--json"]).await.unwrap_or_default();
+        let status: Value = serde_json::from_str(&status).unwrap_or_default();
+        Ok(status["outdated_members"].as_array().is_some_and(Vec::is_empty))
+    };
+    Wait::every_ms(200, LIMIT).until("all members to announce their version", is_announced).await?;
+    group.command(1, &["upgrade", "finalize"]).await?;
+    Ok(())
+}
+
+/// Fails unless the file matches the project.
+async fn check_applied(group: &Group, file: &Path) -> Result<()> {
+    let file = file.display().to_string();
+    let plan = group.tenant_command(&["apply", "--file", &file, "--plan", "--prune"]).await?;
+    // The mock engine starts empty, so the recorded container is lost, and would be started again.
+    let is_difference = |line: &str| line.starts_with(['+', '-']) && !line.contains(" state: ");
+    ensure!(!plan.lines().any(is_difference), "{file} plans changes:\n{plan}");
+    Ok(())
 }
 
 /// Starts each member alone. Without a quorum it replays its log as far as it knows it to be committed, and

@@ -1,45 +1,81 @@
 //! Clusters of the driver `openstack` in the middle of a creation, a resize and a change of flavor. Their new
 //! servers exist, with the user data of the recorded program, and have not booted.
+//!
+//! From e9df1ce on, a zoned cluster and one that was adopted from Cluster API are in a resize too.
 
-use std::{path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use reqwest::Method;
-use serde_json::json;
-use testkit::backend::BootingCloud;
+use serde_json::{Value, json};
+use testkit::{
+    Wait,
+    backend::{BootingCloud, magnum::MagnumCluster},
+};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    group::{Group, LIMIT, json},
+    group::{Group, LIMIT, PROJECT, json},
     populate::post,
 };
 
 /// The cloud's file among the data directories.
 pub(crate) const CLOUD: &str = "cloud.json";
 const PAUSE: Duration = Duration::from_millis(200);
+
+const PLAIN: [&str; 3] = ["booting", "growing", "changing"];
 /// Three masters, three workers, the resize's new worker and the change's successor.
-const SERVERS: usize = 8;
+const PLAIN_SERVERS: usize = 8;
+
+const ZONED: &str = "zoned";
+const ADOPTED: &str = MagnumCluster::UUID;
+/// Three and one, in the zoned and the adopted cluster.
+const FURTHER_MASTERS: usize = 4;
+/// Three and two, with those of the resizes.
+const FURTHER_WORKERS: usize = 5;
 
 pub(crate) async fn begin(group: &Group, cloud: &mut BootingCloud) -> Result<()> {
     let create = async |name| {
         post(group, "/v1/clusters", json!({"name": name, "cluster_template_id": "openstack"})).await
     };
-    post(group, "/v1/clustertemplates", BootingCloud::template()).await?;
+    let template = post(group, "/v1/clustertemplates", BootingCloud::template()).await?;
     for name in ["growing", "changing"] {
         create(name).await?;
         complete(group, cloud, name).await?;
     }
+    post(group, "/v1/clusters", BootingCloud::zoned_cluster(ZONED, 2)).await?;
+    complete(group, cloud, ZONED).await?;
+    adopt(group, cloud, uuid(&template)?).await?;
+
     create("booting").await?;
-    post(group, "/v1/clusters/growing/actions/resize", json!({"node_count": 2})).await?;
+    for (name, workers) in [("growing", 2), (ZONED, 3), (ADOPTED, 2)] {
+        post(group, &format!("/v1/clusters/{name}/actions/resize"), json!({"node_count": workers})).await?;
+    }
     change(group, "changing", "replace", "/flavor_id", "m1.large").await?;
-    for name in ["booting", "growing", "changing"] {
+    for name in PLAIN.into_iter().chain([ZONED, ADOPTED]) {
         group
             .wait_for(1, &format!("/v1/clusters/{name}"), |body| {
                 body["status_reason"].to_string().contains("nodes to boot")
             })
             .await?;
     }
-    ensure!(cloud.servers().len() == SERVERS, "the cloud has the servers {:?}", cloud.servers());
+    let servers = cloud.servers();
+    ensure!(
+        servers.len() == PLAIN_SERVERS + FURTHER_MASTERS + FURTHER_WORKERS,
+        "the cloud has the servers {servers:?}"
+    );
+    Ok(())
+}
+
+/// Sends the members' share of `jeroboam adopt manage` and `commit`.
+async fn adopt(group: &Group, cloud: &mut BootingCloud, template: &str) -> Result<()> {
+    post(group, "/v1/jeroboam/import/cluster", cloud.run_magnum(PROJECT, template)?).await?;
+    let path = format!("/v1/jeroboam/adoptions/{ADOPTED}");
+    for stage in ["managed", "committing", "committed"] {
+        // The request gets 503 until the cluster has an owner.
+        let advance = async || Ok(post(group, &path, json!({"stage": stage})).await);
+        Wait::every_ms(200, LIMIT).last(advance, Result::is_ok).await??;
+    }
     Ok(())
 }
 
@@ -54,25 +90,77 @@ pub(crate) async fn load(group: &mut Group) -> Result<Option<BootingCloud>> {
     Ok(Some(cloud))
 }
 
-/// Completes the operations, and a further change that concerns no node. Only the worker with the former
-/// flavor may go.
+/// Whether the data has the zoned and the adopted cluster.
+pub(crate) fn has_further_clusters(cloud: &BootingCloud) -> bool {
+    cloud.servers().values().any(|name| name.starts_with(MagnumCluster::RELEASE))
+}
+
+/// Completes the operations, and further changes that concern no node. Only the worker with the former flavor
+/// may go.
 pub(crate) async fn finish(group: &Group, cloud: &mut BootingCloud) -> Result<()> {
     let mut expected = cloud.servers();
-    for name in ["booting", "growing", "changing"] {
+    let mut count = PLAIN_SERVERS - 1;
+    let mut resized = vec!["growing"];
+    if has_further_clusters(cloud) {
+        count += FURTHER_MASTERS + FURTHER_WORKERS;
+        resized.extend([ZONED, ADOPTED]);
+    }
+    for name in ["booting", "changing"].iter().chain(&resized) {
         complete(group, cloud, name).await?;
     }
-    change(group, "growing", "add", "/labels/node_drain_timeout", "90").await?;
-    complete(group, cloud, "growing").await?;
+    for name in &resized {
+        change(group, name, "add", "/labels/node_drain_timeout", "90").await?;
+    }
+    for name in &resized {
+        complete(group, cloud, name).await?;
+    }
     let changed = group.get(1, "/v1/clusters/changing").await?;
-    let replaced =
-        format!("jeroboam-{}-minion-0", changed["uuid"].as_str().context("the cluster has no uuid")?);
+    let replaced = format!("jeroboam-{}-minion-0", uuid(&changed)?);
     expected.retain(|_, name| *name != replaced);
     ensure!(
-        expected.len() == SERVERS - 1 && cloud.servers() == expected,
+        expected.len() == count && cloud.servers() == expected,
         "the servers are {:?} instead of {expected:?}",
         cloud.servers()
     );
     Ok(())
+}
+
+/// Changes the flavor of the zoned and the adopted cluster's workers. Exactly those must be replaced, and the
+/// clusters must keep their zones and their adoption.
+pub(crate) async fn replace_workers(group: &Group, cloud: &mut BootingCloud) -> Result<()> {
+    let zoned = group.get(1, &format!("/v1/clusters/{ZONED}")).await?;
+    let zoned = uuid(&zoned)?;
+    cloud.check_spread(zoned)?;
+    let prefixes = [
+        format!("jeroboam-{zoned}-minion-"),
+        format!("jeroboam-{ADOPTED}-minion-"),
+        format!("{}-default-worker-", MagnumCluster::RELEASE),
+    ];
+    let is_worker = |(_, name): &(String, String)| prefixes.iter().any(|prefix| name.starts_with(prefix));
+    let (old_workers, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
+        cloud.servers().into_iter().partition(is_worker);
+
+    for name in [ZONED, ADOPTED] {
+        change(group, name, "replace", "/flavor_id", "m1.large").await?;
+    }
+    for name in [ZONED, ADOPTED] {
+        complete(group, cloud, name).await?;
+    }
+
+    let (workers, kept): (BTreeMap<_, _>, BTreeMap<_, _>) = cloud.servers().into_iter().partition(is_worker);
+    ensure!(kept == others, "a change of the workers has turned the servers {others:?} into {kept:?}");
+    ensure!(
+        workers.len() == FURTHER_WORKERS && workers.keys().all(|id| !old_workers.contains_key(id)),
+        "a change of flavor has turned the workers {old_workers:?} into {workers:?}"
+    );
+    cloud.check_spread(zoned)?;
+    let adoption = group.get(1, &format!("/v1/jeroboam/adoptions/{ADOPTED}")).await?;
+    ensure!(adoption["stage"] == "committed", "the adoption has become {adoption}");
+    Ok(())
+}
+
+fn uuid(object: &Value) -> Result<&str> {
+    object["uuid"].as_str().with_context(|| format!("{object} has no uuid"))
 }
 
 async fn change(group: &Group, cluster: &str, op: &str, path: &str, value: &str) -> Result<()> {

@@ -24,55 +24,42 @@ pub(crate) fn policy_vectors(check: bool) -> Result<()> {
     Ok(())
 }
 
-/// Records the fixture of a commit's cluster version. If that has one, the commit is a later release, and
-/// gets one under its own name.
+/// Records the fixture of a release, and the golden log of its cluster version if that has none. The recorder
+/// refuses a commit that is not in its list of releases.
 pub(crate) fn compatibility(commit: &str) -> Result<()> {
     let version = cmd!("git show {commit}:model/src/version.rs").read()?;
     let version = version
         .lines()
         .find_map(|line| line.strip_prefix("pub const VERSION: u32 = ")?.strip_suffix(';'))
         .context("no cluster version")?;
-    let mut name = version;
-    let mut fixture = checkout(&format!("tests/compat/fixtures/v{version}"));
-    if files::exists(&fixture) && commit != "HEAD" {
-        name = commit;
-        fixture = checkout(&format!("tests/compat/fixtures/{commit}"));
-    }
-    ensure!(!files::exists(&fixture), "{fixture} exists, and a recorded version never changes");
-    let (binary, source, tests) = if commit == "HEAD" {
-        ensure!(
-            cmd!("git diff --quiet HEAD").succeeds(),
-            "there are uncommitted changes; a fixture must belong to a commit"
-        );
-        (cargo::program("jeroboam"), checkout(""), cargo::dev(&["test", "--workspace"])?)
-    } else {
-        (
-            cargo::previous(commit)?,
-            cache(&format!("releases/{commit}/source")),
-            cargo::in_previous(commit)?.args(["test", "--package", "model"]),
-        )
-    };
-    cargo::build(&["jeroboam", "record-compat"])?;
+    let fixture = checkout(&format!("tests/compat/fixtures/{commit}"));
+    ensure!(!files::exists(&fixture), "{fixture} exists, and a recorded release never changes");
+    let binary = cargo::previous(commit)?;
+    let source = cache(&format!("releases/{commit}/source"));
+    cargo::build(&["record-compat"])?;
     let unfinished = Cleanup::new(|| cmd!("rm -rf {fixture}").privileged().run());
     // RocksDB writes the host name into its files.
     let recorder = cargo::program("record-compat");
     cmd!(
-        "unshare --uts sh -c 'hostname fixture && exec \"$@\"' - {recorder} {binary} {source}/Makefile {name}"
+        "unshare --uts sh -c 'hostname fixture && exec \"$@\"' - {recorder} {binary}
+         {source}/Makefile {commit}"
     )
     .privileged()
     .run()?;
     cmd!("chown -R --reference=Cargo.toml {fixture}").privileged().run()?;
-    // A later release applies entries as its cluster version does.
-    if name == version {
-        let model = cargo::test_binary(tests.args(["--test", "*it"]), "model")?;
+    // All releases with one cluster version apply entries alike.
+    let golden_log = checkout(&format!("tests/compat/fixtures/v{version}/golden.log"));
+    if !files::exists(&format!("{golden_log}.gz")) {
+        let tests = cargo::in_previous(commit)?.args(["test", "--package", "model", "--test", "*it"]);
+        let model = cargo::test_binary(tests, "model")?;
         let (_directory, histories) = files::temporary()?;
         cmd!("{model} --quiet --skip golden::")
             .env("JEROBOAM_GOLDEN", &histories)
             .directory(&source)
             .run()?;
         let logs = files::list(&histories).into_iter().map(std::fs::read).collect::<Result<Vec<_>, _>>()?;
-        files::write(&format!("{fixture}/golden.log"), logs.concat())?;
-        cmd!("gzip -9n {fixture}/golden.log").run()?;
+        files::write(&golden_log, logs.concat())?;
+        cmd!("gzip -9n {golden_log}").run()?;
     }
     unfinished.cancel();
     cmd!("du -ah {fixture}").run()
