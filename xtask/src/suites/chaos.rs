@@ -103,7 +103,7 @@ fn campaign(arguments: &[&str]) -> Result<()> {
 /// Returns the option that names a release with a lower cluster version, so that `upgrade finalize` has
 /// something to do.
 pub(super) fn previous_for_procedures() -> Result<String> {
-    Ok(format!("--previous={}", cargo::previous("bbea2ef")?))
+    Ok(format!("--previous={}", cargo::previous("e9df1ce")?))
 }
 
 fn all(checkpoint: &Checkpoint) -> Result<()> {

@@ -114,7 +114,7 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     })?;
     steps.run("metrics, alerts and traces", integrations::monitoring)?;
     installations(steps)?;
-    for commit in ["a3c8d5e", "bbea2ef", "728cfd8"] {
+    for commit in ["a3c8d5e", "bbea2ef", "728cfd8", "e9df1ce"] {
         let upgrade = || chaos(&release()?, variables, &["upgrade", "--previous", &cargo::previous(commit)?]);
         steps.run(&format!("upgrade from {commit}, rollback, upgrade"), upgrade)?;
     }

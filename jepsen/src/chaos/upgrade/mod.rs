@@ -87,6 +87,9 @@ impl Run {
         let current = self.current.clone();
         let token = self.harness.cluster.invite().await?;
         let held = self.step("previous release", async |_| Ok(())).await?;
+        if let Some(clusters) = &mut self.clusters {
+            clusters.prepare(&mut self.harness, held, &mut self.summary).await?;
+        }
         self.hand_over_clusters(true).await?;
 
         for name in ["n1", "n2", "n3"] {
