@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use drivers_cloud::resources;
 use drivers_core::{DesiredCluster, Error, limit};
-use infrastructure::Role;
+use infrastructure::{Listener, Role};
 use labels::SSH_ALLOWED_CIDRS;
 use openstack_client::Collection;
 use serde::{Deserialize, Serialize};
@@ -111,15 +111,11 @@ impl Step<'_> {
             return Ok(true);
         }
         let Some((balancer, subnet)) = id(Role::Balancer).zip(id(Role::Subnet)) else { return Ok(false) };
-        let mut listeners =
-            Collection::LISTENERS.list(&self.session, &[("load_balancer_id", balancer)]).await?.into_iter();
-        let own = listeners.find(|listener| {
-            listener["loadbalancers"][0]["id"] == balancer && listener["protocol_port"] == config.api_port
-        });
-        let Some(listener) = own else { return Ok(false) };
+        let Some(listener) = Listener::find(&self.session, balancer, config.api_port).await? else {
+            return Ok(false);
+        };
         let present =
-            listener["allowed_cidrs"].as_array().into_iter().flatten().filter_map(|range| range.as_str());
-        let present = BTreeSet::from_iter(present.map(normalized));
+            BTreeSet::from_iter(listener.allowed_cidrs.iter().flatten().map(|range| normalized(range)));
         // An empty list admits everyone.
         let mut wanted = present.clone();
         let members = normalized(&self.settings.cloud.api_cidr);
@@ -132,15 +128,11 @@ impl Step<'_> {
             wanted.extend((!wanted.is_empty()).then(|| nodes.to_owned()));
         }
         wanted.extend((!wanted.is_empty()).then_some(members));
-        if wanted == present && (config.range_change.is_none() || listener["provisioning_status"] != "ERROR")
-        {
-            return Ok(listener["provisioning_status"] == "ACTIVE");
+        if wanted == present && (config.range_change.is_none() || listener.provisioning_status != "ERROR") {
+            return Ok(listener.provisioning_status == "ACTIVE");
         }
         let body = json!({"listener": {"allowed_cidrs": wanted}});
-        Collection::LISTENERS
-            .put(&self.session, listener["id"].as_str().unwrap_or_default(), "", &body)
-            .await
-            .map(|()| false)
+        Collection::LISTENERS.put(&self.session, &listener.id, "", &body).await.map(|()| false)
     }
 
     /// Returns whether the operation has to wait for the listener, and records why.

@@ -6,10 +6,9 @@ use std::collections::BTreeSet;
 use certificates::CertificateAuthority;
 use drivers_core::{DesiredCluster, Error, provision::Condition};
 use futures::future::join_all;
-use infrastructure::{Inspection, Kind, Role};
+use infrastructure::{Inspection, Kind, Listener, Role};
 use model::cluster::adoption::Need;
 use openstack_client::Collection;
-use serde_json::Value;
 
 use super::{
     adopted,
@@ -200,23 +199,20 @@ impl Step<'_> {
 
     /// Names a part of the load balancer that a user has disabled.
     async fn disabled_part(&self) -> Option<String> {
-        let balancer = Collection::BALANCERS
-            .show(&self.session, self.state.ledger.live(&Role::Balancer)?.id.as_ref()?, "")
-            .await
-            .ok()??;
-        let describe = |word: &str, part: &Value| {
-            part["id"]
-                .as_str()
-                .filter(|_| part["admin_state_up"] == false)
-                .map(|id| format!("the {word} {id} is disabled; enable it"))
-        };
-        let mut found = describe("load balancer", &balancer);
-        for (collection, word) in [(Collection::LISTENERS, "listener"), (Collection::POOLS, "pool")] {
-            if let (None, Some(id)) = (&found, balancer[format!("{word}s")][0]["id"].as_str()) {
-                found = describe(word, &collection.show(&self.session, id, "").await.ok()??);
-            }
+        let disabled = |word: &str, id: &str| Some(format!("the {word} {id} is disabled; enable it"));
+        let id = self.state.ledger.live(&Role::Balancer)?.id.as_ref()?;
+        let balancer = Collection::BALANCERS.show(&self.session, id, "").await.ok()??;
+        if balancer["admin_state_up"] == false {
+            return disabled("load balancer", id);
         }
-        found
+        let listener =
+            Listener::find(&self.session, id, self.state.config.as_ref()?.api_port).await.ok()??;
+        if listener.admin_state_up == Some(false) {
+            return disabled("listener", &listener.id);
+        }
+        let id = listener.default_pool_id?;
+        let pool = Collection::POOLS.show(&self.session, &id, "").await.ok()??;
+        if pool["admin_state_up"] == false { disabled("pool", &id) } else { None }
     }
 
     /// Compares etcd's members with the masters. kubeadm renews all of a master's certificates together, so

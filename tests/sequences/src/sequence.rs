@@ -123,6 +123,7 @@ pub(crate) enum Action {
     DeleteBalancer,
     DeleteRules,
     AddRoute,
+    /// A user adds a member to the API's pool, or a second pool to its load balancer.
     AddPoolMember,
 }
 

@@ -48,7 +48,7 @@ pub mod spec;
 
 pub use adoption::{Adoption, FoundServer, Strays, Survey};
 pub use cache::Cache;
-pub use client::{Marked, marked};
+pub use client::{Listener, Marked, marked};
 pub use inspection::Inspection;
 pub use ledger::{Change, Entry, Failure, InvalidChange, Ledger, State};
 pub use reconciler::{Owner, Reconciler};

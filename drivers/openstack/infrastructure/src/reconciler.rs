@@ -145,14 +145,16 @@ impl<'a> Reconciler<'a> {
     ) -> Result<(Observation, Plan), InvalidChange> {
         let is_unchecked = |role: &Role| ledger.live(role).is_none() && !known.has_admitted(role);
         let with_quota = spec.is_some_and(|spec| spec.roles().difference(&spec.paused).any(is_unchecked));
-        let mut first = self.client.observe(ledger, known.listings().clone(), with_quota).await;
+        let mut first = self.client.observe(spec, ledger, known.listings().clone(), with_quota).await;
         let planned = plan(self.client.cluster, spec, ledger, &first, now_ms)?;
         if !planned.report.is_settled() || known.listings().is_empty() {
             return Ok((first, planned));
         }
         first.listings.retain(|kind, _| !known.listings().contains_key(kind));
-        let second =
-            Observation { quotas: first.quotas, ..self.client.observe(ledger, first.listings, false).await };
+        let second = Observation {
+            quotas: first.quotas,
+            ..self.client.observe(spec, ledger, first.listings, false).await
+        };
         let planned = plan(self.client.cluster, spec, ledger, &second, now_ms)?;
         Ok((second, planned))
     }
@@ -160,7 +162,7 @@ impl<'a> Reconciler<'a> {
     /// Repairs rules, pool members, the router's interface and the targets of floating IPs, and nothing that
     /// has an entry.
     pub async fn repair(&self, owner: &impl Owner, spec: &Spec, ledger: &Ledger, now_ms: u64) -> Inspection {
-        let observation = self.client.observe(ledger, BTreeMap::new(), false).await;
+        let observation = self.client.observe(Some(spec), ledger, BTreeMap::new(), false).await;
         let (actions, problems) = plan_repairs(spec, ledger, &observation, now_ms);
         let mut results: Vec<_> = problems.into_iter().map(Err).collect();
         for (serial, action) in actions {
@@ -178,7 +180,7 @@ impl<'a> Reconciler<'a> {
     /// Describes each difference between the cloud and `spec` that a pass would act on or report. It changes
     /// nothing.
     pub async fn differences(&self, spec: &Spec, ledger: &Ledger, now_ms: u64) -> Vec<String> {
-        let observation = self.client.observe(ledger, BTreeMap::new(), false).await;
+        let observation = self.client.observe(Some(spec), ledger, BTreeMap::new(), false).await;
         match plan(self.client.cluster, Some(spec), ledger, &observation, now_ms) {
             Ok(Plan { report, .. }) if !report.problems.is_empty() => {
                 report.problems.iter().map(ToString::to_string).collect()
@@ -197,7 +199,8 @@ impl<'a> Reconciler<'a> {
     /// # Errors
     /// Fails with the reason why they must stay.
     pub async fn review(&self, retirement: Retirement<'_>, ledger: &Ledger) -> Result<Clearance, Objection> {
-        gate::review(retirement, ledger, &self.client.observe(ledger, BTreeMap::new(), true).await)
+        let observation = self.client.observe(Some(retirement.after), ledger, BTreeMap::new(), true).await;
+        gate::review(retirement, ledger, &observation)
     }
 
     /// Searches for resources that the ledger lacks, and whose marks have a serial from `first_serial` on.
@@ -215,7 +218,7 @@ impl<'a> Reconciler<'a> {
     pub async fn survey(&self, ledger: &Ledger, first_serial: u64) -> Result<Survey, Error> {
         let (strays, observation) = tokio::join!(
             self.strays(ledger, first_serial),
-            self.client.observe(ledger, BTreeMap::new(), false)
+            self.client.observe(None, ledger, BTreeMap::new(), false)
         );
         let strays = strays?;
         strays

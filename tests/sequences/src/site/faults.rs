@@ -82,6 +82,7 @@ impl Site {
                 self.cloud.resources.all("routers").first_mut()?["routes"] =
                     json!([{"destination": "198.51.100.0/24", "nexthop": "10.0.0.9"}]);
             }
+            Action::AddPoolMember if choice >= 3 => self.cloud.add_user_pool()?,
             Action::AddPoolMember if !self.pool_has_user_member() => {
                 let members =
                     self.cloud.resources.all("loadbalancers").first_mut()?["members"].as_array_mut()?;

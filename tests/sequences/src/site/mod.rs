@@ -173,6 +173,9 @@ impl Site {
         let result = effect(self);
         self.follow_servers();
         self.check_guarded(&guarded, call);
+        if self.balancer().is_some_and(|balancer| !items(&balancer["members_of_user"]).is_empty()) {
+            self.violate(format!("invariant 2, the user's pool was changed: {call}"));
+        }
         let after = state(self);
         let [api, quorum, data, member] = [0, 1, 2, 3].map(|part| before[part] && !after[part]);
         self.log(format_args!("  {call}"));

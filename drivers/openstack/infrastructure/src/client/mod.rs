@@ -3,6 +3,7 @@
 mod act;
 mod body;
 mod claims;
+mod listener;
 mod observe;
 mod parse;
 mod strays;
@@ -10,6 +11,7 @@ mod strays;
 use futures::future::join_all;
 use openstack_client::{Error, Session};
 
+pub use self::listener::Listener;
 use crate::role::Kind;
 
 /// The key of the cluster's ID in metadata, as with the other drivers.

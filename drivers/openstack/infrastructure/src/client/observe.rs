@@ -9,11 +9,12 @@ use futures::{StreamExt, future::join_all, stream};
 use openstack_client::{Collection, Error, Target};
 use serde_json::{Value, json};
 
-use super::{CLUSTER_KEY, CONCURRENT, Client, parse};
+use super::{CLUSTER_KEY, CONCURRENT, Client, Listener, parse};
 use crate::{
     ledger::{Entry, Ledger},
     observation::{Health, Listing, Observation, Parts, Quota, Quotas},
     role::Kind,
+    spec::Spec,
 };
 
 /// The values of one Neutron filter in a request, so that its URL stays under the 8 KiB that proxies accept.
@@ -22,8 +23,11 @@ const MARKS_PER_REQUEST: usize = 20;
 
 impl Client<'_> {
     /// Reads the kinds that are not `known`. One kind's failure leaves the others' results.
+    ///
+    /// Only `spec` tells which pool of the load balancer is the API's, so none is read without it.
     pub(crate) async fn observe(
         &self,
+        spec: Option<&Spec>,
         ledger: &Ledger,
         known: BTreeMap<Kind, Listing>,
         with_quota: bool,
@@ -31,7 +35,8 @@ impl Client<'_> {
         let mut by_kind: BTreeMap<Kind, Vec<&Entry>> = BTreeMap::new();
         ledger.entries().for_each(|entry| by_kind.entry(entry.role.kind()).or_default().push(entry));
         by_kind.retain(|kind, _| !known.contains_key(kind));
-        let listings = join_all(by_kind.iter().map(|(kind, entries)| self.listing(*kind, entries)));
+        let api_port = spec.and_then(|spec| spec.balancer.as_ref()).map(|balancer| balancer.port);
+        let listings = join_all(by_kind.iter().map(|(kind, entries)| self.listing(*kind, entries, api_port)));
         let (listings, quotas) = tokio::join!(listings, async {
             if with_quota { self.quotas().await } else { Quotas::default() }
         });
@@ -48,7 +53,7 @@ impl Client<'_> {
     }
 
     /// Fails if the search does, but not for a single resource.
-    async fn listing(&self, kind: Kind, entries: &[&Entry]) -> Result<Listing, Error> {
+    async fn listing(&self, kind: Kind, entries: &[&Entry], api_port: Option<u16>) -> Result<Listing, Error> {
         let mut found = self.search(kind, entries).await?;
         let listed: BTreeSet<_> = found.iter().filter_map(|json| parse::text(&json["id"])).collect();
         let missed: Vec<_> =
@@ -73,7 +78,7 @@ impl Client<'_> {
         }
         for json in found {
             let Some(mut resource) = parse::resource(kind, &json, &self.tag()) else { continue };
-            match (kind, parse::text(&json["pools"][0]["id"])) {
+            match (kind, api_port) {
                 (Kind::Router, _) => {
                     let interfaces = self.interfaces(&resource.id).await?;
                     resource.parts = Parts::Subnets(
@@ -81,8 +86,11 @@ impl Client<'_> {
                     );
                     resource.blocks_egress = parse::router_blocks_egress(&json, &interfaces);
                 }
-                (Kind::Balancer, Some(pool)) if resource.health == Health::Ready => {
-                    resource.parts = self.members(pool).await?
+                (Kind::Balancer, Some(port)) if resource.health == Health::Ready => {
+                    let listener = Listener::find(self.session, &resource.id, port).await?;
+                    if let Some(pool) = listener.and_then(|listener| listener.default_pool_id) {
+                        resource.parts = self.members(pool).await?;
+                    }
                 }
                 _ => {}
             }

@@ -209,14 +209,15 @@ impl Cloud {
         if path == ["lbaas", "flavors"] {
             return Some(looked(json!({"flavors": self.resources.list("balancer_flavors")})));
         }
-        let balancer = self
-            .resources
-            .find_mut("loadbalancers", path.get(2)?)
-            .filter(|balancer| balancer["pools"].is_array())?;
-        let id = path[2];
+        let (id, field) = match path.get(2)?.strip_suffix(super::listeners::OF_USER) {
+            Some(id) => (id, "members_of_user"),
+            None => (path[2], "members"),
+        };
+        let balancer =
+            self.resources.find_mut("loadbalancers", id).filter(|balancer| balancer["pools"].is_array())?;
         let status = text(balancer, "provisioning_status");
         Some(match (request.method(), path[1]) {
-            ("GET", "pools") => looked(json!({"members": balancer["members"]})),
+            ("GET", "pools") => looked(json!({"members": balancer[field]})),
             ("PUT", "pools") if status == "ACTIVE" => {
                 let mut members = request.body["members"].clone();
                 for member in
@@ -225,11 +226,11 @@ impl Cloud {
                     let works = |old: &Value| {
                         old["address"] == member["address"] && old["provisioning_status"] != "ERROR"
                     };
-                    if !balancer["members"].as_array()?.iter().any(works) {
+                    if !balancer[field].as_array()?.iter().any(works) {
                         member["provisioning_status"] = "ERROR".into();
                     }
                 }
-                balancer["members"] = members;
+                balancer[field] = members;
                 self.transition("loadbalancers", id, ["PENDING_UPDATE", "ACTIVE"])
             }
             ("DELETE", _) if request.parameter("cascade").is_none() => {
