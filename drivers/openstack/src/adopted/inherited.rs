@@ -45,7 +45,7 @@ impl Inherited {
     /// Adds the old settings to our `ClusterConfiguration`. Ours win, because they follow the cluster's
     /// labels.
     pub(crate) fn extend_cluster(&self, cluster: &mut Value, has_own_registry: bool) {
-        let old = &self.kubeadm.cluster;
+        let old = &with_default_authorizers(self.kubeadm.cluster.clone());
         let registry = (!has_own_registry).then_some(&["imageRepository"][..]);
         for path in [&["clusterName"][..], &["networking", "dnsDomain"]].into_iter().chain(registry) {
             if let Some(text) = read(old, path).as_str() {
@@ -75,6 +75,19 @@ impl Inherited {
             .cloned()
             .collect()
     }
+}
+
+/// Repairs a configuration that 0.3.0 has stored. Magnum's drivers add the Keystone webhook as a second
+/// `--authorization-mode` after kubeadm's, and that release kept only the last flag. An API server without
+/// the first rejects every node and controller, so no cluster that ran can have meant that.
+fn with_default_authorizers(mut cluster: Value) -> Value {
+    let flags = cluster.pointer_mut("/apiServer/extraArgs").and_then(Value::as_array_mut);
+    for flag in flags.into_iter().flatten() {
+        if flag["name"] == "authorization-mode" && flag["value"] == "Webhook" {
+            flag["value"] = "Node,RBAC,Webhook".into();
+        }
+    }
+    cluster
 }
 
 fn read<'a>(document: &'a Value, path: &[&str]) -> &'a Value {
@@ -108,4 +121,30 @@ pub(crate) fn take_files(keys: &mut BTreeMap<String, String>, is_master: bool) -
     };
     let certificates: String = places.into_iter().filter_map(line).collect();
     if is_master { masters + &certificates } else { workers }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_stored_webhook_mode_regains_node_and_rbac_and_other_modes_stay() {
+        for (stored, rendered) in [
+            ("Webhook", "Node,RBAC,Webhook"),
+            ("Node,RBAC,Webhook", "Node,RBAC,Webhook"),
+            ("Node,Webhook,RBAC", "Node,Webhook,RBAC"),
+        ] {
+            let mut inherited = Inherited::default();
+            inherited.kubeadm.cluster =
+                json!({"apiServer": {"extraArgs": [{"name": "authorization-mode", "value": stored}]}});
+            let mut cluster = json!({});
+            inherited.extend_cluster(&mut cluster, false);
+            assert_eq!(
+                cluster["apiServer"]["extraArgs"],
+                json!([{"name": "authorization-mode", "value": rendered}])
+            );
+        }
+    }
 }
