@@ -9,7 +9,7 @@ use model::{
     View,
     cluster_secrets::{
         self, ClusterSecrets, Encrypted, Purpose, Secrets, Trustor,
-        envelope::{self, Confidential, Holder},
+        envelope::{self, Confidential, HasSpec},
         trust::{PASSWORD, TOKEN},
     },
     id::ClusterId,
@@ -78,12 +78,12 @@ pub(crate) fn encrypt_spec(
 ///
 /// # Errors
 /// 503 if this member lacks the key, 500 if the ciphertext is corrupt.
-pub(crate) fn decrypted<H: Holder>(
+pub(crate) fn decrypted<R: HasSpec>(
     call: &Call<'_>,
     view: &(impl View + ?Sized),
-    holder: H,
-) -> Result<H, Error> {
-    Ok(spec::decrypt(view, call.app.settings.keyring.as_ref(), holder)?)
+    record: R,
+) -> Result<R, Error> {
+    Ok(spec::decrypt(view, call.app.settings.keyring.as_ref(), record)?)
 }
 
 /// Encrypts a secret, bound to the name of its field.

@@ -50,7 +50,7 @@ pub use control::{Control, Operator};
 pub use lookup::{Lookups, Service as LookupService, Settings as LookupSettings};
 pub use metrics::exposition;
 pub use resource::cluster::{NODES_MAX, driver::named as named_driver};
-pub use resource::operation::{blocked, blocked as held};
+pub use resource::operation::blocked;
 pub use rest::guard::{Activity, Framing, Peer, Rate, cors::is_origin, grouped};
 pub use router::{router, routes, service};
 pub use settings::{DefaultQuotas, Development, Drivers, Limits, Settings};

@@ -152,12 +152,14 @@ pub trait Capabilities: Debug + Sync {
         false
     }
 
-    /// Checks a change, and returns the nodes that it has to replace or to remove, in order.
+    /// Checks a change, and returns the nodes that it has to replace or to remove, in order. `down` names
+    /// the masters that were last seen not ready.
     fn outdated(
         &self,
         _before: Records<'_>,
         _after: Records<'_>,
         _rows: &[LedgerRow],
+        _down: &[String],
     ) -> Result<Vec<Machine>, String> {
         Err(format!("driver {} cannot change a running cluster", self.name()))
     }
@@ -172,6 +174,11 @@ pub trait Capabilities: Debug + Sync {
         _rows: &[LedgerRow],
     ) -> Result<Option<Vec<ServerChange>>, String> {
         Ok(None)
+    }
+
+    /// Checks that a restore can put the masters into this availability zone.
+    fn check_restore_zone(&self, _records: Records<'_>, _zone: &str) -> Result<(), String> {
+        Err(format!("driver {} cannot choose the zone of a restore", self.name()))
     }
 
     /// Checks the replacement of one master while the others keep their quorum.

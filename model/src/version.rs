@@ -31,6 +31,9 @@ use crate::{
 /// The newest cluster version this build knows. All changes between two releases share one.
 pub const VERSION: u32 = 23;
 
+/// The cluster version from which a restore can name a zone.
+pub const RESTORE_ZONES: u32 = 23;
+
 /// The cluster version from which clusters of Magnum are adopted.
 pub const ADOPTION: u32 = 22;
 
@@ -112,7 +115,7 @@ pub enum Gate {
     /// A paused container can be updated.
     PausedUpdates,
     /// A container keeps its former host ports until its update has succeeded.
-    HeldPorts,
+    ReservedPorts,
     /// The event of an observation has a container's reason, or names the node that is not ready.
     ObservedReasons,
     /// An open execute does not count as a pending change of its container.
@@ -140,7 +143,9 @@ impl Gate {
             Self::ContainerDetails | Self::RefusedWorkloadsAreDeleted => SERVING,
             Self::TimeoutsKeepTheirCause | Self::TenantIsolation => 16,
             Self::Bundles | Self::KeyQueues => crate::bundle::SINCE,
-            Self::PausedUpdates | Self::HeldPorts | Self::ObservedReasons | Self::ConcurrentExecutes => 21,
+            Self::PausedUpdates | Self::ReservedPorts | Self::ObservedReasons | Self::ConcurrentExecutes => {
+                21
+            }
             Self::SeveralDeadMasters => 23,
         };
         cluster_version >= since
@@ -182,6 +187,7 @@ pub fn needed(command: &Command) -> u32 {
         Command::ClusterChange(command) if command.target.spec.label_version > 0 => {
             command.target.spec.label_version
         }
+        Command::ClusterRestore(command) if command.zone.is_some() => RESTORE_ZONES,
         Command::ClusterChange(_)
         | Command::ClusterRestore(_)
         | Command::ClusterAccess(_)

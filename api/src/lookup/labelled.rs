@@ -78,3 +78,11 @@ async fn resolve_added(
     }
     Ok(networks)
 }
+
+/// Checks an availability zone that a request names by itself.
+pub(crate) async fn zone(call: &Call<'_>, name: &str) -> Result<(), Error> {
+    if let Some(lookups) = &call.app.settings.lookups {
+        Box::pin(lookups.resolve(call.requester(), &[Reference::Zone(name)])).await?;
+    }
+    Ok(())
+}

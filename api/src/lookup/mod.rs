@@ -46,7 +46,7 @@ use self::{
     reference::{Reference, Resolved},
 };
 pub(crate) use self::{
-    labelled::{in_labels, in_new_cluster},
+    labelled::{in_labels, in_new_cluster, zone},
     suitability::Candidate,
 };
 use crate::error::Error;

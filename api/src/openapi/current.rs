@@ -72,7 +72,8 @@ pub(super) const LINES: &[Line] = &[
     fields(
         "POST /v1/clusters/{cluster}/actions/restore",
         actions::declare_restore,
-        "Replaces the masters with ones that start from a snapshot.",
+        "Replaces the masters with ones that start from a snapshot, in `availability_zone` if \
+         that is given.",
     ),
     plain(
         "POST /v1/clusters/{cluster}/actions/resync",

@@ -40,6 +40,9 @@ pub(crate) enum Snapshot {
         cluster: String,
         /// The snapshot's UUID
         snapshot: String,
+        /// Build the new masters in this availability zone, as when theirs is down
+        #[arg(long, value_name = "ZONE")]
+        availability_zone: Option<String>,
         #[command(flatten)]
         change: Change,
     },
@@ -97,10 +100,15 @@ impl Snapshot {
                 client.list(&Request::get(&["clusters", cluster, SNAPSHOTS])?, SNAPSHOTS, &columns)
             }
             Self::Create { cluster, wait } => create(client, &client.cluster(cluster)?, wait),
-            Self::Restore { cluster, snapshot, change } => {
+            Self::Restore { cluster, snapshot, availability_zone, change } => {
                 let cluster = client.cluster(cluster)?;
                 let request = Request::new(Method::POST, &["clusters", &cluster.uuid, "actions", "restore"])?;
-                change.submit(client, &cluster, request.json(json!({"snapshot": snapshot})))
+                let mut body = json!({"snapshot": snapshot});
+                // An older member refuses a field that it does not know, even if it is null.
+                if let Some(zone) = availability_zone {
+                    body["availability_zone"] = zone.as_str().into();
+                }
+                change.submit(client, &cluster, request.json(body))
             }
             Self::Delete { cluster, snapshot } => {
                 client

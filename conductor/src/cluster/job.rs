@@ -31,6 +31,8 @@ pub(crate) struct Job {
     pub(super) changes_master_count: bool,
     /// The source of a restore.
     pub(super) snapshot: Option<Snapshot>,
+    /// The zone that a restore names.
+    pub(super) restore_zone: Option<String>,
     /// The generation of a rotation's credentials.
     pub(super) credentials: u64,
     /// The requester's token and the trustee's password, for creating a trust.
@@ -79,6 +81,7 @@ impl Job {
             }),
             changes_master_count,
             snapshot,
+            restore_zone: operation.restore_zone,
             credentials: operation.credentials,
             trustor: operation.trustor,
             cluster_secrets,

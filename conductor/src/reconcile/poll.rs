@@ -92,7 +92,7 @@ pub(crate) async fn run(
     let condition = condition.unwrap_or_else(|error| {
         Some(Condition {
             findings: [("records".to_owned(), error.to_string())].into(),
-            is_held: true,
+            is_frozen: true,
             ..Condition::default()
         })
     });

@@ -215,9 +215,9 @@ impl Poller {
             model::cluster::query::by_id(&*view, self.cluster)?.map(Cow::Owned)
         };
         let Some(cluster) = cluster else { return Ok(()) };
-        let is_held = seen.condition.as_ref().is_some_and(|condition| condition.is_held);
+        let is_frozen = seen.condition.as_ref().is_some_and(|condition| condition.is_frozen);
         healer.down =
-            poll::unready_nodes(seen).filter(|_| cluster_view.cluster.operation.is_none() && !is_held);
+            poll::unready_nodes(seen).filter(|_| cluster_view.cluster.operation.is_none() && !is_frozen);
         let is_busy = |subject| busy.is_some_and(|busy| busy(subject));
         let (changes, lost) = diff::between(&view, &cluster, self.handle.epoch, seen, &is_busy)?;
         self.finish(if changes.is_some() { PollOutcome::Changed } else { unchanged });

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use model::{
     Command, Page,
-    cluster_secrets::envelope::{self, Confidential as _, Holder},
+    cluster_secrets::envelope::{self, Confidential as _, HasSpec},
     command::SpecEncrypt,
     container::{self, Container},
     record,
@@ -27,7 +27,7 @@ const PAGE: usize = 32;
 const BETWEEN_PAGES: Duration = Duration::from_millis(50);
 
 /// Returns the record with its confidential parts.
-pub(crate) async fn decrypted<H: Holder>(shared: &Shared, record: &H) -> Result<H, drivers_core::Error> {
+pub(crate) async fn decrypted<R: HasSpec>(shared: &Shared, record: &R) -> Result<R, drivers_core::Error> {
     let failed = |error: &dyn std::fmt::Display| {
         drivers_core::Error::Broken(format!("failed to decrypt the spec: {error}"))
     };
@@ -37,7 +37,7 @@ pub(crate) async fn decrypted<H: Holder>(shared: &Shared, record: &H) -> Result<
     }
     // Read again, because the cluster's data key may have been replaced since.
     let view = shared.view().await.map_err(|error| failed(&error))?;
-    let current = record::get::<H>(&*view, &record.key())
+    let current = record::get::<R>(&*view, &record.key())
         .map_err(|error| failed(&error))?
         .ok_or_else(|| failed(&"it has been deleted"))?;
     spec::decrypt(&*view, shared.settings.keyring.as_ref(), current).map_err(|error| failed(&error))
@@ -75,15 +75,15 @@ async fn scan(shared: &Shared) -> Result<bool, TaskError> {
     Ok(is_complete)
 }
 
-async fn scan_list<H: Holder>(
+async fn scan_list<R: HasSpec>(
     shared: &Shared,
-    list: impl Fn(&dyn View, &Page) -> Result<Vec<H>, Fault>,
+    list: impl Fn(&dyn View, &Page) -> Result<Vec<R>, Fault>,
 ) -> Result<bool, TaskError> {
     let mut page = Page::first(PAGE);
     let mut is_complete = true;
     while shared.leads() {
         let records = list(&*shared.view().await?, &page)?;
-        let Some((_, serial, _)) = records.last().map(Holder::place) else { return Ok(is_complete) };
+        let Some((_, serial, _)) = records.last().map(HasSpec::place) else { return Ok(is_complete) };
         page.after = Some(serial);
         for mut record in records {
             if record.spec().has_plaintext() {
@@ -96,7 +96,7 @@ async fn scan_list<H: Holder>(
 }
 
 /// Returns whether the spec is encrypted now. It is not if it has changed meanwhile.
-async fn encrypt<H: Holder>(shared: &Shared, mut record: H) -> Result<bool, TaskError> {
+async fn encrypt<R: HasSpec>(shared: &Shared, mut record: R) -> Result<bool, TaskError> {
     let (cluster, _, expected_revision) = record.place();
     let object = record.key();
     let keys = spec::data_key(&*shared.view().await?, shared.settings.keyring.as_ref(), cluster);

@@ -462,7 +462,12 @@ impl Snapshots for ScriptedBackend {
         Ok(())
     }
 
-    async fn restore(&self, _: &Mark, cluster: &DesiredCluster, _: &Snapshot) -> Result<Progress<()>, Error> {
+    async fn restore(
+        &self,
+        _: &Mark,
+        cluster: &DesiredCluster,
+        _: model::operation::RestoreTarget<'_>,
+    ) -> Result<Progress<()>, Error> {
         Err(cluster.unsupported("restore"))
     }
 

@@ -126,7 +126,7 @@ pub const ROTATION_TRUST: &str = include_str!("rotation-trust.sh");
 pub const ROTATION_SWITCH: &str = include_str!("rotation-switch.sh");
 
 /// Returns the lines of a script that write a file of the node. No line of `text` may be `END`.
-pub fn hold(name: &str, text: &str) -> String {
+pub fn write_file(name: &str, text: &str) -> String {
     format!("hold {name} <<'END'\n{}\nEND\n", text.trim_end())
 }
 

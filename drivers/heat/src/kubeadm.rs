@@ -1,7 +1,7 @@
 //! The stack parameters that hold the settings and files of the kubeadm boot scripts.
 
 use certificates::PrivateKey;
-use drivers_boot::hold;
+use drivers_boot::write_file;
 use drivers_cloud::{addons::Plan, kubeadm::Options};
 use drivers_core::{DesiredCluster, Error};
 use labels::Flag;
@@ -25,9 +25,9 @@ pub(super) fn parameters(
     // These two CAs are private to the stack. A certificate of the front proxy's CA can impersonate every
     // user, and would outlast a rotation if tenants could request one.
     let files = [
-        hold("etcd.key", key()?.pem()),
-        hold("front-proxy.key", key()?.pem()),
-        hold("addons", &plan.manifest),
+        write_file("etcd.key", key()?.pem()),
+        write_file("front-proxy.key", key()?.pem()),
+        write_file("addons", &plan.manifest),
     ]
     .concat();
     Ok(Map::from_iter([

@@ -159,7 +159,7 @@ impl Cloud {
     async fn delete_server(&self, id: &str) -> Result<(), Error> {
         match nova::delete_server(&self.session, id).await.map_err(transport_error)? {
             Removal::Gone | Removal::Going => Ok(()),
-            Removal::Held(reason) => Err(Error::Broken(format!(
+            Removal::InUse(reason) => Err(Error::Broken(format!(
                 "Nova refuses to delete server {id}: {reason}; if it is locked, run `openstack server \
                  unlock {id}`"
             ))),

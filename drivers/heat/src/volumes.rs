@@ -200,7 +200,7 @@ impl Project {
         match (volume.status.as_str(), attached_server(volume, machines)) {
             ("in-use", Some(server)) => {
                 match nova::detach(&self.cloud.session, &server, &volume.id).await.map_err(volume_error)? {
-                    Removal::Held(message) => Err(self.busy(message)),
+                    Removal::InUse(message) => Err(self.busy(message)),
                     Removal::Gone | Removal::Going => Ok(false),
                 }
             }
@@ -215,7 +215,7 @@ impl Project {
         match cinder::remove(&self.cloud.session, &volume.id).await.map_err(volume_error)? {
             Removal::Gone => Ok(true),
             Removal::Going => Ok(false),
-            Removal::Held(message) => Err(self.busy(message)),
+            Removal::InUse(message) => Err(self.busy(message)),
         }
     }
 }

@@ -134,7 +134,7 @@ pub async fn error_message(session: &Session, id: &str) -> Result<Option<String>
     Ok(own.map(|message| message.user_message))
 }
 
-/// Starts deleting a volume. One that is still attached (400) is [`Removal::Held`].
+/// Starts deleting a volume. One that is still attached (400) is [`Removal::InUse`].
 ///
 /// # Errors
 /// Fails if the request to Cinder fails.

@@ -85,7 +85,7 @@ pub async fn server(session: &Session, id: &str) -> Result<Option<Server>, Error
     session.find(Target::NOVA, &format!("/servers/{id}"), "server").await
 }
 
-/// Starts deleting a server, which also frees its ports and volumes. A locked one is [`Removal::Held`].
+/// Starts deleting a server, which also frees its ports and volumes. A locked one is [`Removal::InUse`].
 ///
 /// A request for a host that has just died stays in the host's queue. It takes effect when it is repeated
 /// after Nova has marked the host as down; see also [`would_queue_deletion`].
@@ -270,7 +270,7 @@ pub async fn attach(session: &Session, server: &str, volume: &str) -> Result<(),
 }
 
 /// Starts detaching a volume. Returns [`Removal::Gone`] if it is not attached or the server does not exist,
-/// and [`Removal::Held`] while either is busy (409, 400).
+/// and [`Removal::InUse`] while either is busy (409, 400).
 ///
 /// # Errors
 /// Fails if the request to Nova fails.

@@ -76,7 +76,7 @@ pub async fn show(session: &Session, id: &str) -> Result<Option<Balancer>, Error
     session.find(TARGET, &format!("/lbaas/loadbalancers/{id}"), "loadbalancer").await
 }
 
-/// Starts a cascading delete of a load balancer. One with another change pending (409) is [`Removal::Held`].
+/// Starts a cascading delete of a load balancer. One with another change pending (409) is [`Removal::InUse`].
 ///
 /// # Errors
 /// Fails if the request to Octavia fails.

@@ -12,7 +12,7 @@ pub enum Removal {
     /// The deletion is in progress.
     Going,
     /// The resource is in use; holds the service's message.
-    Held(String),
+    InUse(String),
 }
 
 impl Removal {
@@ -27,7 +27,7 @@ impl Removal {
         match response.status {
             status if status.is_success() => Ok(begun),
             StatusCode::NOT_FOUND => Ok(Self::Gone),
-            status if in_use.contains(&status) => Ok(Self::Held(response.message())),
+            status if in_use.contains(&status) => Ok(Self::InUse(response.message())),
             status => Err(Error::Refused {
                 service: target.name.to_owned(),
                 status: status.as_u16(),

@@ -6,7 +6,7 @@ use model::{
     View,
     cluster_secrets::{
         self, Encrypted,
-        envelope::{Confidential, Envelope, Holder, Plaintext},
+        envelope::{Confidential, Envelope, HasSpec, Plaintext},
     },
     id::ClusterId,
 };
@@ -70,20 +70,20 @@ pub fn encrypt(data_key: &DataKey, object: &[u8], spec: &mut impl Confidential) 
 ///
 /// # Errors
 /// Fails if it has an envelope, and this member lacks the key or the envelope is corrupt.
-pub fn decrypt<H: Holder>(
+pub fn decrypt<R: HasSpec>(
     view: &(impl View + ?Sized),
     keyring: Option<&Keyring>,
-    mut holder: H,
-) -> Result<H, Error> {
-    let Some(envelope) = holder.spec().envelope().take() else { return Ok(holder) };
-    let (cluster, ..) = holder.place();
+    mut record: R,
+) -> Result<R, Error> {
+    let Some(envelope) = record.spec().envelope().take() else { return Ok(record) };
+    let (cluster, ..) = record.place();
     let stored = cluster_secrets::query::of(view, cluster)?.ok_or(crate::Error::Damaged)?;
     let data_key = keyring.ok_or(Error::NoKey)?.cluster_key(cluster, &stored.data_key)?;
     let key = data_key.decrypt(&envelope.field, &envelope.key.bytes)?;
-    let contents = Cipher::new(key.bytes())?.decrypt(&holder.key(), &envelope.contents.bytes)?;
+    let contents = Cipher::new(key.bytes())?.decrypt(&record.key(), &envelope.contents.bytes)?;
     let mut plaintext = Plaintext::decode(contents.bytes()).map_err(|_| crate::Error::Damaged)?;
-    holder.spec().swap(&mut plaintext);
-    Ok(holder)
+    record.spec().swap(&mut plaintext);
+    Ok(record)
 }
 
 #[cfg(test)]

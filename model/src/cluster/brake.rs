@@ -1,4 +1,4 @@
-//! Plans automatic healing, and holds it back where it would only destroy nodes. The cluster's owner follows
+//! Plans automatic healing, and pauses it where it would only destroy nodes. The cluster's owner follows
 //! the plan.
 //!
 //! * **Many workers are down at once.** They probably share a cause that a new server does not cure, so
@@ -24,7 +24,7 @@ use crate::{
 /// The label that sets a cluster's [`MaxUnhealthy`].
 pub const MAX_UNHEALTHY: &str = "auto_healing_max_unhealthy";
 
-/// The key in a cluster's health reasons that tells why healing is held back.
+/// The key in a cluster's health reasons that tells why healing is paused.
 pub const HEALTH_KEY: &str = "auto_healing";
 
 /// The shortest backoff after a failed replacement. It is otherwise twice the cluster's healing delay.
@@ -76,7 +76,7 @@ pub enum Action {
     Refill(NodeGroupId, u32),
 }
 
-/// The reason why healing is held back. Its text changes only with the facts, because it is stored in the
+/// The reason why healing is paused. Its text changes only with the facts, because it is stored in the
 /// cluster's health.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Brake {
@@ -123,9 +123,10 @@ pub struct Plan {
 /// Plans the healing of a cluster with these nodes.
 pub fn plan(view: &(impl View + ?Sized), cluster: &Cluster, nodes: &[Node]) -> Result<Plan, Fault> {
     let troubled = nodes.iter().any(|node| node.not_ready) || cluster.status() == Status::UpdateFailed;
-    let Some(delay_ms) = heal::policy(cluster).filter(|_| troubled && cluster.status().changeable()) else {
+    if !troubled || !cluster.status().changeable() {
         return Ok(Plan::default());
-    };
+    }
+    let Some(delay_ms) = heal::policy(cluster) else { return Ok(Plan::default()) };
     let groups = nodegroup::query::of_cluster(view, cluster.id)?;
     let mut operations = operation::query::of_cluster(view, cluster.id, usize::MAX)?;
     operations.retain(|operation| operation.subject() == Subject::Cluster);
@@ -206,7 +207,7 @@ impl<'a> Records<'a> {
     }
 
     fn due_ms(&self, node: &Node) -> Option<u64> {
-        heal::due_ms(self.cluster, (self.groups, self.nodes), node, self.version)
+        heal::due_ms(self.cluster, self.groups, self.nodes, node, self.version)
     }
 
     fn failed_healing(&self, group: &'a NodeGroup) -> Option<FailedHealing<'a>> {
@@ -247,7 +248,8 @@ impl<'a> Records<'a> {
         let old = old?;
         // Apply retries only the latest operation.
         let possible = self.operations.last()?.id == operation.id
-            && (!old.master || master::ensure_quorum(self.cluster, group, self.nodes, &old).is_ok());
+            && (!old.master
+                || master::ensure_quorum(self.cluster, group, self.nodes, &old, self.version).is_ok());
         let unfinished = remaining.map_or(short, |node| node.healed_by == Some(operation.id));
         (possible && unfinished).then(|| (0, Action::Retry(operation.id, remaining.map(|node| node.id))))
     }

@@ -8,7 +8,7 @@
 //! the start time and the replacing operation, so any owner may repeat the request. [`super::brake`] decides
 //! which requests an owner makes.
 //!
-//! A master is healed only while the others keep their quorum ([`master`]). The nodes of a group marked for
+//! A master is healed only if the [rule](super::quorum) for etcd permits it. The nodes of a group marked for
 //! deletion are not healed, nor are those beyond their group's size.
 
 use super::adoption::Need;
@@ -52,7 +52,10 @@ pub fn policy(cluster: &Cluster) -> Option<u64> {
 /// Returns the [`policy`] that apply follows at `cluster_version`. Older versions leave healing to Magnum's
 /// auto-healer if a label names it.
 pub(super) fn policy_at(cluster: &Cluster, cluster_version: u32) -> Option<u64> {
-    policy(cluster).filter(|_| Gate::HealingWithoutAgent.is_open(cluster_version) || !has_agent(cluster))
+    if has_agent(cluster) && !Gate::HealingWithoutAgent.is_open(cluster_version) {
+        return None;
+    }
+    policy(cluster)
 }
 
 fn enabled(cluster: &Cluster) -> bool {
@@ -72,18 +75,21 @@ fn label(cluster: &Cluster, name: &str) -> Option<String> {
 /// if it is ready, already being replaced, or not to be healed.
 pub fn due_ms(
     cluster: &Cluster,
-    (groups, nodes): (&[NodeGroup], &[Node]),
+    groups: &[NodeGroup],
+    nodes: &[Node],
     node: &Node,
     cluster_version: u32,
 ) -> Option<u64> {
-    let after_ms =
-        policy_at(cluster, cluster_version).filter(|_| node.not_ready && node.healed_by.is_none())?;
+    if !node.not_ready || node.healed_by.is_some() {
+        return None;
+    }
+    let after_ms = policy_at(cluster, cluster_version)?;
     let machine = Machine::of(node)?;
     let group = groups.iter().find(|group| group.name == machine.group && !group.leaves())?;
     let heals = if node.master {
         Gate::MasterReplacement.is_open(cluster_version)
             && cluster.permits(Need::Whole)
-            && master::ensure_quorum(cluster, group, nodes, &machine).is_ok()
+            && master::ensure_quorum(cluster, group, nodes, &machine, cluster_version).is_ok()
     } else {
         !Gate::SurplusNodes.is_open(cluster_version)
             || removal::failed_surplus(group, nodes).iter().all(|surplus| surplus.id != node.id)
@@ -112,7 +118,7 @@ pub(crate) fn heal(context: &mut Context<'_>, command: &ClusterHeal) -> CommandR
     };
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let nodes = node::query::of_cluster(context.tables, cluster.id)?;
-    let due = due_ms(&cluster, (&groups, &nodes), &node, version::of(&context.meta))
+    let due = due_ms(&cluster, &groups, &nodes, &node, version::of(&context.meta))
         .is_some_and(|due_ms| due_ms <= context.at_ms);
     let Some(machine) = Machine::of(&node).filter(|_| due) else {
         return refuse(Class::Conflict, "node-not-due", Message::NodeNotDue { node: node.id });
@@ -123,7 +129,11 @@ pub(crate) fn heal(context: &mut Context<'_>, command: &ClusterHeal) -> CommandR
     let group = group_of(context, &cluster, &machine)?;
     let marked = mark(context, &node, command.operation);
     context.event(EventDraft::node(&marked, "replacing").epoch(command.epoch));
-    start(context, &cluster, (machine, group.id), (command.operation, None))
+    start(
+        context,
+        &cluster,
+        Healing { machine, group: group.id, operation: command.operation, retry_of: None },
+    )
 }
 
 /// Retries the replacement of a node.
@@ -143,7 +153,7 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
     let nodes = node::query::of_cluster(context.tables, cluster.id)?;
     // Only operations from cluster version 9 on have a master.
     let machine = if machine.master {
-        master::ensure_quorum(&cluster, &group, &nodes, &machine)?;
+        master::ensure_quorum(&cluster, &group, &nodes, &machine, version::of(&context.meta))?;
         // The failed attempt may have created a new server, or only deleted the old one. In that case there
         // is no node that could recover.
         let pinned = machine.pinned || !nodes.iter().any(|node| machine.is(node));
@@ -154,7 +164,7 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
     for node in nodes.iter().filter(|node| machine.is(node) && node.not_ready) {
         mark(context, node, id);
     }
-    start(context, &cluster, (machine, group.id), (id, Some(old.id)))
+    start(context, &cluster, Healing { machine, group: group.id, operation: id, retry_of: Some(old.id) })
 }
 
 /// Records that `operation` replaces an unready node, and returns the updated node.
@@ -177,19 +187,25 @@ fn group_of(context: &Context<'_>, cluster: &Cluster, machine: &Machine) -> Resu
     }
 }
 
+/// The replacement of one node.
+pub(super) struct Healing {
+    pub machine: Machine,
+    pub group: NodeGroupId,
+    pub operation: OperationId,
+    pub retry_of: Option<OperationId>,
+}
+
 /// Accepts the operation that replaces a node.
-pub(super) fn start(
-    context: &mut Context<'_>,
-    previous: &Cluster,
-    (machine, group): (Machine, NodeGroupId),
-    (id, retry_of): (OperationId, Option<OperationId>),
-) -> CommandResult {
+pub(super) fn start(context: &mut Context<'_>, previous: &Cluster, healing: Healing) -> CommandResult {
+    let Healing { machine, group, operation: id, retry_of } = healing;
+    let needs_quorum = machine.master;
+    let removes_dead = machine.master && master::removes_dead(&previous.driver, version::of(&context.meta));
     let cluster = begin(context, previous, Status::UpdateInProgress, id);
     set_group_status(context, &cluster, Status::UpdateInProgress, None, |other| other.id == group)?;
     let request = Request {
         retry_of,
         group: Some(group),
-        roll: Some(Rollout { needs_quorum: machine.master, ..Rollout::new(1, vec![machine]) }),
+        roll: Some(Rollout { needs_quorum, removes_dead, ..Rollout::new(1, vec![machine]) }),
         ..Request::new(id, &cluster, Kind::ClusterHeal, timeout_ms(&cluster.wanted))
     };
     operation::accept(context, request)?;

@@ -1,23 +1,38 @@
-//! Replacing a master. The new server keeps the master's name and address, and copies the cluster's state
-//! from the other masters.
+//! Replacing a master. The new server keeps the master's name, and copies the cluster's state from the other
+//! masters.
 //!
-//! The operation is a healing ([`super::heal`]), whether auto-healing or a user requests it. It needs all
-//! other masters to be ready, both when it is accepted and when its batch starts.
+//! The operation is a healing ([`super::heal`]), whether auto-healing or a user requests it. It is accepted
+//! if the [rule](super::quorum) permits it for the recorded nodes.
 
 use crate::{
     View,
-    cluster::{Cluster, heal, upgrade::ensure_idle},
+    cluster::{
+        Cluster,
+        heal::{self, Healing},
+        quorum::{MasterStep, Member, Membership, Objection},
+        upgrade::ensure_idle,
+    },
     command::ClusterResize,
     context::{Abort, CommandResult, Context, refuse},
     event::EventDraft,
+    legacy,
     node::{self, Node},
     nodegroup::NodeGroup,
     operation::{self, Machine},
     outcome::Class,
+    version::{self, Gate},
 };
 
 /// The fewest masters that keep a quorum without one of them.
 pub const MIN_MASTERS: u32 = 3;
+
+/// The driver whose masters remove other dead members from etcd before they join. Apply cannot ask a driver.
+const DRIVER_THAT_REMOVES_DEAD: &str = "openstack";
+
+/// Whether a dead master of a cluster of this driver can be replaced while others are dead too.
+pub fn removes_dead(driver: &str, cluster_version: u32) -> bool {
+    driver == DRIVER_THAT_REMOVES_DEAD && Gate::SeveralDeadMasters.is_open(cluster_version)
+}
 
 /// Starts replacing the master that a resize names.
 pub(super) fn replace(
@@ -46,60 +61,91 @@ pub(super) fn replace(
         }
     };
     let nodes = node::query::of_cluster(context.tables, cluster.id)?;
-    ensure_quorum(cluster, group, &nodes, &machine)?;
+    ensure_quorum(cluster, group, &nodes, &machine, version::of(&context.meta))?;
     for node in nodes.iter().filter(|node| machine.is(node)) {
         let node = if node.not_ready { heal::mark(context, node, command.operation) } else { node.clone() };
         context.event(EventDraft::node(&node, "replacing"));
     }
-    heal::start(context, cluster, (machine, group.id), (command.operation, None))
+    heal::start(
+        context,
+        cluster,
+        Healing { machine, group: group.id, operation: command.operation, retry_of: None },
+    )
 }
 
-/// Refuses unless the masters of `group` keep their quorum without `machine`.
+/// Refuses unless the master `machine` of `group` may be replaced.
 pub(super) fn ensure_quorum(
     cluster: &Cluster,
     group: &NodeGroup,
     nodes: &[Node],
     machine: &Machine,
+    cluster_version: u32,
 ) -> Result<(), Abort> {
-    let refusal = |class, code, reason: String| {
+    let refusal = |class, code, reason: &str| {
         refuse(class, code, format!("cannot replace master {}: {reason}", machine.name))
     };
+    let at_risk = |reason: &str| refusal(Class::Conflict, "quorum-at-risk", reason);
     let size = group.node_count;
     if size < MIN_MASTERS {
         let reason = format!(
             "the cluster would lose its quorum; this needs at least {MIN_MASTERS} masters, and it has {size}"
         );
-        return refusal(Class::Invalid, "too-few-masters", reason);
+        return refusal(Class::Invalid, "too-few-masters", &reason);
     }
-    let other =
-        |node: &&Node| node.group.as_ref() == Some(&group.name) && node.name.as_ref() != Some(&machine.name);
-    if let Some(down) = nodes.iter().filter(other).find(|node| node.not_ready) {
-        let name = down.name.as_deref().unwrap_or_default();
-        return refusal(
-            Class::Conflict,
-            "quorum-at-risk",
-            format!("the cluster would lose its quorum, because master {name} is not ready"),
-        );
+    if !Gate::SeveralDeadMasters.is_open(cluster_version)
+        && let Some(reason) = legacy::master::objection(group, nodes, machine)
+    {
+        return at_risk(&reason);
     }
-    if u32::try_from(nodes.iter().filter(other).count()).is_ok_and(|others| others.saturating_add(1) < size) {
-        return refusal(
-            Class::Conflict,
-            "quorum-at-risk",
-            "the cluster would lose its quorum, because another master is missing".to_owned(),
-        );
+    let membership = Membership {
+        members: recorded_members(group, nodes, machine),
+        removes_dead: removes_dead(&cluster.driver, cluster_version),
+    };
+    if membership.members.len() < size as usize {
+        return at_risk("the cluster would lose its quorum, because another master is missing");
+    }
+    if let Err(objection) = membership.judge(MasterStep::Replace(&machine.name)) {
+        return at_risk(&describe(&objection));
     }
     // While the API is down, the node records keep their last readiness.
-    if cluster
-        .observed
-        .as_ref()
-        .and_then(|observed| observed.health_reason.get("api"))
-        .is_some_and(|state| state != "ok")
-    {
-        let reason =
-            "the cluster's API does not respond, so the other masters may not have a quorum".to_owned();
-        return refusal(Class::Conflict, "quorum-at-risk", reason);
+    let api = cluster.observed.as_ref().and_then(|observed| observed.health_reason.get("api"));
+    if api.is_some_and(|state| state != "ok") {
+        return at_risk("the cluster's API does not respond, so the other masters may not have a quorum");
     }
     Ok(())
+}
+
+/// Takes each recorded master for a member of etcd. So is `leaving`, even if an earlier attempt has deleted
+/// its server.
+fn recorded_members(group: &NodeGroup, nodes: &[Node], leaving: &Machine) -> Vec<Member> {
+    let mut members = Vec::new();
+    let mut own = Member { name: leaving.name.clone(), is_up: false };
+    for node in nodes.iter().filter(|node| node.group.as_ref() == Some(&group.name)) {
+        if node.name.as_ref() == Some(&leaving.name) {
+            own.is_up = !node.not_ready;
+        } else {
+            members.push(Member { name: node.name.clone().unwrap_or_default(), is_up: !node.not_ready });
+        }
+    }
+    members.push(own);
+    members
+}
+
+/// Explains an objection to a user. Apply replicates these texts, so a change needs a gate.
+pub fn describe(objection: &Objection) -> String {
+    match objection {
+        Objection::NoQuorum { up, members } => format!(
+            "the cluster would lose its quorum, because only {up} of {members} masters are ready; bring one \
+             back, or restore a snapshot"
+        ),
+        Objection::DeadFirst(name) => format!("master {name} is not ready; replace it first"),
+        Objection::AlsoDead(name) => {
+            format!(
+                "master {name} is not ready either, and etcd admits no new member meanwhile; bring one back"
+            )
+        }
+        Objection::TooFew => "too few masters would stay; first resize default-master".to_owned(),
+    }
 }
 
 /// Returns the master that has the name of `machine` now, if it is another server.
@@ -116,8 +162,11 @@ pub(super) fn successor(machine: &Machine, nodes: &[Node]) -> Option<Machine> {
 /// Returns the only master, if `entries` name it. A [change](super::change) replaces it, because that needs
 /// no quorum.
 pub fn only(view: &dyn View, group: &NodeGroup, entries: &[String]) -> Option<Machine> {
-    let named = node::reference::resolve(view, group, entries)
-        .ok()
-        .filter(|named| named.len() == 1 && group.node_count == 1)?;
-    named.into_iter().next().map(|machine| Machine { pinned: true, ..machine })
+    if group.node_count != 1 {
+        return None;
+    }
+    match node::reference::resolve(view, group, entries).ok()?.as_slice() {
+        [machine] => Some(Machine { pinned: true, ..machine.clone() }),
+        _ => None,
+    }
 }

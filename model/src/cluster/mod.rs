@@ -27,6 +27,7 @@ pub mod master;
 pub(crate) mod observation;
 pub mod obstacle;
 pub mod query;
+pub mod quorum;
 pub mod reset;
 pub(crate) mod resize;
 pub mod resolved;

@@ -28,6 +28,7 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
         expected_revision: 0,
         operation: id,
         snapshot: old.snapshot.unwrap_or_default(),
+        zone: old.restore_zone.clone(),
     };
     start(context, &command, Some(old.id))
 }
@@ -54,6 +55,7 @@ fn start(
     set_group_status(context, &cluster, Status::UpdateInProgress, None, |group| group.is_default)?;
     let request =
         Request::new(command.operation, &cluster, Kind::ClusterRestore, timeout_ms(&cluster.wanted));
-    operation::accept(context, Request { retry_of, snapshot: Some(snapshot.id), ..request })?;
+    let restore_zone = command.zone.clone();
+    operation::accept(context, Request { retry_of, snapshot: Some(snapshot.id), restore_zone, ..request })?;
     Ok(accepted(&cluster, command.operation))
 }

@@ -114,7 +114,7 @@ impl Confidential for WorkloadSpec {
 }
 
 /// A record whose spec is [`Confidential`].
-pub trait Holder: Record {
+pub trait HasSpec: Record {
     /// The spec's type.
     type Spec: Confidential;
 
@@ -125,7 +125,7 @@ pub trait Holder: Record {
     fn spec(&mut self) -> &mut Self::Spec;
 }
 
-impl Holder for Container {
+impl HasSpec for Container {
     type Spec = ContainerSpec;
 
     fn place(&self) -> (ClusterId, u64, u64) {
@@ -137,7 +137,7 @@ impl Holder for Container {
     }
 }
 
-impl Holder for Workload {
+impl HasSpec for Workload {
     type Spec = WorkloadSpec;
 
     fn place(&self) -> (ClusterId, u64, u64) {
@@ -191,8 +191,8 @@ pub(crate) fn encrypt(context: &mut Context<'_>, command: SpecEncrypt) -> Comman
     }
 }
 
-fn encrypt_as<H: Holder>(context: &mut Context<'_>, command: SpecEncrypt) -> CommandResult {
-    let Some(mut holder) = record::get::<H>(context.tables, &command.object)? else {
+fn encrypt_as<R: HasSpec>(context: &mut Context<'_>, command: SpecEncrypt) -> CommandResult {
+    let Some(mut holder) = record::get::<R>(context.tables, &command.object)? else {
         return refuse(Class::Missing, "object-missing", "the container or workload has been deleted");
     };
     let (cluster, _, revision) = holder.place();

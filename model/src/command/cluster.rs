@@ -293,6 +293,9 @@ pub struct ClusterRestore {
     /// The snapshot.
     #[prost(message, required, tag = "4")]
     pub snapshot: SnapshotId,
+    /// The availability zone of the new masters, if the user has chosen one.
+    #[prost(string, optional, tag = "5")]
+    pub zone: Option<String>,
 }
 
 /// Bring a cluster's records in line with the cloud.

@@ -33,7 +33,7 @@ pub(crate) fn apply(context: &mut Context<'_>, operation: &Operation, end: &End)
         if operation.kind() == Kind::ContainerUpdate {
             container.settled_version = container.spec.version;
             container.rollout = None;
-            container.held_ports.clear();
+            container.reserved_ports.clear();
         }
         if !end.observed {
             assume_status(&mut container, operation.kind());

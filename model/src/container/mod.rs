@@ -96,7 +96,7 @@ pub struct Container {
     pub healed_ms: u64,
     /// The ports from before an unfinished update, which its old replicas and a rollback need.
     #[prost(message, repeated, tag = "255")]
-    pub held_ports: Vec<Port>,
+    pub reserved_ports: Vec<Port>,
 }
 
 /// The fields of a container that the user sets.

@@ -61,7 +61,7 @@ fn scope(cluster: ClusterId, shares_host: bool) -> [u8; 16] {
 /// Returns the sort keys of a container's rows in [`Index::ContainerByPort`].
 pub(super) fn index_keys(container: &Container) -> impl Iterator<Item = Vec<u8>> {
     let scope = scope(container.cluster, container.shares_host);
-    let ports = container.spec.ports.iter().chain(&container.held_ports);
+    let ports = container.spec.ports.iter().chain(&container.reserved_ports);
     let mut seen = BTreeSet::new();
     let ports = ports
         .flat_map(|port| port.host_ports().map(|number| (port.udp, number)))

@@ -109,7 +109,7 @@ pub(crate) fn update(context: &mut Context<'_>, command: &ContainerRollout) -> C
     if previous.spec.volumes != target.spec.volumes {
         return refuse(Class::Invalid, "volumes-fixed", Message::VolumesImmutable);
     }
-    let own = [&previous.spec.ports[..], &previous.held_ports].concat();
+    let own = [&previous.spec.ports[..], &previous.reserved_ports].concat();
     let ports = port::assign(context, &cluster, target, &own)?;
     let spec = ContainerSpec { ports, ..target.spec.clone() };
     weight::ensure_fits(context, cluster.id, spec.weight(), previous.spec.weight())?;
@@ -119,13 +119,13 @@ pub(crate) fn update(context: &mut Context<'_>, command: &ContainerRollout) -> C
         operation.container == Some(previous.id)
             && matches!(operation.kind(), Kind::ContainerUpdate | Kind::ContainerHeal)
     })?;
-    let is_first = previous.rollout.is_none() && context.is_open(Gate::HeldPorts);
-    let held_ports = if is_first { previous.spec.ports.clone() } else { previous.held_ports.clone() };
-    let shares_host = target.shares_host || (previous.shares_host && !held_ports.is_empty());
+    let is_first = previous.rollout.is_none() && context.is_open(Gate::ReservedPorts);
+    let reserved_ports = if is_first { previous.spec.ports.clone() } else { previous.reserved_ports.clone() };
+    let shares_host = target.shares_host || (previous.shares_host && !reserved_ports.is_empty());
     let container = Container {
         spec,
         shares_host,
-        held_ports,
+        reserved_ports,
         rollout: Some(target.operation),
         rollout_failure: None,
         ..previous.clone()

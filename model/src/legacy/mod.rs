@@ -5,6 +5,7 @@
 //! `tests/compat` check it.
 
 pub(crate) mod key;
+pub(crate) mod master;
 pub(crate) mod message;
 pub(crate) mod nodegroup;
 pub(crate) mod resize;

@@ -57,6 +57,7 @@ pub(crate) struct Request<'a> {
     pub(crate) earlier_failure: Option<String>,
     pub(crate) target: Option<Box<Target>>,
     pub(crate) snapshot: Option<SnapshotId>,
+    pub(crate) restore_zone: Option<String>,
 }
 
 impl<'a> Request<'a> {
@@ -89,6 +90,7 @@ impl<'a> Request<'a> {
             earlier_failure: None,
             target: None,
             snapshot: None,
+            restore_zone: None,
         }
     }
 }
@@ -158,6 +160,7 @@ pub(crate) fn accept(context: &mut Context<'_>, request: Request<'_>) -> Result<
         earlier_failure: request.earlier_failure,
         target: request.target,
         snapshot: request.snapshot,
+        restore_zone: request.restore_zone,
         accepted_wall_ms: context.shown_ms(),
         ended_wall_ms: None,
     };

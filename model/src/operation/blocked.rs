@@ -34,7 +34,7 @@ pub enum Blocked {
 }
 
 /// Returns why an open operation starts no batch. `None` if it is not blocked or does not run in batches.
-pub fn held(view: &(impl View + ?Sized), operation: &Operation) -> Result<Option<Blocked>, Fault> {
+pub fn reason(view: &(impl View + ?Sized), operation: &Operation) -> Result<Option<Blocked>, Fault> {
     if !operation.open() {
         return Ok(None);
     }

@@ -67,7 +67,7 @@ fn overdue(context: &Context<'_>, operation: &Operation) -> Result<End, Fault> {
 }
 
 fn awaited(context: &Context<'_>, operation: &Operation) -> Result<Option<String>, Fault> {
-    Ok(match blocked::held(context.tables, operation)? {
+    Ok(match blocked::reason(context.tables, operation)? {
         Some(Blocked::Full { group, down, .. }) => Some(format!(
             "no batch could start, because nodes of {group} are not ready: {}; replace them first",
             down[..down.len().min(3)].join(", ")

@@ -177,6 +177,18 @@ pub struct Operation {
     /// For a restore: the snapshot.
     #[prost(message, optional, tag = "231")]
     pub snapshot: Option<SnapshotId>,
+    /// For a restore: the availability zone of the new masters, if the user has chosen one.
+    #[prost(string, optional, tag = "232")]
+    pub restore_zone: Option<String>,
+}
+
+/// The state to which a restore brings a cluster.
+#[derive(Clone, Copy, Debug)]
+pub struct RestoreTarget<'a> {
+    /// The source of its data.
+    pub snapshot: &'a crate::snapshot::Snapshot,
+    /// See [`Operation::restore_zone`].
+    pub zone: Option<&'a str>,
 }
 
 /// The object of an operation. Operations on the same object run in sequence.

@@ -69,6 +69,10 @@ pub struct Rollout {
     /// unavailable too.
     #[prost(bool, tag = "12")]
     pub needs_quorum: bool,
+    /// Lifts that wait for a master that is unavailable itself, because its successor removes the other dead
+    /// members. The owner then asks the [rule](crate::cluster::quorum) for etcd.
+    #[prost(bool, tag = "13")]
+    pub removes_dead: bool,
 }
 
 /// A node in a rollout.
@@ -167,7 +171,13 @@ impl Rollout {
             return Pick::Paused;
         }
         let down = self.down(nodes, &first.group);
-        if self.needs_quorum && down.iter().any(|id| *id != first.external_id) {
+        let others_are_down = down.iter().any(|id| *id != first.external_id);
+        // A master whose server an earlier attempt has deleted has no record.
+        let is_dead = nodes.iter().all(|node| node.not_ready || !first.is(node));
+        if others_are_down && self.removes_dead && is_dead {
+            return Pick::Begins(vec![first.clone()]);
+        }
+        if others_are_down && self.needs_quorum {
             return Pick::Full;
         }
         let limit = self.limit(first);
@@ -205,7 +215,9 @@ impl Rollout {
         let down = self.down(nodes, &group);
         let is_down = |machine: &&Machine| down.contains(machine.external_id.as_str());
         let among = batch.iter().filter(is_down).count();
-        self.fresh = u32::try_from(batch.len().saturating_sub(among)).unwrap_or(u32::MAX);
+        let is_gone = |machine: &&Machine| self.removes_dead && nodes.iter().all(|node| !machine.is(node));
+        let unavailable = among.saturating_add(batch.iter().filter(is_gone).count());
+        self.fresh = u32::try_from(batch.len().saturating_sub(unavailable)).unwrap_or(u32::MAX);
         self.beside = u32::try_from(down.len().saturating_sub(among)).unwrap_or(u32::MAX);
         self.waiting.retain(|machine| !batch.iter().any(|taken| taken.external_id == machine.external_id));
         self.batches = self.batches.saturating_add(1);

@@ -225,7 +225,7 @@ fn a_change_waits_for_another_operation_which_does_not_see_it() {
     bay.resize(1, &["w0"], 0, 51).unwrap();
     create_gpu(&mut bay, 52);
     assert_eq!(
-        (bay.held(52), bay.begin(52).unwrap_err().code.as_str()),
+        (bay.blocked(52), bay.begin(52).unwrap_err().code.as_str()),
         (Some(Blocked::Queued), "operation-queued")
     );
     let in_effect = groups_in_effect(&bay.world.tables, &bay.cluster()).unwrap();

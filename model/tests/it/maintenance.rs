@@ -117,6 +117,7 @@ fn failures_displace_no_good_snapshot_and_neither_does_retention_during_its_rest
 
     let restore = |number| {
         Command::ClusterRestore(ClusterRestore {
+            zone: None,
             id: id(10),
             expected_revision: 0,
             operation: id(1),

@@ -11,7 +11,7 @@ use model::{
     nodegroup::{self, NodeGroup},
     operation::{
         Kind, LONGEST_MS, Machine, Operation, Pick, Rollout, State, StepOutcome,
-        blocked::{Blocked, held},
+        blocked::{self, Blocked},
         query,
     },
     template::TemplateSpec,
@@ -122,8 +122,8 @@ impl Bay {
         names(&self.roll(number).batch)
     }
 
-    pub(crate) fn held(&self, number: u128) -> Option<Blocked> {
-        held(&self.world.tables, &self.operation(number)).unwrap()
+    pub(crate) fn blocked(&self, number: u128) -> Option<Blocked> {
+        blocked::reason(&self.world.tables, &self.operation(number)).unwrap()
     }
 
     pub(crate) fn cluster(&self) -> Cluster {
@@ -346,11 +346,11 @@ fn an_upgrade_goes_masters_first_and_can_be_paused_between_batches() {
     {
         bay.begin(50).unwrap();
         assert_eq!(bay.batch(50), batch);
-        assert_eq!(bay.held(50), None, "a batch is under work");
+        assert_eq!(bay.blocked(50), None, "a batch is under work");
         if paused {
             bay.pause(50, true).unwrap();
             bay.pause(50, true).unwrap();
-            assert_eq!(bay.held(50), None, "and is ended before the operation waits");
+            assert_eq!(bay.blocked(50), None, "and is ended before the operation waits");
             bay.begin(50).unwrap();
             bay.next_owner();
             bay.begin(50).unwrap();
@@ -362,14 +362,14 @@ fn an_upgrade_goes_masters_first_and_can_be_paused_between_batches() {
                 "operation-paused",
                 "a batch that was begun is ended, and no other one begins"
             );
-            let Some(Blocked::Paused { event: Some(event), waiting: 3 }) = bay.held(50) else {
-                panic!("{:?}", bay.held(50))
+            let Some(Blocked::Paused { event: Some(event), waiting: 3 }) = bay.blocked(50) else {
+                panic!("{:?}", bay.blocked(50))
             };
             assert_eq!((event.action.as_str(), event.user_id), ("paused", actor("p").user_id));
             assert_eq!(bay.operation(50).deadline_ms, bay.operation(50).accepted_ms + LONGEST_MS);
             bay.world.wait(3_600_000);
             bay.pause(50, false).unwrap();
-            assert_eq!(bay.held(50), None);
+            assert_eq!(bay.blocked(50), None);
             assert!(bay.operation(50).deadline_ms > deadline + 3_500_000, "its clock stood still");
         }
     }
@@ -397,12 +397,12 @@ fn waiting_upgrade_names_its_nodes() {
     assert_eq!(bay.begin(50).unwrap_err().code, "machines-out-of-service");
     let group = "default-worker".to_owned();
     let down = vec!["node-w3".to_owned()];
-    assert_eq!(bay.held(50), Some(Blocked::Full { group, down, most: 1 }));
+    assert_eq!(bay.blocked(50), Some(Blocked::Full { group, down, most: 1 }));
     bay.see(&["w1", "w2", "w3", "m1"]);
-    assert_eq!(bay.held(50), None);
+    assert_eq!(bay.blocked(50), None);
     bay.world.end(id(50), bay.epoch, State::Failed).unwrap();
     bay.see(&["w1", "w2", "w3!", "m1"]);
-    assert_eq!(bay.held(50), None, "it has ended");
+    assert_eq!(bay.blocked(50), None, "it has ended");
 }
 
 #[test]

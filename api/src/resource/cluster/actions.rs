@@ -17,6 +17,7 @@ use model::{
     driver::{Setting, Subject},
     id::{NodeGroupId, OperationId},
     nodegroup::{self, NodeGroup, ROLE_MASTER},
+    plan::Records,
     template::{self, TemplateSpec},
 };
 
@@ -230,8 +231,16 @@ pub(crate) async fn resize(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> 
     answer(call, &changed.await?).await
 }
 
-fn read_restore(fields: &mut Fields) -> String {
-    fields.required("snapshot")
+struct RestoreRequest {
+    snapshot: String,
+    zone: Option<String>,
+}
+
+fn read_restore(fields: &mut Fields) -> RestoreRequest {
+    RestoreRequest {
+        snapshot: fields.required("snapshot"),
+        zone: fields.text_within("availability_zone", 1, 255).some(),
+    }
 }
 
 /// Declares the request body for the OpenAPI document.
@@ -243,22 +252,35 @@ pub(crate) fn declare_restore(fields: &mut Fields) {
 pub(crate) async fn restore(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> {
     call.allow_any("cluster:restore")?;
     let mut fields = call.fields()?;
-    let name = read_restore(&mut fields);
+    let RestoreRequest { snapshot: name, zone } = read_restore(&mut fields);
     fields.finish()?;
-    let changed =
-        operations::act(call, call.own_scope(), |view, ClusterDetails { cluster, .. }, expected_revision| {
+    if let Some(zone) = &zone {
+        lookup::zone(call, zone).await?;
+    }
+    let changed = operations::act(
+        call,
+        call.own_scope(),
+        |view, ClusterDetails { cluster, groups, .. }, expected_revision| {
             call.allow_cluster("cluster:restore", cluster)?;
             driver::require_maintenance(call, &cluster.driver, "restore a snapshot")?;
             let snapshot = snapshot::find(view, cluster, &name)?;
-            admission::require_snapshot_store(call).and_then(|()| versions::restore(cluster, &snapshot))?;
+            admission::require_snapshot_store(call)?;
+            versions::restore(cluster, &snapshot)?;
+            if let Some(zone) = &zone {
+                let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec;
+                let records = Records { cluster, template: &template, groups };
+                driver::check(call, &cluster.driver, |driver| driver.check_restore_zone(records, zone))?;
+            }
             let operation = OperationId::new(call.uuid());
             Ok(Command::ClusterRestore(ClusterRestore {
                 id: cluster.id,
                 expected_revision,
                 operation,
                 snapshot: snapshot.id,
+                zone,
             }))
-        });
+        },
+    );
     answer(call, &changed.await?).await
 }
 

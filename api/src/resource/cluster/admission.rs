@@ -18,7 +18,7 @@ use model::{
     version::Gate,
 };
 
-use super::{container_network, driver, nominal};
+use super::{change::MAX_MASTERS, container_network, driver, nominal};
 use crate::{
     error::Error,
     lookup::Candidate,
@@ -116,8 +116,14 @@ pub(super) fn create(
         warning(driver, &ignored, &cluster.labels)
             .into_iter()
             .chain(not_upgradable(call, driver, subject, masters))
+            .chain(too_many_masters(masters))
             .chain(idle),
     ))
+}
+
+/// Released programs create such clusters, so they are not refused.
+fn too_many_masters(masters: u32) -> Warning {
+    (masters > MAX_MASTERS).then(|| format!("more than {MAX_MASTERS} masters only slow etcd down, and their number can later change only to {MAX_MASTERS} or fewer"))
 }
 
 /// # Errors

@@ -3,12 +3,17 @@
 
 use model::{
     Class, Command, View,
-    cluster::{Cluster, change::Target},
+    cluster::{
+        Cluster,
+        change::Target,
+        master,
+        quorum::{MasterStep, Member, Membership, Objection},
+    },
     command::ClusterChange,
     driver::{Setting, Subject},
     id::OperationId,
     ledger, node,
-    nodegroup::{self, NodeGroup},
+    nodegroup::{self, DEFAULT_MASTER, NodeGroup},
     operation::Machine,
     plan::Records,
     template::{self, TemplateSpec},
@@ -18,7 +23,7 @@ use super::{NODES_MAX, admission, details::ClusterDetails, driver, versions};
 use crate::{error::Error, lookup, rest::call::Call};
 
 /// etcd gets slower with each member, and more than seven add no safety.
-const MAX_MASTERS: u32 = 7;
+pub(super) const MAX_MASTERS: u32 = 7;
 const BOOT_VOLUME: &str = labels::BOOT_VOLUME_SIZE.name;
 
 /// Reads the query parameter `max_batch_size` of a patch.
@@ -32,9 +37,12 @@ pub(crate) fn max_batch_size(call: &Call<'_>) -> Result<Option<u32>, Error> {
 
 /// Fails if a patch that replaces no nodes has `max_batch_size`.
 pub(crate) fn refuse_batch_size(call: &Call<'_>) -> Result<(), Error> {
-    max_batch_size(call)?.map_or(Ok(()), |_| {
-        Err(Error::invalid("max_batch_size applies only to a patch that changes the nodes' settings"))
-    })
+    if max_batch_size(call)?.is_some() {
+        return Err(Error::invalid(
+            "max_batch_size applies only to a patch that changes the nodes' settings",
+        ));
+    }
+    Ok(())
 }
 
 /// Checks `target`, whose flavors and image are still names, and selects the nodes that it replaces.
@@ -97,15 +105,23 @@ pub(crate) async fn command(
     let before = Records { cluster, template: &template, groups: &groups };
     let rows = ledger::rows(view, cluster.id, "")?;
     let after = Records { cluster: &changed, groups: &changed_groups, ..before };
-    let nodes = driver::capabilities(call, &cluster.driver)
-        .map_or(Ok(Vec::new()), |driver| driver.outdated(before, after, &rows));
-    let nodes = nodes.map_err(Error::invalid)?;
+    let down = down_masters(view, cluster)?;
+    let driver = driver::capabilities(call, &cluster.driver);
+    let nodes = match driver {
+        Some(driver) => driver.outdated(before, after, &rows, &down).map_err(Error::invalid)?,
+        None => Vec::new(),
+    };
     look_up_labels(call, before, after).await?;
-    if target.master_count != masters || nodes.iter().any(|node| node.master) {
-        require_ready_masters(view, cluster, &nodes)?;
-        let inventory =
-            driver::capabilities(call, &cluster.driver).and_then(|driver| driver.inventory(&rows).ok());
-        inventory.map_or(Ok(()), |inventory| refuse_two_dead_masters(view, cluster, &inventory))?;
+    if let Some(driver) = driver
+        && (target.master_count != masters || nodes.iter().any(|node| node.master))
+    {
+        let change = MasterChange {
+            inventory: &driver.inventory(&rows).map_err(Error::invalid)?,
+            down: &down,
+            leaving: &nodes,
+            count: target.master_count,
+        };
+        change.check(master::removes_dead(&cluster.driver, model::meta::cluster_version(view)?))?;
     }
     Ok(Command::ClusterChange(ClusterChange {
         id: cluster.id,
@@ -169,40 +185,51 @@ async fn look_up_labels(call: &Call<'_>, before: Records<'_>, after: Records<'_>
     Ok(())
 }
 
-/// The rollout would wait for such a master until its deadline.
-fn require_ready_masters(view: &dyn View, cluster: &Cluster, leaving: &[Machine]) -> Result<(), Error> {
+/// Returns the names of the masters that were last seen not ready.
+fn down_masters(view: &dyn View, cluster: &Cluster) -> Result<Vec<String>, Error> {
     let nodes = node::query::of_cluster(view, cluster.id)?;
-    match nodes.iter().find(|node| {
-        node.master
-            && node.not_ready
-            && leaving.iter().all(|machine| node.name.as_ref() != Some(&machine.name))
-    }) {
-        Some(down) => Err(Error::class(
-            Class::Conflict,
-            format!("{} is not ready; replace it first", down.name.as_deref().unwrap_or_default()),
-        )),
-        None => Ok(()),
-    }
+    Ok(nodes.into_iter().filter(|node| node.master && node.not_ready).filter_map(|node| node.name).collect())
 }
 
-/// etcd admits no member while another is down, so the replacement of each would wait for that of the other.
-fn refuse_two_dead_masters(
-    view: &dyn View,
-    cluster: &Cluster,
-    inventory: &ledger::Inventory,
-) -> Result<(), Error> {
-    let down =
-        node::query::of_cluster(view, cluster.id)?.into_iter().filter(|node| node.master && node.not_ready);
-    let has_joined =
-        |name: &String| inventory.nodes.iter().any(|node| node.name == *name && node.stage == "joined");
-    let [first, second, ..] = &Vec::from_iter(down.filter_map(|node| node.name).filter(has_joined))[..]
-    else {
-        return Ok(());
-    };
-    Err(Error::class(
-        Class::Conflict,
-        format!("{first} and {second} are both not ready; bring one back, or restore a snapshot"),
-    ))
+/// The part of a change that concerns etcd.
+struct MasterChange<'a> {
+    inventory: &'a ledger::Inventory,
+    down: &'a [String],
+    /// The nodes that go. The surplus of masters comes first.
+    leaving: &'a [Machine],
+    /// The number of masters afterwards.
+    count: u32,
+}
+
+impl MasterChange<'_> {
+    /// Refuses a change whose rollout would wait for a master until its deadline.
+    fn check(&self, removes_dead: bool) -> Result<(), Error> {
+        let masters = Vec::from_iter(self.inventory.nodes.iter().filter(|node| node.group == DEFAULT_MASTER));
+        let leaving = Vec::from_iter(self.leaving.iter().filter(|node| node.master).map(|node| &node.name));
+        // A single master is replaced with its volume, which the driver has checked.
+        if masters.len() == 1 && !leaving.is_empty() {
+            return Ok(());
+        }
+        let mut members = Vec::new();
+        for master in &masters {
+            // One that has not joined is no member yet, but the change would wait for it unless it goes.
+            if master.stage == "joined" || !leaving.contains(&&master.name) {
+                members.push(Member { name: master.name.clone(), is_up: !self.down.contains(&master.name) });
+            }
+        }
+        let surplus = masters.len().saturating_sub(self.count as usize);
+        let (removed, replaced) = leaving.split_at(surplus.min(leaving.len()));
+        let mut steps = Vec::new();
+        steps.extend(removed.iter().map(|name| MasterStep::Remove(name)));
+        steps.extend(replaced.iter().map(|name| MasterStep::Replace(name)));
+        steps.push(MasterStep::Keep);
+        let Err(objection) = (Membership { members, removes_dead }).judge_all(&steps) else { return Ok(()) };
+        let mut reason = master::describe(&objection);
+        if let Objection::AlsoDead(_) = objection {
+            reason.push_str(", or have the operator run `jeroboam upgrade finalize`");
+        }
+        Err(Error::class(Class::Conflict, reason))
+    }
 }
 
 /// A name that is unchanged keeps its ID, even if it means another flavor by now.

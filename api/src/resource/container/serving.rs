@@ -84,7 +84,7 @@ impl<'a> From<&'a Container> for ServingResponse<'a> {
             let endpoints = serving.into_iter().flat_map(|serving| &serving.endpoints);
             // Until an update has succeeded, old replicas answer on their former host ports.
             let former = container
-                .held_ports
+                .reserved_ports
                 .iter()
                 .filter(|old| (old.container_port, old.udp) == (port.container_port, port.udp));
             let is_own =

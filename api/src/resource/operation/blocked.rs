@@ -18,7 +18,7 @@ const NAMED: usize = 5;
 
 /// Returns the reason why the operation starts no batch, or `None` if it is progressing or has ended.
 pub fn of_operation(view: &(impl View + ?Sized), operation: &Operation) -> Result<Option<String>, Fault> {
-    let blocked = blocked::held(view, operation)?;
+    let blocked = blocked::reason(view, operation)?;
     Ok(blocked.map(|blocked| words(&blocked, operation.id)))
 }
 

@@ -9,7 +9,7 @@ use drivers_core::{
     DesiredCluster, Engine, Error, Mark, ObservedNode,
     engine::{Drain, NodeDrain, NodeReport},
 };
-use model::{meta, operation::Machine, version::LEAVES_BALANCERS};
+use model::{cluster::master, meta, operation::Machine, version::LEAVES_BALANCERS};
 use tokio::time::Instant;
 
 use super::{NodeChange, survey, wait::Wait};
@@ -47,7 +47,8 @@ pub(super) async fn drains(shared: &Shared, desired: &DesiredCluster, job: &Job)
 pub(super) async fn tidy(
     engine: &dyn Engine,
     mark: &Mark,
-    (listed, batch): (&[ObservedNode], &[Machine]),
+    listed: &[ObservedNode],
+    batch: &[Machine],
     report: &NodeReport,
 ) -> Result<(), Error> {
     for node in survey::to_delete(listed, batch, report) {
@@ -88,7 +89,8 @@ impl NodeChange<'_> {
                     Some(reason) => reason,
                 },
                 Err(reason) if on_outage == OnOutage::Repair => {
-                    self.repair_access().await.map(|()| reason)?
+                    self.repair_access().await?;
+                    reason
                 }
                 Err(reason) => reason,
             };
@@ -112,15 +114,13 @@ impl NodeChange<'_> {
         Ok(())
     }
 
-    /// Waits until the API and all masters outside the batch are ready.
+    /// Waits until the API is ready, and the masters outside the batch suffice for it.
     pub(super) async fn await_masters(
         &mut self,
         listed: &[ObservedNode],
         batch: &[Machine],
     ) -> Result<(), Error> {
-        let outside =
-            |node: &&ObservedNode| node.master && !batch.iter().any(|machine| machine.name == node.name);
-        let masters: Vec<ObservedNode> = listed.iter().filter(outside).cloned().collect();
+        let removes_dead = master::removes_dead(&self.desired.driver, self.cluster_version().await?);
         let goal = match batch {
             [] => "a healthy control plane".to_owned(),
             _ => format!(
@@ -129,9 +129,15 @@ impl NodeChange<'_> {
             ),
         };
         let problem = |report: &NodeReport| {
-            survey::api_problem(report).or_else(|| survey::not_up(listed, &masters, report, true))
+            survey::api_problem(report)
+                .or_else(|| survey::masters_problem(listed, batch, report, removes_dead))
         };
         self.await_no(goal, OnOutage::Repair, problem).await.map(drop)
+    }
+
+    async fn cluster_version(&self) -> Result<u32, Error> {
+        let view = self.shared.view().await.map_err(|error| Error::Broken(error.to_string()))?;
+        meta::cluster_version(&*view).map_err(|fault| Error::Broken(fault.to_string()))
     }
 
     /// Waits until these nodes can take the workloads of others.
@@ -154,11 +160,7 @@ impl NodeChange<'_> {
         if nodes.is_empty() {
             return Ok(());
         }
-        let view = self.shared.view().await.map_err(|error| Error::Broken(error.to_string()))?;
-        let leaves_balancers = meta::cluster_version(&*view)
-            .map_err(|fault| Error::Broken(fault.to_string()))?
-            >= LEAVES_BALANCERS;
-        drop(view);
+        let leaves_balancers = self.cluster_version().await? >= LEAVES_BALANCERS;
         let request = |node: &ObservedNode| NodeDrain {
             name: node.name.clone(),
             server: survey::server(node),
@@ -175,7 +177,7 @@ impl NodeChange<'_> {
             let drained =
                 match self.provisioner.require_nodes(self.desired)?.check_control(self.desired).await {
                     Ok(()) => self.engine().await?.drain(self.mark, &requests).await,
-                    Err(held @ Error::Refused(_)) => return Err(held),
+                    Err(refusal @ Error::Refused(_)) => return Err(refusal),
                     Err(unknown) => Err(unknown),
                 };
             let drained = drained.unwrap_or_else(|error| Drain::Waiting(unavailable(&error)));
@@ -195,9 +197,8 @@ impl NodeChange<'_> {
             };
             // The nodes are empty, so the end of this wait is no failure.
             let is_patient = emptied.get_or_insert_with(Instant::now).elapsed() < patience;
-            let Some(pause) =
-                wait.next_pause(self.shared, self.mark.operation, &reason).await.ok().filter(|_| is_patient)
-            else {
+            let next_pause = wait.next_pause(self.shared, self.mark.operation, &reason).await;
+            let (true, Ok(pause)) = (is_patient, next_pause) else {
                 if has_volumes {
                     tracing::warn!(cluster = %self.desired.id, reason, "ending a drain although a volume has not detached");
                 }
@@ -253,7 +254,7 @@ impl NodeChange<'_> {
     ) -> Result<NodeReport, Error> {
         let report = engine.node_report().await?;
         if self.drains {
-            tidy(engine, self.mark, (listed, batch), &report).await?;
+            tidy(engine, self.mark, listed, batch, &report).await?;
         }
         Ok(report)
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use drivers_core::{Error, NodeEdit, ObservedNode, Snapshots};
 use model::{
     nodegroup,
-    operation::Machine,
+    operation::{Machine, RestoreTarget},
     snapshot::{self, State, Trigger},
 };
 
@@ -46,45 +46,63 @@ impl NodeChange<'_> {
         Ok(())
     }
 
-    /// Replaces or removes a batch. New workers are ready before the old ones are drained.
+    /// Replaces or removes a batch.
     pub(super) async fn change(&mut self, batch: &[Machine]) -> Result<(), Error> {
-        let ids = ids(batch);
         let mut listed = self.list().await?;
         let leaving = survey::of_batch(&listed, batch);
         let masters = listed.iter().filter(|node| node.master).count();
-        // A master that has not booted serves nothing, and the API may be down because it is the only one.
-        let is_rescue = masters == 1
-            && batch.iter().any(|node| node.master && node.pinned)
-            && !self.are_ready(batch).await?;
-        if is_rescue && !leaving.is_empty() {
-            self.try_back_up_if_ready().await?;
-        }
-        if leaving.iter().any(|node| node.ready || !node.master) && !is_rescue {
+        let booted_masters = listed.iter().filter(|node| node.master && node.ready).count();
+        // The API may be down because its only master is, and then cannot be waited for.
+        let names_only_master = masters == 1 && batch.iter().any(|node| node.master && node.pinned);
+        let is_rescue = names_only_master && !self.are_ready(batch).await?;
+        // A master that has not booted serves nothing.
+        let is_in_service = leaving.iter().any(|node| node.ready || !node.master);
+
+        if is_rescue {
+            if !leaving.is_empty() {
+                self.try_back_up_if_ready().await?;
+            }
+        } else if is_in_service {
             if masters > self.master_count() {
+                // Masters that have not booted are part of the surplus, and nothing waits for them.
                 listed.retain(|node| node.ready || !node.master);
             }
-            self.await_masters(&listed, batch).await?;
-            if leaving.iter().any(|node| node.master) {
-                self.back_up().await?;
-                self.engine().await?.prepare_master_upgrade().await?;
-            }
-            self.edit(NodeEdit::AddSuccessors(&ids)).await?;
-            let now = self.list().await?;
-            self.await_ready(&now, &survey::successors(&now, batch, &self.job.waiting)).await?;
-            self.drain(&leaving).await?;
-            if masters == 1 && leaving.iter().any(|node| node.master) && now.len() > 1 {
-                self.pacer.pause(RESCHEDULING).await?;
-            }
-            // Another master may have failed during the drain.
-            self.await_masters(&listed, batch).await?;
-        } else if !leaving.is_empty() && listed.iter().filter(|node| node.master && node.ready).count() > 1 {
+            self.take_out_of_service(&listed, batch, masters == 1).await?;
+        } else if !leaving.is_empty() && booted_masters > 1 {
             // One that has failed late in its boot may be a member that etcd's quorum needs.
             listed.retain(|node| node.ready);
             self.await_masters(&listed, batch).await?;
         }
-        self.edit(NodeEdit::Retire(&ids)).await?;
+        self.edit(NodeEdit::Retire(&ids(batch))).await?;
         let listed = self.list().await?;
-        self.settle(&listed, batch, &survey::successors(&listed, batch, &self.job.waiting)).await
+        let successors = survey::successors(&listed, batch, &self.job.waiting);
+        self.settle(&listed, batch, &successors).await
+    }
+
+    /// Adds a batch's successors, and drains it once they are ready.
+    async fn take_out_of_service(
+        &mut self,
+        listed: &[ObservedNode],
+        batch: &[Machine],
+        has_one_master: bool,
+    ) -> Result<(), Error> {
+        let leaving = survey::of_batch(listed, batch);
+        let has_master = leaving.iter().any(|node| node.master);
+        self.await_masters(listed, batch).await?;
+        if has_master {
+            self.back_up().await?;
+            self.engine().await?.prepare_master_upgrade().await?;
+        }
+        self.edit(NodeEdit::AddSuccessors(&ids(batch))).await?;
+        let with_successors = self.list().await?;
+        let successors = survey::successors(&with_successors, batch, &self.job.waiting);
+        self.await_ready(&with_successors, &successors).await?;
+        self.drain(&leaving).await?;
+        if has_master && has_one_master && with_successors.len() > 1 {
+            self.pacer.pause(RESCHEDULING).await?;
+        }
+        // Another master may have failed during the drain.
+        self.await_masters(listed, batch).await
     }
 
     /// Ends a change: adds masters, brings the groups to their size, and updates the add-ons.
@@ -101,7 +119,8 @@ impl NodeChange<'_> {
             let listed = self.list().await?;
             self.await_masters(&listed, &[]).await?;
         }
-        self.provisioner.require_nodes(self.desired)?.publish_settings(self.desired).await.map(|()| effect)
+        self.provisioner.require_nodes(self.desired)?.publish_settings(self.desired).await?;
+        Ok(effect)
     }
 
     /// Replaces the masters, and deletes the restored nodes whose servers are gone.
@@ -116,7 +135,8 @@ impl NodeChange<'_> {
             .as_ref()
             .ok_or_else(|| Error::Refused("the snapshot has been deleted".to_owned()))?;
         self.try_back_up_if_ready().await?;
-        self.until_done(|| snapshots.restore(mark, desired, snapshot)).await?;
+        let target = RestoreTarget { snapshot, zone: self.job.restore_zone.as_deref() };
+        self.until_done(|| snapshots.restore(mark, desired, target)).await?;
         let listed = self.list().await?;
         let report = self.await_report().await?;
         let masters: Vec<ObservedNode> = listed.iter().filter(|node| node.master).cloned().collect();

@@ -94,7 +94,7 @@ pub(crate) async fn release(
         };
         let engine = engine::connect(shared, desired, job).await?;
         let report = engine.node_report().await?;
-        engine::tidy(&*engine, mark, (&listed, &job.batch), &report).await?;
+        engine::tidy(&*engine, mark, &listed, &job.batch, &report).await?;
     }
     observe::nodes(shared, desired).await
 }

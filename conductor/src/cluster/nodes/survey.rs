@@ -6,7 +6,15 @@ use drivers_core::{
     DesiredCluster, ObservedNode,
     engine::{EngineNode, NodeReport},
 };
-use model::{cluster::Status, node::Node, nodegroup::NodeGroup, operation::Machine};
+use model::{
+    cluster::{
+        Status,
+        quorum::{MasterStep, Member, Membership, Objection},
+    },
+    node::Node,
+    nodegroup::NodeGroup,
+    operation::Machine,
+};
 
 /// The most node names in a message.
 const MAX_NAMED: usize = 3;
@@ -229,6 +237,32 @@ pub(super) fn not_up(
         };
         problem.map(|problem| format!("node {} {problem}", node.name))
     })
+}
+
+/// Asks the [rule](model::cluster::quorum) whether the batch can go ahead with the masters as the engine
+/// reports them, and describes the master that prevents it.
+pub(super) fn masters_problem(
+    listed: &[ObservedNode],
+    batch: &[Machine],
+    report: &NodeReport,
+    removes_dead: bool,
+) -> Option<String> {
+    let problem_of = |node: &ObservedNode| not_up(listed, std::slice::from_ref(node), report, true);
+    let masters = || listed.iter().filter(|node| node.master);
+    // A batch has at most one master.
+    let leaving = batch.iter().find(|machine| machine.master).map(|machine| machine.name.as_str());
+    let is_leaving = |node: &ObservedNode| leaving == Some(node.name.as_str());
+    let member = |node: &ObservedNode| Member {
+        name: node.name.clone(),
+        // One whose boot has failed goes as a dead one, even if its kubelet reports.
+        is_up: problem_of(node).is_none() && (node.ready || !is_leaving(node)),
+    };
+    let membership = Membership { members: masters().map(member).collect(), removes_dead };
+    match membership.judge(leaving.map_or(MasterStep::Keep, MasterStep::Replace)) {
+        // No wait helps there. The provisioner knows whether the master is only removed, or has a volume.
+        Ok(_) | Err(Objection::TooFew) => None,
+        Err(_) => masters().filter(|node| !is_leaving(node)).find_map(problem_of),
+    }
 }
 
 /// Names a worker among `nodes` that could not take the pods of a drained one, although it is ready.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 use model::{
     cluster::resync::Findings,
+    operation::RestoreTarget,
     snapshot::{Contents, Snapshot},
 };
 
@@ -63,7 +64,7 @@ pub trait Snapshots: Sync {
         &self,
         mark: &Mark,
         cluster: &DesiredCluster,
-        snapshot: &Snapshot,
+        target: RestoreTarget<'_>,
     ) -> Result<Progress<()>, Error>;
 
     /// Ends a restore, once the engine lists no node whose server is gone: restarts the system pods.
@@ -128,7 +129,7 @@ pub struct Condition {
     /// Whether [`Upkeep::repair`] has work that should not wait.
     pub is_due: bool,
     /// Whether the records may be older than the backend, so that they are no evidence for healing.
-    pub is_held: bool,
+    pub is_frozen: bool,
 }
 
 impl Condition {

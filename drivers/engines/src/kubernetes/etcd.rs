@@ -175,6 +175,13 @@ impl Etcd<'_> {
     }
 }
 
+/// Returns those of `masters` whose etcd has failed, as the status of its pod shows.
+pub async fn failed_among(api: &Client, masters: Vec<String>) -> Result<Vec<String>, Error> {
+    let read = super::system::ControlPlane::read(api);
+    let pods = super::client::with_timeout(limit::LOOK, "list the control plane's pods", read).await?;
+    Ok(masters.into_iter().filter(|master| pods.has_failed("etcd", master)).collect())
+}
+
 impl Messages {
     async fn next(&mut self) -> Result<Option<Value>, Error> {
         let end = loop {

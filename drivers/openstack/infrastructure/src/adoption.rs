@@ -250,7 +250,7 @@ impl Survey {
             let uses = resource
                 .filter(|_| ledger.entry(entry.serial).is_none())
                 .map_or_else(|| entry.uses.clone(), |new| uses(entry, new, &items));
-            entries.push(Entry { state, uses, is_held: false, ..entry.clone() });
+            entries.push(Entry { state, uses, is_outgoing: false, ..entry.clone() });
         }
         let serials = entries
             .iter()

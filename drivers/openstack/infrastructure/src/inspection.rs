@@ -38,7 +38,7 @@ impl Inspection {
                     .live(&role)
                     .is_none_or(|entry| matches!(observation.presence(entry, now_ms), Presence::Absent))
         };
-        let objection = gate::balancer_objection(spec, ledger, observation, spec.masters()).err();
+        let objection = gate::check_balancer(spec, ledger, observation, spec.pool_masters()).err();
         let api = match &spec.balancer {
             Some(_) => Some((Role::BalancerAddress, spec.api_role())),
             None => spec.masters().next().map(|node| (Role::Address(node.clone()), Role::Port(node.clone()))),

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! [`Ledger::apply`] is deterministic, and rejects every other transition. It never drops an entry of a
-//! created resource that was not condemned first. A ready resource can also be condemned with a *hold*, which
+//! created resource that was not condemned first. A ready resource can also be condemned as *outgoing*, which
 //! frees its role for a successor and deletes nothing yet.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,8 +65,8 @@ pub struct Entry {
     pub changed_ms: u64,
     /// Whether a condemned resource stays in service, and can get its role back. It is no state, so that
     /// earlier releases can read it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_held: bool,
+    #[serde(default, rename = "is_held", skip_serializing_if = "std::ops::Not::not")]
+    pub is_outgoing: bool,
     /// The error that has left the outcome of its create request open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubt: Option<String>,
@@ -86,14 +86,14 @@ impl Entry {
             intended_ms,
             recorded_ms,
             changed_ms,
-            is_held: false,
+            is_outgoing: false,
             doubt: None,
         }
     }
 
     /// Whether its resource is to be deleted.
     pub fn is_leaving(&self) -> bool {
-        self.state == State::Condemned && !self.is_held
+        self.state == State::Condemned && !self.is_outgoing
     }
 
     /// The text by which the resource is found while its ID is unknown. It has the time, because a restored
@@ -143,11 +143,11 @@ pub enum Change {
     Forget(u64),
     /// Drops a condemned entry whose resource a user has claimed, for this reason.
     Keep(u64, String),
-    /// Condemns a ready resource, and [holds](Entry::is_held) it.
-    Hold(u64),
-    /// Permits the deletion of a held resource.
+    /// Condemns a ready resource, and keeps it in service as [outgoing](Entry::is_outgoing).
+    MarkOutgoing(u64),
+    /// Permits the deletion of an outgoing resource.
     Release(u64),
-    /// Gives a held resource its vacant role back.
+    /// Gives an outgoing resource its vacant role back.
     Reinstate(u64),
     /// Sets an intent's [doubt](Entry::doubt).
     Doubt(u64, String),
@@ -280,17 +280,17 @@ impl Ledger {
         roles.filter_map(|role| self.live(&role)).map(give_up).collect()
     }
 
-    /// The changes that hold a node's resources while the next passes build another set.
-    pub fn hold(&self, node: &NodeId) -> Vec<Change> {
-        let hold = |change| match change {
+    /// The changes that keep a node's resources in service while the next passes build another set.
+    pub fn mark_outgoing(&self, node: &NodeId) -> Vec<Change> {
+        let mark = |change| match change {
             Change::Condemn(serial)
                 if self.entry(serial).is_some_and(|entry| entry.state == State::Ready) =>
             {
-                Change::Hold(serial)
+                Change::MarkOutgoing(serial)
             }
             change => change,
         };
-        self.retire(node, false).into_iter().map(hold).collect()
+        self.retire(node, false).into_iter().map(mark).collect()
     }
 
     /// The serials of the resources that an existing resource is built on.
@@ -301,14 +301,19 @@ impl Ledger {
             .collect()
     }
 
-    /// The held entries of a node.
-    pub fn held<'a>(&'a self, node: &'a NodeId) -> impl Iterator<Item = &'a Entry> {
-        self.entries().filter(move |entry| entry.is_held && entry.role.node() == Some(node))
+    /// Whether a node has resources in service beside those of its successor.
+    pub(crate) fn has_outgoing(&self, node: &NodeId) -> bool {
+        self.outgoing(node).next().is_some()
     }
 
-    /// The entry whose resource does a role's job: a held one, or else the live one.
+    /// The outgoing entries of a node.
+    pub fn outgoing<'a>(&'a self, node: &'a NodeId) -> impl Iterator<Item = &'a Entry> {
+        self.entries().filter(move |entry| entry.is_outgoing && entry.role.node() == Some(node))
+    }
+
+    /// The entry whose resource does a role's job: an outgoing one, or else the live one.
     pub(crate) fn in_service(&self, role: &Role) -> Option<&Entry> {
-        self.entries().find(|entry| entry.is_held && entry.role == *role).or_else(|| self.live(role))
+        self.entries().find(|entry| entry.is_outgoing && entry.role == *role).or_else(|| self.live(role))
     }
 
     /// Applies all changes, or none.
@@ -340,19 +345,19 @@ impl Ledger {
             Change::Condemn(serial) => {
                 self.advance(now_ms, *serial, &[(Created, Condemned), (Ready, Condemned)]).map(drop)
             }
-            Change::Hold(serial) => {
-                self.advance(now_ms, *serial, &[(Ready, Condemned)]).map(|entry| entry.is_held = true)
+            Change::MarkOutgoing(serial) => {
+                self.advance(now_ms, *serial, &[(Ready, Condemned)]).map(|entry| entry.is_outgoing = true)
             }
-            Change::Release(serial) => {
-                self.advance(now_ms, *serial, &[(Condemned, Condemned)]).map(|entry| entry.is_held = false)
-            }
+            Change::Release(serial) => self
+                .advance(now_ms, *serial, &[(Condemned, Condemned)])
+                .map(|entry| entry.is_outgoing = false),
             Change::Reinstate(serial) => self
                 .entries
                 .get_mut(serial)
-                .filter(|entry| entry.is_held && !self.live.contains_key(&entry.role))
+                .filter(|entry| entry.is_outgoing && !self.live.contains_key(&entry.role))
                 .map(|entry| {
                     entry.state = Ready;
-                    entry.is_held = false;
+                    entry.is_outgoing = false;
                     entry.changed_ms = now_ms;
                     self.live.insert(entry.role.clone(), *serial);
                     self.failures.remove(&entry.role);
@@ -430,8 +435,8 @@ mod tests {
             (vec![intend(0), record(), Confirm(0)], Forget(0)),
             (vec![intend(0), record(), Condemn(0)], Confirm(0)),
             (vec![intend(0), Forget(0)], intend(0)),
-            (vec![intend(0), record(), Confirm(0), Hold(0), Release(0)], Reinstate(0)),
-            (vec![intend(0), record(), Confirm(0), Hold(0), intend(1)], Reinstate(0)),
+            (vec![intend(0), record(), Confirm(0), MarkOutgoing(0), Release(0)], Reinstate(0)),
+            (vec![intend(0), record(), Confirm(0), MarkOutgoing(0), intend(1)], Reinstate(0)),
             (vec![Borrow(Role::Network, "id".to_owned())], Condemn(0)),
         ] {
             let mut ledger = after(&before);

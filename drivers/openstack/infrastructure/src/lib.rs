@@ -13,7 +13,7 @@
 //!   its own *mark*, which the resource carries from its creation. After an unknown outcome the resource is
 //!   searched by that mark. If it does not appear, the intent is abandoned for a new one, and a resource that
 //!   appears later is deleted.
-//! * **Only IDs that the committed ledger has condemned are deleted** and does not hold, which is final. A
+//! * **Only IDs that the committed ledger has condemned are deleted**, and no outgoing ones. That is final. A
 //!   name is no evidence. Once an intent has its ID, another resource with the same mark is a foreign copy.
 //!   Borrowed resources are never condemned.
 //! * **A failed request never means absence.** Only a 404 for the ID does, after the service has answered a

@@ -29,6 +29,9 @@ pub struct Node {
     /// Whether its port, floating IP and data volume outlive a failed or retired server, because nothing can
     /// replace them.
     pub is_permanent: bool,
+    /// Whether it is a master that is no member of etcd, so that the load balancer must not forward to it.
+    #[serde(skip)]
+    pub is_withdrawn: bool,
     /// Whether a virtual server gets a config drive.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub config_drive: bool,

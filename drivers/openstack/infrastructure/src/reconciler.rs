@@ -168,7 +168,7 @@ impl<'a> Reconciler<'a> {
         for (serial, action) in actions {
             let Some(Entry { role, id: Some(id), .. }) = ledger.entry(serial) else { continue };
             if !owner.may_write().await {
-                results.push(Err(Problem::of(role, "the cluster is held".to_owned())));
+                results.push(Err(Problem::of(role, "the cluster is frozen".to_owned())));
                 break;
             }
             let result = self.client.change(role.kind(), id, &action).await;

@@ -225,6 +225,11 @@ impl Spec {
         self.nodes.iter().filter(|(_, node)| node.tier == Tier::Masters).map(|(id, _)| id)
     }
 
+    /// The masters to which the load balancer forwards.
+    pub(crate) fn pool_masters(&self) -> impl Iterator<Item = &NodeId> {
+        self.masters().filter(|id| self.nodes.get(id).is_some_and(|node| !node.is_withdrawn))
+    }
+
     pub(crate) fn is_permanent(&self, node: &NodeId) -> bool {
         self.nodes.get(node).is_some_and(|node| node.is_permanent)
     }

@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use adoption::description::{self, Description, KeyPair, Secrets, Servers};
+use adoption::{
+    description,
+    description::{Description, KeyPair, Secrets, Servers},
+};
 use certificates::CertificateAuthority;
 use drivers_cloud::{addons::Plan, kubeadm::Options, node_labels};
 use drivers_core::{DesiredCluster, Error};
@@ -13,19 +16,22 @@ use infrastructure::{
 use model::{driver::Adopted, ledger::LedgerRow, nodegroup::NodeGroup};
 use serde_json::Value;
 
-use super::{
-    Origin,
-    inherited::{self, ETCD_CERTIFICATE, FRONT_PROXY_CERTIFICATE, Inherited, MASTER_FILES, WORKER_FILES},
-};
 use crate::{
-    MAX_NODES,
-    api_server::ApiServer,
-    capabilities, describe, resolve,
-    script::{ACCOUNTS_KEY, ETCD_KEY, FRONT_PROXY_KEY},
-    slots, spec,
-    state::{self, Boot, Config, MASTERS, Machine, Slot, State},
+    base::MAX_NODES,
+    definitions::{api_server, checks, inherited, machines, spec},
+    records::{
+        config::{Config, Inherited},
+        describe, groups,
+        head::Origin,
+        keys::{
+            ACCOUNTS_KEY, ETCD_CERTIFICATE, ETCD_KEY, FRONT_PROXY_CERTIFICATE, FRONT_PROXY_KEY, MASTER_FILES,
+            WORKER_FILES,
+        },
+        rows,
+        slot::{Boot, MASTERS, Machine, Slot},
+        state::State,
+    },
 };
-
 fn invalid(reason: impl std::fmt::Display) -> Error {
     Error::Refused(format!("the description of the cluster is invalid: {reason}"))
 }
@@ -54,7 +60,7 @@ pub(crate) fn records(desired: &DesiredCluster, description: &str) -> Result<Ado
         .ok_or_else(|| invalid("it has no address"))?;
     let rows =
         state.encode()?.into_iter().map(|(name, value)| LedgerRow { name, value, ..LedgerRow::default() });
-    Ok(Adopted { rows: rows.collect(), secret: state::encode(&keys)?, api_address })
+    Ok(Adopted { rows: rows.collect(), secret: rows::encode(&keys)?, api_address })
 }
 
 fn keys(secrets: &Secrets) -> Result<BTreeMap<&'static str, String>, Error> {
@@ -76,15 +82,15 @@ fn keys(secrets: &Secrets) -> Result<BTreeMap<&'static str, String>, Error> {
 }
 
 fn of_servers(desired: &DesiredCluster, servers: &Servers) -> Result<State, Error> {
-    capabilities::check(desired, model::nodegroup::query::counts(&desired.groups).masters)?;
+    checks::check(desired, groups::master_count(desired))?;
     let mut state = State::default();
     let mut config = config(desired, servers)?;
     let mut resources = shared_resources(servers);
     let inherited = config.inherited.get_or_insert_default();
     for group in &desired.groups {
-        let found = servers.groups.get(&group.name).filter(|found| found.nodes.len() == slots::size(group));
+        let found = servers.groups.get(&group.name).filter(|found| found.nodes.len() == groups::size(group));
         let found = found.ok_or_else(|| invalid(format_args!("it lacks the nodes of {}", group.name)))?;
-        let prefix = slots::prefix(group);
+        let prefix = groups::prefix(group);
         if let Some(description::ServerGroup { id, policy }) = &found.server_group {
             resources.insert(Role::ServerGroup(prefix.clone()), id.clone());
             inherited.server_groups.insert(prefix.clone(), policy.clone());
@@ -159,7 +165,7 @@ fn config(desired: &DesiredCluster, servers: &Servers) -> Result<Config, Error> 
     };
     let options =
         Options { pods: range(&servers.pods)?, services: range(&servers.services)?, ..Options::of(desired)? };
-    let api_server = ApiServer::of(&desired.spec.labels, &options.api_server)?;
+    let api_server = api_server::of(&desired.spec.labels, &options.api_server)?;
     let mut kubeadm = servers.kubeadm.clone();
     // These follow the labels from now on, and must go with them.
     if let Some(Value::Array(flags)) = kubeadm.cluster.pointer_mut("/apiServer/extraArgs") {
@@ -222,7 +228,7 @@ fn machine(
     found: &description::NodeGroup,
     node: &description::Node,
 ) -> Result<Machine, Error> {
-    let draft = resolve::draft(&[], desired, group, resolve::image_of(desired, group))?;
+    let draft = machines::draft(&[], desired, group, groups::image_of(desired, group))?;
     let name = node.name.clone();
     let zone = node.zone.clone();
     let tier = draft.node.tier;

@@ -8,8 +8,7 @@ use input::percent::encoded;
 use openstack_client::{Session, Target};
 use serde::Deserialize;
 
-use crate::{resolve::failed, step::Step};
-
+use crate::{base::errors::failed, owner::OwnedCluster};
 #[derive(Deserialize)]
 struct Listed {
     id: String,
@@ -44,44 +43,44 @@ pub(super) async fn missing(session: &Session, stack: &Stack) -> Result<Vec<Stri
     Ok(missing)
 }
 
-impl Step<'_> {
-    /// Makes one pass of the deletion. The load balancers of Services go first, because they keep Heat from
-    /// deleting the subnet.
-    pub(crate) async fn delete_stack(mut self, mark: &Mark, stack: &Stack) -> Result<Progress<()>, Error> {
-        let working = Progress::Working { poll_after: self.settings.cloud.poll };
-        let operation = mark.operation.to_string();
-        let failure = |action: &'static str| move |error| Error::from_openstack(action, &error);
-        let balancers = services::delete_load_balancers(&self.session, &self.cluster).await;
-        if !balancers.map_err(failure("failed to delete the load balancers of services"))? {
-            return Ok(working);
-        }
-        let is_new = std::mem::replace(&mut self.state.head.operation, operation.clone()) != operation;
-        for id in &stack.ids {
-            let Some(Listed { stack_name, stack_status, stack_status_reason, .. }) =
-                find(&self.session, id).await?
-            else {
-                continue;
-            };
-            let deleting = &mut self.state.head.origin.get_or_insert_default().deleting;
-            deleting.retain(|_| !is_new);
-            if stack_status == "DELETE_FAILED" && deleting.contains(id) {
-                return Err(Error::Refused(format!(
-                    "Heat could not delete the stack {id}: {:.500}",
-                    stack_status_reason.unwrap_or_default()
-                )));
-            }
-            if stack_status != "DELETE_IN_PROGRESS" {
-                let path = format!("/stacks/{}/{}", encoded(&stack_name), encoded(id));
-                self.session
-                    .call(Target::HEAT, Method::DELETE, &path, None)
-                    .await
-                    .map_err(failure("failed to delete a stack"))?;
-            }
-            if !deleting.contains(id) {
-                deleting.push(id.clone());
-            }
-            return self.save().await.map(|()| working);
-        }
-        Ok(Progress::Done(()))
+/// Makes one pass of the deletion. The load balancers of Services go first, because they keep Heat from
+/// deleting the subnet.
+pub(crate) async fn delete(
+    mut owned: OwnedCluster<'_>,
+    mark: &Mark,
+    stack: &Stack,
+) -> Result<Progress<()>, Error> {
+    let working = Progress::Working { poll_after: owned.settings.cloud.poll };
+    let failure = |action: &'static str| move |error| Error::from_openstack(action, &error);
+    let balancers = services::delete_load_balancers(&owned.session, &owned.uuid).await;
+    let are_gone = balancers.map_err(failure("failed to delete the load balancers of services"))?;
+    if !are_gone {
+        return Ok(working);
     }
+    let head = &mut owned.state.head;
+    let deleting = &mut head.origin.get_or_insert_default().deleting;
+    let operation = mark.operation.to_string();
+    if head.operation != operation {
+        // A new operation tries again what Heat could not delete in the last.
+        head.operation = operation;
+        deleting.clear();
+    }
+    for id in &stack.ids {
+        let Some(found) = find(&owned.session, id).await? else { continue };
+        if found.stack_status == "DELETE_FAILED" && deleting.contains(id) {
+            let reason = found.stack_status_reason.unwrap_or_default();
+            return Err(Error::Refused(format!("Heat could not delete the stack {id}: {reason:.500}")));
+        }
+        if found.stack_status != "DELETE_IN_PROGRESS" {
+            let path = format!("/stacks/{}/{}", encoded(&found.stack_name), encoded(id));
+            let deleted = owned.session.call(Target::HEAT, Method::DELETE, &path, None).await;
+            deleted.map_err(failure("failed to delete a stack"))?;
+        }
+        if !deleting.contains(id) {
+            deleting.push(id.clone());
+        }
+        owned.save().await?;
+        return Ok(working);
+    }
+    Ok(Progress::Done(()))
 }

@@ -3,6 +3,9 @@
 //! The server is in the project of the driver's user, and gets no valid token. `probes` lists the URLs for
 //! `probe.sh`, `server` has the resources, and `journal` records them before they are requested.
 
+//!
+//! It creates and deletes only its own resources, and touches no cluster or ledger.
+
 mod journal;
 mod probes;
 mod server;
@@ -25,7 +28,11 @@ use uuid::Uuid;
 
 pub use self::probes::{Cause, Probe, Purpose};
 use self::{journal::Journal, server::Server};
-use crate::{Settings, networks, resolve, user_data};
+use crate::{
+    base::{NAME, errors::failed, settings::Settings},
+    boot::user_data,
+    definitions::{machines, networks, resolve},
+};
 
 /// The labels that decide how a worker boots and what it reaches. Others may name resources that only a whole
 /// cluster has.
@@ -152,7 +159,7 @@ impl Trial<'_> {
         let cluster = Cluster {
             id: ClusterId::new(self.id),
             coe: template.coe.clone(),
-            driver: crate::NAME.to_owned(),
+            driver: NAME.to_owned(),
             wanted,
             ..Cluster::default()
         };
@@ -172,7 +179,7 @@ impl Trial<'_> {
         let mut nodes = std::collections::BTreeMap::new();
         for group in &desired.groups {
             let mut node =
-                resolve::machine(session, &config, &desired, group, &desired.template.image_id).await?.node;
+                machines::machine(session, &config, &desired, group, &desired.template.image_id).await?.node;
             node.name = format!("jeroboam-{}-trial", self.id);
             nodes.insert(NodeId { group: "trial".to_owned(), index: 0 }, node);
         }
@@ -189,7 +196,7 @@ impl Trial<'_> {
             nodes,
             names: [].into(),
         };
-        let granted = session.granted().await.map_err(resolve::failed("the catalog"))?;
+        let granted = session.granted().await.map_err(failed("the catalog"))?;
         let mut probes =
             vec![Probe::new(Purpose::Members, &settings.join_url, true), probes::of_registry(&config)];
         probes.extend(probes::of_cloud(

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use openstack_client::{Catalog, Interface, Target};
 
-use crate::{kubeadm::DEFAULT_REGISTRY, state::Config};
+use crate::{definitions::resolve::DEFAULT_REGISTRY, records::config::Config};
 
 const MARK: &str = "jeroboam-trial ";
 /// The services that add-ons call.

@@ -8,6 +8,7 @@ use drivers_openstack::OpenStackCapabilities;
 use model::{
     cluster::Cluster,
     driver::Capabilities as _,
+    operation::RestoreTarget,
     operation::{Kind, Machine, Operation, Rollout},
     plan::Records,
     snapshot::{Contents, Snapshot},
@@ -28,7 +29,7 @@ pub(super) fn label(desired: &mut DesiredCluster, name: &str, value: &str) {
 impl World {
     fn outdated(&self, after: &DesiredCluster) -> Result<Vec<Machine>, String> {
         with_records(&self.desired, |before| {
-            with_records(after, |after| OpenStackCapabilities.outdated(before, after, &self.rows()))
+            with_records(after, |after| OpenStackCapabilities.outdated(before, after, &self.rows(), &[]))
         })
     }
 
@@ -211,7 +212,11 @@ async fn a_restore_starts_one_master_from_the_snapshot_and_replaces_the_workers_
     let unreadable = Snapshot { contents: Some(Contents { parts: 1, ..contents }), ..snapshot.clone() };
     world
         .run(async |driver, mark, desired| {
-            driver.snapshots().unwrap().restore(mark, desired, &unreadable).await
+            driver
+                .snapshots()
+                .unwrap()
+                .restore(mark, desired, RestoreTarget { snapshot: &unreadable, zone: None })
+                .await
         })
         .await
         .unwrap_err();
@@ -221,7 +226,11 @@ async fn a_restore_starts_one_master_from_the_snapshot_and_replaces_the_workers_
     world.broken = vec!["master-0"];
     world
         .run(async |driver, mark, desired| {
-            driver.snapshots().unwrap().restore(mark, desired, &snapshot).await
+            driver
+                .snapshots()
+                .unwrap()
+                .restore(mark, desired, RestoreTarget { snapshot: &snapshot, zone: None })
+                .await
         })
         .await
         .unwrap_err();
@@ -234,7 +243,11 @@ async fn a_restore_starts_one_master_from_the_snapshot_and_replaces_the_workers_
     world.broken = Vec::new();
     world
         .run(async |driver, mark, desired| {
-            driver.snapshots().unwrap().restore(mark, desired, &snapshot).await
+            driver
+                .snapshots()
+                .unwrap()
+                .restore(mark, desired, RestoreTarget { snapshot: &snapshot, zone: None })
+                .await
         })
         .await
         .unwrap();

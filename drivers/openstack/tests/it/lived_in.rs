@@ -7,6 +7,7 @@ use drivers::Settings;
 use drivers_core::{Mark, Progress};
 use model::{
     cluster_secrets::Purpose,
+    operation::RestoreTarget,
     snapshot::{Contents, Snapshot},
 };
 use serde_json::{Value, json};
@@ -178,7 +179,16 @@ async fn no_master_is_deleted_for_a_restore_whose_program_cannot_be_had() {
         Contents { kube_version: "v1.34.1".to_owned(), nodes: b"{}".to_vec(), ..Contents::default() };
     let snapshot = Snapshot { attempts: 1, contents: Some(contents), ..Snapshot::default() };
     let restore = async |operation| {
-        world.driver.snapshots().unwrap().restore(&mark(&world, operation), &world.desired, &snapshot).await
+        world
+            .driver
+            .snapshots()
+            .unwrap()
+            .restore(
+                &mark(&world, operation),
+                &world.desired,
+                RestoreTarget { snapshot: &snapshot, zone: None },
+            )
+            .await
     };
     let kubelet = async {
         while api.with(|kubernetes| kubernetes.get(POD).is_null()) {
@@ -282,7 +292,7 @@ async fn a_new_master_is_exempted_from_webhooks_unless_the_operator_has_turned_t
                 .driver
                 .snapshots()
                 .unwrap()
-                .restore(&mark(&world, 1), &world.desired, &snapshot)
+                .restore(&mark(&world, 1), &world.desired, RestoreTarget { snapshot: &snapshot, zone: None })
                 .await
                 .unwrap();
         }

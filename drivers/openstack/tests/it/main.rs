@@ -9,6 +9,7 @@ mod clouds;
 mod encryption;
 mod fake;
 mod kubelet_tls;
+mod layers;
 mod lived_in;
 mod networks;
 mod rotation;

@@ -8,6 +8,7 @@ use drivers_openstack::Store;
 use model::{
     ledger::{LedgerRow, TOKEN_PREFIX},
     nodegroup::Taint,
+    operation::RestoreTarget,
     peer::join::{JoinOutcome, JoinRequest},
     snapshot::{Contents, Snapshot},
 };
@@ -193,7 +194,11 @@ async fn a_snapshot_of_728cfd8_reaches_a_new_master_whole() {
             .driver
             .snapshots()
             .unwrap()
-            .restore(&lived_in::mark(&world, 1), &world.desired, &snapshot)
+            .restore(
+                &lived_in::mark(&world, 1),
+                &world.desired,
+                RestoreTarget { snapshot: &snapshot, zone: None },
+            )
             .await
             .unwrap();
     }

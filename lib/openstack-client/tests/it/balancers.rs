@@ -40,7 +40,7 @@ async fn busy_balancer_is_deleted_later() {
     });
     assert_eq!(
         octavia::remove(&session, "api").await.unwrap(),
-        Removal::Held("Load Balancer api is immutable and cannot be updated.".to_owned())
+        Removal::InUse("Load Balancer api is immutable and cannot be updated.".to_owned())
     );
     cloud.with(|world| world.all("loadbalancers")[0]["provisioning_status"] = json!("ACTIVE"));
     cloud.asked();

@@ -62,7 +62,7 @@ async fn volumes_are_deleted_once_detached() {
     .unwrap()
     .id;
     let held =
-        Removal::Held("Invalid volume: Volume status must be available or error, but is in-use".to_owned());
+        Removal::InUse("Invalid volume: Volume status must be available or error, but is in-use".to_owned());
     for (status, removal, left) in
         [("in-use", held, 1), ("deleting", Removal::Going, 1), ("available", Removal::Going, 0)]
     {

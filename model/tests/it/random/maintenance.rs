@@ -42,7 +42,7 @@ pub(super) fn commands() -> impl Strategy<Value = Command> {
             }
         ),
         3 => (cluster(), expected(), operation(), some()).prop_map(|(cluster, expected_revision, operation, snapshot)| {
-            Command::ClusterRestore(ClusterRestore { id: cluster, expected_revision, operation: id(operation), snapshot })
+            Command::ClusterRestore(ClusterRestore { zone: None, id: cluster, expected_revision, operation: id(operation), snapshot })
         }),
         1 => some().prop_map(|id| Command::ClusterAccess(ClusterAccess { id, role: "viewer".to_owned(), lifetime_s: 60 })),
         2 => (some(), 0..3, proptest::option::of(some())).prop_map(|(template, support, successor)| {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use api::{
-    NODES_MAX, Operator, held,
+    NODES_MAX, Operator, blocked,
     operations::{self, Selection},
     orphans,
 };
@@ -207,7 +207,7 @@ fn operation_id(text: &str) -> Result<OperationId> {
 
 fn row(view: &dyn View, operation: &Operation, now_ms: u64) -> Result<OperationRow> {
     let cluster = cluster::query::by_id(view, operation.cluster)?;
-    let blocked = held::of_operation(view, operation)?;
+    let blocked = blocked::of_operation(view, operation)?;
     // A blocked operation shows what blocks it instead of its last failed attempt.
     let trouble = if operation.open() && blocked.is_none() { operation.last_failed_attempt() } else { None };
     let failure =

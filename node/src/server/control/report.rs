@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::Result;
-use api::held;
+use api::blocked;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use model::{
@@ -255,7 +255,7 @@ fn cluster_rows(view: &dyn View, limit: usize) -> Result<ClusterRows> {
         Visit::Continue
     })?;
     for cluster in first {
-        let reason = held::of_cluster(view, &cluster)?;
+        let reason = blocked::of_cluster(view, &cluster)?;
         bays.first.push(cluster_row(cluster, reason, &owners));
     }
     Ok(bays)

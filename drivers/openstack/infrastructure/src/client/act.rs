@@ -73,7 +73,7 @@ impl Client<'_> {
 
     async fn delete(&self, kind: Kind, id: &str) -> Result<(), Error> {
         if kind == Kind::Server {
-            let Removal::Held(message) = nova::delete_server(self.session, id).await? else { return Ok(()) };
+            let Removal::InUse(message) = nova::delete_server(self.session, id).await? else { return Ok(()) };
             return Err(Error::Refused { service: kind.service().to_owned(), status: 409, message });
         }
         let mut result = kind.collection().delete(self.session, id).await;

@@ -3,17 +3,39 @@
 //! The planner can add no call but through `check`. Condemnation is final, so a master passes
 //! [`Retirement`]'s checks before it. Missing information closes the gate.
 
+mod balancer;
 mod masters;
+mod quota;
 
-pub use masters::{Clearance, Objection, Overlap, Retirement};
-pub(crate) use masters::{balancer_objection, review};
+pub(crate) use balancer::check_balancer;
+pub(crate) use masters::review;
+pub use masters::{Clearance, Overlap, Retirement};
 
 use crate::{
     ledger::{Entry, Ledger},
-    observation::{Claim, Health, Observation, Parts},
+    observation::{Claim, Health, Observation, Parts, Presence, Resource},
     plan::Action,
     role::Kind,
 };
+
+/// The reason why masters must stay.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Objection {
+    /// It may end by itself.
+    Transient(String),
+    /// It needs a user or an operator.
+    Final(String),
+}
+
+/// Returns the resource of an entry, if it has one. One that cannot be read is an objection.
+fn read<'a>(entry: Option<&Entry>, observation: &'a Observation) -> Result<Option<&'a Resource>, Objection> {
+    let Some(entry) = entry.filter(|entry| entry.id.is_some()) else { return Ok(None) };
+    match observation.presence(entry, u64::MAX) {
+        Presence::Present(resource) => Ok(Some(resource)),
+        Presence::Absent => Ok(None),
+        Presence::Unknown => Err(Objection::Transient(observation.unreadable(entry))),
+    }
+}
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {

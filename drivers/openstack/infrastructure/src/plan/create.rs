@@ -41,7 +41,7 @@ impl Planner<'_> {
         // port.
         let mut unique = self.entries(&[State::Condemned]);
         unique.retain(|entry| {
-            !entry.is_held
+            !entry.is_outgoing
                 && (matches!(entry.role.kind(), Kind::Subnet | Kind::FloatingIp | Kind::Balancer)
                     || self.is_in_the_way(spec, entry))
         });

@@ -14,11 +14,11 @@ pub(super) const PATIENCE_MS: u64 = 60_000;
 impl Planner<'_> {
     pub(super) fn delete(&mut self) -> Result<(), InvalidChange> {
         for entry in self.entries(&[State::Condemned]) {
-            if entry.is_held
+            if entry.is_outgoing
                 && self.spec.zip(entry.role.node()).is_none_or(|(spec, node)| !spec.nodes.contains_key(node))
             {
                 self.change(Change::Release(entry.serial))?;
-            } else if !entry.is_held && matches!(self.presence(&entry), Presence::Absent) {
+            } else if !entry.is_outgoing && matches!(self.presence(&entry), Presence::Absent) {
                 self.change(Change::Forget(entry.serial))?;
             }
         }

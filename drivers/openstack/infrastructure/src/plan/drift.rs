@@ -91,11 +91,11 @@ impl Planner<'_> {
             return None;
         };
         let mut members = BTreeSet::new();
-        let ports = Vec::from_iter(spec.masters().cloned().map(Role::Port));
+        let ports = Vec::from_iter(spec.pool_masters().cloned().map(Role::Port));
         for entry in self
             .ledger
             .entries()
-            .filter(|entry| (entry.state == State::Ready || entry.is_held) && ports.contains(&entry.role))
+            .filter(|entry| (entry.state == State::Ready || entry.is_outgoing) && ports.contains(&entry.role))
         {
             match self.presence(entry) {
                 Presence::Present(resource) => {

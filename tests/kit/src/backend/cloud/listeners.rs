@@ -1,7 +1,7 @@
 //! The listeners of load balancers. Each load balancer has one with its own ID and status, and may have a
 //! second that its user has added.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{Cloud, CloudRequest, Service::Octavia, response::Reply};
 use crate::backend::world::looked;

@@ -1,0 +1,67 @@
+//! The networks that may reach a cluster's API and its SSH port. Both follow the labels and the members'
+//! `api_cidr`, and replace no node.
+
+use drivers_cloud::resources;
+use drivers_core::{DesiredCluster, Error};
+use labels::SSH_ALLOWED_CIDRS;
+
+use super::control_plane;
+use crate::{
+    base::settings::Settings,
+    records::config::{Config, RangeChange},
+};
+pub(super) const ANYWHERE: &str = "0.0.0.0/0";
+
+/// Returns the user's ranges and then the members'; none if the API is open to all.
+pub(crate) fn api_sources(settings: &Settings, desired: &DesiredCluster) -> Result<Vec<String>, Error> {
+    let mut sources = resources::allowed_cidrs(&desired.spec.labels)?;
+    sources.extend((!sources.is_empty()).then(|| settings.cloud.api_cidr.clone()));
+    Ok(sources)
+}
+
+pub(super) fn ssh_sources(desired: &DesiredCluster) -> Vec<String> {
+    match SSH_ALLOWED_CIDRS
+        .given(&desired.spec.labels)
+        .filter(|_| !SSH_ALLOWED_CIDRS.is_dormant(&desired.spec))
+    {
+        Some(text) => labels::cidrs(text).iter().flatten().map(|range| range.trunc().to_string()).collect(),
+        None if desired.adoption.is_some() => Vec::new(),
+        None => Vec::from_iter(
+            (desired.spec.keypair.is_some() || !control_plane::is_new(desired)).then(|| ANYWHERE.to_owned()),
+        ),
+    }
+}
+
+/// Octavia stores a range without its host bits.
+pub(crate) fn normalized(range: &str) -> String {
+    model::network::parse(range).map_or_else(|| range.to_owned(), |range| range.trunc().to_string())
+}
+
+/// Drops the members' range, which is the last.
+fn of_user(sources: &[String]) -> Vec<String> {
+    sources[..sources.len().saturating_sub(1)].to_vec()
+}
+
+/// Takes the API's ranges from the labels and the settings.
+pub(crate) fn follow_ranges(
+    config: &mut Config,
+    settings: &Settings,
+    desired: &DesiredCluster,
+    operation: Option<&str>,
+) -> Result<(), Error> {
+    let former = std::mem::replace(&mut config.api_sources, api_sources(settings, desired)?);
+    if let Some(balancer) = &mut config.balancer
+        && former != config.api_sources
+    {
+        balancer.allowed_cidrs.clone_from(&config.api_sources);
+        let first_change = || RangeChange { original: of_user(&former), ..RangeChange::default() };
+        let change = config.range_change.get_or_insert_with(first_change);
+        change.former.extend(former.iter().map(|range| normalized(range)));
+    }
+    if let Some(change) = &mut config.range_change {
+        // No operation has asked for a new range of the members, or for a failed change to be taken back.
+        let is_requested = of_user(&config.api_sources) != change.original;
+        change.operation = if is_requested { operation.map(str::to_owned) } else { None };
+    }
+    Ok(())
+}

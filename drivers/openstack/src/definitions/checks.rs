@@ -1,0 +1,66 @@
+//! The checks of clusters and node groups that need no cloud.
+
+use drivers_cloud::{
+    kubeadm::Options,
+    resources,
+    resources::{BARE_METAL, LoadBalancer, Placement},
+};
+use drivers_core::{DesiredCluster, Error};
+use labels::Labels;
+use model::{
+    driver::{Setting, Subject},
+    nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup, ROLE_WORKER},
+};
+
+use super::{api_server, dual_stack, machines, networks};
+use crate::base::NAME;
+/// Runs the checks of a new cluster that need no cloud.
+pub(crate) fn check(desired: &DesiredCluster, masters: u32) -> Result<(), Error> {
+    let labels = &desired.spec.labels;
+    let refused = |message: &str| Err(Error::Refused(message.to_owned()));
+    if desired.template.tls_disabled {
+        return refused("the COE kubernetes requires TLS; use a template without tls_disabled");
+    }
+    if masters > 1 && !desired.spec.master_lb_enabled {
+        return refused("several masters need a load balancer; set master_lb_enabled");
+    }
+    networks::api_port(desired)?;
+    resources::docker_volume(desired, None)?;
+    labels::FIXED_SUBNET_CIDR.cidr(labels)?;
+    resources::etcd_volume(labels, desired.template.server_type == BARE_METAL)?;
+    Placement::of(labels, false)?;
+    LoadBalancer::of(labels)?;
+    check_labels(desired.subject(), labels, Setting::Label)?;
+    networks::check(desired)?;
+    for name in [DEFAULT_MASTER, DEFAULT_WORKER] {
+        let group = NodeGroup {
+            name: name.to_owned(),
+            role: ROLE_WORKER.to_owned(),
+            is_default: true,
+            ..NodeGroup::default()
+        };
+        machines::draft(&[], desired, &group, "")?;
+    }
+    let options = Options::of(desired)?;
+    dual_stack::check(desired, &options)?;
+    api_server::of(labels, &options.api_server).map(drop)
+}
+
+/// Runs the checks of a node group that need no cloud.
+pub(crate) fn check_group(desired: &DesiredCluster, group: &NodeGroup) -> Result<(), Error> {
+    machines::draft(&[], desired, group, "")?;
+    check_labels(desired.subject(), &group.labels, Setting::Group)
+}
+
+/// Validates the labels that have an effect. The API checks the others only in requests, since old clusters
+/// may have invalid values.
+fn check_labels(
+    subject: Subject<'_>,
+    labels: &Labels,
+    setting: fn(&'static str) -> Setting<'static>,
+) -> Result<(), Error> {
+    let mut own = labels::ALL
+        .iter()
+        .filter(|label| !label.is_always_checked && labels::honours(NAME, subject, setting(label.name)));
+    Ok(own.try_for_each(|label| label.text(labels).map(drop))?)
+}

@@ -1,0 +1,98 @@
+//! Each master's own settings: the encryption of Secrets, profiling, the check of kubelets, and further names
+//! of the API.
+//!
+//! Every master that boots can *read* encrypted Secrets, whatever the labels say, and the key follows from a
+//! secret that never changes. So no restore of a snapshot or of the members makes them unreadable. A master
+//! *writes* them only if all others are known to read them.
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use drivers_cloud::kubeadm::Options;
+use drivers_core::{DesiredCluster, Error};
+use labels::{API_SERVER_CERT_SANS, KUBEAPI_OPTIONS, SECRETS_ENCRYPTION};
+use model::version::VERSIONED_SPECS;
+use serde_json::json;
+use sha2::{Digest as _, Sha256};
+
+use super::{
+    kubelet_tls,
+    kubelet_tls::Level,
+    safe_default::{ENCRYPTION, NO_PROFILING},
+};
+use crate::records::slot::{ControlPlane, Machine};
+/// With this flag, the user manages the encryption.
+const PROVIDER_FLAG: &str = "encryption-provider-config";
+
+/// Whether the cluster has the safe defaults.
+pub(super) fn is_new(desired: &DesiredCluster) -> bool {
+    desired.spec.created_version >= VERSIONED_SPECS
+}
+
+fn has_own_provider(flags: &[labels::Flag]) -> bool {
+    flags.iter().any(|(name, _)| name.replace('_', "-") == PROVIDER_FLAG)
+}
+
+fn names_own_provider(desired: &DesiredCluster) -> bool {
+    KUBEAPI_OPTIONS
+        .given(&desired.spec.labels)
+        .and_then(labels::flags)
+        .is_some_and(|flags| has_own_provider(&flags))
+}
+
+pub(crate) fn should_encrypt(desired: &DesiredCluster) -> bool {
+    matches!(of(desired), Ok(Some(ControlPlane { encrypts: true, .. })))
+}
+
+/// Fails if new masters could not read the Secrets that the present ones have written.
+pub(crate) fn check_provider(
+    before: &DesiredCluster,
+    after: &DesiredCluster,
+    has_encrypted: bool,
+) -> Result<(), Error> {
+    if (SECRETS_ENCRYPTION.is_dormant(&after.spec) && !has_encrypted)
+        || names_own_provider(before) == names_own_provider(after)
+    {
+        return Ok(());
+    }
+    Err(Error::Refused(format!(
+        "--{PROVIDER_FLAG} cannot be added or removed, because encrypted Secrets would become unreadable"
+    )))
+}
+
+/// Returns the API server's `EncryptionConfiguration`. The key's name and derivation are a stored format.
+pub(crate) fn encryption_file(machine: &Machine, options: &Options, etcd_key: &str) -> Option<String> {
+    let key =
+        STANDARD.encode(Sha256::new_with_prefix("jeroboam secrets\0").chain_update(etcd_key).finalize());
+    let mut providers =
+        [json!({"identity": {}}), json!({"secretbox": {"keys": [{"name": "jeroboam-1", "secret": key}]}})];
+    // The first one writes.
+    if machine.encrypts() {
+        providers.reverse();
+    }
+    let resources = json!([{"resources": ["secrets"], "providers": providers}]);
+    let file = json!({
+        "apiVersion": "apiserver.config.k8s.io/v1",
+        "kind": "EncryptionConfiguration",
+        "resources": resources,
+    });
+    (!has_own_provider(&options.api_server)).then(|| file.to_string())
+}
+
+/// Returns `None` for a cluster that is older than these labels. A member of an earlier release may write its
+/// masters' scripts.
+pub(crate) fn of(desired: &DesiredCluster) -> Result<Option<ControlPlane>, Error> {
+    if SECRETS_ENCRYPTION.is_dormant(&desired.spec) {
+        return Ok(None);
+    }
+    let labels = &desired.spec.labels;
+    let is_own = names_own_provider(desired);
+    if is_own && SECRETS_ENCRYPTION.boolean(labels)?.is_some() {
+        let expected = format!("empty while kubeapi_options has --{PROVIDER_FLAG}");
+        return Err(SECRETS_ENCRYPTION.invalid(expected).into());
+    }
+    Ok(Some(ControlPlane {
+        encrypts: !is_own && ENCRYPTION.is_on(desired)?,
+        profiling: !NO_PROFILING.is_on(desired)?,
+        verifies_kubelets: kubelet_tls::level(desired)? == Level::Verified,
+        names: API_SERVER_CERT_SANS.list(labels)?.into_iter().map(str::to_owned).collect(),
+    }))
+}

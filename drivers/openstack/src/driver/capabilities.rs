@@ -1,0 +1,187 @@
+//! The requests that the driver `openstack` supports.
+
+use drivers_cloud::{
+    capabilities,
+    capabilities::{KUBERNETES, desired},
+};
+use drivers_core::DesiredCluster;
+use model::{
+    cluster::upgrade::relabel,
+    driver::{Adopted, Capabilities, Setting, Subject},
+    ledger::{Inventory, LedgerRow},
+    network::{Cidr, ClusterRanges},
+    nodegroup::NodeGroup,
+    operation::{Machine, Operation},
+    plan::{Records, ServerChange},
+    snapshot::Snapshot,
+    template::TemplateSpec,
+};
+
+use crate::{
+    adopted::import,
+    base::{MAX_NODES, NAME},
+    definitions::{checks, control_plane, kubelet_tls},
+    masters::restore,
+    plans::{change, forecast, permitted},
+    records::{describe, state::State},
+};
+
+/// The declaration of the driver `openstack`.
+#[derive(Debug)]
+pub struct OpenStackCapabilities;
+
+fn decode(rows: &[LedgerRow]) -> Result<State, String> {
+    let mut state = State::decode(rows).map_err(|error| error.to_string())?;
+    state.synchronize();
+    Ok(state)
+}
+
+fn of_records(Records { cluster, template, groups }: Records<'_>) -> DesiredCluster {
+    DesiredCluster::new(cluster, template.clone(), groups.to_vec())
+}
+
+impl Capabilities for OpenStackCapabilities {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn coes(&self) -> &'static [&'static str] {
+        &[KUBERNETES]
+    }
+
+    /// A ledger needs only 13, but no member of that version can open a tunnel.
+    fn cluster_version(&self) -> u32 {
+        14
+    }
+
+    fn is_default_for(&self, _coe: &str) -> bool {
+        true
+    }
+
+    fn accepts_any_image(&self) -> bool {
+        true
+    }
+
+    fn uses_trust(&self) -> bool {
+        true
+    }
+
+    fn creates_servers(&self) -> bool {
+        true
+    }
+
+    fn max_group_size(&self, _coe: &str) -> Option<u32> {
+        Some(MAX_NODES)
+    }
+
+    fn honours(&self, subject: Subject<'_>, setting: Setting<'_>) -> bool {
+        setting != Setting::Field("discovery_url") && capabilities::honours(NAME, subject, setting)
+    }
+
+    fn own_subnet(&self, subject: Subject<'_>) -> Option<Cidr> {
+        capabilities::own_subnet(subject)
+    }
+
+    fn ranges(&self, subject: Subject<'_>) -> Option<ClusterRanges> {
+        capabilities::ranges(subject)
+    }
+
+    fn check_create(&self, subject: Subject<'_>, master_count: u32) -> Result<(), String> {
+        checks::check(&desired(subject), master_count).map_err(|error| error.to_string())?;
+        capabilities::check_script_settings(subject)
+    }
+
+    fn check_new_group(&self, subject: Subject<'_>, group: &NodeGroup) -> Result<(), String> {
+        checks::check_group(&desired(subject), group).map_err(|error| error.to_string())
+    }
+
+    fn check_node_labels(&self, _subject: Subject<'_>, group: &NodeGroup) -> Result<(), String> {
+        capabilities::check_node_labels(group)
+    }
+
+    fn check_upgrade(&self, subject: Subject<'_>, masters: u32) -> Result<(), String> {
+        capabilities::check_state_survives(
+            subject,
+            masters,
+            "go to three masters first, which needs master_lb_enabled",
+        )
+    }
+
+    fn check_template(&self, subject: Subject<'_>, to: &TemplateSpec) -> Result<(), String> {
+        let mut after = desired(Subject { template: to, ..subject });
+        relabel(&mut after.spec.labels, subject.template, to, true);
+        // A template without a label must not leave the cluster less protected.
+        for label in [labels::SSH_ALLOWED_CIDRS, labels::SECRETS_ENCRYPTION, labels::KUBELET_CERTIFICATES] {
+            if label.applies(subject)
+                && label.given(&subject.cluster.labels).is_some()
+                && label.given(&after.spec.labels).is_none()
+            {
+                return Err(format!(
+                    "cannot upgrade: the template would remove the label {}; update the cluster first",
+                    label.name
+                ));
+            }
+        }
+        permitted::keep_api_ranges(&desired(subject), &after, "by a template; update the cluster first")
+            .and_then(|()| permitted::check_settings(&desired(subject), &after))
+            .and_then(|()| control_plane::check_provider(&desired(subject), &after, false))
+            .and_then(|()| kubelet_tls::check_options(&desired(subject), &after, false))
+            .map_err(|error| format!("cannot upgrade: {error}"))
+    }
+
+    fn maintains_clusters(&self) -> bool {
+        true
+    }
+
+    fn outdated(
+        &self,
+        before: Records<'_>,
+        after: Records<'_>,
+        rows: &[LedgerRow],
+        down: &[String],
+    ) -> Result<Vec<Machine>, String> {
+        change::outdated(&of_records(before), &of_records(after), &decode(rows)?.serving(), down)
+            .map_err(|error| error.to_string())
+    }
+
+    fn plan(
+        &self,
+        after: Records<'_>,
+        operation: &Operation,
+        snapshot: Option<&Snapshot>,
+        rows: &[LedgerRow],
+    ) -> Result<Option<Vec<ServerChange>>, String> {
+        let image = operation.resolved_image.as_ref().unwrap_or(&after.template.image_id);
+        forecast::servers((&of_records(after), image), operation, snapshot, &decode(rows)?.serving())
+            .map(Some)
+            .map_err(|error| error.to_string())
+    }
+
+    fn check_master_replacement(&self, _subject: Subject<'_>) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn check_restore_zone(&self, records: Records<'_>, zone: &str) -> Result<(), String> {
+        restore::check_zone(&of_records(records), zone).map_err(|error| error.to_string())
+    }
+
+    fn check_ca_rotation(&self) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn check_credential_rotation(&self, has_trust: bool) -> Result<(), String> {
+        capabilities::check_credential_rotation(NAME, has_trust)
+    }
+
+    fn check_kubeconfig(&self) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn adopt(&self, records: Records<'_>, description: &str) -> Result<Adopted, String> {
+        import::records(&of_records(records), description).map_err(|error| error.to_string())
+    }
+
+    fn inventory(&self, rows: &[LedgerRow]) -> Result<Inventory, String> {
+        Ok(describe::inventory(&decode(rows)?))
+    }
+}

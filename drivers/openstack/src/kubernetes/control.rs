@@ -1,0 +1,77 @@
+//! Keeps Jeroboam and Cluster API from writing to one cluster at the same time.
+//!
+//! Members have no access to the management cluster. But Cluster API rewrites an annotation of a Node
+//! whenever it reconciles the Node's Machine, which is the first thing that it does after a pause. The
+//! operator's command has set another value on the masters, so a changed one freezes the cluster. The
+//! annotation is the only record, which is therefore right after any kind of restore.
+
+use adoption::description::{OWNER, OWNER_ANNOTATION};
+use drivers_core::{DesiredCluster, Error, limit, untrusted::select::Fields};
+use drivers_engines::kubernetes::{client::with_timeout, list::list_all};
+use model::cluster::adoption::{Need, Stage};
+use serde_json::Value;
+
+use super::api::Api;
+use crate::{
+    base::{settings::Settings, stage},
+    records::{rows, state::State},
+};
+const FIELDS: Fields = Fields::new(&[&["metadata", "name", "annotations", OWNER_ANNOTATION]]);
+
+/// Returns the reason to freeze a managed cluster. Fails if its API cannot tell.
+pub(crate) async fn conflict(
+    settings: &Settings,
+    desired: &DesiredCluster,
+    state: &State,
+) -> Result<Option<String>, Error> {
+    if !matches!(stage::of(desired), Some(Stage::Managed | Stage::Committing)) {
+        return Ok(None);
+    }
+    let api = Api::new(settings, desired, state).await?;
+    let is_ours = |node: &Value| {
+        let is_master = state.masters().any(|slot| node["metadata"]["name"] == slot.name());
+        is_master.then(|| node["metadata"]["annotations"][OWNER_ANNOTATION] == OWNER)
+    };
+    let masters = list_all(
+        &api.client,
+        "/api/v1/nodes?labelSelector=node-role.kubernetes.io/control-plane&",
+        FIELDS,
+        is_ours,
+    );
+    let masters = with_timeout(limit::LOOK, "list the masters", masters).await?;
+    Ok((masters.is_empty() || masters.contains(&false)).then(|| {
+        let step = if stage::of(desired) == Some(Stage::Managed) { "manage" } else { "commit" };
+        let remedy = format!("the cloud's operator must run `jeroboam adopt {step} {}` again", desired.id);
+        format!("the cluster is frozen, because Cluster API may have resumed its work on it; {remedy}")
+    }))
+}
+
+/// Whether no other controller can get the cluster any more.
+pub(crate) fn is_final(desired: &DesiredCluster) -> bool {
+    stage::of(desired).is_none_or(|stage| stage == Stage::Committed)
+}
+
+/// Fails unless the owner may change the cluster now.
+pub(crate) async fn require_control(
+    settings: &Settings,
+    desired: &DesiredCluster,
+    state: &State,
+) -> Result<(), Error> {
+    match stage::of(desired) {
+        // After `hand_back`, the ledger has only the workers that were added here.
+        Some(Stage::Returned) if state.head.origin.is_none() => Ok(()),
+        Some(stage) if !stage.permits(Need::Workers) => {
+            Err(Error::Refused(format!("the cluster is {}: {}", stage.word(), stage.limits())))
+        }
+        _ => conflict(settings, desired, state).await?.map_or(Ok(()), |reason| Err(Error::Refused(reason))),
+    }
+}
+
+/// As [`require_control`], for a caller that has not read the records.
+pub(crate) async fn check_control(settings: &Settings, desired: &DesiredCluster) -> Result<(), Error> {
+    if is_final(desired) {
+        Ok(())
+    } else {
+        require_control(settings, desired, &rows::read(desired).await?).await
+    }
+}

@@ -1,0 +1,163 @@
+//! Adds nodes to groups, and replaces workers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use drivers_core::Error;
+use model::{nodegroup::NodeGroup, template::TemplateSpec};
+
+use crate::{
+    base::MAX_NODES,
+    definitions::{definition, machines, zones, zones::Spread},
+    masters::successor,
+    owner::OwnedCluster,
+    plans::scaling,
+    records::{
+        groups,
+        head::Shape,
+        slot::{MASTERS, Machine, Slot},
+    },
+};
+fn is_of_workers(group: &NodeGroup) -> bool {
+    groups::prefix(group) != MASTERS
+}
+
+/// The new nodes of one group.
+struct Addition<'a> {
+    group: &'a NodeGroup,
+    image: &'a str,
+    /// Whether they keep out of zones that have lately failed.
+    avoids_zones: bool,
+}
+
+/// Adds the workers that keep each group at its size without those that leave, with the image of `to`, or
+/// else of their group.
+pub(super) async fn surge(
+    owned: &mut OwnedCluster<'_>,
+    leaves: impl Fn(&Slot) -> bool,
+    to: Option<&TemplateSpec>,
+) -> Result<(), Error> {
+    let desired = owned.desired;
+    for group in desired.groups.iter().filter(|group| is_of_workers(group)) {
+        if owned.state.of_group(&groups::prefix(group)).any(&leaves) {
+            let image = to.map_or(groups::image_of(desired, group), |to| &to.image_id);
+            fill(owned, Addition { group, image, avoids_zones: false }, &leaves).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Adds nodes to every group that is below its size.
+pub(super) async fn grow(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
+    replace(owned, |_| false).await
+}
+
+/// Removes the selected workers, and brings every group to its size.
+pub(crate) async fn replace(
+    owned: &mut OwnedCluster<'_>,
+    selects: impl Fn(&Slot) -> bool,
+) -> Result<(), Error> {
+    // They are fixed first, because `selects` may apply to their successors too.
+    let selected = owned.state.slots.values().filter(|slot| !slot.is_master() && selects(slot));
+    let leaving = BTreeSet::from_iter(selected.map(|slot| slot.id.clone()));
+    let leaves = |slot: &Slot| leaving.contains(&slot.id);
+    let desired = owned.desired;
+    for group in &desired.groups {
+        let image = groups::image_of(desired, group);
+        // Masters keep their spread, or one zone could get a quorum of them.
+        fill(owned, Addition { group, image, avoids_zones: is_of_workers(group) }, leaves).await?;
+    }
+    owned.state.remove_workers(leaves);
+    if scaling::is_enabled(&desired.spec) {
+        record_shapes(owned).await?;
+    }
+    Ok(())
+}
+
+/// Adds the nodes that a group lacks without those that leave.
+async fn fill(
+    owned: &mut OwnedCluster<'_>,
+    addition: Addition<'_>,
+    leaves: impl Fn(&Slot) -> bool,
+) -> Result<(), Error> {
+    let Addition { group, image, avoids_zones } = addition;
+    let desired = owned.desired;
+    let prefix = groups::prefix(group);
+    let staying = owned.state.of_group(&prefix).filter(|slot| !leaves(slot)).count();
+    let missing = groups::size(group).saturating_sub(staying);
+    if missing == 0 {
+        return Ok(());
+    }
+    let total = desired.groups.iter().map(groups::size).fold(0, usize::saturating_add);
+    if total > MAX_NODES as usize {
+        return Err(Error::Refused(format!(
+            "a cluster of the driver openstack can have at most {MAX_NODES} nodes"
+        )));
+    }
+    let config = owned.state.require_config()?;
+    let volume_zones = config.volume_zones.clone();
+    let machine = if is_of_workers(group) {
+        machines::machine(&owned.session, config, desired, group, image).await?
+    } else {
+        successor::define(owned, None, None).await?
+    };
+    let state = &mut owned.state;
+    let mut spread =
+        Spread::new(&zones::of(desired, group)?, state.of_group(&prefix).map(|slot| &slot.machine));
+    for slot in state.of_group(&prefix).filter(|slot| leaves(slot)) {
+        spread.vacate(&slot.machine);
+    }
+    if avoids_zones {
+        spread.avoid(state, &machine.node.flavor.id);
+    }
+    let cluster = format!("jeroboam-{}", desired.id);
+    for _ in 0..missing {
+        state.add(&cluster, &prefix, spread.place(machine.clone(), &volume_zones));
+    }
+    Ok(())
+}
+
+/// Stores for the autoscaler what a new node of each group would be.
+async fn record_shapes(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
+    let desired = owned.desired;
+    let mut stored = std::mem::take(&mut owned.state.head.shapes);
+    for group in desired.groups.iter().filter(|group| is_of_workers(group) && !group.leaves()) {
+        let prefix = groups::prefix(group);
+        let Some(mut shape) = find_shape(owned, group, stored.remove(&prefix)).await? else { continue };
+        let labels = groups::active_labels(desired, group);
+        let resources = labels::NODE_RESOURCES.list(&labels)?.into_iter().filter_map(labels::resource);
+        shape.resources = resources.map(|(name, amount)| (name.to_owned(), amount)).collect();
+        owned.state.head.shapes.insert(prefix, shape);
+    }
+    Ok(())
+}
+
+/// Asks the cloud only if neither the stored shape nor the newest node has the group's definition.
+async fn find_shape(
+    owned: &OwnedCluster<'_>,
+    group: &NodeGroup,
+    stored: Option<Shape>,
+) -> Result<Option<Shape>, Error> {
+    let desired = owned.desired;
+    let wanted = Some(definition::of(desired, group));
+    let newest = owned.state.of_group(&groups::prefix(group)).last().map(|slot| shape_of(&slot.machine));
+    if let Some(known) = stored.into_iter().chain(newest).find(|shape| shape.definition == wanted) {
+        return Ok(Some(known));
+    }
+    let image = groups::image_of(desired, group);
+    match machines::machine(&owned.session, owned.state.require_config()?, desired, group, image).await {
+        Ok(machine) => Ok(Some(shape_of(&machine))),
+        // An empty group whose flavor is gone stops no other.
+        Err(Error::Refused(_)) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+fn shape_of(machine: &Machine) -> Shape {
+    Shape {
+        flavor: machine.node.flavor.clone(),
+        // The next node of a spread group may get any of its zones.
+        zone: if machine.is_spread { None } else { machine.node.zone.clone() },
+        resources: BTreeMap::new(),
+        definition: machine.definition.clone(),
+    }
+}

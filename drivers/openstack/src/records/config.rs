@@ -1,0 +1,105 @@
+//! The row with the settings of the cluster as a whole.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use adoption::description::Kubeadm;
+use drivers_cloud::{addons::Plan, kubeadm::Options};
+use infrastructure::spec::{Balancer, Ipv6Subnet, Network};
+use labels::Flag;
+use serde::{Deserialize, Serialize};
+/// The settings of the cluster as a whole. The API's ranges, and the fields from `options` on, follow its
+/// labels; the others are fixed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Config {
+    pub external_network: String,
+    pub network: Network,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_dhcp: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dual_stack: Option<DualStack>,
+    pub api_port: u16,
+    /// The ranges beside the nodes' subnet that may reach the API; empty if all may.
+    pub api_sources: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub range_change: Option<RangeChange>,
+    pub balancer: Option<Balancer>,
+    pub public_key: Option<String>,
+    pub volume_zones: Vec<String>,
+    pub region: String,
+    /// `http_proxy`, `https_proxy` and `no_proxy`.
+    pub proxies: [String; 3],
+    pub options: Options,
+    #[serde(default, skip_serializing_if = "ApiServer::is_empty")]
+    pub api_server: ApiServer,
+    pub addons: Plan,
+    /// Whether an add-on calls the cloud, so that the masters get the trust.
+    pub needs_trust: bool,
+    /// The digest of the labels and the image that they follow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
+    /// The options with which a master has last booted, if they have been refreshed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proven: Option<Box<(Options, ApiServer)>>,
+    /// Meanwhile, the [definition](Machine::definition) of a master whose boot proves the present options.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trial: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inherited: Option<Box<Inherited>>,
+}
+
+impl Config {
+    pub(crate) fn uses_keepalived(&self) -> bool {
+        self.balancer.as_ref().is_some_and(|balancer| balancer.is_virtual_ip)
+    }
+}
+
+/// A change of the API's ranges that the load balancer's listener is not yet known to have.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct RangeChange {
+    /// The operation that waits for it.
+    pub operation: Option<String>,
+    /// The user's ranges before it.
+    pub original: Vec<String>,
+    /// The ranges that earlier labels may have put into the listener. All others there are the user's, and
+    /// stay.
+    pub former: BTreeSet<String>,
+}
+
+/// The IPv6 ranges of a cluster.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct DualStack {
+    pub subnet: Ipv6Subnet,
+    pub pods: String,
+    pub services: String,
+    /// Whether the nodes need a config drive for their addresses.
+    pub lacks_dhcp: bool,
+}
+
+/// The API server's settings beside those of `kubeapi_options`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ApiServer {
+    pub flags: Vec<Flag>,
+}
+
+impl ApiServer {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.flags.is_empty()
+    }
+
+    pub(crate) fn has(&self, flag: &str) -> bool {
+        self.flags.iter().any(|(name, _)| name == flag)
+    }
+}
+
+/// The settings that an adopted cluster's new nodes take from its old driver.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Inherited {
+    /// The only address of the API that the old masters' certificates share.
+    pub host: String,
+    pub kubeadm: Kubeadm,
+    /// By the name of the node group.
+    pub node_labels: BTreeMap<String, BTreeMap<String, String>>,
+    /// The policies of the server groups, by the prefix of their nodes. One that is empty stays, because
+    /// Cluster API would need it again.
+    pub server_groups: BTreeMap<String, String>,
+}

@@ -1,0 +1,207 @@
+//! The row with the state of the cluster as a whole.
+
+use std::collections::BTreeMap;
+
+use adoption::description::Stack;
+use infrastructure::{Addresses, spec::Flavor};
+use serde::{Deserialize, Serialize};
+
+/// The keys of the findings that outlast the start of an operation.
+pub(crate) const BALANCER: &str = "load_balancer";
+pub(crate) const ADDRESS: &str = "api_address";
+
+/// The state of the cluster as a whole. Each of the owner's passes writes this row, so its revision orders
+/// their writes.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Head {
+    pub next_serial: u64,
+    /// The next node index of each group that has ever had a node.
+    pub next_index: BTreeMap<String, u64>,
+    /// The operation that has made the last change, and the time of its first one.
+    pub operation: String,
+    pub operation_ms: u64,
+    /// Whether a master has ever booted. From then on, no master starts an empty cluster.
+    pub initialized: bool,
+    pub balancer: Addresses,
+    /// The time of the last pass, if it left nothing to do in the cloud and no node has changed since.
+    pub settled_ms: Option<u64>,
+    /// The resources that the last pass waited for, as a phrase.
+    pub pending: String,
+    /// The first problems of the last pass.
+    pub problems: Vec<String>,
+    /// The creator's SSH key, from the time that the creator's token could read it until the configuration
+    /// has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub public_key: Option<String>,
+    /// The last CA rotation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rotation: Option<Rotation>,
+    /// The last restart of the system pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarts: Option<Restarts>,
+    /// The servers that the groups of an autoscaled cluster get, by [`NodeId::group`]. An empty group has no
+    /// slot that could tell.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub shapes: BTreeMap<String, Shape>,
+    /// The last restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<Restore>,
+    /// The reason why the gate lets the operation wait.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub objection: Option<String>,
+    /// The failure after which the operation only takes its masters back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub abort: Option<String>,
+    /// The region of all resources.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audit: Option<Audit>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upkeep: Option<Upkeep>,
+    /// The entries that upkeep adds to the cluster's health.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub findings: BTreeMap<String, String>,
+    /// The addresses of etcd's members that belong to no master.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stale_members: Vec<String>,
+    /// The last resources that were left to the user instead of being deleted, each as a sentence after its
+    /// operation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept: Vec<(String, String)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub avoided: Vec<Avoided>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
+}
+
+impl Head {
+    /// Drops the findings that an operation may end, and asks for a round of upkeep after it.
+    pub(crate) fn expect_change(&mut self) {
+        self.findings.retain(|part, _| part == BALANCER || part == ADDRESS);
+        self.upkeep = Some(Upkeep::default());
+    }
+
+    /// Sets or clears an entry of the cluster's health.
+    pub(crate) fn note(&mut self, key: &str, finding: Option<String>) {
+        match finding {
+            Some(finding) => self.findings.insert(key.to_owned(), finding),
+            None => self.findings.remove(key),
+        };
+    }
+
+    /// Whether a pass has left nothing to do in the cloud, less than `age_ms` ago.
+    pub(crate) fn has_settled_within(&self, age_ms: u64, now_ms: u64) -> bool {
+        self.settled_ms.is_some_and(|settled_ms| now_ms.saturating_sub(settled_ms) < age_ms)
+    }
+}
+
+/// A restore of the cluster's state.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Restore {
+    pub operation: String,
+    /// The start of the names of the snapshot's objects, and their number.
+    pub prefix: String,
+    pub parts: u32,
+    /// Whether the first master has yet to start from the snapshot.
+    pub is_pending: bool,
+    /// Whether the workers that the snapshot lacks have yet to be replaced.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_stale_workers: bool,
+    /// Whether the restored Nodes and pods have yet to be put in order.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unfinished: bool,
+}
+
+/// The properties of a group's servers that decide which pods fit.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Shape {
+    pub flavor: Flavor,
+    pub zone: Option<String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub resources: BTreeMap<String, u32>,
+    /// See [`Machine::definition`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub definition: Option<String>,
+}
+
+/// The progress of a CA rotation.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Rotation {
+    pub operation: String,
+    /// The digest of the new CA's certificate.
+    pub ca: String,
+    /// Whether all nodes have trusted both CAs, and are now to use only the new one.
+    pub is_switching: bool,
+    /// The start of the current phase.
+    pub phase_ms: u64,
+    /// The last time that silent nodes were notified, and the error of that.
+    pub notified_ms: Option<u64>,
+    pub problem: Option<String>,
+    /// A new certificate for the current CA, if that has expired or is about to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renewed: Option<String>,
+    /// Whether all masters are known to have the current CA's key, which is not so after a failed switch.
+    #[serde(default)]
+    pub masters_have_key: bool,
+}
+
+impl Rotation {
+    /// The name by which nodes know the current phase.
+    pub(crate) fn phase(&self) -> String {
+        format!("{}-{}", self.operation, if self.is_switching { "new" } else { "both" })
+    }
+}
+
+/// The progress of one operation's restarts.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Restarts {
+    pub operation: String,
+    /// The fewest pods that were still to be replaced, and the time at which that was first seen.
+    pub fewest: Option<u64>,
+    pub progress_ms: u64,
+    /// Whether all namespaces have the CA.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_published: bool,
+    /// The workloads or the error that the last call has waited for; `None` once the wait has ended.
+    pub waiting: Option<String>,
+}
+
+/// The last search.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Audit {
+    pub epoch: u64,
+    /// The serial from which to search again, if this search has found resources or has missed a service.
+    pub open_from: Option<u64>,
+    /// The resources that it has found, as a phrase.
+    pub strays: Option<String>,
+}
+
+/// Asks for a round before the hourly one.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Upkeep {
+    pub due_ms: u64,
+    /// The consecutive rounds that have asked for another.
+    pub rounds: u32,
+}
+
+/// A zone in which Nova has failed to build a server of this flavor.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Avoided {
+    pub zone: String,
+    pub flavor: String,
+    pub until_ms: u64,
+}
+
+/// The part of an adopted cluster's records that its deletion needs.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Origin {
+    /// The name by which the cloud controller knows the cluster.
+    pub cloud_name: String,
+    /// The serial of the first resource that was created here.
+    pub first_own_serial: u64,
+    pub stack: Option<Stack>,
+    /// The stacks whose deletion the current operation has requested.
+    #[serde(default)]
+    pub deleting: Vec<String>,
+}

@@ -1,0 +1,117 @@
+//! Rotates a cluster's CA in two phases: first all nodes trust both CAs, and then they switch to the new one.
+//!
+//! The owner opens a token for each node, which is the secret that the node has booted with, and annotates
+//! its Node. The annotation only makes the node poll the join route; certificates and keys come from there,
+//! so none passes through Kubernetes. A node states the phase that it has completed, and gets the files of
+//! the current one if that is another.
+//!
+//! Nodes keep polling until the rotation is recorded as successful. A retry, or a rotation to yet another CA,
+//! therefore reaches them even if the masters no longer accept the owner's certificate. It starts with the
+//! first phase again.
+//!
+//! Between the phases, the owner [restarts](crate::kubernetes::restarts) the system pods. If the current CA has expired,
+//! the first phase brings a new certificate for its key, with which the cluster works again.
+//!
+//! A former administrator may have a copy of a node's secret. So the first phase makes the node generate
+//! another, the first request with that binds the token, and only its sender gets the second phase. If two
+//! parties try, the rotation fails before a new key is sent.
+
+//!
+//! This module is the owner's side, and `nodes` responds to the nodes. Both may call the cluster and commit
+//! records, but never call the cloud.
+
+pub(crate) mod nodes;
+pub(crate) mod progress;
+
+use drivers_core::{DesiredCluster, Error, Mark, Progress, limit};
+use drivers_engines::kubernetes::client::Payload;
+use futures::{StreamExt as _, stream};
+use http::Method;
+use model::cluster_secrets::Purpose;
+use serde_json::json;
+
+use crate::{
+    base::{Verdict, settings::Settings},
+    kubernetes::{api::Api, members, restarts},
+    owner::commits::Owner,
+    records::keys,
+};
+const CONCURRENT_NOTIFICATIONS: usize = 10;
+
+/// Makes one call of a CA rotation.
+pub(crate) async fn advance(
+    settings: &Settings,
+    mark: &Mark,
+    cluster: &DesiredCluster,
+) -> Result<Progress<()>, Error> {
+    let Some(new) = cluster.authorities.coming_certificate(Purpose::Cluster) else {
+        return Err(Error::Refused(
+            "cannot rotate credentials: driver openstack rotates only the Keystone trust, and trusts are not \
+             configured"
+                .to_owned(),
+        ));
+    };
+    let owner = Owner::load(cluster, mark.epoch, settings).await?;
+    let store = cluster.ledger.store()?;
+    let now_ms = store.now_ms();
+    let mut state = owner.state();
+    let operation = mark.operation.to_string();
+    let api = Api::new(settings, cluster, &state).await?;
+    if state.head.rotation.as_ref().is_none_or(|rotation| rotation.operation != operation) {
+        // A key that cannot be read fails the operation before any node is involved.
+        cluster.authorities.coming(Purpose::Cluster).await?;
+        let current = cluster.authorities.in_use().open(Purpose::Cluster).await?;
+        let rotation = progress::begin(&state, operation.clone(), &current, new, now_ms, store.wall_ms())?;
+        state.head.rotation = Some(rotation);
+    }
+    progress::open_tokens(&mut state)?;
+
+    let mut new_keys = None;
+    let mut poll_after = settings.cloud.poll;
+    if progress::trusts_both_cas(&state) {
+        poll_after = poll_after.max(restarts::POLL);
+        let have_restarted = restarts::advance(&mut state, &api, &operation, Some(new), now_ms).await?;
+        if have_restarted && let Some(rotation) = &mut state.head.rotation {
+            new_keys = Some(keys::with_new_front_proxy_key(cluster).await?);
+            rotation.is_switching = true;
+            rotation.phase_ms = now_ms;
+        }
+    }
+    state = owner.save(state, new_keys).await?;
+
+    let silent = progress::silent_nodes(&state, now_ms);
+    if !silent.is_empty()
+        && let Some(rotation) = &mut state.head.rotation
+    {
+        rotation.problem =
+            match tokio::time::timeout(limit::CHANGE, notify(settings, &api, silent, now_ms)).await {
+                Ok(Ok(())) => None,
+                Ok(Err(error)) => Some(format!("failed to notify a node: {error}")),
+                Err(_) => Some("failed to notify a node: timed out".to_owned()),
+            };
+        rotation.notified_ms = Some(now_ms);
+        state = owner.save(state, None).await?;
+    }
+    match progress::verdict(&state, now_ms) {
+        Verdict::Working(_) => Ok(Progress::Working { poll_after }),
+        Verdict::Failed(reason) => Err(Error::Refused(reason)),
+        Verdict::Done => Ok(Progress::Done(())),
+    }
+}
+
+/// Annotates these Nodes. One failure does not delay the others.
+async fn notify(settings: &Settings, api: &Api<'_>, names: Vec<String>, now_ms: u64) -> Result<(), Error> {
+    // The nodes may not know yet where the members are.
+    let published = members::publish(settings, api).await;
+    let patch =
+        &Payload::Merge(json!({"metadata": {"annotations": {"jeroboam.rotation": now_ms.to_string()}}}));
+    let annotate = |name: String| async move {
+        api.client.bytes(Method::PATCH, &format!("/api/v1/nodes/{name}"), patch).await.map(drop)
+    };
+    let results: Vec<_> =
+        stream::iter(names).map(annotate).buffer_unordered(CONCURRENT_NOTIFICATIONS).collect().await;
+    for result in results {
+        result?;
+    }
+    published
+}

@@ -1,0 +1,146 @@
+//! The records of a rotation, and what follows from them. Pure.
+
+use certificates::CertificateAuthority;
+use drivers_core::{DesiredCluster, Error, authorities};
+use model::ledger::digest;
+
+use crate::{
+    base::{Verdict, text::summary},
+    kubernetes::restarts,
+    records::{
+        head::{Head, Rotation},
+        slot::{Boot, Slot},
+        state::State,
+        token::Follower,
+    },
+};
+/// The time that the nodes have for one phase. A master waits up to 10 minutes for its API server.
+const PHASE_MS: u64 = 15 * 60_000;
+/// Nodes that have not made a request are notified this often.
+const NOTIFY_MS: u64 = 30_000;
+/// A CA that expires within this time is renewed. No operation lasts longer.
+const RENEWAL_MS: u64 = 24 * 3_600_000;
+
+/// Returns the digest that stands for a CA.
+pub(super) fn fingerprint(certificate: &str) -> String {
+    digest(certificate.trim())
+}
+
+/// Returns the record of a rotation from `current` to the CA with the certificate `new`.
+pub(super) fn begin(
+    state: &State,
+    operation: String,
+    current: &CertificateAuthority,
+    new: &str,
+    now_ms: u64,
+    wall_ms: u64,
+) -> Result<Rotation, Error> {
+    let mut renewed = None;
+    if current.has_expired(wall_ms.saturating_add(RENEWAL_MS)) {
+        renewed = Some(authorities::renew(current, wall_ms)?.certificate_pem().to_owned());
+    }
+    // The last rotation has succeeded, or has stopped before any master could switch.
+    let kept_signer = |last: &Rotation| {
+        last.ca == fingerprint(current.certificate_pem()) || (last.masters_have_key && !last.is_switching)
+    };
+    Ok(Rotation {
+        operation,
+        ca: fingerprint(new),
+        is_switching: false,
+        phase_ms: now_ms,
+        notified_ms: None,
+        problem: None,
+        renewed,
+        masters_have_key: state.head.rotation.as_ref().is_none_or(kept_signer),
+    })
+}
+
+/// Fails if a node would not follow. Replacing it needs a valid CA, so a renewal goes to the other nodes
+/// first.
+pub(super) fn open_tokens(state: &mut State) -> Result<(), Error> {
+    for slot in state.slots.values() {
+        if let Some(claim) = &slot.claim {
+            state.followers.entry(claim.clone()).or_insert(Follower::new(slot.id.clone(), String::new()));
+        }
+    }
+    // A worker that has never booted is removed by the next change.
+    let is_lost = |slot: &&Slot| slot.claim.is_none() && (slot.is_master() || slot.boot == Boot::Up);
+    let Some(lost) = state.slots.values().find(is_lost) else { return Ok(()) };
+    let renews = state.head.rotation.as_ref().is_some_and(|rotation| rotation.renewed.is_some());
+    let may_lack_quorum = state.masters().filter(is_lost).count() > 1 || state.is_permanent(lost);
+    let remedy = if renews && may_lack_quorum {
+        "replace that node first or, if the API is down, restore a snapshot"
+    } else if renews && !trusts_both_cas(state) {
+        return Ok(());
+    } else {
+        "replace that node first"
+    };
+    Err(Error::Refused(format!("cannot rotate the CA: {} would not follow; {remedy}", lost.name())))
+}
+
+/// Whether all nodes have completed the first phase, and the second has not begun.
+pub(super) fn trusts_both_cas(state: &State) -> bool {
+    let Some(rotation) = state.head.rotation.as_ref().filter(|rotation| !rotation.is_switching) else {
+        return false;
+    };
+    let phase = rotation.phase();
+    state.followers.values().all(|follower| follower.followed == phase && !follower.is_contested)
+}
+
+fn following(state: &State) -> impl Iterator<Item = (&Slot, &Follower)> {
+    state.followers.values().filter_map(|follower| Some((state.slots.get(&follower.node)?, follower)))
+}
+
+/// Returns the names of the nodes that have made no request in this rotation, if it is time to notify them.
+pub(super) fn silent_nodes(state: &State, now_ms: u64) -> Vec<String> {
+    let Some(rotation) = &state.head.rotation else { return Vec::new() };
+    if rotation.notified_ms.is_some_and(|last_ms| now_ms.saturating_sub(last_ms) < NOTIFY_MS) {
+        return Vec::new();
+    }
+    let silent = following(state).filter(|(_, follower)| follower.operation != rotation.operation);
+    silent.map(|(slot, _)| slot.name()).collect()
+}
+
+pub(crate) fn verdict(state: &State, now_ms: u64) -> Verdict {
+    let Some(rotation) = &state.head.rotation else { return Verdict::Done };
+    let phase = rotation.phase();
+    let mut failures = Vec::new();
+    let mut behind = Vec::new();
+    for (slot, follower) in following(state) {
+        if follower.operation == rotation.operation
+            && let Some(failure) = follower.failure()
+        {
+            failures.push(format!("{}: {failure}", slot.name()));
+        }
+        if follower.followed != phase {
+            behind.push(slot.name());
+        }
+    }
+    if !failures.is_empty() {
+        return Verdict::Failed(summary(failures.into_iter(), "; "));
+    }
+    if behind.is_empty() {
+        if rotation.is_switching {
+            return Verdict::Done;
+        }
+        let awaited = restarts::awaited(state, &rotation.operation);
+        return Verdict::Working(awaited.unwrap_or_else(|| "restarting pods".to_owned()));
+    }
+    let names = summary(behind.into_iter(), ", ");
+    let waiting = match &rotation.problem {
+        _ if rotation.is_switching => format!("waiting for nodes to switch to the new CA: {names}"),
+        Some(problem) => format!("waiting for nodes to trust both CAs: {names}; {problem}"),
+        None => format!("waiting for nodes to trust both CAs: {names}"),
+    };
+    if now_ms.saturating_sub(rotation.phase_ms) >= PHASE_MS {
+        return Verdict::Failed(format!("timed out after {} minutes {waiting}", PHASE_MS / 60_000));
+    }
+    Verdict::Working(waiting)
+}
+
+/// Describes a rotation that has ended after the nodes began to drop the CA that is still recorded.
+pub(crate) fn unfinished(head: &Head, desired: &DesiredCluster) -> Option<String> {
+    let rotation = head.rotation.as_ref().filter(|rotation| rotation.is_switching)?;
+    let is_recorded = rotation.ca == fingerprint(desired.authorities.signer_certificate());
+    (!is_recorded).then(|| "a rotation has stopped halfway; rotate the CA again".to_owned())
+}

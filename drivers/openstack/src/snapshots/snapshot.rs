@@ -1,0 +1,238 @@
+//! Writes a snapshot of etcd to the store, and reads it back for a new master.
+//!
+//! A snapshot is a series of parts. Each is compressed with gzip and encrypted with AES-256-GCM under its own
+//! name, so parts cannot be exchanged. The key is derived from the key of etcd's CA, which no rotation
+//! changes and only the replicated state holds.
+
+use std::{collections::BTreeMap, io::Write as _};
+
+use drivers_core::{DesiredCluster, Error};
+use flate2::{Compression, write::GzEncoder};
+use model::snapshot::{Contents, Snapshot};
+use secrets::{DataKey, Secret};
+use sha2::{Digest as _, Sha256};
+
+use crate::{
+    base::{
+        store,
+        store::{MAX_PARTS, Objects},
+    },
+    kubernetes::api::Api,
+    records::{
+        keys,
+        keys::ETCD_KEY,
+        rows,
+        slot::{Boot, Slot},
+        state::State,
+    },
+};
+/// The size of a part before compression. With [`MAX_PARTS`] it admits etcd's largest database, of 8 GiB.
+const PART_BYTES: usize = 2 << 20;
+/// etcd ends a snapshot with its SHA-256.
+const DIGEST_BYTES: usize = 32;
+
+/// For each group, the first index from which its nodes may be missing in a snapshot.
+pub(crate) struct KnownNodes(BTreeMap<String, u64>);
+
+impl KnownNodes {
+    fn of(state: &State) -> Self {
+        let first_booting =
+            |group: &str| state.of_group(group).find(|slot| slot.boot != Boot::Up).map(|slot| slot.id.index);
+        Self(
+            state
+                .head
+                .next_index
+                .iter()
+                .map(|(group, next)| (group.clone(), first_booting(group).unwrap_or(*next)))
+                .collect(),
+        )
+    }
+
+    pub(crate) fn in_snapshot(snapshot: &Snapshot) -> Result<Self, Error> {
+        let nodes =
+            snapshot.contents.as_ref().and_then(|contents| serde_json::from_slice(&contents.nodes).ok());
+        nodes
+            .map(Self)
+            .ok_or_else(|| Error::Refused(format!("the record of snapshot {} cannot be read", snapshot.id)))
+    }
+
+    /// A kubelet registers only once, so a worker whose Node the snapshot lacks would never return.
+    pub(crate) fn lacks(&self, slot: &Slot) -> bool {
+        self.0.get(&slot.id.group).is_none_or(|first| slot.id.index >= *first)
+    }
+}
+
+fn failed(error: impl std::fmt::Display) -> Error {
+    Error::Broken(format!("failed to pack or unpack a snapshot: {error}"))
+}
+
+async fn key(desired: &DesiredCluster) -> Result<DataKey, Error> {
+    let keys = keys::read(desired).await?;
+    let secret = keys.get(ETCD_KEY).ok_or_else(|| failed("the cluster has no key"))?;
+    DataKey::derive(secret.as_bytes(), "jeroboam snapshot", *desired.id.bytes()).map_err(failed)
+}
+
+/// Writes the parts of one attempt.
+struct Writer<'a> {
+    objects: &'a Objects,
+    key: DataKey,
+    prefix: String,
+    pending: Vec<u8>,
+    contents: Contents,
+    /// Covers all pieces but `last`.
+    digest: Sha256,
+    last: Vec<u8>,
+}
+
+impl Writer<'_> {
+    async fn push(&mut self, piece: Vec<u8>) -> Result<(), Error> {
+        self.digest.update(&self.last);
+        self.pending.extend_from_slice(&piece);
+        self.last = piece;
+        if self.pending.len() >= PART_BYTES { self.flush().await } else { Ok(()) }
+    }
+
+    async fn flush(&mut self) -> Result<(), Error> {
+        if self.contents.parts == MAX_PARTS {
+            return Err(Error::Refused("the cluster's etcd is larger than 8 GiB".to_owned()));
+        }
+        let plain = std::mem::take(&mut self.pending);
+        let name = format!("{}{}", self.prefix, self.contents.parts);
+        self.contents.parts += 1;
+        self.contents.bytes += plain.len() as u64;
+        let compress = move || {
+            let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+            encoder.write_all(Secret::new(plain).bytes()).and_then(|()| encoder.finish()).map(Secret::new)
+        };
+        let compressed = tokio::task::spawn_blocking(compress).await.map_err(failed)?.map_err(failed)?;
+        self.objects.put(name.clone(), self.key.encrypt(&name, &compressed).map_err(failed)?).await
+    }
+
+    async fn finish(mut self) -> Result<Contents, Error> {
+        if self.last.len() != DIGEST_BYTES || *self.digest.clone().finalize() != *self.last {
+            return Err(Error::Broken("etcd has sent an incomplete snapshot".to_owned()));
+        }
+        if !self.pending.is_empty() {
+            self.flush().await?;
+        }
+        Ok(self.contents)
+    }
+}
+
+/// Stores the snapshot's last attempt. Each attempt starts with another master.
+pub(crate) async fn take(
+    objects: &Objects,
+    api: &Api<'_>,
+    state: &State,
+    snapshot: &Snapshot,
+) -> Result<Contents, Error> {
+    let mut masters = Vec::from_iter(state.booted_masters().map(Slot::name));
+    let first = (snapshot.attempts as usize).saturating_sub(1).checked_rem(masters.len()).unwrap_or_default();
+    masters.rotate_left(first);
+    let contents = Contents {
+        kube_version: api.version().await?,
+        nodes: rows::encode(&KnownNodes::of(state).0)?,
+        ..Contents::default()
+    };
+    let mut source = api.snapshot(&masters).await?;
+    let key = key(api.desired).await?;
+    let prefix = store::prefix(snapshot, snapshot.attempts);
+    let mut writer = Writer {
+        objects,
+        key,
+        prefix,
+        pending: Vec::new(),
+        contents,
+        digest: Sha256::new(),
+        last: Vec::new(),
+    };
+    while let Some(piece) = source.next_blob().await? {
+        writer.push(piece).await?;
+    }
+    writer.finish().await
+}
+
+/// Returns a decrypted part, which is still compressed.
+pub(crate) async fn read(
+    objects: &Objects,
+    desired: &DesiredCluster,
+    prefix: &str,
+    part: u32,
+) -> Result<Secret, Error> {
+    let name = format!("{prefix}{part}");
+    let key = key(desired).await?;
+    key.decrypt(&name, &objects.get(&name).await?)
+        .map_err(|_| Error::Refused(format!("part {part} of the snapshot is damaged")))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read as _;
+
+    use super::*;
+
+    fn key() -> DataKey {
+        DataKey::derive(b"secret", "test", [1; 16]).unwrap()
+    }
+
+    async fn write(objects: &Objects, snapshot: &Snapshot, pieces: &[Vec<u8>]) -> Result<Contents, Error> {
+        let prefix = store::prefix(snapshot, 1);
+        let contents = Contents::default();
+        let mut writer = Writer {
+            objects,
+            key: key(),
+            prefix,
+            pending: Vec::new(),
+            contents,
+            digest: Sha256::new(),
+            last: Vec::new(),
+        };
+        for piece in pieces {
+            writer.push(piece.clone()).await?;
+        }
+        writer.finish().await
+    }
+
+    #[tokio::test]
+    async fn only_a_whole_snapshot_is_accepted_and_its_parts_cannot_be_read_or_exchanged() {
+        let directory = tempfile::tempdir().unwrap();
+        let snapshot = Snapshot { attempts: 1, ..Snapshot::default() };
+        let objects = Objects::Directory(directory.path().to_owned());
+        let prefix = store::prefix(&snapshot, 1);
+        let mut pieces = Vec::from_iter((0..3).map(|byte| vec![byte; PART_BYTES / 2]));
+        pieces.push(Sha256::digest(pieces.concat()).to_vec());
+        for broken in [&pieces[..3], &pieces[1..], &[]] {
+            assert!(write(&objects, &snapshot, broken).await.unwrap_err().to_string().contains("incomplete"));
+        }
+        let contents = write(&objects, &snapshot, &pieces).await.unwrap();
+        assert_eq!((contents.parts, contents.bytes), (2, pieces.concat().len() as u64));
+        let mut compressed = Vec::new();
+        let mut whole = Vec::new();
+        for (part, other) in [(0, 1), (1, 0)] {
+            let stored = objects.get(&format!("{prefix}{part}")).await.unwrap();
+            assert!(
+                key().decrypt(&format!("{prefix}{other}"), &stored).is_err()
+                    && !stored.starts_with(b"\x1f\x8b")
+            );
+            compressed.extend_from_slice(key().decrypt(&format!("{prefix}{part}"), &stored).unwrap().bytes());
+        }
+        flate2::read::MultiGzDecoder::new(&compressed[..]).read_to_end(&mut whole).unwrap();
+        assert!(whole == pieces.concat());
+
+        let later = format!("{}0", store::prefix(&snapshot, 2));
+        objects.put(later.clone(), Vec::new()).await.unwrap();
+        objects.delete(&snapshot).await.unwrap();
+        assert!(
+            objects.get(&format!("{prefix}0")).await.is_err() && objects.get(&later).await.is_ok(),
+            "a later attempt stays"
+        );
+        let snapshot = Snapshot { state: model::snapshot::State::Deleting.into(), ..snapshot };
+        objects.delete(&snapshot).await.unwrap();
+        assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
+        let unmounted = Objects::Directory(directory.path().join("absent"));
+        assert!(
+            write(&unmounted, &snapshot, &pieces).await.is_err()
+                && unmounted.delete(&snapshot).await.is_err()
+        );
+    }
+}

@@ -1,0 +1,51 @@
+//! Reads the findings that upkeep has stored, for each poll.
+
+use certificates::CertificateAuthority;
+use drivers_core::{DesiredCluster, Error, provision::Condition};
+use model::cluster::adoption::Need;
+
+use crate::{
+    base::stage,
+    owner::audit,
+    records::{head::Head, rows, rows::HEAD},
+    rotation::progress,
+};
+pub(super) const CERTIFICATES: &str = "certificates";
+/// A certificate that expires within this many days makes its cluster unhealthy.
+const EXPIRY_DAYS: i64 = 30;
+
+/// Describes a certificate that is near its end.
+pub(super) fn expiry(certificate: &str, wall_ms: u64) -> Option<String> {
+    let end_s = CertificateAuthority::not_after(certificate).ok()?;
+    let now_s = i64::try_from(wall_ms / 1000).ok()?;
+    match (end_s - now_s).div_euclid(86_400) {
+        ..0 => Some("has expired".to_owned()),
+        days @ 0..EXPIRY_DAYS => Some(format!("expires in {days} days")),
+        _ => None,
+    }
+}
+
+/// Reads one row, and calls neither the cloud nor the cluster.
+pub(crate) async fn read(epoch: Option<u64>, desired: &DesiredCluster) -> Result<Option<Condition>, Error> {
+    let store = desired.ledger.store()?;
+    let Some(row) = store.row(desired.id, HEAD).await? else { return Ok(None) };
+    let mut head: Head = rows::decode(&row)?;
+    // No search runs for a cluster that is only read.
+    let is_suspect = stage::permits(desired, Need::Workers)
+        && epoch.is_some_and(|epoch| audit::is_suspect(&head, desired, epoch));
+    let mut outdated = audit::freeze_reason(&head, desired);
+    if is_suspect {
+        outdated
+            .get_or_insert_with(|| "they have not been compared with the cloud since a restore".to_owned());
+    }
+    let is_frozen = outdated.is_some();
+    head.note("records", outdated);
+    let ca_end = expiry(desired.authorities.signer_certificate(), store.wall_ms());
+    let of_ca = progress::unfinished(&head, desired).or(ca_end.map(|end| format!("the CA {end}; rotate it")));
+    // The CA matters more than a master's certificate, which has the same key in the findings.
+    if of_ca.is_some() {
+        head.note(CERTIFICATES, of_ca);
+    }
+    let is_due = is_suspect || head.upkeep.is_some_and(|upkeep| upkeep.due_ms <= store.now_ms());
+    Ok(Some(Condition { findings: head.findings, revision: row.revision, is_due, is_frozen }))
+}

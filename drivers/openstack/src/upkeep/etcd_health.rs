@@ -1,0 +1,67 @@
+//! Compares etcd's members with the masters, and checks the masters' certificates.
+
+use drivers_core::Error;
+use futures::future::join_all;
+use openstack_client::{Collection, Session};
+
+use super::{condition, condition::CERTIFICATES};
+use crate::{
+    kubernetes::api::Api,
+    owner::{OwnedCluster, audit},
+    records::{slot::Slot, state::State},
+};
+const MEMBERS: &str = "etcd.members";
+
+pub(super) async fn check(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result<(), Error> {
+    let wall_ms = owned.desired.ledger.store()?.wall_ms();
+    let masters = Vec::from_iter(owned.state.booted_masters().cloned());
+    let responses = join_all(masters.iter().map(|slot| api.etcd_members(slot.name()))).await;
+    // kubeadm renews all of a master's certificates together, so etcd's stands for them.
+    let expiring = masters.iter().zip(&responses).find_map(|(slot, response)| {
+        let end = condition::expiry(&response.as_ref().ok()?.certificate, wall_ms)?;
+        Some(format!("that of {} {end}; replace that master", slot.name()))
+    });
+    // Any member can list them all.
+    let Some(listed) = responses.into_iter().reduce(Result::or) else { return Ok(()) };
+    let addresses = listed?.addresses;
+    let stale = stale_members(&owned.state, api, &addresses).await?;
+
+    let is_missing = |slot: &&Slot| slot.addresses.fixed.as_ref().is_some_and(|own| !addresses.contains(own));
+    let expelled = owned.state.masters().find(|slot| slot.is_expelled);
+    let finding = match masters.iter().find(is_missing).or(expelled) {
+        Some(slot) if !slot.is_expelled && has_been_removed(&owned.session, slot).await => {
+            Some(format!("{} has been removed; {}", slot.name(), audit::remedy(owned.desired)))
+        }
+        Some(slot) => Some(format!("{} is no member; replace that master", slot.name())),
+        None => stale.first().map(|address| {
+            format!("the member at {address} has no server; replace or remove a master to drop it")
+        }),
+    };
+    let head = &mut owned.state.head;
+    head.stale_members = stale;
+    head.note(MEMBERS, finding);
+    head.note(CERTIFICATES, expiring);
+    Ok(())
+}
+
+/// Returns those of the members' addresses that belong to no master.
+async fn stale_members(state: &State, api: &Api<'_>, addresses: &[String]) -> Result<Vec<String>, Error> {
+    let mut stale = addresses.to_vec();
+    stale.retain(|address| state.masters().all(|slot| slot.addresses.fixed.as_ref() != Some(address)));
+    if !stale.is_empty() {
+        // The user may have joined a master of their own.
+        let nodes = api.nodes().await?;
+        stale.retain(|address| {
+            !nodes.iter().any(|node| node.is_ready && node.address.as_ref() == Some(address))
+        });
+    }
+    Ok(stale)
+}
+
+/// Whether the master's port is gone with its server, as after a removal that the records have missed.
+async fn has_been_removed(session: &Session, slot: &Slot) -> bool {
+    let server = slot.server.as_deref().unwrap_or_default();
+    let port = slot.port.as_deref().unwrap_or_default();
+    matches!(Collection::SERVERS.show(session, server, "").await, Ok(None))
+        && matches!(Collection::PORTS.show(session, port, "").await, Ok(None))
+}

@@ -1,0 +1,158 @@
+//! Finds the parts of a cluster's health that a poll of Kubernetes cannot tell.
+
+use drivers_core::{DesiredCluster, Error};
+use infrastructure::{Inspection, Kind, Listener, Role};
+use openstack_client::Collection;
+
+use super::etcd_health;
+use crate::{
+    base::text::summary,
+    kubernetes::api::Api,
+    owner::OwnedCluster,
+    plans::divergence,
+    records::{
+        head::{ADDRESS, BALANCER},
+        slot::{Boot, Slot},
+        state::State,
+    },
+};
+/// A load balancer is busy for some seconds after each change, so this many rounds do not report it.
+const PATIENT_ROUNDS: u32 = 2;
+
+/// Updates the findings. `updated` is the result of this round's updates, and `api` is given if it is ready.
+/// Returns whether another round should follow soon.
+pub(super) async fn check(
+    owned: &mut OwnedCluster<'_>,
+    inspection: &Inspection,
+    updated: Result<(), Error>,
+    api: Option<&Api<'_>>,
+    rounds: u32,
+) -> bool {
+    let is_patient = rounds < PATIENT_ROUNDS;
+    let is_partial = check_resources(owned, inspection).await;
+
+    // With a ready API, nothing on the way to it is disabled.
+    let disabled = if api.is_some() { None } else { disabled_part(owned).await };
+    let balancer = disabled.or_else(|| inspection.balancer.clone());
+    let has_balancer_problem = balancer.is_some();
+    if !inspection.is_transient || (!is_patient && !inspection.is_partial) {
+        owned.state.head.note(BALANCER, balancer);
+    }
+    check_nodes(&mut owned.state, owned.desired, inspection);
+
+    let mut updated = updated;
+    let mut of_etcd = Ok(());
+    if let Some(api) = api {
+        updated = updated.and(check_network_policies(owned, api).await);
+        // etcd's members change while a master boots.
+        if owned.state.masters().all(|slot| slot.boot != Boot::Waiting) {
+            of_etcd = etcd_health::check(owned, api).await;
+        }
+    }
+    let describe = |result: &Result<(), Error>, failure: &str| match result {
+        Err(error) if !is_patient => Some(format!("{failure}: {:.300}", error.to_string())),
+        _ => None,
+    };
+    owned.state.head.note("warning.etcd", describe(&of_etcd, "its members could not be checked"));
+    owned.state.head.note("warning.upkeep", describe(&updated, "an update is being retried"));
+    of_etcd.is_err() || updated.is_err() || is_partial || has_balancer_problem
+}
+
+/// Returns whether a resource could not be read.
+async fn check_resources(owned: &mut OwnedCluster<'_>, inspection: &Inspection) -> bool {
+    let unrepaired = inspection.repairs.iter().filter_map(|result| result.as_ref().err());
+    let mut problems = Vec::from_iter(unrepaired.map(ToString::to_string));
+    let mut is_partial = inspection.is_partial;
+    if let Err(error) = check_address(owned, inspection).await {
+        problems.push(format!("the API's floating IP: {error}"));
+        is_partial = true;
+    }
+    let has_finding = is_partial || !problems.is_empty();
+    let verb = if is_partial { "checked" } else { "repaired" };
+    let finding = format!("not all resources could be {verb}: {}", summary(problems.into_iter(), "; "));
+    owned.state.head.note("warning.cloud", has_finding.then_some(finding));
+    is_partial
+}
+
+fn check_nodes(state: &mut State, desired: &DesiredCluster, inspection: &Inspection) {
+    let crowded = inspection.on_one_host.iter().filter_map(|id| state.slots.get(id));
+    let crowded = summary(crowded.map(Slot::name), ", ");
+    let placement = (!crowded.is_empty()).then(|| format!("{crowded} run on one host; replace all but one"));
+    let diverged = divergence::first(desired, state);
+    let lingering = lingering_server(state);
+    state.head.note("warning.placement", placement);
+    state.head.note(model::cluster::change::DIVERGENCE, diverged);
+    state.head.note("servers", lingering);
+}
+
+/// Describes a server that has outlasted its node. Kubernetes no longer reports on it, and cannot move its
+/// pods' volumes.
+fn lingering_server(state: &State) -> Option<String> {
+    let servers =
+        state.ledger.entries().filter(|entry| entry.is_leaving() && entry.role.kind() == Kind::Server);
+    let mut removed =
+        servers.filter(|entry| entry.role.node().is_some_and(|node| !state.slots.contains_key(node)));
+    let id = removed.find_map(|entry| entry.id.as_ref())?;
+    Some(format!("the server {id} of a removed node is still being deleted, and may hold its pods' volumes"))
+}
+
+/// Kubernetes accepts a NetworkPolicy even if nothing enforces it.
+async fn check_network_policies(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result<(), Error> {
+    if owned.desired.template.network_driver.as_deref().is_some_and(|driver| driver != "flannel") {
+        return Ok(());
+    }
+    let listed = api.get("/apis/networking.k8s.io/v1/networkpolicies?limit=1").await?.unwrap_or_default();
+    let part = |field| listed["items"][0]["metadata"][field].as_str();
+    let finding = part("namespace").zip(part("name")).map(|(namespace, name)| {
+        format!(
+            "the pod network enforces no NetworkPolicy, such as {namespace:.63}/{name:.63}; that needs \
+             network_driver calico or cilium"
+        )
+    });
+    owned.state.head.note("warning.network_policies", finding);
+    Ok(())
+}
+
+/// An operator may have allocated the API's address again, which gives it an ID that the ledger lacks.
+async fn check_address(
+    owned: &mut OwnedCluster<'_>,
+    inspection: &Inspection,
+) -> Result<(), openstack_client::Error> {
+    let address = owned.state.endpoint().and_then(|endpoint| endpoint.floating.as_deref());
+    let Some((address, port)) = address.zip(inspection.api_port_without_address.as_deref()) else {
+        // An earlier finding stays while the port cannot be read.
+        if !inspection.is_partial {
+            owned.state.head.note(ADDRESS, None);
+        }
+        return Ok(());
+    };
+    let listed = Collection::FLOATING_IPS.list(&owned.session, &[("floating_ip_address", address)]).await?;
+    let lost = match listed.iter().find(|found| found["floating_ip_address"] == address) {
+        Some(found) if found["port_id"] == port => None,
+        Some(_) => Some(format!(
+            "the floating IP {address} does not lead to the API; associate it with the port {port}"
+        )),
+        None => Some(format!(
+            "the floating IP {address} was deleted; have an operator allocate it again for the port {port}"
+        )),
+    };
+    owned.state.head.note(ADDRESS, lost);
+    Ok(())
+}
+
+/// Names a part of the load balancer that a user has disabled.
+async fn disabled_part(owned: &OwnedCluster<'_>) -> Option<String> {
+    let disabled = |word: &str, id: &str| Some(format!("the {word} {id} is disabled; enable it"));
+    let id = owned.state.ledger.live(&Role::Balancer)?.id.as_ref()?;
+    let balancer = Collection::BALANCERS.show(&owned.session, id, "").await.ok()??;
+    if balancer["admin_state_up"] == false {
+        return disabled("load balancer", id);
+    }
+    let listener = Listener::find(&owned.session, id, owned.state.config.as_ref()?.api_port).await.ok()??;
+    if listener.admin_state_up == Some(false) {
+        return disabled("listener", &listener.id);
+    }
+    let id = listener.default_pool_id?;
+    let pool = Collection::POOLS.show(&owned.session, &id, "").await.ok()??;
+    if pool["admin_state_up"] == false { disabled("pool", &id) } else { None }
+}
