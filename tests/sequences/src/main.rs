@@ -42,8 +42,8 @@ enum Command {
         /// The first seed
         #[arg(long, default_value_t = 0)]
         from: usize,
-        /// The number of seeds
-        #[arg(long, default_value_t = 2000)]
+        /// The number of seeds. The default has every ordered pair of actions.
+        #[arg(long, default_value_t = Action::ordinary().len().pow(2).div_ceil(2))]
         count: usize,
         /// The steps of each sequence
         #[arg(long, default_value_t = 12)]

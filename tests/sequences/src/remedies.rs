@@ -184,8 +184,11 @@ impl Run {
             }
             _ => Action::Undo,
         };
-        let choice = if action == Action::RestoreSnapshot { round } else { 0 };
-        Ok(requests::of(&self.member, &self.cluster, action, choice).await?.map(|request| (action, request)))
+        let request = match action {
+            Action::RestoreSnapshot => requests::restore(&self.member, round, None).await?,
+            _ => requests::of(&self.member, &self.cluster, action, 0).await?,
+        };
+        Ok(request.map(|request| (action, request)))
     }
 
     /// Whether the health shows at most half of the masters as working.

@@ -49,7 +49,8 @@ pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
     });
     match shape {
         Shape::One | Shape::OneBalanced => {
-            (cluster["master_count"], cluster["docker_volume_size"]) = (1.into(), 5.into())
+            cluster["master_count"] = 1.into();
+            cluster["docker_volume_size"] = 5.into();
         }
         Shape::Three | Shape::Adopted | Shape::AdoptedOne => {}
         Shape::Keepalived | Shape::Provider => {
@@ -74,6 +75,19 @@ pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
             {
                 cluster["labels"][name] = value.into();
             }
+        }
+        Shape::Five | Shape::FiveHealing => {
+            cluster["master_count"] = 5.into();
+            cluster["labels"]["availability_zones"] = "a b c".into();
+            if shape == Shape::FiveHealing {
+                cluster["labels"]["auto_healing_enabled"] = "true".into();
+                cluster["labels"]["auto_healing_after"] = "60".into();
+            }
+        }
+        Shape::OneZoned => {
+            cluster["master_count"] = 1.into();
+            cluster["docker_volume_size"] = 5.into();
+            cluster["labels"]["availability_zones"] = "a b c".into();
         }
         Shape::ThreeHealing => {
             for (name, value) in
@@ -165,6 +179,13 @@ async fn snapshots(member: &Member) -> Result<Vec<String>> {
     Ok(ready.map(|snapshot| text(&snapshot["uuid"]).to_owned()).collect())
 }
 
+/// Restores the snapshot that `choice` selects, if there is one.
+pub(crate) async fn restore(member: &Member, choice: usize, zone: Option<&str>) -> Result<Option<Request>> {
+    let snapshots = snapshots(member).await?;
+    let snapshot = snapshots.iter().cycle().nth(choice);
+    Ok(snapshot.map(|snapshot| act("restore", json!({"snapshot": snapshot, "availability_zone": zone}))))
+}
+
 /// Starts a fleet upgrade from the cluster's template, and returns the request line that stops it.
 pub(crate) async fn start_fleet(member: &Member, cluster: &Value, choice: usize) -> Result<String> {
     let entry = format!("/v1/jeroboam/catalog/{}", text(&cluster["cluster_template_id"]));
@@ -249,7 +270,12 @@ pub(crate) async fn of(
         Action::WorkerFlavor => patch("/flavor_id", other_flavor("flavor_id")),
         Action::MasterFlavor => patch("/master_flavor_id", other_flavor("master_flavor_id")),
         Action::MasterCount => {
-            resize(member, "default-master", |count| if count == 1 { 3 } else { 1 }, None).await?
+            let size = |count| match (count, choice) {
+                (3, 5) => 5,
+                (3, _) | (5, 1) => 1,
+                _ => 3,
+            };
+            resize(member, "default-master", size, None).await?
         }
         Action::KubeletOptions => patch("/labels/kubelet_options", format!("--max-pods=5{choice}")),
         Action::BrokenOptions => patch(
@@ -259,14 +285,7 @@ pub(crate) async fn of(
         Action::Upgrade => upgrade(["new", "patched"][choice % 2]),
         Action::UpgradeToBroken => upgrade(BROKEN),
         Action::RotateCa => (format!("PATCH /v1/certificates/{}", text(&cluster["uuid"])), Value::Null),
-        Action::RestoreSnapshot => {
-            return Ok(snapshots(member)
-                .await?
-                .iter()
-                .cycle()
-                .nth(choice)
-                .map(|snapshot| act("restore", json!({"snapshot": snapshot}))));
-        }
+        Action::RestoreSnapshot => return restore(member, choice, (choice == 5).then_some("b")).await,
         // The first snapshot stays, as the last remedy. Every backup of the members knows it.
         Action::DeleteSnapshot => {
             let delete = |snapshot| (format!("DELETE {CLUSTER}/snapshots/{snapshot}"), Value::Null);

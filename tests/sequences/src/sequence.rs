@@ -23,6 +23,12 @@ pub(crate) enum Shape {
     Keepalived,
     /// The same on the user's network without port security, with a chosen address.
     Provider,
+    /// Five masters in three zones.
+    Five,
+    /// The same with auto-healing.
+    FiveHealing,
+    /// One master with a volume, and a list of zones.
+    OneZoned,
     /// Three masters of Cluster API, which the members hold.
     Adopted,
     /// The same with one master.
@@ -116,6 +122,8 @@ pub(crate) enum Action {
     // Accidents and users' edits, whose effects stay.
     WorkerDies,
     MasterDies,
+    /// All nodes of one zone stop, and it builds no server until `EndFaults`.
+    ZoneDies,
     EtcdCrashes,
     RenewalFails,
     MoveFloatingIp,

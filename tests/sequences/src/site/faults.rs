@@ -28,6 +28,7 @@ impl Site {
                     .for_each(|flavor| flavor["no_host"] = (!used.contains(&flavor["id"])).into());
             }
             Action::ZoneFull => drop(self.cloud.zones.insert(super::ZONES[choice % 3], false)),
+            Action::ZoneDies => self.stop_zone(super::ZONES[choice % 3]),
             Action::NovaDown => self.cloud.faults.inject(Service::Nova, outage),
             Action::NeutronDown => self.cloud.faults.inject(Service::Neutron, outage),
             Action::CinderDown => self.cloud.faults.inject(Service::Cinder, outage),
@@ -93,6 +94,18 @@ impl Site {
         self.faults.extend(action.is_lasting_fault().then_some(action));
         self.pass();
         Some(())
+    }
+
+    /// Nova keeps showing the servers as active, and deletes them only on paper.
+    fn stop_zone(&mut self, zone: &'static str) {
+        self.cloud.zones.insert(zone, false);
+        self.faults.extend([Action::ZoneFull]);
+        for guest in self.guests.values_mut().filter(|guest| guest.zone == zone) {
+            guest.is_running = false;
+            if let Some(server) = self.cloud.resources.find_mut("servers", &guest.server) {
+                server["compute_is_down"] = true.into();
+            }
+        }
     }
 
     fn harm_node(&mut self, action: Action, choice: usize, is_master: bool) -> Option<()> {
