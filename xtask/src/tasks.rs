@@ -90,7 +90,7 @@ const TASKS: &[Task] = &[
         needs: &[Compilers], run: integrations::console },
     Task { usage: "chaos [CAMPAIGN [OPTION…]]", duration: "2 h", summary: "the chaos campaigns on real members; `chaos --help` lists them",
         needs: &[Compilers, TOOLS, Docker], run: chaos::run },
-    Task { usage: "sequences [COMMAND…]", duration: "15 min", summary: "2,000 drawn sequences of operations and faults on a simulated cloud",
+    Task { usage: "sequences [COMMAND…]", duration: "15 min", summary: "Drawn sequences of operations and faults on a simulated cloud: all pairs of actions",
         needs: &[Compilers], run: test::sequences },
     Task { usage: "fuzz [REQUESTS [OPTION…]]", duration: "30 min", summary: "100,000 requests generated from the OpenAPI document, in three roles",
         needs: &[Compilers], run: chaos::fuzz },
