@@ -20,6 +20,7 @@ import addons
 import autoscaler
 import hardware
 import maintenance
+import outages
 import registry
 import released
 import sequences
@@ -52,7 +53,7 @@ STEPS: dict[str, Callable[[], None]] = {}
 HEAT_ONLY = {"stack_check", "autoscale", "swarm", "host_programs", "released_stack"}
 REAL_ADD_ONS = {function.__name__ for function in addons.STEPS}
 # They run on clouds of their own, under the names `topology` and `hardware`.
-TOPOLOGY = [function.__name__ for function in topology.STEPS]
+TOPOLOGY = [function.__name__ for function in topology.STEPS + outages.STEPS]
 HARDWARE = [function.__name__ for function in hardware.STEPS]
 OPENSTACK_ONLY = {"drift", "interrupted_rotation", *REAL_ADD_ONS, *(function.__name__ for function in maintenance.STEPS + sequences.STEPS)}
 
@@ -466,7 +467,7 @@ def released_stack() -> None:
     released.take_over(Path(os.environ["JEROBOAM_PREVIOUS"]))
 
 
-for further in [*accidents.STEPS, *maintenance.STEPS, *addons.STEPS, *sequences.STEPS, *topology.STEPS, *hardware.STEPS]:
+for further in [*accidents.STEPS, *maintenance.STEPS, *addons.STEPS, *sequences.STEPS, *topology.STEPS, *outages.STEPS, *hardware.STEPS]:
     step(further)
 
 
