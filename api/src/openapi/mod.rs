@@ -196,9 +196,9 @@ mod tests {
     #[test]
     fn descriptions_break_only_between_paragraphs_and_items() {
         assert_eq!(unwrap_lines("a\nb\n\nc\n* d\n  e\n* f"), "a b\n\nc\n* d e\n* f");
-        let document = document(ROUTES);
-        let field = &document["components"]["schemas"]["Features"]["properties"]["has_own_nodes"];
-        assert!(field["description"].as_str().unwrap().ends_with("that their endpoint has."));
+        let mut schema = json!({"oneOf": [{"properties": {"description": {"description": "a\nb"}}}]});
+        unwrap_descriptions(&mut schema);
+        assert_eq!(schema["oneOf"][0]["properties"]["description"]["description"], "a b");
     }
 
     #[test]

@@ -107,7 +107,9 @@ impl Controllers {
             for is_master in [true, false, false] {
                 cluster.add_machine(cloud, is_master);
             }
-            cloud.resources.all("loadbalancers")[0]["members"][0]["protocol_port"] = port.into();
+            let balancer = &mut cloud.resources.all("loadbalancers")[0];
+            balancer["listeners"][0]["protocol_port"] = port.into();
+            balancer["members"][0]["protocol_port"] = port.into();
             (cluster, cloud.resources.list("images")[0]["id"].clone())
         });
         let recorded = recording(&cluster, &image, port);
