@@ -1,7 +1,7 @@
 //! Makes the calls of a plan.
 
 use openstack_client::{Collection, Error, Removal, neutron, nova};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{Client, body::Inputs};
 use crate::{ledger::Entry, plan::Action, role::Kind, spec::Spec};
@@ -21,11 +21,11 @@ impl Client<'_> {
         inputs: &Inputs,
         user_data: &str,
     ) -> Result<String, Error> {
-        let body = spec.and_then(|spec| self.body(spec, entry, inputs, user_data));
-        let (resource, rest) = body.ok_or_else(|| {
-            Error::Settings("the cloud did not show an address or a port that it needs".to_owned())
-        })?;
-        entry.role.kind().collection().create(self.session, resource, rest).await
+        let Some(body) = spec.and_then(|spec| self.body(spec, entry, inputs, user_data)) else {
+            let reason = "the cloud did not show an address or a port that it needs";
+            return Err(Error::Settings(reason.to_owned()));
+        };
+        entry.role.kind().collection().create(self.session, body.resource, body.rest).await
     }
 
     /// Changes or deletes the existing resource `id`.
@@ -43,9 +43,8 @@ impl Client<'_> {
             },
             Action::ClearRoutes => collection.put(session, id, "", &json!({"router": {"routes": []}})).await,
             Action::AddRules(rules) => {
-                Collection::RULES
-                    .create_all(session, rules.iter().map(|rule| self.rule(id, rule)).collect())
-                    .await
+                let bodies = rules.iter().map(|rule| self.rule(id, rule)).collect();
+                Collection::RULES.create_all(session, bodies).await
             }
             Action::DeleteRule(rule) => Collection::RULES.delete(session, rule).await,
             Action::AttachSubnet(subnet) => {
@@ -58,28 +57,31 @@ impl Client<'_> {
                 collection.put(session, id, "", &json!({"floatingip": {"port_id": port}})).await
             }
             Action::SetMembers { pool, subnet, members, foreign } => {
-                let members = members.iter().map(
-                    |(address, port)| json!({"address": address, "protocol_port": port, "subnet_id": subnet}),
-                );
-                let members = members.chain(
-                    foreign.iter().map(|(address, port)| json!({"address": address, "protocol_port": port})),
-                );
-                Collection::POOLS
-                    .put(session, pool, "/members", &json!({"members": members.collect::<Value>()}))
-                    .await
+                let mut all = Vec::new();
+                for (address, port) in members {
+                    all.push(json!({"address": address, "protocol_port": port, "subnet_id": subnet}));
+                }
+                for (address, port) in foreign {
+                    all.push(json!({"address": address, "protocol_port": port}));
+                }
+                Collection::POOLS.put(session, pool, "/members", &json!({"members": all})).await
             }
         }
     }
 
     async fn delete(&self, kind: Kind, id: &str) -> Result<(), Error> {
         if kind == Kind::Server {
-            let Removal::InUse(message) = nova::delete_server(self.session, id).await? else { return Ok(()) };
-            return Err(Error::Refused { service: kind.service().to_owned(), status: 409, message });
+            let removal = nova::delete_server(self.session, id).await?;
+            if let Removal::InUse(message) = removal {
+                return Err(Error::Refused { service: kind.service().to_owned(), status: 409, message });
+            }
+            return Ok(());
         }
         let mut result = kind.collection().delete(self.session, id).await;
         if let Err(Error::Refused { status: 409, message, .. }) = &mut result {
             let ports = self.blocking_ports(kind, id).await.unwrap_or_default();
-            if let (Kind::Subnet, [port]) = (kind, ports.as_slice())
+            if kind == Kind::Subnet
+                && let [port] = ports.as_slice()
                 && port.device_owner == OVN_MONITOR
             {
                 return Collection::PORTS.delete(self.session, &port.id).await;
@@ -97,13 +99,13 @@ impl Client<'_> {
 
     /// Neutron's message does not name them.
     async fn blocking_ports(&self, kind: Kind, id: &str) -> Result<Vec<neutron::Port>, Error> {
-        let ports = match kind {
+        let mut ports = match kind {
             Kind::SecurityGroup => neutron::ports_of_security_group(self.session, id).await?,
             Kind::Network => neutron::ports_of_network(self.session, id).await?,
             Kind::Subnet => {
-                match Collection::SUBNETS.show(self.session, id, "").await?.unwrap_or_default()["network_id"]
-                    .as_str()
-                {
+                let subnet = self.show(Kind::Subnet, id).await?;
+                let network = subnet.and_then(|subnet| subnet.network_id.get().cloned());
+                match &network {
                     Some(network) => neutron::ports_of_network(self.session, network).await?,
                     None => Vec::new(),
                 }
@@ -111,9 +113,7 @@ impl Client<'_> {
             _ => Vec::new(),
         };
         // Neutron deletes its DHCP and metadata ports by itself.
-        Ok(ports
-            .into_iter()
-            .filter(|port| !["network:dhcp", "network:distributed"].contains(&port.device_owner.as_str()))
-            .collect())
+        ports.retain(|port| !["network:dhcp", "network:distributed"].contains(&port.device_owner.as_str()));
+        Ok(ports)
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     ledger::Entry,
     observation::{Permission, Remote, Resource},
     role::Role,
-    spec::{Balancer, Ipv6Subnet, Network, Node, Spec, Tier},
+    spec::{Balancer, Ipv6Subnet, Network, Node, NodeId, Spec, Tier},
 };
 
 /// The listener's idle timeout. Octavia's default of 50 s cuts quiet watches and logs.
@@ -18,6 +18,13 @@ const IDLE_MS: u32 = 3_600_000;
 
 /// The resources of a role's prerequisites.
 pub(crate) type Inputs = BTreeMap<Role, Resource>;
+
+/// The body of a create request.
+pub(super) struct Body {
+    pub resource: Value,
+    /// The fields beside the resource.
+    pub rest: Value,
+}
 
 /// Some services reject null for an optional field.
 fn without_nulls(mut json: Value) -> Value {
@@ -28,14 +35,8 @@ fn without_nulls(mut json: Value) -> Value {
 }
 
 impl Client<'_> {
-    /// Returns the resource and the rest of the body; `None` if the spec or the inputs lack a part.
-    pub(super) fn body(
-        &self,
-        spec: &Spec,
-        entry: &Entry,
-        inputs: &Inputs,
-        user_data: &str,
-    ) -> Option<(Value, Value)> {
+    /// `None` if the spec or the inputs lack a part.
+    pub(super) fn body(&self, spec: &Spec, entry: &Entry, inputs: &Inputs, user_data: &str) -> Option<Body> {
         let mark = entry.mark(self.cluster);
         let role = &entry.role;
         let id = |role: &Role| inputs.get(role).map(|resource| resource.id.as_str());
@@ -53,11 +54,12 @@ impl Client<'_> {
                 subnet
             }
             Role::VirtualIp => {
-                let address = without_nulls(
-                    json!({"subnet_id": id(&Role::Subnet)?, "ip_address": spec.balancer_address}),
-                );
+                let address = json!({"subnet_id": id(&Role::Subnet)?, "ip_address": spec.balancer_address});
                 json!({
-                    "name": name, "description": mark, "network_id": id(&Role::Network)?, "fixed_ips": [address],
+                    "name": name,
+                    "description": mark,
+                    "network_id": id(&Role::Network)?,
+                    "fixed_ips": [without_nulls(address)],
                     // In the default group, the address would be admitted to the project's other servers.
                     "security_groups": [],
                     // Without address pairs, OVN's routers would send to this port's own MAC address, unless
@@ -99,7 +101,7 @@ impl Client<'_> {
             }
             Role::BootVolume(_) | Role::DataVolume(_) => {
                 let volume = spec.volume(role)?;
-                let image = matches!(role, Role::BootVolume(_)).then_some(&node?.image);
+                let image = if matches!(role, Role::BootVolume(_)) { Some(&node?.image) } else { None };
                 json!({
                     "name": name,
                     "metadata": metadata,
@@ -113,19 +115,17 @@ impl Client<'_> {
                 if let Some(group) = id(&Role::ServerGroup(node_id.group.clone())) {
                     rest["os:scheduler_hints"] = json!({"group": group});
                 }
-                let mut server = node?
-                    .server(id(&Role::BootVolume(node_id.clone())), id(&Role::DataVolume(node_id.clone())));
-                let extra = Role::extra_ports(node_id);
-                let ports =
-                    [id(&Role::Port(node_id.clone()))?].into_iter().chain(extra.iter().filter_map(id));
-                server["networks"] = ports.map(|port| json!({"port": port})).collect();
+                let boot_volume = id(&Role::BootVolume(node_id.clone()));
+                let data_volume = id(&Role::DataVolume(node_id.clone()));
+                let mut server = node?.server(boot_volume, data_volume);
+                server["networks"] = networks(node_id, inputs)?;
                 server["user_data"] = STANDARD.encode(user_data).into();
                 server["metadata"] = metadata;
                 server["tags"] = json!([self.tag()]);
                 server
             }
         };
-        Some((without_nulls(resource), rest))
+        Some(Body { resource: without_nulls(resource), rest })
     }
 
     /// Names are only for people. A node group's name may be too long for one, or have characters that the
@@ -138,39 +138,53 @@ impl Client<'_> {
         format!("jeroboam-{}-{:.100}", self.cluster, words.collect::<Vec<_>>().join("-"))
     }
 
-    pub(super) fn rule(&self, group: &str, Permission { protocol, ports, remote }: &Permission) -> Value {
-        let (cidr, remote_group, is_ipv6) = match remote {
-            Remote::Cidr(cidr) => (Some(cidr), None, cidr.contains(':')),
-            Remote::Group(group) => (None, Some(group), false),
-            Remote::Ipv6Group(group) => (None, Some(group), true),
+    pub(super) fn rule(&self, group: &str, permission: &Permission) -> Value {
+        let Permission { protocol, ports, remote } = permission;
+        let (cidr, remote_group) = match remote {
+            Remote::Cidr(cidr) => (Some(cidr), None),
+            Remote::Group(group) | Remote::Ipv6Group(group) => (None, Some(group)),
         };
+        let is_ipv6 = matches!(remote, Remote::Ipv6Group(_)) || cidr.is_some_and(|cidr| cidr.contains(':'));
         without_nulls(json!({
             "security_group_id": group,
             "description": self.tag(),
             "direction": "ingress",
             "protocol": protocol,
             "ethertype": if is_ipv6 { "IPv6" } else { "IPv4" },
-            "port_range_min": ports.map(|ports| ports.0),
-            "port_range_max": ports.map(|ports| ports.1),
+            "port_range_min": ports.map(|(first, _)| first),
+            "port_range_max": ports.map(|(_, last)| last),
             "remote_ip_prefix": cidr,
             "remote_group_id": remote_group,
         }))
     }
 }
 
+/// Lists a server's ports, that on the nodes' network first.
+fn networks(node: &NodeId, inputs: &Inputs) -> Option<Value> {
+    let first = inputs.get(&Role::Port(node.clone()))?;
+    let mut networks = vec![json!({"port": first.id})];
+    for role in Role::extra_ports(node) {
+        if let Some(extra) = inputs.get(&role) {
+            networks.push(json!({"port": extra.id}));
+        }
+    }
+    Some(networks.into())
+}
+
 fn subnet(spec: &Spec, role: &Role) -> Option<Value> {
     let Network::Own { cidr, nameservers } = &spec.network else { return None };
-    let mut subnet = match (role, &spec.ipv6_subnet) {
-        (Role::Subnet, _) => {
-            return Some(json!({"ip_version": 4, "cidr": cidr, "dns_nameservers": nameservers}));
+    if *role == Role::Subnet {
+        return Some(json!({"ip_version": 4, "cidr": cidr, "dns_nameservers": nameservers}));
+    }
+    let mut subnet = match spec.ipv6_subnet.as_ref()? {
+        Ipv6Subnet::Range(cidr) => {
+            // Neutron's default gateway is the subnet-router anycast address, which every node that forwards
+            // also takes.
+            let gateway = format!("{}1", cidr.strip_suffix("/64")?);
+            json!({"cidr": cidr, "gateway_ip": gateway})
         }
-        // Neutron's default gateway is the subnet-router anycast address, which every node that forwards also
-        // takes.
-        (_, Some(Ipv6Subnet::Range(cidr))) => {
-            json!({"cidr": cidr, "gateway_ip": format!("{}1", cidr.strip_suffix("/64")?)})
-        }
-        (_, Some(Ipv6Subnet::Pool(pool))) => json!({"subnetpool_id": pool, "prefixlen": 64}),
-        _ => return None,
+        Ipv6Subnet::Pool(pool) => json!({"subnetpool_id": pool, "prefixlen": 64}),
+        Ipv6Subnet::Existing(_) => return None,
     };
     subnet["ip_version"] = 6.into();
     subnet["ipv6_address_mode"] = "slaac".into();
@@ -194,17 +208,21 @@ fn port(spec: &Spec, role: &Role, node: &Node, inputs: &Inputs) -> Option<Value>
     }
     let network = inputs.get(&Role::Network)?;
     let subnets = [inputs.get(&Role::Subnet)?].into_iter().chain(inputs.get(&Role::Ipv6Subnet));
+    let fixed_ips: Value = subnets.map(|subnet| json!({"subnet_id": subnet.id})).collect();
     let virtual_ip =
         spec.balancer_address.as_ref().or_else(|| inputs.get(&Role::VirtualIp)?.address.as_ref());
     let has_pair = spec.port_security && node.tier == Tier::Masters && spec.wants(&Role::VirtualIp);
     let pairs = has_pair.then(|| json!([{"ip_address": virtual_ip}]));
+    // Only the network's owner may send this field. A cloud without the extension rejects it, and does not
+    // show it either.
+    let differs_from_network = network.lacks_port_security == spec.port_security;
     Some(json!({
-        "network_id": network.id, "fixed_ips": Value::from_iter(subnets.map(|subnet| json!({"subnet_id": subnet.id}))),
-        "binding:vnic_type": vnic_type, "allowed_address_pairs": pairs,
+        "network_id": network.id,
+        "fixed_ips": fixed_ips,
+        "binding:vnic_type": vnic_type,
+        "allowed_address_pairs": pairs,
         "security_groups": spec.port_security.then_some(groups),
-        // Only the network's owner may send this field. A cloud without the extension rejects it, and does
-        // not show it either.
-        "port_security_enabled": (network.lacks_port_security == spec.port_security).then_some(spec.port_security),
+        "port_security_enabled": differs_from_network.then_some(spec.port_security),
     }))
 }
 

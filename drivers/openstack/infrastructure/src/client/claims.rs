@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use futures::{StreamExt, stream};
 use openstack_client::{Collection, Error};
 
-use super::{CONCURRENT, Client, parse};
+use super::{CONCURRENT, Client, parse, wire};
 use crate::{
-    ledger::{Entry, Ledger},
+    ledger::Ledger,
     observation::{Claim, Observation, Parts, Resource},
     role::{Kind, Role},
 };
@@ -16,100 +16,129 @@ use crate::{
 /// The most resources that one pass checks, which is as many as it deletes in a service.
 const MAX_CHECKS: usize = 200;
 
+/// A resource that is next to be deleted.
+struct Check {
+    kind: Kind,
+    resource: Resource,
+    /// Whether it is the floating IP of the cluster's load balancer, whose port has no entry.
+    is_on_balancer: bool,
+}
+
+fn due_checks(ledger: &Ledger, observation: &Observation) -> Vec<Check> {
+    let in_use = ledger.in_use();
+    let balancers: Vec<_> =
+        ledger.entries().filter(|entry| entry.role == Role::Balancer && entry.id.is_some()).collect();
+    let are_balancers_unread = !balancers.is_empty() && !observation.listings.contains_key(&Kind::Balancer);
+    let mut checks = Vec::new();
+    for entry in ledger.entries() {
+        let kind = entry.role.kind();
+        let can_be_claimed = matches!(kind, Kind::FloatingIp | Kind::Port | Kind::Volume);
+        if !entry.is_leaving() || !can_be_claimed || in_use.contains(&entry.serial) {
+            continue;
+        }
+        let Some(resource) = observation.resource(entry) else { continue };
+        let mut is_on_balancer = false;
+        if entry.role == Role::BalancerAddress {
+            // The load balancer's port would be taken for a user's.
+            if are_balancers_unread {
+                continue;
+            }
+            let mut found = balancers.iter().filter_map(|balancer| observation.resource(balancer));
+            is_on_balancer = found.any(|balancer| balancer.port == resource.port);
+        }
+        checks.push(Check { kind, resource: resource.clone(), is_on_balancer });
+        if checks.len() == MAX_CHECKS {
+            break;
+        }
+    }
+    checks
+}
+
 impl Client<'_> {
     /// Checks the resources that are next to be deleted.
     pub(super) async fn read_claims(&self, ledger: &Ledger, observation: &mut Observation) {
-        let is_due = |entry: &&Entry| {
-            entry.is_leaving() && matches!(entry.role.kind(), Kind::FloatingIp | Kind::Port | Kind::Volume)
-        };
-        let in_use = ledger.in_use();
-        let seen = &*observation;
         let own = &BTreeSet::from_iter(ledger.entries().filter_map(|entry| entry.id.as_ref()));
-        let due = ledger.entries().filter(is_due).filter(|entry| !in_use.contains(&entry.serial));
-        let checks = due.filter_map(|entry| {
-            let kind = entry.role.kind();
-            let resource = seen.resource(entry)?;
-            let balancers =
-                ledger.entries().filter(|other| other.role == Role::Balancer && other.id.is_some());
-            let is_read = seen.listings.contains_key(&Kind::Balancer);
-            let has_vip = |other| seen.resource(other).is_some_and(|other| other.port == resource.port);
-            let is_on_balancer = entry.role == Role::BalancerAddress
-                && balancers.into_iter().any(|other| !is_read || has_vip(other));
-            (is_read || !is_on_balancer).then_some(async move {
-                (
-                    kind,
-                    resource.id.clone(),
-                    if is_on_balancer { Ok(None) } else { self.claim(kind, resource, own).await },
-                )
-            })
-        });
-        let checks = Vec::from_iter(checks.take(MAX_CHECKS));
-        for (kind, id, result) in stream::iter(checks).buffered(CONCURRENT).collect::<Vec<_>>().await {
-            let listing = observation.listings.entry(kind).or_default();
-            match (listing.present.get_mut(&id), result) {
-                (Some(resource), Ok(evidence)) => {
-                    resource.claim = evidence.map_or(Claim::None, Claim::Claimed)
+        let ask = |check: Check| async move { (self.claim(&check, own).await, check) };
+        let checks = due_checks(ledger, observation);
+        let results: Vec<_> = stream::iter(checks).map(ask).buffered(CONCURRENT).collect().await;
+        for (result, check) in results {
+            let listing = observation.listings.entry(check.kind).or_default();
+            match result {
+                Ok(claim) => {
+                    if let Some(resource) = listing.present.get_mut(&check.resource.id) {
+                        resource.claim = claim;
+                    }
                 }
-                (_, result) => listing.errors.extend(result.err().map(|error| (id, error.to_string()))),
+                Err(error) => {
+                    listing.errors.insert(check.resource.id, error.to_string());
+                }
             }
         }
     }
 
-    async fn claim(
-        &self,
-        kind: Kind,
-        resource: &Resource,
-        own: &BTreeSet<&String>,
-    ) -> Result<Option<String>, Error> {
-        if let Some(port) = resource.port.as_ref().filter(|port| !own.contains(port)) {
-            return Ok(Some(format!("it was moved to the port {port}")));
+    /// `own` has the IDs in the ledger.
+    async fn claim(&self, check: &Check, own: &BTreeSet<&String>) -> Result<Claim, Error> {
+        if check.is_on_balancer {
+            return Ok(Claim::None);
         }
-        // An attachment can outlast its server, and a late server of the cluster is not in the ledger yet.
-        for id in resource.servers.iter().filter(|id| !own.contains(id)) {
-            let server = Collection::SERVERS
-                .show(self.session, id, "")
-                .await?
-                .and_then(|json| parse::resource(Kind::Server, &json, ""));
-            if server.is_some_and(|server| !server.mark.starts_with(&self.tag())) {
-                return Ok(Some(format!("it is attached to the server {id}")));
+        let resource = &check.resource;
+        if let Some(port) = &resource.port
+            && !own.contains(port)
+        {
+            return Ok(Claim::Claimed(format!("it was moved to the port {port}")));
+        }
+        for id in &resource.servers {
+            if !own.contains(id) && self.is_foreign_server(id).await? {
+                return Ok(Claim::Claimed(format!("it is attached to the server {id}")));
             }
         }
-        if kind != Kind::Volume {
-            return Ok(None);
+        if check.kind == Kind::Volume && self.has_snapshots(&resource.id).await? {
+            return Ok(Claim::Claimed("it has snapshots".to_owned()));
         }
-        match Collection::SNAPSHOTS.list(self.session, &[("volume_id", &resource.id)]).await {
+        Ok(Claim::None)
+    }
+
+    /// An attachment can outlast its server, and a late server of the cluster is not in the ledger yet.
+    async fn is_foreign_server(&self, id: &str) -> Result<bool, Error> {
+        let Some(found) = self.show(Kind::Server, id).await? else { return Ok(false) };
+        let server = parse::resource(Kind::Server, &found, "");
+        Ok(server.is_some_and(|server| !server.mark.starts_with(&self.tag())))
+    }
+
+    async fn has_snapshots(&self, volume: &str) -> Result<bool, Error> {
+        let listed = match Collection::SNAPSHOTS.list(self.session, &[("volume_id", volume)]).await {
+            Ok(listed) => listed,
+            Err(error) if error.is_transient() => return Err(error),
             // Cinder refuses the deletion by itself.
-            Err(error) if !error.is_transient() => Ok(None),
-            listed => Ok(listed?
-                .iter()
-                .any(|snapshot| snapshot["volume_id"] == resource.id)
-                .then(|| "it has snapshots".to_owned())),
-        }
+            Err(_) => return Ok(false),
+        };
+        let snapshots: Vec<wire::Snapshot> = wire::read_all(&listed);
+        Ok(snapshots.iter().any(|snapshot| snapshot.volume_id.is(volume)))
     }
 
     /// Members have no marks, so their addresses tell whose they are.
-    pub(super) async fn classify_members(
-        &self,
-        ledger: &Ledger,
-        observation: &mut Observation,
-    ) -> Option<()> {
+    pub(super) async fn classify_members(&self, ledger: &Ledger, observation: &mut Observation) {
         let ports = ledger.entries().filter(|entry| entry.role.kind() == Kind::Port);
         let own: BTreeSet<String> =
             ports.filter_map(|entry| observation.resource(entry)?.address.clone()).collect();
-        let [network, subnet, balancer] =
-            [Role::Network, Role::Subnet, Role::Balancer].map(|role| ledger.live(&role)?.id.as_deref());
-        let Parts::Pool { members, .. } =
-            &mut observation.listings.get_mut(&Kind::Balancer)?.present.get_mut(balancer?)?.parts
-        else {
-            return None;
-        };
+        let id_of = |role: Role| ledger.live(&role)?.id.as_deref();
+        let subnet = id_of(Role::Subnet);
+        let Some(network) = id_of(Role::Network) else { return };
+        let Some(balancer) = id_of(Role::Balancer) else { return };
+        let Some(balancers) = observation.listings.get_mut(&Kind::Balancer) else { return };
+        let Some(balancer) = balancers.present.get_mut(balancer) else { return };
+        let Parts::Pool { members, .. } = &mut balancer.parts else { return };
         for ((address, _), member) in members.iter_mut().take(MAX_CHECKS) {
-            let fixed = format!("ip_address={address}");
-            let query = [("network_id", network?), ("fixed_ips", &fixed)];
-            member.is_ours = own.contains(address)
-                || (member.subnet.as_deref() == subnet
-                    && Collection::PORTS.list(self.session, &query).await.ok()?.is_empty());
+            if own.contains(address) {
+                member.is_ours = true;
+            } else if member.subnet.as_deref() == subnet {
+                let fixed = format!("ip_address={address}");
+                let query = [("network_id", network), ("fixed_ips", &fixed)];
+                let Ok(ports) = Collection::PORTS.list(self.session, &query).await else { return };
+                member.is_ours = ports.is_empty();
+            } else {
+                member.is_ours = false;
+            }
         }
-        Some(())
     }
 }

@@ -7,6 +7,7 @@ mod listener;
 mod observe;
 mod parse;
 mod strays;
+mod wire;
 
 use futures::future::join_all;
 use openstack_client::{Error, Session};
@@ -60,18 +61,23 @@ pub async fn marked(session: &Session) -> Result<Vec<Marked>, Error> {
     let lists = join_all(Kind::ALL.map(|kind| kind.collection().list(session, &[]))).await;
     let mut found = Vec::new();
     for (kind, list) in Kind::ALL.into_iter().zip(lists) {
-        let list = if matches!(list, Err(Error::NoEndpoint { .. })) { Vec::new() } else { list? };
-        found.extend(list.iter().filter_map(|json| {
-            let resource = parse::resource(kind, json, "")?;
-            let (cluster, _) =
-                resource.mark.strip_prefix(CLUSTER_KEY)?.strip_prefix('=')?.split_once(" resource=")?;
-            Some(Marked {
-                cluster: cluster.to_owned(),
-                kind,
-                name: parse::text(&json["name"]).unwrap_or_default(),
-                id: resource.id,
-            })
-        }));
+        let list = match list {
+            Ok(list) => list,
+            Err(Error::NoEndpoint { .. }) => continue,
+            Err(error) => return Err(error),
+        };
+        for json in &list {
+            let Some(resource) = parse::resource(kind, &wire::read(json), "") else { continue };
+            let Some(cluster) = cluster_in(&resource.mark) else { continue };
+            found.push(Marked { cluster: cluster.to_owned(), kind, name: resource.name, id: resource.id });
+        }
     }
     Ok(found)
+}
+
+/// Reads the cluster from a [mark](crate::Entry::mark).
+fn cluster_in(mark: &str) -> Option<&str> {
+    let value = mark.strip_prefix(CLUSTER_KEY)?.strip_prefix('=')?;
+    let (cluster, _) = value.split_once(" resource=")?;
+    Some(cluster)
 }

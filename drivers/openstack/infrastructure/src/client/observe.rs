@@ -9,10 +9,10 @@ use futures::{StreamExt, future::join_all, stream};
 use openstack_client::{Collection, Error, Target};
 use serde_json::{Value, json};
 
-use super::{CLUSTER_KEY, CONCURRENT, Client, Listener, parse};
+use super::{CLUSTER_KEY, CONCURRENT, Client, Listener, parse, wire};
 use crate::{
     ledger::{Entry, Ledger},
-    observation::{Health, Listing, Observation, Parts, Quota, Quotas},
+    observation::{Health, Listing, Observation, Parts, Quota, Quotas, Resource},
     role::Kind,
     spec::Spec,
 };
@@ -33,8 +33,12 @@ impl Client<'_> {
         with_quota: bool,
     ) -> Observation {
         let mut by_kind: BTreeMap<Kind, Vec<&Entry>> = BTreeMap::new();
-        ledger.entries().for_each(|entry| by_kind.entry(entry.role.kind()).or_default().push(entry));
-        by_kind.retain(|kind, _| !known.contains_key(kind));
+        for entry in ledger.entries() {
+            let kind = entry.role.kind();
+            if !known.contains_key(&kind) {
+                by_kind.entry(kind).or_default().push(entry);
+            }
+        }
         let api_port = spec.and_then(|spec| spec.balancer.as_ref()).map(|balancer| balancer.port);
         let listings = join_all(by_kind.iter().map(|(kind, entries)| self.listing(*kind, entries, api_port)));
         let (listings, quotas) = tokio::join!(listings, async {
@@ -43,8 +47,12 @@ impl Client<'_> {
         let mut observation = Observation { listings: known, quotas, ..Observation::default() };
         for (kind, result) in by_kind.into_keys().zip(listings) {
             match result {
-                Ok(listing) => drop(observation.listings.insert(kind, listing)),
-                Err(error) => drop(observation.errors.insert(kind, error.to_string())),
+                Ok(listing) => {
+                    observation.listings.insert(kind, listing);
+                }
+                Err(error) => {
+                    observation.errors.insert(kind, error.to_string());
+                }
             }
         }
         self.read_claims(ledger, &mut observation).await;
@@ -55,17 +63,18 @@ impl Client<'_> {
     /// Fails if the search does, but not for a single resource.
     async fn listing(&self, kind: Kind, entries: &[&Entry], api_port: Option<u16>) -> Result<Listing, Error> {
         let mut found = self.search(kind, entries).await?;
-        let listed: BTreeSet<_> = found.iter().filter_map(|json| parse::text(&json["id"])).collect();
+        let listed: BTreeSet<_> = found.iter().filter_map(|found| found.id.non_empty()).collect();
         let missed: Vec<_> =
             entries.iter().filter_map(|entry| entry.id.clone()).filter(|id| !listed.contains(id)).collect();
-        let show = |id: String| async move { (kind.collection().show(self.session, &id, "").await, id) };
+        let show = |id: String| async move { (self.show(kind, &id).await, id) };
         let mut listing = Listing::default();
         let mut responses = stream::iter(missed).map(show).buffered(CONCURRENT);
         while let Some((response, id)) = responses.next().await {
             match response {
-                // Octavia keeps deleted load balancers for a while.
-                Ok(Some(json)) if json["provisioning_status"] != "DELETED" => found.push(json),
-                Ok(_) => drop(listing.absent.insert(id)),
+                Ok(Some(shown)) if !shown.is_deleted() => found.push(shown),
+                Ok(_) => {
+                    listing.absent.insert(id);
+                }
                 Err(error) => {
                     listing.errors.insert(id, error.to_string());
                     // One server of a cell that is down fails by itself. A silent service would cost a
@@ -76,125 +85,167 @@ impl Client<'_> {
                 }
             }
         }
-        for json in found {
-            let Some(mut resource) = parse::resource(kind, &json, &self.tag()) else { continue };
-            match (kind, api_port) {
-                (Kind::Router, _) => {
-                    let interfaces = self.interfaces(&resource.id).await?;
-                    resource.parts = Parts::Subnets(
-                        interfaces.iter().filter_map(|address| parse::text(&address["subnet_id"])).collect(),
-                    );
-                    resource.blocks_egress = parse::router_blocks_egress(&json, &interfaces);
-                }
-                (Kind::Balancer, Some(port)) if resource.health == Health::Ready => {
-                    let listener = Listener::find(self.session, &resource.id, port).await?;
-                    if let Some(pool) = listener.and_then(|listener| listener.default_pool_id) {
-                        resource.parts = self.members(pool).await?;
-                    }
-                }
-                _ => {}
+        for shown in &found {
+            let Some(mut resource) = parse::resource(kind, shown, &self.tag()) else { continue };
+            if kind == Kind::Router {
+                let interfaces = self.interfaces(&resource.id).await?;
+                resource.parts = Parts::Subnets(parse::router_subnets(&interfaces));
+                resource.blocks_egress = parse::router_blocks_egress(shown, &interfaces);
+            } else if kind == Kind::Balancer
+                && resource.health == Health::Ready
+                && let Some(port) = api_port
+            {
+                self.read_pool(&mut resource, port).await?;
             }
             listing.present.insert(resource.id.clone(), resource);
         }
         Ok(listing)
     }
 
-    pub(super) async fn search(&self, kind: Kind, entries: &[&Entry]) -> Result<Vec<Value>, Error> {
-        let collection = kind.collection();
-        let session = self.session;
+    /// `None` on 404.
+    pub(super) async fn show(&self, kind: Kind, id: &str) -> Result<Option<wire::Resource>, Error> {
+        let json = kind.collection().show(self.session, id, "").await?;
+        Ok(json.as_ref().map(wire::read))
+    }
+
+    pub(super) async fn list(
+        &self,
+        kind: Kind,
+        query: &[(&str, &str)],
+    ) -> Result<Vec<wire::Resource>, Error> {
+        let listed = kind.collection().list(self.session, query).await?;
+        Ok(wire::read_all(&listed))
+    }
+
+    pub(super) async fn search(&self, kind: Kind, entries: &[&Entry]) -> Result<Vec<wire::Resource>, Error> {
         match kind {
-            Kind::Server | Kind::Balancer => collection.list(session, &[("tags", &self.tag())]).await,
+            Kind::Server | Kind::Balancer => self.list(kind, &[("tags", &self.tag())]).await,
             Kind::Volume => {
-                collection
-                    .list(session, &[("metadata", &json!({CLUSTER_KEY: self.cluster}).to_string())])
-                    .await
+                let metadata = json!({CLUSTER_KEY: self.cluster}).to_string();
+                self.list(kind, &[("metadata", &metadata)]).await
             }
-            Kind::ServerGroup => collection.list(session, &[]).await,
+            Kind::ServerGroup => self.list(kind, &[]).await,
             // Most versions of Neutron accept no tags for a new resource.
-            _ => {
-                let ids: Vec<_> =
-                    entries.iter().filter_map(|entry| Some(("id", entry.id.as_deref()?))).collect();
-                let marks: Vec<_> = entries
-                    .iter()
-                    .filter(|entry| entry.id.is_none())
-                    .map(|entry| entry.mark(self.cluster))
-                    .collect();
-                let marks: Vec<_> = marks.iter().map(|mark| ("description", mark.as_str())).collect();
-                let mut found = Vec::new();
-                for query in ids.chunks(IDS_PER_REQUEST).chain(marks.chunks(MARKS_PER_REQUEST)) {
-                    found.extend(collection.list(session, query).await?);
-                }
-                Ok(found)
-            }
+            _ => self.search_by_ids_and_marks(kind, entries).await,
         }
     }
 
-    /// Returns their `fixed_ips`.
-    async fn interfaces(&self, router: &str) -> Result<Vec<Value>, Error> {
-        let ports = Collection::PORTS.list(self.session, &[("device_id", router)]).await?;
-        let is_own = |port: &&Value| {
-            ["network:router_gateway", "network:router_ha_interface"]
-                .iter()
-                .all(|owner| port["device_owner"] != *owner)
-        };
-        let addresses = ports
-            .iter()
-            .filter(is_own)
-            .filter(|port| port["device_id"] == router)
-            .filter_map(|port| port["fixed_ips"].as_array())
-            .flatten();
-        Ok(addresses.cloned().collect())
+    async fn search_by_ids_and_marks(
+        &self,
+        kind: Kind,
+        entries: &[&Entry],
+    ) -> Result<Vec<wire::Resource>, Error> {
+        let mut by_id = Vec::new();
+        let mut marks = Vec::new();
+        for entry in entries {
+            match &entry.id {
+                Some(id) => by_id.push(("id", id.as_str())),
+                None => marks.push(entry.mark(self.cluster)),
+            }
+        }
+        let by_mark: Vec<_> = marks.iter().map(|mark| ("description", mark.as_str())).collect();
+        let queries = by_id.chunks(IDS_PER_REQUEST).chain(by_mark.chunks(MARKS_PER_REQUEST));
+        let mut found = Vec::new();
+        for query in queries {
+            found.extend(self.list(kind, query).await?);
+        }
+        Ok(found)
     }
 
-    async fn members(&self, pool: String) -> Result<Parts, Error> {
-        let members = Collection::POOLS.children(self.session, &pool, "members").await?;
-        Ok(Parts::Pool { id: pool, members: members.iter().filter_map(parse::member).collect() })
+    /// Returns the ports of a router, without those that Neutron has added by itself.
+    async fn interfaces(&self, router: &str) -> Result<Vec<wire::Resource>, Error> {
+        let mut ports = self.list(Kind::Port, &[("device_id", router)]).await?;
+        ports.retain(|port| {
+            let is_internal = port.device_owner.is("network:router_gateway")
+                || port.device_owner.is("network:router_ha_interface");
+            port.device_id.is(router) && !is_internal
+        });
+        Ok(ports)
+    }
+
+    /// Adds the pool of the listener on `port`, if there is one.
+    async fn read_pool(&self, balancer: &mut Resource, port: u16) -> Result<(), Error> {
+        let listener = Listener::find(self.session, &balancer.id, port).await?;
+        let Some(pool) = listener.and_then(|listener| listener.default_pool_id) else { return Ok(()) };
+        let listed = Collection::POOLS.children(self.session, &pool, "members").await?;
+        let members = parse::members(&wire::read_all(&listed));
+        balancer.parts = Parts::Pool { id: pool, members };
+        Ok(())
     }
 
     /// Octavia does not report its usage.
     async fn quotas(&self) -> Quotas {
-        let limits = async |target| {
-            self.session.get::<Value>(target, "/limits").await.map(|body| body["limits"]["absolute"].clone())
-        };
-        let network = async {
-            let project = self.session.granted().await.ok()?.token.project.as_ref()?.id.clone();
-            Collection::NETWORK_QUOTAS.show(self.session, &project, "/details").await.ok()?
-        };
-        let (nova, cinder, neutron) = tokio::join!(limits(Target::NOVA), limits(Target::CINDER), network);
-        let error = nova.as_ref().err().filter(|error| error.is_transient()).map(Error::to_string);
-        let [nova, cinder, neutron] = [nova.ok(), cinder.ok(), neutron].map(Option::unwrap_or_default);
-        let absolute = [
-            (Quota::Count(Kind::Server), &nova["maxTotalInstances"], &nova["totalInstancesUsed"]),
-            (Quota::Count(Kind::ServerGroup), &nova["maxServerGroups"], &nova["totalServerGroupsUsed"]),
-            (Quota::Cores, &nova["maxTotalCores"], &nova["totalCoresUsed"]),
-            (Quota::RamMb, &nova["maxTotalRAMSize"], &nova["totalRAMUsed"]),
-            (Quota::Count(Kind::Volume), &cinder["maxTotalVolumes"], &cinder["totalVolumesUsed"]),
-            (Quota::VolumeGb, &cinder["maxTotalVolumeGigabytes"], &cinder["totalGigabytesUsed"]),
-        ];
-        let detailed = [
-            (Quota::Count(Kind::Network), "network"),
-            (Quota::Count(Kind::Subnet), "subnet"),
-            (Quota::Count(Kind::Router), "router"),
-            (Quota::Count(Kind::Port), "port"),
-            (Quota::Count(Kind::FloatingIp), "floatingip"),
-            (Quota::Count(Kind::SecurityGroup), "security_group"),
-            (Quota::Rules, "security_group_rule"),
-        ];
-        let all = absolute
-            .into_iter()
-            .chain(detailed.map(|(quota, name)| (quota, &neutron[name]["limit"], &neutron[name]["used"])));
-        let mut quotas = Quotas { error, ..Quotas::default() };
-        for (quota, limit, used) in all {
-            match (quota, limit.as_i64(), used.as_i64()) {
-                (Quota::Cores | Quota::RamMb | Quota::Count(Kind::ServerGroup), Some(0), _) => {
-                    quotas.ambiguous.extend([quota])
-                }
-                (_, Some(limit @ 0..), Some(used)) => {
-                    quotas.unused.extend([(quota, limit.saturating_sub(used))])
-                }
-                _ => {}
-            }
+        let (nova, cinder, neutron) =
+            tokio::join!(self.limits(Target::NOVA), self.limits(Target::CINDER), self.network_quotas());
+        let mut quotas = Quotas::default();
+        match nova {
+            Ok(nova) => add_compute_limits(&mut quotas, &nova.limits.absolute),
+            Err(error) if error.is_transient() => quotas.error = Some(error.to_string()),
+            Err(_) => {}
+        }
+        if let Ok(cinder) = cinder {
+            add_volume_limits(&mut quotas, &cinder.limits.absolute);
+        }
+        if let Some(neutron) = neutron {
+            add_network_limits(&mut quotas, &neutron);
         }
         quotas
+    }
+
+    async fn limits(&self, target: Target) -> Result<wire::LimitsResponse, Error> {
+        let json: Value = self.session.get(target, "/limits").await?;
+        Ok(wire::read(&json))
+    }
+
+    async fn network_quotas(&self) -> Option<wire::NetworkQuotas> {
+        let project = self.session.granted().await.ok()?.token.project.as_ref()?.id.clone();
+        let json =
+            Collection::NETWORK_QUOTAS.show(self.session, &project, "/details").await.ok().flatten()?;
+        Some(wire::read(&json))
+    }
+}
+
+fn add_compute_limits(quotas: &mut Quotas, nova: &wire::AbsoluteLimits) {
+    add_limit(quotas, Quota::Count(Kind::Server), &nova.max_total_instances, &nova.total_instances_used);
+    add_limit(
+        quotas,
+        Quota::Count(Kind::ServerGroup),
+        &nova.max_server_groups,
+        &nova.total_server_groups_used,
+    );
+    add_limit(quotas, Quota::Cores, &nova.max_total_cores, &nova.total_cores_used);
+    add_limit(quotas, Quota::RamMb, &nova.max_total_ram_size, &nova.total_ram_used);
+}
+
+fn add_volume_limits(quotas: &mut Quotas, cinder: &wire::AbsoluteLimits) {
+    add_limit(quotas, Quota::Count(Kind::Volume), &cinder.max_total_volumes, &cinder.total_volumes_used);
+    add_limit(quotas, Quota::VolumeGb, &cinder.max_total_volume_gigabytes, &cinder.total_gigabytes_used);
+}
+
+fn add_network_limits(quotas: &mut Quotas, neutron: &wire::NetworkQuotas) {
+    let usages = [
+        (Quota::Count(Kind::Network), &neutron.network),
+        (Quota::Count(Kind::Subnet), &neutron.subnet),
+        (Quota::Count(Kind::Router), &neutron.router),
+        (Quota::Count(Kind::Port), &neutron.port),
+        (Quota::Count(Kind::FloatingIp), &neutron.floatingip),
+        (Quota::Count(Kind::SecurityGroup), &neutron.security_group),
+        (Quota::Rules, &neutron.security_group_rule),
+    ];
+    for (quota, usage) in usages {
+        add_limit(quotas, quota, &usage.limit, &usage.used);
+    }
+}
+
+/// A negative limit means that there is none.
+fn add_limit(quotas: &mut Quotas, quota: Quota, limit: &wire::Lenient<i64>, used: &wire::Lenient<i64>) {
+    let Some(limit) = limit.value() else { return };
+    let zero_is_ambiguous = matches!(quota, Quota::Cores | Quota::RamMb | Quota::Count(Kind::ServerGroup));
+    if limit == 0 && zero_is_ambiguous {
+        quotas.ambiguous.insert(quota);
+    } else if limit >= 0
+        && let Some(used) = used.value()
+    {
+        quotas.unused.insert(quota, limit.saturating_sub(used));
     }
 }
