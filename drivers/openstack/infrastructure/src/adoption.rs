@@ -31,13 +31,9 @@ pub struct Strays {
 impl Strays {
     /// Their types and IDs, servers first.
     pub fn names(&self) -> Vec<String> {
-        let (servers, others): (Vec<_>, Vec<_>) =
-            self.found.iter().partition(|stray| stray.kind == Kind::Server);
-        servers
-            .into_iter()
-            .chain(others)
-            .map(|stray| format!("{} {}", stray.kind.word(), stray.resource.id))
-            .collect()
+        let mut strays = Vec::from_iter(&self.found);
+        strays.sort_by_key(|stray| stray.kind != Kind::Server);
+        strays.iter().map(|stray| format!("{} {}", stray.kind.word(), stray.resource.id)).collect()
     }
 }
 
@@ -84,103 +80,120 @@ pub struct Adoption {
 }
 
 /// An entry and its resource, if that exists.
-type Item<'a> = (Entry, Option<&'a Resource>);
+struct Item<'a> {
+    entry: Entry,
+    resource: Option<&'a Resource>,
+}
+
+/// The item that gets each role.
+type Chosen<'a> = BTreeMap<Role, &'a Item<'a>>;
 
 impl Survey {
     /// Reads `GROUP-INDEX` from the end of a name, after the cluster and `part`.
     fn node_in(&self, resource: &Resource, part: &str) -> Option<NodeId> {
-        let (group, index) =
-            resource.name.strip_prefix(&format!("jeroboam-{}-{part}", self.cluster))?.rsplit_once('-')?;
+        let prefix = format!("jeroboam-{}-{part}", self.cluster);
+        let (group, index) = resource.name.strip_prefix(&prefix)?.rsplit_once('-')?;
         Some(NodeId { group: group.to_owned(), index: index.parse().ok()? })
     }
 
     /// `known` has the ports before the servers, and those before the rest.
-    fn role(&self, Stray { kind, resource, .. }: &Stray, known: &[Item<'_>]) -> Option<Role> {
-        let role_of = |kinds: &[Kind], fits: &dyn Fn(&Resource) -> bool| {
-            known
-                .iter()
-                .find(|(entry, other)| kinds.contains(&entry.role.kind()) && other.is_some_and(fits))
-                .map(|(entry, _)| &entry.role)
-        };
-        Some(match kind {
+    fn role(&self, stray: &Stray, known: &[Item<'_>]) -> Option<Role> {
+        let resource = &stray.resource;
+        let role = match stray.kind {
             Kind::Network => Role::Network,
-            Kind::Subnet if resource.address.as_ref().is_some_and(|range| range.contains(':')) => {
-                Role::Ipv6Subnet
+            Kind::Subnet => {
+                let is_ipv6 = resource.address.as_ref().is_some_and(|range| range.contains(':'));
+                if is_ipv6 { Role::Ipv6Subnet } else { Role::Subnet }
             }
-            Kind::Subnet => Role::Subnet,
             Kind::Router => Role::Router,
             Kind::Balancer => Role::Balancer,
-            Kind::SecurityGroup => Role::SecurityGroup(if resource.name.ends_with("masters") {
-                Tier::Masters
-            } else {
-                Tier::Workers
-            }),
-            Kind::Port if resource.name.ends_with("-virtual-IP") => Role::VirtualIp,
-            Kind::Port => self.node_in(resource, "port-").map(Role::Port).or_else(|| {
-                let NodeId { group, index } = self.node_in(resource, "extra-port-")?;
-                let (position, group) = group.split_once('-')?;
-                Some(Role::ExtraPort(NodeId { group: group.to_owned(), index }, position.parse().ok()?))
-            })?,
-            Kind::Volume => self
-                .node_in(resource, "boot-volume-")
-                .map(Role::BootVolume)
-                .or(self.node_in(resource, "data-volume-").map(Role::DataVolume))?,
+            Kind::SecurityGroup => {
+                let tier = if resource.name.ends_with("masters") { Tier::Masters } else { Tier::Workers };
+                Role::SecurityGroup(tier)
+            }
+            Kind::Port => self.role_of_port(resource)?,
+            Kind::Volume => match self.node_in(resource, "boot-volume-") {
+                Some(node) => Role::BootVolume(node),
+                None => Role::DataVolume(self.node_in(resource, "data-volume-")?),
+            },
             Kind::Server => {
-                let by_port = role_of(&[Kind::Port], &|port| port.servers.contains(&resource.id))
-                    .and_then(Role::node)
-                    .cloned();
-                Role::Server(by_port.or_else(|| self.node_in(resource, ""))?)
+                let port = find_role(known, &[Kind::Port], |port| port.servers.contains(&resource.id));
+                match port.and_then(Role::node) {
+                    Some(node) => Role::Server(node.clone()),
+                    None => Role::Server(self.node_in(resource, "")?),
+                }
             }
-            Kind::FloatingIp => role_of(&[Kind::Port, Kind::Balancer], &|other| other.port == resource.port)?
-                .node()
-                .cloned()
-                .map_or(Role::BalancerAddress, Role::Address),
+            Kind::FloatingIp => {
+                let target =
+                    find_role(known, &[Kind::Port, Kind::Balancer], |other| other.port == resource.port)?;
+                match target.node() {
+                    Some(node) => Role::Address(node.clone()),
+                    None => Role::BalancerAddress,
+                }
+            }
             Kind::ServerGroup => {
-                let group = role_of(&[Kind::Server], &|server| resource.servers.contains(&server.id))
-                    .and_then(Role::group);
-                Role::ServerGroup(group.unwrap_or("no node").to_owned())
+                let member =
+                    find_role(known, &[Kind::Server], |server| resource.servers.contains(&server.id));
+                let group = member.and_then(Role::group).unwrap_or("no node");
+                Role::ServerGroup(group.to_owned())
             }
-        })
+        };
+        Some(role)
+    }
+
+    fn role_of_port(&self, port: &Resource) -> Option<Role> {
+        if port.name.ends_with("-virtual-IP") {
+            return Some(Role::VirtualIp);
+        }
+        if let Some(node) = self.node_in(port, "port-") {
+            return Some(Role::Port(node));
+        }
+        // The name of an extra port has its position before the group.
+        let NodeId { group, index } = self.node_in(port, "extra-port-")?;
+        let (position, group) = group.split_once('-')?;
+        Some(Role::ExtraPort(NodeId { group: group.to_owned(), index }, position.parse().ok()?))
     }
 
     /// Lists the entries, and one for each stray.
     fn items(&self, ledger: &Ledger, now_ms: u64) -> Result<Vec<Item<'_>>, String> {
         let mut items = Vec::new();
-        for mut entry in ledger.entries().cloned() {
-            let listed = self
-                .observation
-                .listings
-                .get(&entry.role.kind())
-                .ok_or_else(|| self.observation.unreadable(&entry))?;
-            if let Some(found) = listed
-                .present
-                .values()
-                .find(|found| entry.id.is_none() && found.mark == entry.mark(&self.cluster))
-            {
-                entry.id = Some(found.id.clone());
-                entry.state = if entry.state.is_live() { State::Created } else { State::Condemned };
-            }
-            if entry.id.is_some() && matches!(self.observation.presence(&entry, u64::MAX), Presence::Unknown)
-            {
-                return Err(self.observation.unreadable(&entry));
-            }
-            items.push((entry.clone(), self.observation.resource(&entry)));
+        for entry in ledger.entries() {
+            items.push(self.item(entry.clone())?);
         }
         let mut strays = Vec::from_iter(self.strays.found.iter().zip(ledger.next_serial()..));
         strays.sort_by_key(|(stray, _)| (stray.kind == Kind::ServerGroup, stray.kind));
         for (stray, serial) in strays {
-            let renamed = || {
-                format!(
-                    "the {} {} was renamed, so its node is unknown; restore its name, or delete it",
-                    stray.kind.word(),
-                    stray.resource.id
-                )
+            let id = &stray.resource.id;
+            let Some(role) = self.role(stray, &items) else {
+                let kind = stray.kind.word();
+                return Err(format!(
+                    "the {kind} {id} was renamed, so its node is unknown; restore its name, or delete it"
+                ));
             };
-            let entry =
-                Entry::new(serial, self.role(stray, &items).ok_or_else(renamed)?, State::Ready, now_ms);
-            items.push((Entry { id: Some(stray.resource.id.clone()), ..entry }, Some(&stray.resource)));
+            let entry = Entry { id: Some(id.clone()), ..Entry::new(serial, role, State::Ready, now_ms) };
+            items.push(Item { entry, resource: Some(&stray.resource) });
         }
         Ok(items)
+    }
+
+    /// Finds the resource of an entry, by its mark if the ID is unknown.
+    fn item(&self, mut entry: Entry) -> Result<Item<'_>, String> {
+        let Some(listing) = self.observation.listings.get(&entry.role.kind()) else {
+            return Err(self.observation.unreadable(&entry));
+        };
+        if entry.id.is_none() {
+            let mark = entry.mark(&self.cluster);
+            let Some(found) = listing.present.values().find(|found| found.mark == mark) else {
+                return Ok(Item { entry, resource: None });
+            };
+            entry.id = Some(found.id.clone());
+            entry.state = if entry.state.is_live() { State::Created } else { State::Condemned };
+        }
+        match self.observation.presence(&entry, u64::MAX) {
+            Presence::Present(resource) => Ok(Item { entry, resource: Some(resource) }),
+            Presence::Absent => Ok(Item { entry, resource: None }),
+            Presence::Unknown => Err(self.observation.unreadable(&entry)),
+        }
     }
 
     /// Returns a ledger with all resources. `has_joined` tells whether Kubernetes knows the server with this
@@ -195,87 +208,115 @@ impl Survey {
         now_ms: u64,
     ) -> Result<Adoption, String> {
         let items = self.items(ledger, now_ms)?;
-        let holders = holders(&items, ledger, has_joined);
-        let holder = |role: Role| holders.get(&role).and_then(|(_, resource)| *resource);
-        let describe = |(role, (entry, server)): (&Role, &&Item<'_>)| {
-            let (Role::Server(node), Some(server)) = (role, server) else { return None };
-            let [port, boot, data, _, address, extra @ ..] = Role::of_node(node).map(holder);
-            let [fixed, floating] = [port, address].map(|part| part?.address.clone());
-            let ipv6 = port
-                .zip(holder(Role::Ipv6Subnet))
-                .and_then(|(port, subnet)| port.ipv6.get(&subnet.id).cloned());
-            let id = server.id.clone();
-            let flavor = server.flavor.clone();
-            let image = server.image.clone().or_else(|| boot?.image.clone());
-            let volumes = [boot.is_some(), data.is_some()];
-            let zone = server.zone.clone();
-            let extra_ports = extra.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
-            let addresses = Addresses { fixed, floating, ipv6 };
-            Some((
-                node.clone(),
-                FoundServer {
-                    id,
-                    serial: entry.serial,
-                    flavor,
-                    image,
-                    addresses,
-                    volumes,
-                    zone,
-                    extra_ports,
-                },
-            ))
-        };
-        let servers: BTreeMap<_, _> = holders.iter().filter_map(describe).collect();
-        let is_gone =
-            |node: &&NodeId| !servers.contains_key(*node) && holder(Role::Port((*node).clone())).is_none();
-        let gone: BTreeSet<NodeId> =
-            items.iter().filter_map(|(entry, _)| entry.role.node()).filter(is_gone).cloned().collect();
+        let chosen = choose(&items, ledger, has_joined);
+        let mut servers = BTreeMap::new();
+        for (role, item) in &chosen {
+            if let Role::Server(node) = role
+                && let Some(server) = item.resource
+            {
+                servers.insert(node.clone(), describe(node, item.entry.serial, server, &chosen));
+            }
+        }
+        let mut gone = BTreeSet::new();
+        for node in items.iter().filter_map(|item| item.entry.role.node()) {
+            let has_port = resource_of(&chosen, &Role::Port(node.clone())).is_some();
+            if !has_port && !servers.contains_key(node) {
+                gone.insert(node.clone());
+            }
+        }
 
         let mut entries = Vec::new();
         let mut unused = Vec::new();
-        for (entry, resource) in &items {
-            let holds = holders.get(&entry.role).is_some_and(|(holder, _)| holder.serial == entry.serial);
-            let state = match entry.state {
-                _ if !holds || entry.role.node().is_some_and(|node| gone.contains(node)) => {
-                    unused.extend(
-                        resource
-                            .filter(|_| !entry.is_leaving())
-                            .map(|resource| format!("{} {}", entry.role.kind().word(), resource.id)),
-                    );
-                    if entry.id.is_some() { State::Condemned } else { State::Abandoned }
+        for item in &items {
+            let mut entry = item.entry.clone();
+            let is_chosen = chosen.get(&entry.role).is_some_and(|other| other.entry.serial == entry.serial);
+            let is_of_gone_node = entry.role.node().is_some_and(|node| gone.contains(node));
+            if !is_chosen || is_of_gone_node {
+                if !entry.is_leaving()
+                    && let Some(resource) = item.resource
+                {
+                    unused.push(format!("{} {}", entry.role.kind().word(), resource.id));
                 }
-                State::Created | State::Condemned => State::Ready,
-                state => state,
-            };
-            let uses = resource
-                .filter(|_| ledger.entry(entry.serial).is_none())
-                .map_or_else(|| entry.uses.clone(), |new| uses(entry, new, &items));
-            entries.push(Entry { state, uses, is_outgoing: false, ..entry.clone() });
+                entry.state = if entry.id.is_some() { State::Condemned } else { State::Abandoned };
+            } else if matches!(entry.state, State::Created | State::Condemned) {
+                entry.state = State::Ready;
+            }
+            let is_stray = ledger.entry(entry.serial).is_none();
+            if is_stray && let Some(resource) = item.resource {
+                entry.uses = uses(entry.role.kind(), resource, &items);
+            }
+            entry.is_outgoing = false;
+            entries.push(entry);
         }
-        let serials = entries
-            .iter()
-            .map(|entry| entry.serial)
-            .chain(self.strays.found.iter().map(|stray| stray.serial.min(u32::MAX.into())));
-        let next_serial = serials.map(|serial| serial + 1).fold(ledger.next_serial(), u64::max);
+        let in_entries = entries.iter().map(|entry| entry.serial);
+        // Users can edit marks, so their serials are capped.
+        let in_marks = self.strays.found.iter().map(|stray| stray.serial.min(u32::MAX.into()));
+        let next_serial =
+            in_entries.chain(in_marks).map(|serial| serial + 1).fold(ledger.next_serial(), u64::max);
         Ok(Adoption { ledger: Ledger::restore(entries, BTreeMap::new(), next_serial), servers, gone, unused })
     }
 }
 
+/// Returns the role of the first resource of these kinds that fits.
+fn find_role<'a>(
+    items: &'a [Item<'_>],
+    kinds: &[Kind],
+    fits: impl Fn(&Resource) -> bool,
+) -> Option<&'a Role> {
+    let mut candidates = items.iter().filter(|item| kinds.contains(&item.entry.role.kind()));
+    let found = candidates.find(|item| item.resource.is_some_and(&fits))?;
+    Some(&found.entry.role)
+}
+
+fn resource_of<'a>(chosen: &Chosen<'a>, role: &Role) -> Option<&'a Resource> {
+    chosen.get(role)?.resource
+}
+
+fn describe(node: &NodeId, serial: u64, server: &Resource, chosen: &Chosen<'_>) -> FoundServer {
+    let port = resource_of(chosen, &Role::Port(node.clone()));
+    let floating_ip = resource_of(chosen, &Role::Address(node.clone()));
+    let boot_volume = resource_of(chosen, &Role::BootVolume(node.clone()));
+    let data_volume = resource_of(chosen, &Role::DataVolume(node.clone()));
+    let ipv6_subnet = resource_of(chosen, &Role::Ipv6Subnet);
+    let addresses = Addresses {
+        fixed: port.and_then(|port| port.address.clone()),
+        floating: floating_ip.and_then(|floating_ip| floating_ip.address.clone()),
+        ipv6: port.and_then(|port| port.ipv6.get(&ipv6_subnet?.id).cloned()),
+    };
+    let last_extra_port =
+        Role::extra_ports(node).iter().rposition(|role| resource_of(chosen, role).is_some());
+    FoundServer {
+        id: server.id.clone(),
+        serial,
+        flavor: server.flavor.clone(),
+        image: server.image.clone().or_else(|| boot_volume?.image.clone()),
+        addresses,
+        volumes: [boot_volume.is_some(), data_volume.is_some()],
+        zone: server.zone.clone(),
+        extra_ports: last_extra_port.map_or(0, |position| position + 1),
+    }
+}
+
 /// Selects the item for each role. Of two servers of a master, the newer waits until the older is deleted.
-fn holders<'i, 'r>(
-    items: &'i [Item<'r>],
-    ledger: &Ledger,
-    has_joined: impl Fn(&str) -> bool,
-) -> BTreeMap<Role, &'i Item<'r>> {
-    let mut candidates = Vec::from_iter(items.iter().filter_map(|item| Some((item, item.1?))));
-    candidates.retain(|((entry, _), resource)| !entry.is_leaving() && resource.health != Health::Deleting);
-    candidates.sort_by_key(|((entry, _), resource)| {
-        (entry.role.kind() != Kind::Server, entry.role.kind(), !has_joined(&resource.id), entry.serial)
+fn choose<'a>(items: &'a [Item<'a>], ledger: &Ledger, has_joined: impl Fn(&str) -> bool) -> Chosen<'a> {
+    let mut candidates = Vec::new();
+    for item in items {
+        if let Some(resource) = item.resource
+            && resource.health != Health::Deleting
+            && !item.entry.is_leaving()
+        {
+            candidates.push((item, resource));
+        }
+    }
+    // Servers come first and floating IPs last, because each part must fit what it is attached to.
+    candidates.sort_by_key(|(item, resource)| {
+        let kind = item.entry.role.kind();
+        (kind != Kind::Server, kind, !has_joined(&resource.id), item.entry.serial)
     });
-    let mut holders: BTreeMap<Role, &Item<'_>> = BTreeMap::new();
-    for (item @ (entry, _), resource) in candidates {
-        let id = |role: Role| holders.get(&role).and_then(|(entry, _)| entry.id.as_ref());
-        let fits = match &entry.role {
+    let mut chosen = Chosen::new();
+    for (item, resource) in candidates {
+        let id = |role: Role| chosen.get(&role).and_then(|other| other.entry.id.as_ref());
+        let fits = match &item.entry.role {
             Role::Address(node) => {
                 id(Role::Port(node.clone())).is_some_and(|port| resource.port.as_ref() == Some(port))
             }
@@ -285,30 +326,31 @@ fn holders<'i, 'r>(
             _ => true,
         };
         if fits {
-            holders.entry(entry.role.clone()).or_insert(item);
+            chosen.entry(item.entry.role.clone()).or_insert(item);
         }
     }
     // Without a better one, a recorded resource keeps its role: an only master's volume outlives its server.
-    for item in
-        items.iter().filter(|(entry, _)| entry.state.is_live() && ledger.entry(entry.serial).is_some())
-    {
-        holders.entry(item.0.role.clone()).or_insert(item);
+    for item in items {
+        let is_recorded = ledger.entry(item.entry.serial).is_some();
+        if is_recorded && item.entry.state.is_live() {
+            chosen.entry(item.entry.role.clone()).or_insert(item);
+        }
     }
-    holders
+    chosen
 }
 
 /// Returns the serials of the resources that a stray is built on.
-fn uses(entry: &Entry, resource: &Resource, items: &[Item<'_>]) -> Vec<u64> {
-    let is_used = |(other, found): &&Item<'_>| match (entry.role.kind(), other.role.kind()) {
+fn uses(kind: Kind, stray: &Resource, items: &[Item<'_>]) -> Vec<u64> {
+    let is_used = |other: &&Item<'_>| match (kind, other.entry.role.kind()) {
         (Kind::Subnet | Kind::Port, Kind::Network) | (Kind::Port | Kind::Balancer, Kind::Subnet) => true,
         (Kind::Port, Kind::SecurityGroup) | (Kind::Server | Kind::FloatingIp, Kind::Router) => true,
         (Kind::Server, Kind::Port | Kind::Volume) => {
-            found.is_some_and(|found| found.servers.contains(&resource.id))
+            other.resource.is_some_and(|part| part.servers.contains(&stray.id))
         }
         (Kind::FloatingIp, Kind::Port | Kind::Balancer) => {
-            found.is_some_and(|found| found.port == resource.port)
+            other.resource.is_some_and(|target| target.port == stray.port)
         }
         _ => false,
     };
-    items.iter().filter(is_used).map(|(other, _)| other.serial).collect()
+    items.iter().filter(is_used).map(|other| other.entry.serial).collect()
 }

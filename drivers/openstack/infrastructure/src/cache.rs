@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    ledger::{Ledger, State},
+    ledger::{Entry, Ledger, State},
     observation::{Health, Listing, Observation},
     role::{Kind, Role},
 };
@@ -32,25 +32,23 @@ impl Cache {
             && !(self.listings.is_empty() && self.admitted.is_empty())
     }
 
-    /// Takes the parts that hold for this ledger, and leaves an empty cache for the case that the pass does
-    /// not finish.
+    /// Takes the parts that are valid for this ledger, and leaves an empty cache for the case that the pass
+    /// does not finish.
     pub(crate) fn take(&mut self, ledger: &Ledger, now_ms: u64) -> Self {
         let mut cache = std::mem::take(self);
         for entry in ledger.entries() {
-            let kind = entry.role.kind();
-            let resource = cache
-                .listings
-                .get(&kind)
-                .zip(entry.id.as_ref())
-                .and_then(|(listing, id)| listing.present.get(id));
-            if !matches!(entry.state, State::Ready | State::Borrowed)
-                || resource.is_none_or(|resource| resource.health != Health::Ready)
-            {
-                cache.listings.remove(&kind);
+            if !cache.shows_ready(entry) {
+                cache.listings.remove(&entry.role.kind());
             }
         }
         cache.admitted.retain(|role| ledger.live(role).is_none());
         if cache.is_useful(now_ms) { cache } else { Self { since_ms: now_ms, ..Self::default() } }
+    }
+
+    fn shows_ready(&self, entry: &Entry) -> bool {
+        let Some(listing) = self.listings.get(&entry.role.kind()) else { return false };
+        let Some(resource) = entry.id.as_ref().and_then(|id| listing.present.get(id)) else { return false };
+        matches!(entry.state, State::Ready | State::Borrowed) && resource.health == Health::Ready
     }
 
     pub(crate) fn listings(&self) -> &BTreeMap<Kind, Listing> {

@@ -32,47 +32,56 @@ pub struct Inspection {
 
 impl Inspection {
     pub(crate) fn of(spec: &Spec, ledger: &Ledger, observation: &Observation, now_ms: u64) -> Self {
-        let lacks = |role| {
-            spec.wants(&role)
-                && ledger
-                    .live(&role)
-                    .is_none_or(|entry| matches!(observation.presence(entry, now_ms), Presence::Absent))
+        let lacks = |role: &Role| {
+            let is_gone = match ledger.live(role) {
+                Some(entry) => matches!(observation.presence(entry, now_ms), Presence::Absent),
+                None => true,
+            };
+            spec.wants(role) && is_gone
         };
+        let mut missing = vec![spec.api_role(), Role::Ipv6Subnet];
+        missing.retain(lacks);
         let objection = gate::check_balancer(spec, ledger, observation, spec.pool_masters()).err();
-        let api = match &spec.balancer {
-            Some(_) => Some((Role::BalancerAddress, spec.api_role())),
-            None => spec.masters().next().map(|node| (Role::Address(node.clone()), Role::Port(node.clone()))),
-        };
-        let api_port_without_address = api.and_then(|(address, target)| {
-            let find = |role| observation.resource(ledger.live(role)?);
-            let port = find(&target)?.port.as_ref()?;
-            let has_moved = find(&address).is_some_and(|address| address.port.as_ref() != Some(port));
-            (has_moved || lacks(address.clone())).then(|| port.clone())
-        });
-        let mut hosts: BTreeMap<&String, Vec<NodeId>> = BTreeMap::new();
-        for node in spec.masters() {
-            if let Some(host) = ledger
-                .live(&Role::Server(node.clone()))
-                .and_then(|entry| observation.resource(entry)?.host.as_ref())
-            {
-                hosts.entry(host).or_default().push(node.clone());
-            }
-        }
         Self {
             repairs: Vec::new(),
             is_transient: matches!(objection, Some(Objection::Transient(_))),
             balancer: objection.map(|(Objection::Final(reason) | Objection::Transient(reason))| reason),
-            api_port_without_address,
+            api_port_without_address: api_port_without_address(spec, ledger, observation, lacks),
             is_partial: !observation.errors.is_empty(),
-            missing: [spec.api_role(), Role::Ipv6Subnet]
-                .into_iter()
-                .filter(|role| lacks(role.clone()))
-                .collect(),
-            on_one_host: hosts
-                .into_values()
-                .filter(|masters| masters.len() > 1)
-                .max_by_key(Vec::len)
-                .unwrap_or_default(),
+            missing,
+            on_one_host: masters_on_one_host(spec, ledger, observation),
         }
     }
+}
+
+fn api_port_without_address(
+    spec: &Spec,
+    ledger: &Ledger,
+    observation: &Observation,
+    lacks: impl Fn(&Role) -> bool,
+) -> Option<String> {
+    let (address, target) = if spec.balancer.is_some() {
+        (Role::BalancerAddress, spec.api_role())
+    } else {
+        let master = spec.masters().next()?;
+        (Role::Address(master.clone()), Role::Port(master.clone()))
+    };
+    let find = |role: &Role| observation.resource(ledger.live(role)?);
+    let port = find(&target)?.port.as_ref()?;
+    let has_moved = find(&address).is_some_and(|address| address.port.as_ref() != Some(port));
+    (has_moved || lacks(&address)).then(|| port.clone())
+}
+
+fn masters_on_one_host(spec: &Spec, ledger: &Ledger, observation: &Observation) -> Vec<NodeId> {
+    let mut by_host: BTreeMap<&String, Vec<NodeId>> = BTreeMap::new();
+    for node in spec.masters() {
+        if let Some(entry) = ledger.live(&Role::Server(node.clone()))
+            && let Some(server) = observation.resource(entry)
+            && let Some(host) = &server.host
+        {
+            by_host.entry(host).or_default().push(node.clone());
+        }
+    }
+    let shared = by_host.into_values().filter(|masters| masters.len() > 1);
+    shared.max_by_key(Vec::len).unwrap_or_default()
 }

@@ -15,8 +15,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{role::Kind, spec::Spec};
-use crate::{role::Role, spec::NodeId};
+use crate::{
+    role::{Kind, Role},
+    spec::{NodeId, Spec},
+};
 
 const MAX_DEFINITE_FAILURES: u32 = 3;
 
@@ -38,7 +40,7 @@ pub enum State {
 }
 
 impl State {
-    /// Whether an entry in this state holds its role.
+    /// Whether an entry in this state fills its role.
     pub fn is_live(self) -> bool {
         !matches!(self, Self::Abandoned | Self::Condemned)
     }
@@ -74,18 +76,15 @@ pub struct Entry {
 
 impl Entry {
     pub(crate) fn new(serial: u64, role: Role, state: State, now_ms: u64) -> Self {
-        let intended_ms = now_ms;
-        let recorded_ms = now_ms;
-        let changed_ms = now_ms;
         Self {
             serial,
             role,
             state,
             id: None,
             uses: Vec::new(),
-            intended_ms,
-            recorded_ms,
-            changed_ms,
+            intended_ms: now_ms,
+            recorded_ms: now_ms,
+            changed_ms: now_ms,
             is_outgoing: false,
             doubt: None,
         }
@@ -198,31 +197,28 @@ impl Ledger {
     /// Records resources that another tool has created, by the role that each has in `spec`.
     pub fn of_existing(spec: &Spec, resources: BTreeMap<Role, String>) -> Self {
         let serials: BTreeMap<Role, u64> = resources.keys().cloned().zip(0..).collect();
-        let entry = |((role, id), serial): ((Role, String), u64)| {
-            let needed =
-                spec.prerequisites(&role).into_iter().filter(|needed| needed.kind() != Kind::ServerGroup);
-            let uses = needed.filter_map(|needed| serials.get(&needed).copied()).collect();
-            match spec.borrowed(&role) {
-                Some(_) => Entry { id: Some(id), ..Entry::new(serial, role, State::Borrowed, 0) },
-                None => Entry { id: Some(id), uses, ..Entry::new(serial, role, State::Ready, 0) },
+        let mut entries = Vec::new();
+        for (serial, (role, id)) in (0..).zip(resources) {
+            let is_borrowed = spec.borrowed(&role).is_some();
+            let state = if is_borrowed { State::Borrowed } else { State::Ready };
+            let mut entry = Entry { id: Some(id), ..Entry::new(serial, role, state, 0) };
+            if !is_borrowed {
+                let mut needed = spec.prerequisites(&entry.role);
+                // Nova deletes a group that has members, so a server does not keep it.
+                needed.retain(|role| role.kind() != Kind::ServerGroup);
+                entry.uses = needed.iter().filter_map(|role| serials.get(role).copied()).collect();
             }
-        };
-        Self::restore(
-            resources.into_iter().zip(0..).map(entry).collect(),
-            BTreeMap::new(),
-            serials.len() as u64,
-        )
+            entries.push(entry);
+        }
+        Self::restore(entries, BTreeMap::new(), serials.len() as u64)
     }
 
     /// Returns the ledger without the entries that another tool takes over. Their resources are then never
     /// touched again.
     #[must_use]
     pub fn without(&self, is_given_away: impl Fn(&Entry) -> bool) -> Self {
-        Self::restore(
-            self.entries().filter(|entry| !is_given_away(entry)).cloned().collect(),
-            self.failures.clone(),
-            self.next_serial,
-        )
+        let kept = self.entries().filter(|entry| !is_given_away(entry)).cloned().collect();
+        Self::restore(kept, self.failures.clone(), self.next_serial)
     }
 
     /// All entries, oldest first.
@@ -235,7 +231,7 @@ impl Ledger {
         self.entries.get(&serial)
     }
 
-    /// The entry that holds a role.
+    /// The entry that fills a role.
     pub fn live(&self, role: &Role) -> Option<&Entry> {
         self.entry(*self.live.get(role)?)
     }
@@ -267,30 +263,31 @@ impl Ledger {
     /// server's port and volumes, even if another server has them by then. A
     /// [permanent](crate::spec::Node::is_permanent) node loses only its boot volume.
     pub fn retire(&self, node: &NodeId, is_permanent: bool) -> Vec<Change> {
-        let roles = Role::of_node(node)
-            .into_iter()
-            .filter(|role| !is_permanent || matches!(role, Role::Server(_) | Role::BootVolume(_)));
-        let give_up = |entry: &Entry| {
-            if entry.state == State::Intended {
-                Change::Abandon(entry.serial)
-            } else {
-                Change::Condemn(entry.serial)
+        let mut changes = Vec::new();
+        for role in Role::of_node(node) {
+            if is_permanent && !matches!(role, Role::Server(_) | Role::BootVolume(_)) {
+                continue;
             }
-        };
-        roles.filter_map(|role| self.live(&role)).map(give_up).collect()
+            let Some(entry) = self.live(&role) else { continue };
+            changes.push(match entry.state {
+                State::Intended => Change::Abandon(entry.serial),
+                _ => Change::Condemn(entry.serial),
+            });
+        }
+        changes
     }
 
     /// The changes that keep a node's resources in service while the next passes build another set.
     pub fn mark_outgoing(&self, node: &NodeId) -> Vec<Change> {
-        let mark = |change| match change {
-            Change::Condemn(serial)
-                if self.entry(serial).is_some_and(|entry| entry.state == State::Ready) =>
+        let mut changes = self.retire(node, false);
+        for change in &mut changes {
+            if let Change::Condemn(serial) = *change
+                && self.entry(serial).is_some_and(|entry| entry.state == State::Ready)
             {
-                Change::MarkOutgoing(serial)
+                *change = Change::MarkOutgoing(serial);
             }
-            change => change,
-        };
-        self.retire(node, false).into_iter().map(mark).collect()
+        }
+        changes
     }
 
     /// The serials of the resources that an existing resource is built on.
@@ -319,55 +316,76 @@ impl Ledger {
     /// Applies all changes, or none.
     pub fn apply(&mut self, now_ms: u64, changes: &[Change]) -> Result<(), InvalidChange> {
         let mut changed = self.clone();
-        changes.iter().try_for_each(|change| changed.apply_one(now_ms, change))?;
+        for change in changes {
+            changed.apply_one(now_ms, change)?;
+        }
         *self = changed;
         Ok(())
     }
 
     pub(crate) fn apply_one(&mut self, now_ms: u64, change: &Change) -> Result<(), InvalidChange> {
+        self.try_apply(now_ms, change).ok_or_else(|| InvalidChange(change.clone()))
+    }
+
+    /// `None` if the change does not fit, which leaves the ledger as it is.
+    fn try_apply(&mut self, now_ms: u64, change: &Change) -> Option<()> {
         use State::{Abandoned, Borrowed, Condemned, Created, Intended, Ready};
-        let applied = match change {
-            Change::Intend { serial, .. } if *serial != self.next_serial => None,
-            Change::Intend { role, uses, .. } => {
-                self.add(now_ms, role, Intended).map(|entry| entry.uses.clone_from(uses))
+        match change {
+            Change::Intend { serial, role, uses } => {
+                if *serial != self.next_serial {
+                    return None;
+                }
+                let entry = self.add(now_ms, role, Intended)?;
+                entry.uses.clone_from(uses);
             }
             Change::Borrow(role, id) => {
-                self.add(now_ms, role, Borrowed).map(|entry| entry.id = Some(id.clone()))
+                let entry = self.add(now_ms, role, Borrowed)?;
+                entry.id = Some(id.clone());
             }
-            Change::Record(serial, id) => self
-                .advance(now_ms, *serial, &[(Intended, Created), (Abandoned, Condemned)])
-                .map(|entry| (entry.id, entry.recorded_ms) = (Some(id.clone()), now_ms)),
+            Change::Record(serial, id) => {
+                let entry = self.advance(now_ms, *serial, &[(Intended, Created), (Abandoned, Condemned)])?;
+                entry.id = Some(id.clone());
+                entry.recorded_ms = now_ms;
+            }
             Change::Confirm(serial) => {
-                let role = self.advance(now_ms, *serial, &[(Created, Ready)]).map(|entry| entry.role.clone());
-                role.map(|role| drop(self.failures.remove(&role)))
+                let entry = self.advance(now_ms, *serial, &[(Created, Ready)])?;
+                let role = entry.role.clone();
+                self.failures.remove(&role);
             }
-            Change::Abandon(serial) => self.advance(now_ms, *serial, &[(Intended, Abandoned)]).map(drop),
+            Change::Abandon(serial) => {
+                self.advance(now_ms, *serial, &[(Intended, Abandoned)])?;
+            }
             Change::Condemn(serial) => {
-                self.advance(now_ms, *serial, &[(Created, Condemned), (Ready, Condemned)]).map(drop)
+                self.advance(now_ms, *serial, &[(Created, Condemned), (Ready, Condemned)])?;
             }
             Change::MarkOutgoing(serial) => {
-                self.advance(now_ms, *serial, &[(Ready, Condemned)]).map(|entry| entry.is_outgoing = true)
+                let entry = self.advance(now_ms, *serial, &[(Ready, Condemned)])?;
+                entry.is_outgoing = true;
             }
-            Change::Release(serial) => self
-                .advance(now_ms, *serial, &[(Condemned, Condemned)])
-                .map(|entry| entry.is_outgoing = false),
-            Change::Reinstate(serial) => self
-                .entries
-                .get_mut(serial)
-                .filter(|entry| entry.is_outgoing && !self.live.contains_key(&entry.role))
-                .map(|entry| {
-                    entry.state = Ready;
-                    entry.is_outgoing = false;
-                    entry.changed_ms = now_ms;
-                    self.live.insert(entry.role.clone(), *serial);
-                    self.failures.remove(&entry.role);
-                }),
+            Change::Release(serial) => {
+                let entry = self.advance(now_ms, *serial, &[(Condemned, Condemned)])?;
+                entry.is_outgoing = false;
+            }
+            Change::Reinstate(serial) => {
+                let entry = self.entries.get_mut(serial)?;
+                if !entry.is_outgoing || self.live.contains_key(&entry.role) {
+                    return None;
+                }
+                entry.state = Ready;
+                entry.is_outgoing = false;
+                entry.changed_ms = now_ms;
+                self.live.insert(entry.role.clone(), *serial);
+                self.failures.remove(&entry.role);
+            }
             Change::Doubt(serial, error) => {
-                self.entries.get_mut(serial).map(|entry| entry.doubt = Some(error.clone()))
+                let entry = self.entries.get_mut(serial)?;
+                entry.doubt = Some(error.clone());
             }
             Change::Forget(serial) | Change::Keep(serial, _) => {
+                // The transition checks the state, and frees the role.
                 let allowed = [Intended, Borrowed, Abandoned, Condemned].map(|state| (state, Condemned));
-                self.advance(now_ms, *serial, &allowed).map(drop).map(|()| drop(self.entries.remove(serial)))
+                self.advance(now_ms, *serial, &allowed)?;
+                self.entries.remove(serial);
             }
             Change::Fail { role, reason, definite } => {
                 let failure = self.failures.entry(role.clone()).or_default();
@@ -375,14 +393,12 @@ impl Ledger {
                 failure.definite = failure.definite.saturating_add(u32::from(*definite));
                 failure.at_ms = now_ms;
                 failure.reason = reason.clone();
-                Some(())
             }
             Change::Retry(role) => {
                 self.failures.remove(role);
-                Some(())
             }
-        };
-        applied.ok_or_else(|| InvalidChange(change.clone()))
+        }
+        Some(())
     }
 
     fn add(&mut self, now_ms: u64, role: &Role, state: State) -> Option<&mut Entry> {

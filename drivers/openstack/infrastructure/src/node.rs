@@ -73,6 +73,9 @@ impl Node {
     /// The volumes outlive their server, because the ledger deletes them. Nova wants the boot disk in any
     /// list, even if it is the flavor's.
     fn disks(&self, boot: Option<&str>, data: Option<&str>) -> Option<Vec<Value>> {
+        if boot.is_none() && data.is_none() {
+            return None;
+        }
         let volume = |id, index: i8| {
             json!({
                 "boot_index": index,
@@ -81,19 +84,21 @@ impl Node {
                 "destination_type": "volume",
             })
         };
-        let local = json!({
-            "boot_index": 0,
-            "uuid": self.image,
-            "source_type": "image",
-            "destination_type": "local",
-            "delete_on_termination": true,
-        });
-        boot.or(data).map(|_| {
-            [boot.map_or(local, |id| volume(id, 0))]
-                .into_iter()
-                .chain(data.map(|id| volume(id, -1)))
-                .collect()
-        })
+        let boot_disk = match boot {
+            Some(id) => volume(id, 0),
+            None => json!({
+                "boot_index": 0,
+                "uuid": self.image,
+                "source_type": "image",
+                "destination_type": "local",
+                "delete_on_termination": true,
+            }),
+        };
+        let mut disks = vec![boot_disk];
+        if let Some(id) = data {
+            disks.push(volume(id, -1));
+        }
+        Some(disks)
     }
 }
 

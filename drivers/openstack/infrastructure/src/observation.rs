@@ -8,9 +8,9 @@ use crate::{ledger::Entry, role::Kind};
 pub(crate) enum Health {
     #[default]
     Ready,
-    /// Building, changing, or stopped; holds the status.
+    /// Building, changing, or stopped; with the status.
     Busy(String),
-    /// Holds the cloud's reason.
+    /// With the cloud's reason.
     Failed(String),
     Deleting,
 }
@@ -74,7 +74,7 @@ pub(crate) enum Claim {
     #[default]
     Unchecked,
     None,
-    /// Holds the evidence.
+    /// With the evidence.
     Claimed(String),
 }
 
@@ -172,23 +172,19 @@ impl Observation {
     /// Explains [`Presence::Unknown`].
     pub(crate) fn unreadable(&self, entry: &Entry) -> String {
         let error = self.error(entry).or_else(|| self.errors.get(&entry.role.kind()));
-        format!(
-            "the {} cannot be read{}",
-            entry.role,
-            error.map(|error| format!(": {error}")).unwrap_or_default()
-        )
+        match error {
+            Some(error) => format!("the {} cannot be read: {error}", entry.role),
+            None => format!("the {} cannot be read", entry.role),
+        }
     }
 
     pub(crate) fn presence(&self, entry: &Entry, now_ms: u64) -> Presence<'_> {
-        let listing = self.listings.get(&entry.role.kind());
-        let is_absent =
-            listing.zip(entry.id.as_ref()).is_some_and(|(listing, id)| listing.absent.contains(id));
-        match self.resource(entry) {
-            Some(resource) => Presence::Present(resource),
-            None if is_absent && now_ms.saturating_sub(entry.recorded_ms) >= VISIBLE_AFTER_MS => {
-                Presence::Absent
-            }
-            None => Presence::Unknown,
+        let Some(listing) = self.listings.get(&entry.role.kind()) else { return Presence::Unknown };
+        let Some(id) = &entry.id else { return Presence::Unknown };
+        if let Some(resource) = listing.present.get(id) {
+            return Presence::Present(resource);
         }
+        let would_be_visible = now_ms.saturating_sub(entry.recorded_ms) >= VISIBLE_AFTER_MS;
+        if would_be_visible && listing.absent.contains(id) { Presence::Absent } else { Presence::Unknown }
     }
 }

@@ -14,7 +14,7 @@ use crate::{
     inspection::Inspection,
     ledger::{Change, Entry, InvalidChange, Ledger},
     observation::Observation,
-    plan::{Action, Plan, plan, plan_repairs},
+    plan::{Action, Call, Plan, plan, plan_repairs},
     report::{Problem, Report},
     role::{Kind, Role},
     spec::{NodeId, Spec},
@@ -101,25 +101,27 @@ impl<'a> Reconciler<'a> {
         let changed = actions
             .values()
             .flatten()
-            .filter_map(|(serial, _)| Some(ledger.entry(*serial)?.role.kind()))
+            .filter_map(|call| ledger.entry(call.serial))
+            .map(|entry| entry.role.kind())
             .collect();
-        let perform = |(serial, action): (u64, Action)| async move {
-            match ledger.entry(serial) {
-                Some(entry) if owner.may_write().await && Instant::now() < deadline => {
-                    self.perform(owner, spec, entry, &action).await
-                }
-                Some(_) if matches!(action, Action::Create(_)) => {
-                    Outcome { changes: vec![Change::Forget(serial)], ..Outcome::default() }
-                }
-                _ => Outcome::default(),
+        let perform = |Call { serial, action }| async move {
+            let Some(entry) = ledger.entry(serial) else { return Outcome::default() };
+            if owner.may_write().await && Instant::now() < deadline {
+                self.perform(owner, spec, entry, &action).await
+            } else if matches!(action, Action::Create(_)) {
+                // The request is never sent, so no resource can appear.
+                Outcome { changes: vec![Change::Forget(serial)], ..Outcome::default() }
+            } else {
+                Outcome::default()
             }
         };
         let services = actions.into_values().map(|actions| {
             stream::iter(actions).map(perform).buffer_unordered(CONCURRENT).collect::<Vec<_>>()
         });
+        let outcomes = join_all(services).await;
         let mut changes = Vec::new();
         let mut has_failed = false;
-        for outcome in join_all(services).await.into_iter().flatten() {
+        for outcome in outcomes.into_iter().flatten() {
             has_failed |= outcome.problem.is_some();
             changes.extend(outcome.changes);
             report.problems.extend(outcome.problem);
@@ -151,10 +153,8 @@ impl<'a> Reconciler<'a> {
             return Ok((first, planned));
         }
         first.listings.retain(|kind, _| !known.listings().contains_key(kind));
-        let second = Observation {
-            quotas: first.quotas,
-            ..self.client.observe(spec, ledger, first.listings, false).await
-        };
+        let mut second = self.client.observe(spec, ledger, first.listings, false).await;
+        second.quotas = first.quotas;
         let planned = plan(self.client.cluster, spec, ledger, &second, now_ms)?;
         Ok((second, planned))
     }
@@ -165,14 +165,16 @@ impl<'a> Reconciler<'a> {
         let observation = self.client.observe(Some(spec), ledger, BTreeMap::new(), false).await;
         let (actions, problems) = plan_repairs(spec, ledger, &observation, now_ms);
         let mut results: Vec<_> = problems.into_iter().map(Err).collect();
-        for (serial, action) in actions {
+        for Call { serial, action } in actions {
             let Some(Entry { role, id: Some(id), .. }) = ledger.entry(serial) else { continue };
             if !owner.may_write().await {
                 results.push(Err(Problem::of(role, "the cluster is frozen".to_owned())));
                 break;
             }
-            let result = self.client.change(role.kind(), id, &action).await;
-            results.push(result.map(|()| role.clone()).map_err(|error| Problem::of(role, error.to_string())));
+            match self.client.change(role.kind(), id, &action).await {
+                Ok(()) => results.push(Ok(role.clone())),
+                Err(error) => results.push(Err(Problem::of(role, error.to_string()))),
+            }
         }
         Inspection { repairs: results, ..Inspection::of(spec, ledger, &observation, now_ms) }
     }
@@ -181,17 +183,18 @@ impl<'a> Reconciler<'a> {
     /// nothing.
     pub async fn differences(&self, spec: &Spec, ledger: &Ledger, now_ms: u64) -> Vec<String> {
         let observation = self.client.observe(Some(spec), ledger, BTreeMap::new(), false).await;
-        match plan(self.client.cluster, Some(spec), ledger, &observation, now_ms) {
-            Ok(Plan { report, .. }) if !report.problems.is_empty() => {
-                report.problems.iter().map(ToString::to_string).collect()
-            }
-            Ok(Plan { report, .. }) => report
-                .pending
-                .iter()
-                .map(|role| format!("the {role} is missing, busy or in need of repair"))
-                .collect(),
-            Err(error) => vec![error.to_string()],
+        let report = match plan(self.client.cluster, Some(spec), ledger, &observation, now_ms) {
+            Ok(planned) => planned.report,
+            Err(error) => return vec![error.to_string()],
+        };
+        if !report.problems.is_empty() {
+            return report.problems.iter().map(ToString::to_string).collect();
         }
+        report
+            .pending
+            .iter()
+            .map(|role| format!("the {role} is missing, busy or in need of repair"))
+            .collect()
     }
 
     /// Reads the cloud anew, and asks the gate whether masters may be given up.
@@ -221,10 +224,10 @@ impl<'a> Reconciler<'a> {
             self.client.observe(None, ledger, BTreeMap::new(), false)
         );
         let strays = strays?;
-        strays
-            .unsearched
-            .clone()
-            .map_or(Ok(Survey { cluster: self.client.cluster.to_owned(), observation, strays }), Err)
+        if let Some(error) = strays.unsearched {
+            return Err(error);
+        }
+        Ok(Survey { cluster: self.client.cluster.to_owned(), observation, strays })
     }
 
     async fn perform(
@@ -242,11 +245,8 @@ impl<'a> Reconciler<'a> {
             has_succeeded: false,
         };
         let Action::Create(inputs) = action else {
-            return match self
-                .client
-                .change(role.kind(), entry.id.as_deref().unwrap_or_default(), action)
-                .await
-            {
+            let id = entry.id.as_deref().unwrap_or_default();
+            return match self.client.change(role.kind(), id, action).await {
                 // Nova accepts the deletion of a stuck server again and again, which is no reason to hurry.
                 Ok(()) => Outcome { has_succeeded: role.kind() != Kind::Server, ..Outcome::default() },
                 Err(error) => failed(&error, Vec::new()),

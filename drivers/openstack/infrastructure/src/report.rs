@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     ledger::{Ledger, State},
-    observation::{Health, Observation, Presence},
+    observation::{Health, Observation, Presence, Resource},
     role::Role,
     spec::{NodeId, Spec},
 };
@@ -49,7 +49,9 @@ impl Problem {
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.role.iter().try_for_each(|role| write!(f, "{role}: "))?;
+        if let Some(role) = &self.role {
+            write!(f, "{role}: ")?;
+        }
         f.write_str(&self.message)
     }
 }
@@ -104,48 +106,80 @@ impl Report {
 
     /// Describes the nodes and the load balancer.
     pub(crate) fn of(spec: Option<&Spec>, ledger: &Ledger, observation: &Observation, now_ms: u64) -> Self {
-        let resource = |role| {
-            observation.resource(
-                ledger.live(&role).filter(|entry| matches!(entry.state, State::Ready | State::Borrowed))?,
-            )
+        let facts = Facts { spec, ledger, observation, now_ms };
+        let wanted = spec.iter().flat_map(|spec| spec.nodes.keys());
+        let condemned = ledger.entries().filter(|entry| entry.state == State::Condemned);
+        let leaving = condemned.filter_map(|entry| entry.role.node());
+        let nodes = wanted.chain(leaving).map(|node| (node.clone(), facts.node(node))).collect();
+        Self { nodes, balancer: facts.balancer(), ..Self::default() }
+    }
+}
+
+/// The sources of a report.
+struct Facts<'a> {
+    spec: Option<&'a Spec>,
+    ledger: &'a Ledger,
+    observation: &'a Observation,
+    now_ms: u64,
+}
+
+impl Facts<'_> {
+    /// The resource of a role, once it has been ready.
+    fn resource(&self, role: &Role) -> Option<&Resource> {
+        let entry = self.ledger.live(role)?;
+        match entry.state {
+            State::Ready | State::Borrowed => self.observation.resource(entry),
+            _ => None,
+        }
+    }
+
+    fn address(&self, role: &Role) -> Option<String> {
+        self.resource(role)?.address.clone()
+    }
+
+    fn ipv6_address(&self, port: &Role) -> Option<String> {
+        let subnet = self.ledger.live(&Role::Ipv6Subnet)?.id.as_ref()?;
+        self.resource(port)?.ipv6.get(subnet).cloned()
+    }
+
+    fn balancer(&self) -> Addresses {
+        let api = self.spec.map_or(Role::Balancer, Spec::api_role);
+        let is_borrowed = self.spec.is_some_and(|spec| spec.borrowed(&Role::BalancerAddress).is_some());
+        let leads_to_api = match (self.resource(&Role::BalancerAddress), self.resource(&api)) {
+            (Some(address), Some(balancer)) => address.port == balancer.port,
+            _ => false,
         };
-        let address = |role| resource(role)?.address.clone();
-        let ipv6 = |role| resource(role)?.ipv6.get(ledger.live(&Role::Ipv6Subnet)?.id.as_ref()?).cloned();
-        let api = || spec.map_or(Role::Balancer, Spec::api_role);
         // The user's floating IP may have gone to another port since it was chosen.
-        let leads_to_api = spec.is_none_or(|spec| spec.borrowed(&Role::BalancerAddress).is_none())
-            || resource(Role::BalancerAddress)
-                .zip(resource(api()))
-                .is_some_and(|(address, balancer)| address.port == balancer.port);
-        let describe = |node: &NodeId| {
-            let server = ledger.live(&Role::Server(node.clone()));
-            let stage = match server.map(|entry| (entry.state, observation.presence(entry, now_ms))) {
-                _ if spec.is_none_or(|spec| !spec.nodes.contains_key(node)) => Stage::Deleting,
-                None if Role::of_node(node).iter().any(|role| ledger.has_given_up(role)) => Stage::Failed,
-                None => Stage::Preparing,
-                Some((State::Ready, Presence::Present(server))) if server.health == Health::Ready => {
-                    Stage::Running
-                }
-                Some((State::Ready, Presence::Unknown)) => Stage::Unknown,
-                Some((State::Ready, _)) => Stage::Down,
-                Some(_) => Stage::Building,
-            };
-            let [fixed, floating] = [Role::Port, Role::Address].map(|role| address(role(node.clone())));
-            let addresses = Addresses { fixed, floating, ipv6: ipv6(Role::Port(node.clone())) };
-            (node.clone(), NodeReport { stage, server: server.and_then(|entry| entry.id.clone()), addresses })
+        let floating = if is_borrowed && !leads_to_api { None } else { self.address(&Role::BalancerAddress) };
+        Addresses { fixed: self.address(&api), floating, ipv6: None }
+    }
+
+    fn node(&self, node: &NodeId) -> NodeReport {
+        let port = Role::Port(node.clone());
+        let addresses = Addresses {
+            fixed: self.address(&port),
+            floating: self.address(&Role::Address(node.clone())),
+            ipv6: self.ipv6_address(&port),
         };
-        let leaving = ledger
-            .entries()
-            .filter(|entry| entry.state == State::Condemned)
-            .filter_map(|entry| entry.role.node());
-        Self {
-            nodes: spec.iter().flat_map(|spec| spec.nodes.keys()).chain(leaving).map(describe).collect(),
-            balancer: Addresses {
-                fixed: address(api()),
-                floating: address(Role::BalancerAddress).filter(|_| leads_to_api),
-                ipv6: None,
-            },
-            ..Self::default()
+        let server = self.ledger.live(&Role::Server(node.clone())).and_then(|entry| entry.id.clone());
+        NodeReport { stage: self.stage(node), server, addresses }
+    }
+
+    fn stage(&self, node: &NodeId) -> Stage {
+        if self.spec.is_none_or(|spec| !spec.nodes.contains_key(node)) {
+            return Stage::Deleting;
+        }
+        let Some(entry) = self.ledger.live(&Role::Server(node.clone())) else {
+            let has_given_up = Role::of_node(node).iter().any(|role| self.ledger.has_given_up(role));
+            return if has_given_up { Stage::Failed } else { Stage::Preparing };
+        };
+        if entry.state != State::Ready {
+            return Stage::Building;
+        }
+        match self.observation.presence(entry, self.now_ms) {
+            Presence::Present(server) if server.health == Health::Ready => Stage::Running,
+            Presence::Present(_) | Presence::Absent => Stage::Down,
+            Presence::Unknown => Stage::Unknown,
         }
     }
 }

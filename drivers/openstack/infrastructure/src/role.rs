@@ -179,19 +179,20 @@ impl fmt::Display for Role {
 impl Spec {
     /// The roles that should have a resource.
     pub(crate) fn roles(&self) -> BTreeSet<Role> {
-        let shared = [
+        let mut roles = BTreeSet::from([
             Role::Network,
             Role::Subnet,
             Role::Ipv6Subnet,
             Role::Router,
             self.api_role(),
             Role::BalancerAddress,
-        ];
-        let all = shared.into_iter().chain([Tier::Masters, Tier::Workers].map(Role::SecurityGroup));
-        let all = all
-            .chain(self.server_groups.keys().cloned().map(Role::ServerGroup))
-            .chain(self.nodes.keys().flat_map(Role::of_node));
-        all.filter(|role| self.wants(role)).collect()
+            Role::SecurityGroup(Tier::Masters),
+            Role::SecurityGroup(Tier::Workers),
+        ]);
+        roles.extend(self.server_groups.keys().cloned().map(Role::ServerGroup));
+        roles.extend(self.nodes.keys().flat_map(Role::of_node));
+        roles.retain(|role| self.wants(role));
+        roles
     }
 
     /// The role that has the API's fixed address, if no master has.
@@ -264,23 +265,29 @@ impl Spec {
             Role::Ipv6Subnet | Role::VirtualIp => vec![Role::Network, Role::Subnet],
             Role::BalancerAddress => vec![self.api_role(), Role::Router],
             Role::Port(node) => {
-                let tier = self.nodes.get(node).map(|node| node.tier);
-                // Once the address is known, the loss of its port holds up no healing.
-                let needs_address = tier == Some(Tier::Masters) && self.balancer_address.is_none();
-                let own =
-                    tier.map(Role::SecurityGroup).into_iter().chain(needs_address.then_some(Role::VirtualIp));
-                [Role::Network, Role::Subnet, Role::Ipv6Subnet].into_iter().chain(own).collect()
+                let mut roles = vec![Role::Network, Role::Subnet, Role::Ipv6Subnet];
+                if let Some(node) = self.nodes.get(node) {
+                    roles.push(Role::SecurityGroup(node.tier));
+                    // Once the address is known, the loss of its port blocks no healing.
+                    if node.tier == Tier::Masters && self.balancer_address.is_none() {
+                        roles.push(Role::VirtualIp);
+                    }
+                }
+                roles
             }
-            Role::ExtraPort(node, _) => {
-                Vec::from_iter(self.nodes.get(node).map(|node| Role::SecurityGroup(node.tier)))
-            }
+            Role::ExtraPort(node, _) => match self.nodes.get(node) {
+                Some(node) => vec![Role::SecurityGroup(node.tier)],
+                None => Vec::new(),
+            },
             Role::Server(node) => {
-                let parts = [Role::Port, Role::BootVolume, Role::DataVolume].map(|part| part(node.clone()));
-                parts
-                    .into_iter()
-                    .chain(Role::extra_ports(node))
-                    .chain([Role::Router, Role::ServerGroup(node.group.clone())])
-                    .collect()
+                let mut roles = vec![
+                    Role::Port(node.clone()),
+                    Role::BootVolume(node.clone()),
+                    Role::DataVolume(node.clone()),
+                ];
+                roles.extend(Role::extra_ports(node));
+                roles.extend([Role::Router, Role::ServerGroup(node.group.clone())]);
+                roles
             }
             Role::Address(node) => vec![Role::Port(node.clone()), Role::Router],
             _ => Vec::new(),

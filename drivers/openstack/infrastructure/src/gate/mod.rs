@@ -68,20 +68,22 @@ pub(crate) fn check(action: &Action, entry: &Entry, ledger: &Ledger, observation
         }
         (Action::DeleteRule(_) | Action::SetMembers { .. }, _) => Verdict::Wait,
         (Action::Stop | Action::ClearRoutes | Action::DetachSubnet(_), _) => permit_if(entry.is_leaving()),
-        (Action::Delete, _) => {
-            let mut parts = entry.uses.iter().filter_map(|serial| ledger.entry(*serial));
-            match (entry.role.kind(), &resource.claim) {
-                _ if !entry.is_leaving() => Verdict::Wait,
-                (_, Claim::Claimed(reason)) => Verdict::Keep(reason.clone()),
-                (Kind::FloatingIp | Kind::Port | Kind::Volume, Claim::Unchecked) => Verdict::Wait,
-                (Kind::Server, _)
-                    if resource.health == Health::Ready
-                        && parts.any(|part| part.role.kind() == Kind::Volume && part.state.is_live()) =>
-                {
-                    Verdict::StopFirst
-                }
-                _ => Verdict::Permit,
-            }
-        }
+        (Action::Delete, _) => check_deletion(entry, resource, ledger),
+    }
+}
+
+fn check_deletion(entry: &Entry, resource: &Resource, ledger: &Ledger) -> Verdict {
+    if !entry.is_leaving() {
+        return Verdict::Wait;
+    }
+    if let Claim::Claimed(reason) = &resource.claim {
+        return Verdict::Keep(reason.clone());
+    }
+    let mut parts = entry.uses.iter().filter_map(|serial| ledger.entry(*serial));
+    let has_live_volume = parts.any(|part| part.role.kind() == Kind::Volume && part.state.is_live());
+    match entry.role.kind() {
+        Kind::FloatingIp | Kind::Port | Kind::Volume if resource.claim == Claim::Unchecked => Verdict::Wait,
+        Kind::Server if resource.health == Health::Ready && has_live_volume => Verdict::StopFirst,
+        _ => Verdict::Permit,
     }
 }

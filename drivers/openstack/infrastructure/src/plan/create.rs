@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Action, Planner, delete::PATIENCE_MS, priority};
+use super::{Action, Planner, Usable, delete::PATIENCE_MS, priority};
 use crate::{
     ledger::{Change, Entry, InvalidChange, State},
     observation::{Parts, Resource},
@@ -18,33 +18,21 @@ impl Planner<'_> {
     pub(super) fn create(&mut self, spec: &Spec) -> Result<BTreeSet<Role>, InvalidChange> {
         let mut vacant = Vec::new();
         for role in spec.roles() {
-            if let Some(failure) = self.ledger.failures().get(&role) {
-                let attempts = if failure.attempts == 1 {
-                    "1 attempt".to_owned()
-                } else {
-                    format!("{} attempts", failure.attempts)
-                };
-                self.problem(&role, format!("{} ({attempts})", failure.reason));
+            self.report_failure(&role);
+            if self.ledger.live(&role).is_some() {
+                continue;
             }
-            match spec.borrowed(&role) {
-                _ if self.ledger.live(&role).is_some() => {}
-                Some(id) => {
-                    self.wait(&role);
-                    self.change(Change::Borrow(role, id.to_owned()))?;
-                }
-                None if spec.paused.contains(&role) => {}
-                None if self.fate_sharing(&role).iter().any(|role| self.ledger.has_given_up(role)) => {}
-                None => vacant.push(role),
+            if let Some(id) = spec.borrowed(&role) {
+                self.wait(&role);
+                self.change(Change::Borrow(role, id.to_owned()))?;
+                continue;
+            }
+            let has_given_up = self.fate_sharing(&role).iter().any(|role| self.ledger.has_given_up(role));
+            if !has_given_up && !spec.paused.contains(&role) {
+                vacant.push(role);
             }
         }
-        // The cloud refuses a second subnet with the same range, and a second floating IP or server on a
-        // port.
-        let mut unique = self.entries(&[State::Condemned]);
-        unique.retain(|entry| {
-            !entry.is_outgoing
-                && (matches!(entry.role.kind(), Kind::Subnet | Kind::FloatingIp | Kind::Balancer)
-                    || self.is_in_the_way(spec, entry))
-        });
+        let occupied = self.occupied_roles(spec);
         let mut admitted = self.within_quota(spec, vacant);
         admitted.sort_by_cached_key(|role| priority::is_of_worker(spec, role));
         for role in &admitted {
@@ -52,16 +40,33 @@ impl Planner<'_> {
                 || self.yields_to_masters(spec, role)
                 || self.awaits_placement(spec, role)
                 || self.awaits_chosen_address(spec, role);
-            if !self.has_room(role)
-                || is_early
-                || self.fate_sharing(role).iter().any(|role| self.is_backing_off(role))
-            {
+            let is_backing_off = self.fate_sharing(role).iter().any(|role| self.is_backing_off(role));
+            if !self.has_room(role) || is_early || is_backing_off {
                 self.wait(role);
-            } else if unique.iter().all(|entry| entry.role != *role) {
+            } else if !occupied.contains(role) {
                 self.intend(spec, role.clone())?;
             }
         }
         Ok(admitted.into_iter().filter(|role| self.ledger.live(role).is_none()).collect())
+    }
+
+    fn report_failure(&mut self, role: &Role) {
+        let Some(failure) = self.ledger.failures().get(role) else { return };
+        let noun = if failure.attempts == 1 { "attempt" } else { "attempts" };
+        self.problem(role, format!("{} ({} {noun})", failure.reason, failure.attempts));
+    }
+
+    /// The roles whose old resource must be gone before a new one is created. The cloud refuses a second
+    /// subnet with the same range, and a second floating IP or server on a port.
+    fn occupied_roles(&self, spec: &Spec) -> BTreeSet<Role> {
+        let mut roles = BTreeSet::new();
+        for entry in self.ledger.entries().filter(|entry| entry.is_leaving()) {
+            let is_unique = matches!(entry.role.kind(), Kind::Subnet | Kind::FloatingIp | Kind::Balancer);
+            if is_unique || self.is_in_the_way(spec, entry) {
+                roles.insert(entry.role.clone());
+            }
+        }
+        roles
     }
 
     /// Whether a condemned server has its successor's port or, unless its deletion is stuck, the host that a
@@ -84,9 +89,9 @@ impl Planner<'_> {
         };
         let is_spread =
             spec.server_groups.get(&node.group).is_some_and(|policy| policy == "soft-anti-affinity");
-        is_spread
-            && spec.nodes.get(node).is_some_and(|node| node.tier == Tier::Masters && !node.bare_metal)
-            && spec.masters().any(is_building)
+        let is_virtual_master =
+            spec.nodes.get(node).is_some_and(|node| node.tier == Tier::Masters && !node.bare_metal);
+        is_spread && is_virtual_master && spec.masters().any(is_building)
     }
 
     /// Neutron could give a node the address that the user has chosen for a new load balancer, or that of a
@@ -107,32 +112,34 @@ impl Planner<'_> {
         self.ledger.live(&Role::Server(node.clone())).is_some_and(|server| server.state != State::Ready)
     }
 
-    /// The roles whose failure holds this one back. A node without a server needs no other resources, but can
+    /// The roles whose failure blocks this one. A node without a server needs no other resources, but can
     /// boot without its address.
     fn fate_sharing(&self, role: &Role) -> Vec<Role> {
-        let mut roles = role.node().map_or_else(|| vec![role.clone()], |node| Role::of_node(node).to_vec());
+        let Some(node) = role.node() else { return vec![role.clone()] };
+        let mut roles = Role::of_node(node).to_vec();
         roles.retain(|other| other == role || !matches!(other, Role::Address(_)));
         roles
     }
 
     fn is_backing_off(&self, role: &Role) -> bool {
-        self.ledger.failures().get(role).is_some_and(|failure| {
-            let backoff_ms =
-                FIRST_BACKOFF_MS.saturating_mul(2_u64.saturating_pow(failure.attempts.saturating_sub(1)));
-            self.age_ms(failure.at_ms) < backoff_ms.min(MAX_BACKOFF_MS)
-        })
+        let Some(failure) = self.ledger.failures().get(role) else { return false };
+        let factor = 2_u64.saturating_pow(failure.attempts.saturating_sub(1));
+        let backoff_ms = FIRST_BACKOFF_MS.saturating_mul(factor).min(MAX_BACKOFF_MS);
+        self.age_ms(failure.at_ms) < backoff_ms
     }
 
     fn intend(&mut self, spec: &Spec, role: Role) -> Result<(), InvalidChange> {
         let mut inputs = BTreeMap::new();
         let mut uses = Vec::new();
         for prerequisite in spec.prerequisites(&role) {
-            let Some((serial, resource)) = self.usable(&prerequisite) else { return Ok(()) };
+            let Some(Usable { serial, resource }) = self.usable(&prerequisite) else { return Ok(()) };
             if prerequisite == Role::Router && !self.is_routed() {
                 return Ok(());
             }
             // Nova deletes a group that has members, so a server does not keep it.
-            uses.extend((prerequisite.kind() != Kind::ServerGroup).then_some(serial));
+            if prerequisite.kind() != Kind::ServerGroup {
+                uses.push(serial);
+            }
             inputs.insert(prerequisite, Resource { parts: Parts::None, ..resource.clone() });
         }
         let serial = self.ledger.next_serial();

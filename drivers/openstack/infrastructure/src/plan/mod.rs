@@ -27,7 +27,7 @@ const BATCH: usize = 200;
 /// A call for the resource of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
-    /// Holds the resources of the prerequisites.
+    /// With the resources of the prerequisites.
     Create(BTreeMap<Role, Resource>),
     Delete,
     /// Shuts a server down.
@@ -50,11 +50,18 @@ pub(crate) enum Action {
     },
 }
 
+/// An action, and the entry that it is for.
+#[derive(Debug)]
+pub(crate) struct Call {
+    pub serial: u64,
+    pub action: Action,
+}
+
 #[derive(Debug)]
 pub(crate) struct Plan {
     pub changes: Vec<Change>,
-    /// By the name of their service, with the serials of their entries.
-    pub actions: BTreeMap<&'static str, Vec<(u64, Action)>>,
+    /// By the name of their service.
+    pub actions: BTreeMap<&'static str, Vec<Call>>,
     /// The roles that fit into the quota, and still have no entry.
     pub admitted: BTreeSet<Role>,
     pub report: Report,
@@ -89,10 +96,16 @@ pub(crate) fn plan_repairs(
     ledger: &Ledger,
     observation: &Observation,
     now_ms: u64,
-) -> (Vec<(u64, Action)>, Vec<Problem>) {
+) -> (Vec<Call>, Vec<Problem>) {
     let mut planner = Planner::new(Some(spec), ledger, observation, now_ms);
     planner.repair(spec, true);
     (planner.actions.into_values().flatten().collect(), planner.problems)
+}
+
+/// A resource on which others can build.
+struct Usable<'a> {
+    serial: u64,
+    resource: &'a Resource,
 }
 
 struct Planner<'a> {
@@ -100,38 +113,36 @@ struct Planner<'a> {
     ledger: Ledger,
     observation: &'a Observation,
     now_ms: u64,
-    /// Holds for the ledger from before this pass.
+    /// Judged by the ledger from before this pass.
     is_starting: bool,
     changes: Vec<Change>,
-    actions: BTreeMap<&'static str, Vec<(u64, Action)>>,
+    actions: BTreeMap<&'static str, Vec<Call>>,
     problems: Vec<Problem>,
     pending: BTreeSet<Role>,
 }
 
 impl<'a> Planner<'a> {
     fn new(spec: Option<&'a Spec>, ledger: &Ledger, observation: &'a Observation, now_ms: u64) -> Self {
-        let general = BTreeSet::from_iter(observation.errors.values()).into_iter().map(|error| Problem {
-            role: None,
-            group: None,
-            message: error.clone(),
-        });
-        let own = ledger
-            .entries()
-            .filter_map(|entry| Some(Problem::of(&entry.role, observation.error(entry)?.clone())));
-        let problems = general.chain(own).collect();
-        let changes = Vec::new();
-        let actions = BTreeMap::new();
-        let pending = BTreeSet::new();
+        let mut problems = Vec::new();
+        // The kinds of one service often fail alike.
+        for error in BTreeSet::from_iter(observation.errors.values()) {
+            problems.push(Problem { role: None, group: None, message: error.clone() });
+        }
+        for entry in ledger.entries() {
+            if let Some(error) = observation.error(entry) {
+                problems.push(Problem::of(&entry.role, error.clone()));
+            }
+        }
         Self {
             spec,
             ledger: ledger.clone(),
             observation,
             now_ms,
             is_starting: priority::is_starting(ledger),
-            changes,
-            actions,
+            changes: Vec::new(),
+            actions: BTreeMap::new(),
             problems,
-            pending,
+            pending: BTreeSet::new(),
         }
     }
 
@@ -154,14 +165,15 @@ impl<'a> Planner<'a> {
     /// Adds a call if the gate permits it. Returns the reason if the resource is to be left to a user.
     fn act(&mut self, role: &Role, serial: u64, action: Action) -> Option<String> {
         self.wait(role);
-        let action = match gate::check(&action, self.ledger.entry(serial)?, &self.ledger, self.observation) {
+        let entry = self.ledger.entry(serial)?;
+        let action = match gate::check(&action, entry, &self.ledger, self.observation) {
             Verdict::Permit => action,
             Verdict::StopFirst => Action::Stop,
             Verdict::Wait => return None,
             Verdict::Keep(reason) => return Some(reason),
         };
         if self.has_room(role) {
-            self.actions.entry(role.kind().service()).or_default().push((serial, action));
+            self.actions.entry(role.kind().service()).or_default().push(Call { serial, action });
         }
         None
     }
@@ -183,13 +195,12 @@ impl<'a> Planner<'a> {
         self.observation.presence(entry, self.now_ms)
     }
 
-    /// The serial and the resource of a role, if others can build on it now.
-    fn usable(&self, role: &Role) -> Option<(u64, &'a Resource)> {
-        let entry =
-            self.ledger.live(role).filter(|entry| matches!(entry.state, State::Ready | State::Borrowed))?;
-        self.observation
-            .resource(entry)
-            .filter(|resource| resource.health == Health::Ready)
-            .map(|resource| (entry.serial, resource))
+    /// The resource of a role, if others can build on it now.
+    fn usable(&self, role: &Role) -> Option<Usable<'a>> {
+        let entry = self.ledger.live(role)?;
+        let resource = self.observation.resource(entry)?;
+        let is_ready =
+            matches!(entry.state, State::Ready | State::Borrowed) && resource.health == Health::Ready;
+        is_ready.then_some(Usable { serial: entry.serial, resource })
     }
 }

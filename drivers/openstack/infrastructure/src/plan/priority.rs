@@ -4,11 +4,11 @@
 //! no master waits for are left to the pass after the one that requests the masters' servers. Nothing waits
 //! for a build, or for a call that has failed.
 
-use super::{Action, Planner};
+use super::{Action, Call, Planner};
 use crate::{
     ledger::Ledger,
     role::{Kind, Role},
-    spec::{Spec, Tier},
+    spec::{NodeId, Spec, Tier},
 };
 
 /// Whether no server has been requested yet, and nothing has failed.
@@ -24,17 +24,18 @@ impl Planner<'_> {
     /// Whether a role is a worker's, and this pass requests the first servers of masters. Their roles must
     /// have been planned.
     pub(super) fn yields_to_masters(&self, spec: &Spec, role: &Role) -> bool {
-        let mut masters = spec.nodes.iter().filter(|(_, node)| node.tier == Tier::Masters);
-        self.is_starting
-            && is_of_worker(spec, role)
-            && masters.any(|(id, _)| self.ledger.live(&Role::Server(id.clone())).is_some())
+        let has_server = |master: &NodeId| self.ledger.live(&Role::Server(master.clone())).is_some();
+        self.is_starting && is_of_worker(spec, role) && spec.masters().any(has_server)
     }
 
     /// Drops the calls for new rules, unless the pass has no others.
     pub(super) fn defer_rules(&mut self) {
-        let adds_rules = |(_, action): &(u64, Action)| matches!(action, Action::AddRules(_));
-        if self.is_starting && !self.actions.values().flatten().all(adds_rules) {
-            self.actions.values_mut().for_each(|actions| actions.retain(|action| !adds_rules(action)));
+        let adds_rules = |call: &Call| matches!(call.action, Action::AddRules(_));
+        if !self.is_starting || self.actions.values().flatten().all(adds_rules) {
+            return;
+        }
+        for calls in self.actions.values_mut() {
+            calls.retain(|call| !adds_rules(call));
         }
     }
 }

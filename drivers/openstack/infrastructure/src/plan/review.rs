@@ -20,8 +20,8 @@ const MAX_DOUBLINGS: u32 = 3;
 /// The time after its intent within which a create request normally takes effect. The deletion of a cluster
 /// waits for it.
 const LATE_CALL_MS: u64 = 75_000;
-/// An abandoned intent is remembered this long, for a request that a frozen owner or a stalled service has
-/// held.
+/// An abandoned intent is remembered this long, for a request that a paused owner or a stalled service has
+/// delayed.
 const TOMBSTONE_MS: u64 = 3_600_000;
 /// A resource that is not ready after this time has failed. Bare-metal servers and large images take tens of
 /// minutes.
@@ -34,45 +34,63 @@ const MAX_CHANGES: usize = 1000;
 impl Planner<'_> {
     /// Looks for the resources whose IDs are unknown.
     pub(super) fn resolve_intents(&mut self, cluster: &str) -> Result<(), InvalidChange> {
-        let recorded: BTreeSet<_> = self.ledger.entries().filter_map(|entry| entry.id.clone()).collect();
-        let listings = &self.observation.listings;
-        let mut candidates: Vec<_> = listings
-            .iter()
-            .flat_map(|(kind, list)| list.present.values().map(move |found| (*kind, found)))
-            .collect();
-        candidates.retain(|(_, resource)| !recorded.contains(&resource.id));
-        // Of several with one mark, the oldest is the original. It is inserted last.
-        candidates.sort_by_key(|(_, resource)| (&resource.created_at, &resource.id));
-        let by_mark: BTreeMap<_, _> =
-            candidates.iter().rev().map(|(kind, found)| ((*kind, found.mark.clone()), &found.id)).collect();
-
+        let by_mark = self.unrecorded_ids();
         for Entry { serial, .. } in self.entries(&[State::Intended, State::Abandoned]) {
             // Giving up a server may have abandoned this intent meanwhile.
             let Some(entry) = self.ledger.entry(serial).cloned() else { continue };
-            let kind = entry.role.kind();
-            let age_ms = self.age_ms(entry.intended_ms);
-            let is_missing = listings.contains_key(&kind);
-            match (by_mark.get(&(kind, entry.mark(cluster))), entry.state) {
-                (Some(id), _) => self.change(Change::Record(entry.serial, (*id).clone()))?,
-                (None, State::Intended) if is_missing && age_ms >= self.patience_ms(&entry) => {
-                    self.change(Change::Abandon(entry.serial))?;
-                    let cause = entry.doubt.map(|error| format!(": {error}")).unwrap_or_default();
-                    self.fail(
-                        &entry.role,
-                        format!("the outcome of the create request is unknown{cause}"),
-                        false,
-                    )?;
-                    self.wait(&entry.role);
-                }
-                (None, State::Intended) => self.wait(&entry.role),
-                (None, _) if is_missing && age_ms >= TOMBSTONE_MS => {
-                    self.change(Change::Forget(entry.serial))?
-                }
-                (None, _) if self.spec.is_none() && (age_ms < LATE_CALL_MS || !is_missing) => {
-                    self.wait(&entry.role)
-                }
-                (None, _) => {}
+            match by_mark.get(&(entry.role.kind(), entry.mark(cluster))) {
+                Some(id) => self.change(Change::Record(serial, id.clone()))?,
+                None if entry.state == State::Intended => self.review_intent(&entry)?,
+                None => self.review_abandoned(&entry)?,
             }
+        }
+        Ok(())
+    }
+
+    /// The IDs of the observed resources that no entry has, by their kinds and marks.
+    fn unrecorded_ids(&self) -> BTreeMap<(Kind, String), String> {
+        let recorded: BTreeSet<_> = self.ledger.entries().filter_map(|entry| entry.id.as_ref()).collect();
+        let mut by_mark = BTreeMap::new();
+        for (&kind, listing) in &self.observation.listings {
+            let mut unrecorded = Vec::from_iter(listing.present.values());
+            unrecorded.retain(|resource| !recorded.contains(&resource.id));
+            // Of several with one mark, the oldest is the original.
+            unrecorded.sort_by_key(|resource| (&resource.created_at, &resource.id));
+            for resource in unrecorded {
+                by_mark.entry((kind, resource.mark.clone())).or_insert_with(|| resource.id.clone());
+            }
+        }
+        by_mark
+    }
+
+    /// Whether the search for an entry's resource has succeeded.
+    fn was_searched(&self, entry: &Entry) -> bool {
+        self.observation.listings.contains_key(&entry.role.kind())
+    }
+
+    /// Handles an intent whose resource has not appeared.
+    fn review_intent(&mut self, entry: &Entry) -> Result<(), InvalidChange> {
+        if self.was_searched(entry) && self.age_ms(entry.intended_ms) >= self.patience_ms(entry) {
+            self.change(Change::Abandon(entry.serial))?;
+            let cause = entry.doubt.as_ref().map(|error| format!(": {error}")).unwrap_or_default();
+            let reason = format!("the outcome of the create request is unknown{cause}");
+            self.fail(&entry.role, reason, false)?;
+        }
+        self.wait(&entry.role);
+        Ok(())
+    }
+
+    /// Handles an abandoned intent whose resource has not appeared.
+    fn review_abandoned(&mut self, entry: &Entry) -> Result<(), InvalidChange> {
+        let age_ms = self.age_ms(entry.intended_ms);
+        let was_searched = self.was_searched(entry);
+        if was_searched && age_ms >= TOMBSTONE_MS {
+            return self.change(Change::Forget(entry.serial));
+        }
+        let may_appear = age_ms < LATE_CALL_MS || !was_searched;
+        let deletes_cluster = self.spec.is_none();
+        if deletes_cluster && may_appear {
+            self.wait(&entry.role);
         }
         Ok(())
     }
@@ -82,7 +100,7 @@ impl Planner<'_> {
         if entry.doubt.is_some() { SLOW_CREATE_MS << attempts.min(MAX_DOUBLINGS) } else { ABANDON_AFTER_MS }
     }
 
-    /// Confirms, condemns or reports the resources that hold a role.
+    /// Confirms, condemns or reports the resources that fill a role.
     pub(super) fn review_resources(&mut self) -> Result<(), InvalidChange> {
         let in_use = self.ledger.in_use();
         for Entry { serial, .. } in self.entries(&[State::Created, State::Ready, State::Borrowed]) {
@@ -90,17 +108,25 @@ impl Planner<'_> {
             let Some(entry) = self.ledger.entry(serial).filter(|entry| entry.state.is_live()).cloned() else {
                 continue;
             };
-            match entry.state {
-                State::Borrowed if !self.wants(&entry.role) => self.change(Change::Forget(serial))?,
-                _ if self.changes.len() >= MAX_CHANGES => self.wait(&entry.role),
-                _ if !self.wants(&entry.role) => self.change(Change::Condemn(serial))?,
-                State::Created => self.review_new(&entry)?,
-                _ => self.review_ready(&entry, in_use.contains(&serial))?,
+            let is_wanted = self.wants(&entry.role);
+            if entry.state == State::Borrowed && !is_wanted {
+                self.change(Change::Forget(serial))?;
+            } else if self.changes.len() >= MAX_CHANGES {
+                self.wait(&entry.role);
+            } else if !is_wanted {
+                self.change(Change::Condemn(serial))?;
+            } else if entry.state == State::Created {
+                self.review_new(&entry)?;
+            } else {
+                self.review_ready(&entry, in_use.contains(&serial))?;
             }
         }
         let obsolete: Vec<_> =
             self.ledger.failures().keys().filter(|role| !self.wants(role)).cloned().collect();
-        obsolete.into_iter().try_for_each(|role| self.change(Change::Retry(role)))
+        for role in obsolete {
+            self.change(Change::Retry(role))?;
+        }
+        Ok(())
     }
 
     fn wants(&self, role: &Role) -> bool {
@@ -109,29 +135,27 @@ impl Planner<'_> {
 
     fn review_new(&mut self, entry: &Entry) -> Result<(), InvalidChange> {
         let health = match self.presence(entry) {
-            Presence::Present(resource) => Some(&resource.health),
-            Presence::Absent => Some(&Health::Deleting),
-            Presence::Unknown => None,
-        };
-        let reason = match health {
-            Some(Health::Ready) => return self.change(Change::Confirm(entry.serial)),
-            Some(Health::Failed(reason)) => reason.clone(),
-            Some(Health::Deleting) => "it was deleted before it was ready".to_owned(),
-            Some(Health::Busy(status)) if self.age_ms(entry.recorded_ms) >= BUILD_TIMEOUT_MS => {
-                format!("its status was still {status} after {} minutes", BUILD_TIMEOUT_MS / 60_000)
-            }
-            Some(Health::Busy(status)) if self.age_ms(entry.recorded_ms) >= SLOW_BUILD_MS => {
-                self.problem(
-                    &entry.role,
-                    format!(
-                        "its status is still {status} after more than {} minutes",
-                        SLOW_BUILD_MS / 60_000
-                    ),
-                );
+            Presence::Present(resource) => &resource.health,
+            Presence::Absent => &Health::Deleting,
+            Presence::Unknown => {
                 self.wait(&entry.role);
                 return Ok(());
             }
-            Some(Health::Busy(_)) | None => {
+        };
+        let age_ms = self.age_ms(entry.recorded_ms);
+        let reason = match health {
+            Health::Ready => return self.change(Change::Confirm(entry.serial)),
+            Health::Failed(reason) => reason.clone(),
+            Health::Deleting => "it was deleted before it was ready".to_owned(),
+            Health::Busy(status) if age_ms >= BUILD_TIMEOUT_MS => {
+                format!("its status was still {status} after {} minutes", BUILD_TIMEOUT_MS / 60_000)
+            }
+            Health::Busy(status) => {
+                if age_ms >= SLOW_BUILD_MS {
+                    let minutes = SLOW_BUILD_MS / 60_000;
+                    let message = format!("its status is still {status} after more than {minutes} minutes");
+                    self.problem(&entry.role, message);
+                }
                 self.wait(&entry.role);
                 return Ok(());
             }
@@ -182,7 +206,9 @@ impl Planner<'_> {
     fn fail(&mut self, role: &Role, reason: String, definite: bool) -> Result<(), InvalidChange> {
         if let Role::Server(node) = role {
             let is_permanent = self.spec.is_some_and(|spec| spec.is_permanent(node));
-            self.ledger.retire(node, is_permanent).into_iter().try_for_each(|change| self.change(change))?;
+            for change in self.ledger.retire(node, is_permanent) {
+                self.change(change)?;
+            }
         }
         self.change(Change::Fail { role: role.clone(), reason, definite })
     }
