@@ -34,7 +34,8 @@ pub(crate) async fn in_labels(
     call: &Call<'_>,
     candidate: Candidate<'_>,
     setting: fn(&'static str) -> Setting<'static>,
-    (old, new): (&Labels, &Labels),
+    old: &Labels,
+    new: &Labels,
 ) -> Result<(), Error> {
     let networks = resolve_added(call, candidate, setting, old, new).await?;
     Box::pin(check_extra_networks(call, candidate, &networks)).await

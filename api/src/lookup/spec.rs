@@ -165,14 +165,23 @@ pub(crate) async fn machines(
     Ok(Facts::of(&references, results, flavor, None))
 }
 
-/// Returns the cores and the megabytes of RAM of a flavor, if the caller can see it.
+/// The figures of a flavor that count against the quota.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FlavorSize {
+    pub(crate) cores: u64,
+    pub(crate) ram_mb: u64,
+}
+
+/// Returns the size of a flavor, if the caller can see it.
 ///
 /// # Errors
 /// 503 if Nova is unavailable.
-pub(crate) async fn flavor_size(call: &Call<'_>, flavor: &str) -> Result<Option<(u64, u64)>, Error> {
+pub(crate) async fn flavor_size(call: &Call<'_>, flavor: &str) -> Result<Option<FlavorSize>, Error> {
     let Some(lookups) = &call.app.settings.lookups else { return Ok(None) };
     match lookups.resolve(call.requester(), &[Reference::Flavor(flavor)]).await.as_deref() {
-        Ok([Resolved::Flavor { cores, ram_mb, .. }]) => Ok(Some((*cores, *ram_mb))),
+        Ok([Resolved::Flavor { cores, ram_mb, .. }]) => {
+            Ok(Some(FlavorSize { cores: *cores, ram_mb: *ram_mb }))
+        }
         Err(error) if !error.status().is_client_error() => Err(Error::busy(error.to_string())),
         _ => Ok(None),
     }

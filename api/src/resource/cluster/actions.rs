@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use model::{
-    Class, Command, Found, Ident, Scope,
+    Class, Command, Found, Ident, Scope, View,
     cluster::{
         self, Cluster,
         change::{Target, is_unfinished},
@@ -15,8 +15,9 @@ use model::{
     },
     command::{ClusterResize, ClusterRestore, ClusterUpgrade},
     driver::{Setting, Subject},
-    id::{NodeGroupId, OperationId},
+    id::OperationId,
     nodegroup::{self, NodeGroup, ROLE_MASTER},
+    operation::Machine,
     plan::Records,
     template::{self, TemplateSpec},
 };
@@ -112,16 +113,18 @@ fn names(fields: &mut Fields, key: &str) -> Vec<String> {
 }
 
 /// Resolves a node group by id or name.
-fn group(details: &ClusterDetails, name: Option<&str>) -> Result<Option<NodeGroupId>, Error> {
+fn group<'a>(details: &'a ClusterDetails, name: Option<&str>) -> Result<Option<&'a NodeGroup>, Error> {
     let Some(name) = name else { return Ok(None) };
-    let is = |group: &&NodeGroup| match ident(name) {
+    let is_named = |group: &&NodeGroup| match ident(name) {
         Ident::Id(uuid) => group.id.uuid() == uuid,
         Ident::Name(name) => group.name == name,
     };
-    let found = details.groups.iter().find(is).map(|group| Some(group.id));
-    found.ok_or_else(|| {
-        Error::class(Class::Missing, format!("nodegroup {} could not be found", shortened(name)))
-    })
+    match details.groups.iter().find(is_named) {
+        Some(group) => Ok(Some(group)),
+        None => {
+            Err(Error::class(Class::Missing, format!("nodegroup {} could not be found", shortened(name))))
+        }
+    }
 }
 
 /// The body of a resize.
@@ -153,82 +156,88 @@ pub(crate) async fn resize(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> 
     call.allow_any("cluster:resize")?;
     call.require_version(version::RESIZE)?;
     let mut fields = call.fields()?;
-    let Resize { node_count, remove, named, max_batch_size } = read_resize(&mut fields, call.version);
+    let body = read_resize(&mut fields, call.version);
     fields.finish()?;
     let changed = operations::act(call, call.own_scope(), |view, details, expected_revision| {
-        call.allow_cluster("cluster:resize", &details.cluster)?;
-        admission::group_size(call, &details.cluster.driver, &details.cluster.coe, node_count)?;
-        let group = group(details, named.as_deref())?;
-        let size = details
-            .groups
-            .iter()
-            .find(|other| Some(other.id) == group)
-            .map_or_else(|| details.workers(), |other| other.node_count);
-        admission::growth(call, view, &details.cluster, (size, node_count))?;
-        super::nominal::warn(call, &details.cluster);
-        let is_masters =
-            details.groups.iter().any(|other| Some(other.id) == group && other.role == ROLE_MASTER);
-        let undoes = remove.is_empty() && is_unfinished(&details.cluster);
-        if is_masters
-            && (size != node_count || undoes)
-            && driver::maintains_clusters(call, &details.cluster.driver)
+        let cluster = &details.cluster;
+        call.allow_cluster("cluster:resize", cluster)?;
+        admission::group_size(call, &cluster.driver, &cluster.coe, body.node_count)?;
+        let group = group(details, body.named.as_deref())?;
+        let size = group.map_or_else(|| details.workers(), |group| group.node_count);
+        admission::growth(call, view, cluster, size, body.node_count)?;
+        super::nominal::warn(call, cluster);
+        if let Some(group) = group
+            && group.role == ROLE_MASTER
+            && let Some(change) = change_of_masters(call, view, details, group, &body)?
         {
-            if !remove.is_empty() || max_batch_size > 1 {
-                return Err(Error::invalid(
-                    "masters are added and removed one at a time, the newest first; omit nodes_to_remove \
-                     and max_batch_size",
-                ));
-            }
-            return Ok(Request::Change(Box::new(Target {
-                master_count: node_count,
-                ..Target::of(&details.cluster, &details.groups)
-            })));
+            return Ok(change);
         }
-        let same_masters = |other: &NodeGroup| {
-            Some(other.id) == group && other.role == ROLE_MASTER && other.node_count == node_count
-        };
-        if !remove.is_empty() && details.groups.iter().any(same_masters) {
-            let template = template::query::by_id(view, details.cluster.template_id)?.unwrap_or_default();
-            admission::replace_master(
-                call,
-                &details.cluster,
-                &template.spec,
-                model::meta::cluster_version(view)?,
-            )?;
-            let only = details
-                .groups
-                .iter()
-                .filter(|other| same_masters(other))
-                .find_map(|other| cluster::master::only(view, other, &remove));
-            if let Some(only) = only.filter(|_| driver::maintains_clusters(call, &details.cluster.driver)) {
-                let nodes = model::node::query::of_cluster(view, details.cluster.id)?;
-                // That resize needs the masters that stay to be ready, so one that is down may go by itself.
-                let is_down =
-                    nodes.iter().any(|node| node.name.as_ref() == Some(&only.name) && node.not_ready);
-                if !is_down
-                    && nodes.iter().any(|node| {
-                        node.group.as_ref() == Some(&only.group) && node.name.as_ref() != Some(&only.name)
-                    })
-                {
-                    let message = "an unfinished change has left further masters; first resize \
-                                   default-master without nodes_to_remove";
-                    return Err(Error::class(Class::Conflict, message));
-                }
-                return change::of_only_master(call, details, &template.spec, only).map(Request::from);
-            }
-        }
-        Ok(Command::ClusterResize(ClusterResize {
-            id: details.cluster.id,
+        let command = Command::ClusterResize(ClusterResize {
+            id: cluster.id,
             expected_revision,
-            group,
-            node_count,
-            remove: remove.clone(),
-            max_batch_size,
+            group: group.map(|group| group.id),
+            node_count: body.node_count,
+            remove: body.remove.clone(),
+            max_batch_size: body.max_batch_size,
             operation: OperationId::new(call.uuid()),
-        })
-        .into())
+        });
+        Ok(Request::from(command))
     });
     answer(call, &changed.await?).await
+}
+
+/// Checks a resize of the group `masters`. Returns the change that it stands for, or `None` if it is
+/// proposed as a resize.
+fn change_of_masters(
+    call: &Call<'_>,
+    view: &dyn View,
+    details: &ClusterDetails,
+    masters: &NodeGroup,
+    body: &Resize,
+) -> Result<Option<Request>, Error> {
+    let cluster = &details.cluster;
+    let is_maintained = driver::maintains_clusters(call, &cluster.driver);
+    let keeps_count = masters.node_count == body.node_count;
+    let names_nodes = !body.remove.is_empty();
+    let undoes = !names_nodes && is_unfinished(cluster);
+    if is_maintained && (!keeps_count || undoes) {
+        if names_nodes || body.max_batch_size > 1 {
+            return Err(Error::invalid(
+                "masters are added and removed one at a time, the newest first; omit nodes_to_remove and \
+                 max_batch_size",
+            ));
+        }
+        let target = Target { master_count: body.node_count, ..Target::of(cluster, &details.groups) };
+        return Ok(Some(Request::Change(Box::new(target))));
+    }
+    if !keeps_count || !names_nodes {
+        return Ok(None);
+    }
+    let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec;
+    let cluster_version = model::meta::cluster_version(view)?;
+    admission::replace_master(call, cluster, &template, cluster_version)?;
+    if is_maintained && let Some(only) = cluster::master::only(view, masters, &body.remove) {
+        refuse_further_masters(view, cluster, &only)?;
+        let command = change::of_only_master(call, details, &template, only)?;
+        return Ok(Some(Request::from(command)));
+    }
+    Ok(None)
+}
+
+/// Fails if a master that should be the only one has others beside it, which a resize must remove first.
+fn refuse_further_masters(view: &dyn View, cluster: &Cluster, only: &Machine) -> Result<(), Error> {
+    let nodes = model::node::query::of_cluster(view, cluster.id)?;
+    let name = Some(&only.name);
+    let is_down = nodes.iter().any(|node| node.name.as_ref() == name && node.not_ready);
+    let has_others =
+        nodes.iter().any(|node| node.group.as_ref() == Some(&only.group) && node.name.as_ref() != name);
+    // That resize needs the masters that stay to be ready, so one that is down may go by itself.
+    if has_others && !is_down {
+        let message = "an unfinished change has left further masters; first resize default-master without \
+                       nodes_to_remove";
+        return Err(Error::class(Class::Conflict, message));
+    }
+    Ok(())
 }
 
 struct RestoreRequest {
@@ -257,30 +266,27 @@ pub(crate) async fn restore(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
     if let Some(zone) = &zone {
         lookup::zone(call, zone).await?;
     }
-    let changed = operations::act(
-        call,
-        call.own_scope(),
-        |view, ClusterDetails { cluster, groups, .. }, expected_revision| {
-            call.allow_cluster("cluster:restore", cluster)?;
-            driver::require_maintenance(call, &cluster.driver, "restore a snapshot")?;
-            let snapshot = snapshot::find(view, cluster, &name)?;
-            admission::require_snapshot_store(call)?;
-            versions::restore(cluster, &snapshot)?;
-            if let Some(zone) = &zone {
-                let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec;
-                let records = Records { cluster, template: &template, groups };
-                driver::check(call, &cluster.driver, |driver| driver.check_restore_zone(records, zone))?;
-            }
-            let operation = OperationId::new(call.uuid());
-            Ok(Command::ClusterRestore(ClusterRestore {
-                id: cluster.id,
-                expected_revision,
-                operation,
-                snapshot: snapshot.id,
-                zone,
-            }))
-        },
-    );
+    let changed = operations::act(call, call.own_scope(), |view, details, expected_revision| {
+        let ClusterDetails { cluster, groups, .. } = details;
+        call.allow_cluster("cluster:restore", cluster)?;
+        driver::require_maintenance(call, &cluster.driver, "restore a snapshot")?;
+        let snapshot = snapshot::find(view, cluster, &name)?;
+        admission::require_snapshot_store(call)?;
+        versions::restore(cluster, &snapshot)?;
+        if let Some(zone) = &zone {
+            let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec;
+            let records = Records { cluster, template: &template, groups };
+            driver::check(call, &cluster.driver, |driver| driver.check_restore_zone(records, zone))?;
+        }
+        let operation = OperationId::new(call.uuid());
+        Ok(Command::ClusterRestore(ClusterRestore {
+            id: cluster.id,
+            expected_revision,
+            operation,
+            snapshot: snapshot.id,
+            zone,
+        }))
+    });
     answer(call, &changed.await?).await
 }
 
@@ -315,34 +321,23 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
     let mut fields = call.fields()?;
     let Upgrade { wanted, max_batch_size, named } = read_upgrade(&mut fields);
     fields.finish()?;
-    let Images { versions: images, target } = images(call, scope, (&wanted, named.as_deref())).await?;
+    let images = images(call, scope, &wanted, named.as_deref()).await?;
     let changed = operations::act(call, scope, |view, details, expected_revision| {
-        call.allow_cluster("cluster:upgrade", &details.cluster)?;
-        let template = require_one(
-            template::query::find(view, ident(&wanted), call.visible_scope())?,
-            "template",
-            &wanted,
-        )?;
-        let current = template::query::by_id(view, details.cluster.template_id)?.unwrap_or_default();
-        let group = group(details, named.as_deref())?;
-        let only = details.groups.iter().find(|other| Some(other.id) == group && !other.is_default);
         let cluster = &details.cluster;
+        call.allow_cluster("cluster:upgrade", cluster)?;
+        let found = template::query::find(view, ident(&wanted), call.visible_scope())?;
+        let template = require_one(found, "template", &wanted)?;
+        let current = template::query::by_id(view, cluster.template_id)?.unwrap_or_default();
+        let group = group(details, named.as_deref())?;
+        let only = group.filter(|group| !group.is_default);
         let from = &current.spec;
         let to = &template.spec;
         let masters = if only.is_none() { details.counts.masters } else { 0 };
-        let mut warnings = Vec::from_iter(admission::upgrade(call, cluster, (from, to), masters)?);
-        if from.coe == to.coe
-            && versions::apply_to(call, &cluster.driver, Subject { cluster: &cluster.wanted, template: from })
-        {
-            // Under one name there may be another image by now.
-            let ids = cluster.resolved.as_ref().and_then(|ids| ids.image.clone()).zip(target.clone());
-            let (old, new) = ids.unwrap_or_else(|| (from.image_id.clone(), to.image_id.clone()));
-            let from = &TemplateSpec { image_id: old, ..from.clone() };
-            let to = &TemplateSpec { image_id: new, ..to.clone() };
-            let groups: Vec<NodeGroup> = details.groups.iter().cloned().map(resolved::group).collect();
-            warnings.extend(
-                versions::Upgrade { cluster, groups: &groups, only, from, to, images: &images }.check()?,
-            );
+        let mut warnings = Vec::new();
+        warnings.extend(admission::upgrade(call, cluster, from, to, masters)?);
+        let subject = Subject { cluster: &cluster.wanted, template: from };
+        if from.coe == to.coe && versions::apply_to(call, &cluster.driver, subject) {
+            warnings.extend(check_versions(details, only, from, to, &images)?);
         }
         if cluster.adoption.is_some() && only.is_none() {
             warnings.push(
@@ -351,19 +346,41 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
                     .to_owned(),
             );
         }
-        let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
         Ok(Command::ClusterUpgrade(ClusterUpgrade {
-            id: details.cluster.id,
+            id: cluster.id,
             expected_revision,
             template: template.id,
-            group,
+            group: group.map(|group| group.id),
             max_batch_size,
-            warning,
-            resolved_image: target,
+            warning: admission::joined(warnings),
+            resolved_image: images.target,
             operation: OperationId::new(call.uuid()),
         }))
     });
     answer(call, &changed.await?).await
+}
+
+/// Checks the version skew of an upgrade. `only` is the additional node group that it is limited to.
+fn check_versions(
+    details: &ClusterDetails,
+    only: Option<&NodeGroup>,
+    from: &TemplateSpec,
+    to: &TemplateSpec,
+    images: &Images,
+) -> Result<admission::Warning, Error> {
+    let cluster = &details.cluster;
+    let mut from = from.clone();
+    let mut to = to.clone();
+    // Under one name there may be another image by now.
+    if let Some(running) = cluster.resolved.as_ref().and_then(|ids| ids.image.as_ref())
+        && let Some(target) = &images.target
+    {
+        from.image_id.clone_from(running);
+        to.image_id.clone_from(target);
+    }
+    let groups: Vec<NodeGroup> = details.groups.iter().cloned().map(resolved::group).collect();
+    versions::Upgrade { cluster, groups: &groups, only, from: &from, to: &to, images: &images.versions }
+        .check()
 }
 
 /// The results of an upgrade's lookups.
@@ -380,46 +397,55 @@ struct Images {
 async fn images(
     call: &Call<'_>,
     scope: Scope<'_>,
-    (template, group): (&str, Option<&str>),
+    template: &str,
+    group: Option<&str>,
 ) -> Result<Images, Error> {
     if call.app.settings.lookups.is_none() {
         return Ok(Images::default());
     }
     let reading = call.read_newest().await?;
     let found = template::query::find(&*reading.view, ident(template), call.visible_scope())?;
-    let (None, Found::One(template)) = (call.prior_outcome(&reading)?, found) else {
+    let is_replay = call.prior_outcome(&reading)?.is_some();
+    if is_replay {
         return Ok(Images::default());
-    };
+    }
+    let Found::One(template) = found else { return Ok(Images::default()) };
     let Found::One(cluster) = cluster::query::find(&*reading.view, ident(call.param(0)), scope)? else {
         return Ok(Images::default());
     };
     let groups = nodegroup::query::of_cluster(&*reading.view, cluster.id)?;
-    let group = group
-        .map(|name| nodegroup::query::find(&*reading.view, cluster.id, ident(name)))
-        .transpose()?
-        .flatten();
+    let group = match group {
+        Some(name) => nodegroup::query::find(&*reading.view, cluster.id, ident(name))?,
+        None => None,
+    };
     let from = template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default().spec;
     let mut labels = cluster.wanted.labels.clone();
     drop(reading);
     cluster::upgrade::relabel(&mut labels, &from, &template.spec, true);
     let subject = Subject { cluster: &cluster.wanted, template: &from };
     let candidate = admission::candidate(call, &cluster, subject);
-    lookup::in_labels(call, candidate, Setting::Label, (&cluster.wanted.labels, &labels)).await?;
+    lookup::in_labels(call, candidate, Setting::Label, &cluster.wanted.labels, &labels).await?;
     // An additional group follows the masters to the very image that they run.
-    let of_masters =
-        cluster.resolved.and_then(|ids| ids.image).filter(|_| group.is_some_and(|group| !group.is_default));
+    let is_additional = group.is_some_and(|group| !group.is_default);
+    let of_masters = if is_additional { cluster.resolved.and_then(|ids| ids.image) } else { None };
     let name = template.spec.image_id;
-    let facts =
-        lookup::machines(call, None, Some(of_masters.as_ref().unwrap_or(&name)), &template.spec.labels)
-            .await?;
+    let image = of_masters.as_ref().unwrap_or(&name);
+    let facts = lookup::machines(call, None, Some(image), &template.spec.labels).await?;
     facts.check_master_image(&cluster.wanted)?;
     let target = facts.ids.image;
-    let mut versions: ImageVersions =
-        target.iter().cloned().chain([name]).filter_map(|image| Some((image, facts.kube_version?))).collect();
-    for image in
-        groups.into_iter().filter_map(|group| resolved::group(group).image_id).collect::<BTreeSet<_>>()
-    {
-        versions.extend(lookup::version_in_use(call, &image).await?.map(|version| (image, version)));
+    let mut versions = ImageVersions::new();
+    if let Some(version) = facts.kube_version {
+        versions.insert(name, version);
+        if let Some(id) = &target {
+            versions.insert(id.clone(), version);
+        }
+    }
+    let in_use: BTreeSet<_> =
+        groups.into_iter().filter_map(|group| resolved::group(group).image_id).collect();
+    for image in in_use {
+        if let Some(version) = lookup::version_in_use(call, &image).await? {
+            versions.insert(image, version);
+        }
     }
     Ok(Images { versions, target })
 }

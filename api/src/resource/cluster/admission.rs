@@ -35,7 +35,7 @@ pub(crate) type Warning = Option<String>;
 const SPELLCHECKED: usize = 200;
 
 /// Joins the warnings of one request.
-fn joined(warnings: impl IntoIterator<Item = String>) -> Warning {
+pub(super) fn joined(warnings: impl IntoIterator<Item = String>) -> Warning {
     warnings.into_iter().reduce(|all, next| format!("{all}; {next}"))
 }
 
@@ -64,11 +64,10 @@ pub(crate) fn advise_on_template(call: &Call<'_>, template: &TemplateSpec, old: 
 pub(crate) fn validate_labels(labels: &Labels) -> Result<(), Error> {
     let mut errors = ValidationErrors::default();
     for label in labels::ALL.iter().filter(|label| label.is_always_checked) {
+        let Some(trimmed) = label.given(labels) else { continue };
         // Apply reads some numbers without trimming them.
-        let value = label
-            .given(labels)
-            .map(|trimmed| if label.kind == Kind::Count { labels[label.name].as_str() } else { trimmed });
-        if let Some(value) = value.filter(|value| !label.kind.accepts(value)) {
+        let value = if label.kind == Kind::Count { labels[label.name].as_str() } else { trimmed };
+        if !label.kind.accepts(value) {
             errors.add(format!("{}, not {:?}", label.invalid(label.kind), shortened(value)));
         }
     }
@@ -83,7 +82,8 @@ pub(super) fn create(
     call: &Call<'_>,
     driver: &str,
     subject: Subject<'_>,
-    (masters, workers): (u32, u32),
+    masters: u32,
+    workers: u32,
 ) -> Result<Warning, Error> {
     let Subject { cluster, template } = subject;
     if masters > 1 && !cluster.master_lb_enabled {
@@ -92,7 +92,9 @@ pub(super) fn create(
     volume_size(template, cluster.docker_volume_size)?;
     group_size(call, driver, &template.coe, masters.max(workers))?;
     let mut ignored = ignored_labels(call, driver, subject, &cluster.labels, Setting::Label)?;
-    if let Some(min) = labels::MIN_NODE_COUNT.number(&cluster.labels).ok().filter(|min| *min > workers) {
+    if let Ok(min) = labels::MIN_NODE_COUNT.number(&cluster.labels)
+        && min > workers
+    {
         return Err(Error::invalid(format!(
             "node_count is {workers}, but the label min_node_count requires at least {min}"
         )));
@@ -102,28 +104,35 @@ pub(super) fn create(
     snapshot_schedule(call, driver, &cluster.labels)?;
     if let Some(ranges) = ranges(call, driver, subject) {
         ranges.check_capacity(masters.saturating_add(workers)).map_err(Error::invalid)?;
-        driver::check(call, driver, |driver| {
-            driver.own_subnet(subject).map_or(Ok(()), |subnet| ranges.check_subnet(subnet))
+        driver::check(call, driver, |driver| match driver.own_subnet(subject) {
+            Some(subnet) => ranges.check_subnet(subnet),
+            None => Ok(()),
         })?;
     }
-    let fields = cluster_fields(subject)
-        .into_iter()
-        .filter(|field| ignores(call, driver, subject, Setting::Field(field)));
-    ignored.extend(fields.map(|field| format!("field {field}")));
-    let idle =
-        idle_autoscaler(call, (driver, subject), max_node_count(call, driver, subject, workers)?.is_some());
-    Ok(joined(
-        warning(driver, &ignored, &cluster.labels)
-            .into_iter()
-            .chain(not_upgradable(call, driver, subject, masters))
-            .chain(too_many_masters(masters))
-            .chain(idle),
-    ))
+    for field in cluster_fields(subject) {
+        if ignores(call, driver, subject, Setting::Field(field)) {
+            ignored.push(format!("field {field}"));
+        }
+    }
+    let has_bound = max_node_count(call, driver, subject, workers)?.is_some();
+    let warnings = [
+        warning(driver, &ignored, &cluster.labels),
+        not_upgradable(call, driver, subject, masters),
+        too_many_masters(masters),
+        idle_autoscaler(call, driver, subject, has_bound),
+    ];
+    Ok(joined(warnings.into_iter().flatten()))
 }
 
 /// Released programs create such clusters, so they are not refused.
 fn too_many_masters(masters: u32) -> Warning {
-    (masters > MAX_MASTERS).then(|| format!("more than {MAX_MASTERS} masters only slow etcd down, and their number can later change only to {MAX_MASTERS} or fewer"))
+    if masters <= MAX_MASTERS {
+        return None;
+    }
+    Some(format!(
+        "more than {MAX_MASTERS} masters only slow etcd down, and their number can later change only to \
+         {MAX_MASTERS} or fewer"
+    ))
 }
 
 /// # Errors
@@ -150,37 +159,35 @@ fn snapshot_schedule(call: &Call<'_>, driver: &str, labels: &Labels) -> Result<(
 /// 400 if one is invalid.
 pub(super) fn relabel(
     call: &Call<'_>,
-    (driver, subject): (&str, Subject<'_>),
+    driver: &str,
+    subject: Subject<'_>,
     group: Option<&str>,
-    (old, new): (&Labels, &Labels),
+    old: &Labels,
+    new: &Labels,
 ) -> Result<Warning, Error> {
     let changed = changed(old, new);
     snapshot_schedule(call, driver, &changed)?;
-    let warning = warning(
-        driver,
-        &ignored_labels(
-            call,
-            driver,
-            subject,
-            &changed,
-            if group.is_some() { Setting::Group } else { Setting::Label },
-        )?,
-        &changed,
-    );
-    Ok(warning.map(|warning| group.map(|name| format!("node group {name}: ")).unwrap_or_default() + &warning))
+    let setting = if group.is_some() { Setting::Group } else { Setting::Label };
+    let ignored = ignored_labels(call, driver, subject, &changed, setting)?;
+    let warning = warning(driver, &ignored, &changed);
+    match group {
+        Some(name) => Ok(warning.map(|warning| format!("node group {name}: {warning}"))),
+        None => Ok(warning),
+    }
 }
 
 /// Warns of a cluster that looks durable, because it has a load balancer or boot volumes, but whose state no
 /// upgrade could keep.
 fn not_upgradable(call: &Call<'_>, driver: &str, subject: Subject<'_>, masters: u32) -> Warning {
     let boot_volume = labels::BOOT_VOLUME_SIZE.given(&subject.cluster.labels).is_some_and(|size| size != "0");
-    let driver = driver::capabilities(call, driver).filter(|driver| driver.creates_servers())?;
-    ((boot_volume || subject.cluster.master_lb_enabled) && driver.check_upgrade(subject, masters).is_err())
-        .then(|| {
-            "this cluster cannot be upgraded later: that needs docker_volume_size or, for Kubernetes, three \
-             masters or the label etcd_volume_size"
-                .to_owned()
-        })
+    let looks_durable = boot_volume || subject.cluster.master_lb_enabled;
+    let driver = driver::capabilities(call, driver)?;
+    if !driver.creates_servers() || !looks_durable || driver.check_upgrade(subject, masters).is_ok() {
+        return None;
+    }
+    let warning = "this cluster cannot be upgraded later: that needs docker_volume_size or, for Kubernetes, \
+                   three masters or the label etcd_volume_size";
+    Some(warning.to_owned())
 }
 
 /// Checks the address range of a new cluster's `fixed_subnet`.
@@ -193,27 +200,26 @@ pub(super) fn fixed_subnet(
     subject: Subject<'_>,
     range: &str,
 ) -> Result<(), Error> {
-    if driver::capabilities(call, driver)
-        .is_none_or(|driver| !driver.honours(subject, Setting::Field("fixed_subnet")))
-    {
+    let Some(declared) = driver::capabilities(call, driver) else { return Ok(()) };
+    if !declared.honours(subject, Setting::Field("fixed_subnet")) {
         return Ok(());
     }
     let subnet = network::parse(range)
         .ok_or_else(|| Error::invalid(format!("fixed_subnet must be an IPv4 subnet, not {range}")))?;
     container_network::check(call, driver, subject, Some(subnet))?;
     let label = labels::API_SERVER_FIXED_IP;
-    let chosen = label
-        .given(&subject.cluster.labels)
-        .filter(|_| !ignores(call, driver, subject, Setting::Label(label.name)));
-    if chosen
-        .and_then(|text| text.parse::<Ipv4Addr>().ok())
-        .is_some_and(|chosen| chosen <= subnet.network() || chosen >= subnet.broadcast())
+    if let Some(text) = label.given(&subject.cluster.labels)
+        && declared.honours(subject, Setting::Label(label.name))
+        && let Ok(chosen) = text.parse::<Ipv4Addr>()
+        && (chosen <= subnet.network() || chosen >= subnet.broadcast())
     {
-        return Err(Error::invalid(
-            label.invalid(format_args!("a host's address in fixed_subnet, {subnet}")).to_string(),
-        ));
+        let reason = label.invalid(format_args!("a host's address in fixed_subnet, {subnet}")).to_string();
+        return Err(Error::invalid(reason));
     }
-    ranges(call, driver, subject).map_or(Ok(()), |ranges| ranges.check_subnet(subnet).map_err(Error::invalid))
+    if let Some(ranges) = declared.ranges(subject) {
+        ranges.check_subnet(subnet).map_err(Error::invalid)?;
+    }
+    Ok(())
 }
 
 /// Describes a cluster with the settings of `subject` for the lookups.
@@ -241,19 +247,18 @@ pub(crate) fn growth(
     call: &Call<'_>,
     view: &dyn View,
     cluster: &Cluster,
-    (from, to): (u32, u32),
+    from: u32,
+    to: u32,
 ) -> Result<(), Error> {
-    let Some(added) = to.checked_sub(from).filter(|added| *added > 0) else { return Ok(()) };
-    let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default();
-    let Some(ranges) =
-        ranges(call, &cluster.driver, Subject { cluster: &cluster.wanted, template: &template.spec })
-    else {
+    if to <= from {
         return Ok(());
-    };
+    }
+    let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default();
+    let subject = Subject { cluster: &cluster.wanted, template: &template.spec };
+    let Some(ranges) = ranges(call, &cluster.driver, subject) else { return Ok(()) };
     let groups = nodegroup::query::of_cluster(view, cluster.id)?;
-    ranges
-        .check_capacity(groups.iter().fold(added, |sum, group| sum.saturating_add(group.node_count)))
-        .map_err(Error::invalid)
+    let nodes = groups.iter().fold(to - from, |sum, group| sum.saturating_add(group.node_count));
+    ranges.check_capacity(nodes).map_err(Error::invalid)
 }
 
 fn autoscales(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> bool {
@@ -265,13 +270,16 @@ fn autoscales(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> bool {
 /// later.
 pub(super) fn idle_autoscaler(
     call: &Call<'_>,
-    (driver, subject): (&str, Subject<'_>),
+    driver: &str,
+    subject: Subject<'_>,
     has_bound: bool,
 ) -> Warning {
-    (!has_bound && autoscales(call, driver, subject)).then(|| {
-        "auto_scaling_enabled scales nothing until a node group with the role worker has a max_node_count"
-            .to_owned()
-    })
+    if has_bound || !autoscales(call, driver, subject) {
+        return None;
+    }
+    let warning =
+        "auto_scaling_enabled scales nothing until a node group with the role worker has a max_node_count";
+    Some(warning.to_owned())
 }
 
 /// Returns the upper bound of a new cluster's `default-worker`. The autoscaler discovers only groups that
@@ -285,14 +293,16 @@ pub(super) fn max_node_count(
     subject: Subject<'_>,
     workers: u32,
 ) -> Result<Option<u32>, Error> {
-    let labels = &subject.cluster.labels;
-    let autoscales = autoscales(call, driver, subject);
-    match labels::MAX_NODE_COUNT.number(labels).ok().filter(|max| autoscales && *max != 0) {
-        Some(max) if max < workers => Err(Error::invalid(format!(
-            "node_count is {workers}, but the label max_node_count allows at most {max}"
-        ))),
-        max => Ok(max),
+    let Ok(max) = labels::MAX_NODE_COUNT.number(&subject.cluster.labels) else { return Ok(None) };
+    if max == 0 || !autoscales(call, driver, subject) {
+        return Ok(None);
     }
+    if max < workers {
+        return Err(Error::invalid(format!(
+            "node_count is {workers}, but the label max_node_count allows at most {max}"
+        )));
+    }
+    Ok(Some(max))
 }
 
 /// Checks the replacement of a master. Apply checks the quorum.
@@ -305,9 +315,8 @@ pub(super) fn replace_master(
     template: &TemplateSpec,
     cluster_version: u32,
 ) -> Result<(), Error> {
-    driver::check(call, &cluster.driver, |driver| {
-        driver.check_master_replacement(Subject { cluster: &cluster.wanted, template })
-    })?;
+    let subject = Subject { cluster: &cluster.wanted, template };
+    driver::check(call, &cluster.driver, |driver| driver.check_master_replacement(subject))?;
     if !Gate::MasterReplacement.is_open(cluster_version) {
         return Err(Error::class(
             Class::Conflict,
@@ -342,9 +351,8 @@ pub(crate) fn create_group(
 ) -> Result<Warning, Error> {
     let driver = cluster.driver.as_str();
     let subject = Subject { cluster: &cluster.wanted, template };
-    driver::check(call, driver, |driver| {
-        driver.check_new_group(subject, group).and_then(|()| driver.check_node_labels(subject, group))
-    })?;
+    driver::check(call, driver, |driver| driver.check_new_group(subject, group))?;
+    driver::check(call, driver, |driver| driver.check_node_labels(subject, group))?;
     volume_size(template, group.docker_volume_size)?;
     group_size(call, driver, &cluster.coe, group.node_count)?;
     if group.node_count > 0 {
@@ -359,8 +367,11 @@ pub(crate) fn create_group(
         ("node_labels", !group.node_labels.is_empty()),
         ("node_taints", !group.node_taints.is_empty()),
     ];
-    let fields = set(fields).filter(|field| ignores(call, driver, subject, Setting::Group(field)));
-    ignored.extend(fields.map(|field| format!("field {field}")));
+    for field in set(fields) {
+        if ignores(call, driver, subject, Setting::Group(field)) {
+            ignored.push(format!("field {field}"));
+        }
+    }
     Ok(warning(driver, &ignored, &own).map(|warning| format!("node group {}: {warning}", group.name)))
 }
 
@@ -377,9 +388,10 @@ pub(crate) fn relabel_group(
     let driver = cluster.driver.as_str();
     let subject = Subject { cluster: &cluster.wanted, template };
     driver::check(call, driver, |driver| driver.check_node_labels(subject, group))?;
-    let effect = match ignores(call, driver, subject, Setting::Group("node_labels")) {
-        true => format!("have no effect with driver {driver}"),
-        false => "apply to new nodes only".to_owned(),
+    let effect = if ignores(call, driver, subject, Setting::Group("node_labels")) {
+        format!("have no effect with driver {driver}")
+    } else {
+        "apply to new nodes only".to_owned()
     };
     Ok(Some(format!("node group {}: node_labels and node_taints {effect}", group.name)))
 }
@@ -391,7 +403,8 @@ pub(crate) fn relabel_group(
 pub(super) fn upgrade(
     call: &Call<'_>,
     cluster: &Cluster,
-    (from, to): (&TemplateSpec, &TemplateSpec),
+    from: &TemplateSpec,
+    to: &TemplateSpec,
     masters: u32,
 ) -> Result<Warning, Error> {
     let driver = cluster.driver.as_str();
@@ -403,7 +416,9 @@ pub(super) fn upgrade(
         ("server_type", from.server_type != to.server_type),
         ("tls_disabled", from.tls_disabled != to.tls_disabled),
     ];
-    if let Some(field) = set(fixed).next().filter(|_| from.coe == to.coe) {
+    if from.coe == to.coe
+        && let Some(field) = set(fixed).next()
+    {
         return Err(Error::invalid(format!(
             "cannot upgrade: the new template has a different {field}; create a new cluster instead"
         )));
@@ -416,27 +431,29 @@ pub(super) fn upgrade(
     validate_labels(&changed)?;
     snapshot_schedule(call, driver, &changed)?;
     let mut ignored = Vec::new();
-    let applies = |name| {
-        name == "auto_healing_enabled"
-            || ((follows_labels || name == "kube_tag")
-                && !ignores(call, driver, subject, Setting::Label(name)))
-    };
-    for (name, value) in labels::requested(&changed).filter(|(name, _)| !applies(*name)) {
-        ignored.push(ignored_label(name, value, "in an upgrade")?);
+    for (name, value) in labels::requested(&changed) {
+        let is_followed = follows_labels || name == "kube_tag";
+        let applies = name == "auto_healing_enabled"
+            || (is_followed && !ignores(call, driver, subject, Setting::Label(name)));
+        if !applies {
+            ignored.push(ignored_label(name, value, "in an upgrade")?);
+        }
     }
-    ignored.extend(
-        set(template_fields(from, to))
-            .chain(set(inherited_fields(from, to)))
-            .map(|field| format!("field {field}")),
-    );
-    let ignored = (!ignored.is_empty()).then(|| format!("no effect in an upgrade: {}", ignored.join(", ")));
-    let keeps_nodes =
-        follows_labels && from.image_id == to.image_id && labels::requested(&changed).next().is_some();
-    let kept = keeps_nodes.then(|| {
-        "both templates have the same image, so running nodes keep the settings that they have booted with"
-            .to_owned()
-    });
-    Ok(joined(ignored.into_iter().chain(kept).chain(near_misses(&changed))))
+    let fields = set(template_fields(from, to)).chain(set(inherited_fields(from, to)));
+    ignored.extend(fields.map(|field| format!("field {field}")));
+
+    let mut warnings = Vec::new();
+    if !ignored.is_empty() {
+        warnings.push(format!("no effect in an upgrade: {}", ignored.join(", ")));
+    }
+    let changes_labels = labels::requested(&changed).next().is_some();
+    if follows_labels && changes_labels && from.image_id == to.image_id {
+        let warning = "both templates have the same image, so running nodes keep the settings that they \
+                       have booted with";
+        warnings.push(warning.to_owned());
+    }
+    warnings.extend(near_misses(&changed));
+    Ok(joined(warnings))
 }
 
 fn volume_size(template: &TemplateSpec, size: Option<u32>) -> Result<(), Error> {
@@ -463,17 +480,23 @@ fn ignored_labels<'l>(
     setting: fn(&'l str) -> Setting<'l>,
 ) -> Result<Vec<String>, Error> {
     validate_labels(labels)?;
-    let declared = driver::capabilities(call, driver).is_some();
-    let ignored = |(name, value): &(&'l str, &str)| {
-        ignores(call, driver, subject, setting(name)) || (!declared && labels::restricts_access(name, value))
-    };
-    let describe = |(name, value)| match labels::find(name) {
-        Some(label) if label.is_dormant(subject.cluster) && driver::maintains_clusters(call, driver) => {
-            Ok(format!("label {name} (it is newer than this cluster; see docs/reference/labels.md)"))
+    let is_declared = driver::capabilities(call, driver).is_some();
+    let mut ignored = Vec::new();
+    for (name, value) in labels::requested(labels) {
+        // A driver without a declaration is not trusted with a security label.
+        let is_doubtful = !is_declared && labels::restricts_access(name, value);
+        if !is_doubtful && !ignores(call, driver, subject, setting(name)) {
+            continue;
         }
-        _ => ignored_label(name, value, &format!("with driver {driver}")),
-    };
-    labels::requested(labels).filter(ignored).map(describe).collect()
+        let is_dormant = labels::find(name).is_some_and(|label| label.is_dormant(subject.cluster));
+        if is_dormant && driver::maintains_clusters(call, driver) {
+            ignored
+                .push(format!("label {name} (it is newer than this cluster; see docs/reference/labels.md)"));
+        } else {
+            ignored.push(ignored_label(name, value, &format!("with driver {driver}"))?);
+        }
+    }
+    Ok(ignored)
 }
 
 fn ignored_label(name: &str, value: &str, context: &str) -> Result<String, Error> {
@@ -493,9 +516,12 @@ fn ignored_label(name: &str, value: &str, context: &str) -> Result<String, Error
 }
 
 fn warning(driver: &str, ignored: &[String], labels: &Labels) -> Warning {
-    let ignored =
-        (!ignored.is_empty()).then(|| format!("no effect with driver {driver}: {}", ignored.join(", ")));
-    joined(ignored.into_iter().chain(near_misses(labels)))
+    let mut warnings = Vec::new();
+    if !ignored.is_empty() {
+        warnings.push(format!("no effect with driver {driver}: {}", ignored.join(", ")));
+    }
+    warnings.extend(near_misses(labels));
+    joined(warnings)
 }
 
 /// The entries of `new` that `old` lacks or has with another value.

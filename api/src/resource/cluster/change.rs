@@ -28,11 +28,11 @@ const BOOT_VOLUME: &str = labels::BOOT_VOLUME_SIZE.name;
 
 /// Reads the query parameter `max_batch_size` of a patch.
 pub(crate) fn max_batch_size(call: &Call<'_>) -> Result<Option<u32>, Error> {
-    let invalid = || Error::invalid(format!("max_batch_size must be an integer from 1 to {NODES_MAX}"));
-    call.query
-        .get("max_batch_size")
-        .map(|text| text.parse().ok().filter(|size| (1..=NODES_MAX).contains(size)).ok_or_else(invalid))
-        .transpose()
+    let Some(text) = call.query.get("max_batch_size") else { return Ok(None) };
+    match text.parse() {
+        Ok(size @ 1..=NODES_MAX) => Ok(Some(size)),
+        _ => Err(Error::invalid(format!("max_batch_size must be an integer from 1 to {NODES_MAX}"))),
+    }
 }
 
 /// Fails if a patch that replaces no nodes has `max_batch_size`.
@@ -67,35 +67,37 @@ pub(crate) async fn command(
     let groups = nodegroup::query::of_cluster(view, cluster.id)?;
     let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec;
     let masters = nodegroup::query::counts(&groups).masters;
-    if target.master_count != masters
-        && (target.master_count.is_multiple_of(2) || target.master_count > MAX_MASTERS)
-    {
+    let resizes_masters = target.master_count != masters;
+    if resizes_masters && (target.master_count.is_multiple_of(2) || target.master_count > MAX_MASTERS) {
         return Err(Error::invalid(format!("the number of masters must be odd, and at most {MAX_MASTERS}")));
     }
-    admission::growth(call, view, cluster, (masters, target.master_count))?;
-    let of_group = target
-        .group
-        .as_ref()
-        .and_then(|new| Some((&groups.iter().find(|old| old.id == new.id)?.labels, &new.labels)));
-    if of_group
-        .into_iter()
-        .chain([(&cluster.wanted.labels, &target.spec.labels)])
-        .any(|(old, new)| labels::adopts_newer(old, new))
-    {
+    admission::growth(call, view, cluster, masters, target.master_count)?;
+    let old_group = target.group.as_ref().and_then(|new| groups.iter().find(|old| old.id == new.id));
+    let group_adopts_newer = match (old_group, &target.group) {
+        (Some(old), Some(new)) => labels::adopts_newer(&old.labels, &new.labels),
+        _ => false,
+    };
+    if group_adopts_newer || labels::adopts_newer(&cluster.wanted.labels, &target.spec.labels) {
         target.spec.label_version = driver::spec_version(call, view, &cluster.driver)?;
     }
-    let subject = (cluster.driver.as_str(), Subject { cluster: &target.spec, template: &template });
-    let mut warning = admission::relabel(call, subject, None, (&cluster.wanted.labels, &target.spec.labels))?;
+    let subject = Subject { cluster: &target.spec, template: &template };
+    let of_labels = admission::relabel(
+        call,
+        &cluster.driver,
+        subject,
+        None,
+        &cluster.wanted.labels,
+        &target.spec.labels,
+    )?;
     let has_bound = groups.iter().any(|group| group.role == "worker" && group.max_node_count.is_some());
-    warning = warning
-        .into_iter()
-        .chain(admission::idle_autoscaler(call, subject, has_bound))
-        .reduce(|all, next| format!("{all}; {next}"));
-    if let Some((old, new)) =
-        target.group.as_mut().and_then(|new| Some((groups.iter().find(|old| old.id == new.id)?, new)))
+    let of_autoscaler = admission::idle_autoscaler(call, &cluster.driver, subject, has_bound);
+    let mut warning = admission::joined(of_labels.into_iter().chain(of_autoscaler));
+    if let Some(old) = old_group
+        && let Some(new) = &mut target.group
     {
-        warning = admission::relabel(call, subject, Some(&old.name), (&old.labels, &new.labels))?;
-        resolve_group(call, (cluster, &template), old, new).await?;
+        warning =
+            admission::relabel(call, &cluster.driver, subject, Some(&old.name), &old.labels, &new.labels)?;
+        resolve_group(call, cluster, &template, old, new).await?;
     }
     resolve_flavors(call, cluster, &mut target).await?;
 
@@ -113,7 +115,7 @@ pub(crate) async fn command(
     };
     look_up_labels(call, before, after).await?;
     if let Some(driver) = driver
-        && (target.master_count != masters || nodes.iter().any(|node| node.master))
+        && (resizes_masters || nodes.iter().any(|node| node.master))
     {
         let change = MasterChange {
             inventory: &driver.inventory(&rows).map_err(Error::invalid)?,
@@ -121,7 +123,8 @@ pub(crate) async fn command(
             leaving: &nodes,
             count: target.master_count,
         };
-        change.check(master::removes_dead(&cluster.driver, model::meta::cluster_version(view)?))?;
+        let cluster_version = model::meta::cluster_version(view)?;
+        change.check(master::removes_dead(&cluster.driver, cluster_version))?;
     }
     Ok(Command::ClusterChange(ClusterChange {
         id: cluster.id,
@@ -169,17 +172,12 @@ async fn look_up_labels(call: &Call<'_>, before: Records<'_>, after: Records<'_>
     let new = &after.cluster.wanted;
     let subject = Subject { cluster: new, template: after.template };
     let candidate = admission::candidate(call, after.cluster, subject);
-    lookup::in_labels(call, candidate, Setting::Label, (&labels::active(old, &old.labels), &new.labels))
-        .await?;
+    let active = labels::active(old, &old.labels);
+    lookup::in_labels(call, candidate, Setting::Label, &active, &new.labels).await?;
     for (previous, group) in before.groups.iter().zip(after.groups) {
         if !group.is_default {
-            lookup::in_labels(
-                call,
-                candidate,
-                Setting::Group,
-                (&labels::active(old, &previous.labels), &group.labels),
-            )
-            .await?;
+            let active = labels::active(old, &previous.labels);
+            lookup::in_labels(call, candidate, Setting::Group, &active, &group.labels).await?;
         }
     }
     Ok(())
@@ -242,8 +240,10 @@ async fn resolve_flavors(call: &Call<'_>, cluster: &Cluster, target: &mut Target
     ];
     for (before, name, id) in flavors {
         if before != name {
-            *id = lookup::machines(call, name.as_deref(), None, &spec.labels).await?.ids.flavor;
+            let facts = lookup::machines(call, name.as_deref(), None, &spec.labels).await?;
+            *id = facts.ids.flavor;
         } else if old.labels.get(BOOT_VOLUME) != spec.labels.get(BOOT_VOLUME) {
+            // A flavor without a disk needs the boot volume.
             lookup::machines(call, id.as_deref(), None, &spec.labels).await?;
         }
     }
@@ -252,19 +252,21 @@ async fn resolve_flavors(call: &Call<'_>, cluster: &Cluster, target: &mut Target
 
 async fn resolve_group(
     call: &Call<'_>,
-    cluster: (&Cluster, &TemplateSpec),
+    cluster: &Cluster,
+    template: &TemplateSpec,
     old: &NodeGroup,
     new: &mut NodeGroup,
 ) -> Result<(), Error> {
     if old.flavor_id != new.flavor_id {
-        new.resolved_flavor =
-            lookup::machines(call, new.flavor_id.as_deref(), None, &new.labels).await?.ids.flavor;
+        let facts = lookup::machines(call, new.flavor_id.as_deref(), None, &new.labels).await?;
+        new.resolved_flavor = facts.ids.flavor;
     } else if old.labels.get(BOOT_VOLUME) != new.labels.get(BOOT_VOLUME) {
+        // A flavor without a disk needs the boot volume.
         lookup::machines(call, new.resolved_flavor.as_deref(), None, &new.labels).await?;
     }
     if old.image_id != new.image_id {
         let facts = lookup::machines(call, None, new.image_id.as_deref(), &new.labels).await?;
-        versions::create_group(call, cluster, new, facts.kube_version)?;
+        versions::create_group(call, cluster, template, new, facts.kube_version)?;
         new.resolved_image = facts.ids.image;
     }
     Ok(())

@@ -131,16 +131,13 @@ pub(super) fn health(fields: &mut Fields) -> Option<Health> {
 /// Returns the mutable fields as a patch document.
 pub(super) fn changeable(details: &ClusterDetails) -> Object {
     let observed = details.cluster.observed.as_ref();
-    let reasons = observed.map(|observed| {
-        observed.health_reason.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect()
-    });
+    let health = observed.and_then(|observed| observed.health).map(health_word);
+    let reasons = observed.iter().flat_map(|observed| &observed.health_reason);
+    let reasons = reasons.map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect();
     vec![
         ("node_count".to_owned(), Value::Integer(details.workers().into())),
-        (
-            "health_status".to_owned(),
-            Value::text(observed.and_then(|observed| observed.health).map(health_word)),
-        ),
-        ("health_status_reason".to_owned(), Value::Map(reasons.unwrap_or_default())),
+        ("health_status".to_owned(), Value::text(health)),
+        ("health_status_reason".to_owned(), Value::Map(reasons)),
     ]
 }
 
@@ -177,31 +174,31 @@ pub(super) fn read_patch(
     let node_count = node_count.or(model::defaults::NODE_COUNT);
     let health = health(&mut fields);
     let reason = fields.dictionary_within("health_status_reason", REASON_BYTES).some();
-    let target = can_change.then(|| read_target(&mut fields, details, &named)).flatten();
-    for (name, before) in
-        fixed.into_iter().filter(|(name, _)| !(can_change && IN_PLACE.contains(&name.as_str())))
-    {
-        if !same(&before, &fields.take(&name)) {
-            fields.add_error(match (can_change, in_place && IN_PLACE.contains(&name.as_str())) {
-                (true, _) => format!(
-                    "{name} cannot be changed; only {}, node_count and the health can",
-                    IN_PLACE.join(", ")
-                ),
-                (_, true) => format!(
-                    "{name} cannot be changed with driver {}; only node_count and the health can",
-                    details.cluster.driver
-                ),
-                _ => format!(
-                    "{name} cannot be changed; only node_count, health_status and health_status_reason can"
-                ),
-            });
+    let target = if can_change { read_target(&mut fields, details, &named) } else { None };
+    for (name, before) in fixed {
+        let is_of_change = in_place && IN_PLACE.contains(&name.as_str());
+        if can_change && is_of_change {
+            continue;
         }
+        if same(&before, &fields.take(&name)) {
+            continue;
+        }
+        let message = if can_change {
+            format!("{name} cannot be changed; only {}, node_count and the health can", IN_PLACE.join(", "))
+        } else if is_of_change {
+            let driver = &details.cluster.driver;
+            format!("{name} cannot be changed with driver {driver}; only node_count and the health can")
+        } else {
+            format!("{name} cannot be changed; only node_count, health_status and health_status_reason can")
+        };
+        fields.add_error(message);
     }
     fields.finish()?;
+    let has_reason = named("health_status_reason");
     let report = HealthReport {
-        health: health.filter(|_| named("health_status")).map(i32::from),
-        has_reason: named("health_status_reason"),
-        reason: reason.filter(|_| named("health_status_reason")).unwrap_or_default(),
+        health: if named("health_status") { health.map(i32::from) } else { None },
+        has_reason,
+        reason: if has_reason { reason.unwrap_or_default() } else { BTreeMap::new() },
     };
     Ok(Change {
         node_count: named("node_count").then_some(node_count),

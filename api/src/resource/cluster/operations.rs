@@ -73,10 +73,8 @@ pub(super) async fn list(
     rule: &str,
     detail: bool,
 ) -> Result<(Vec<ClusterDetails>, Pager), Error> {
-    let scope = call.allow_scoped(
-        rule,
-        if detail { "cluster:detail_all_projects" } else { "cluster:get_all_all_projects" },
-    )?;
+    let admin_rule = if detail { "cluster:detail_all_projects" } else { "cluster:get_all_all_projects" };
+    let scope = call.allow_scoped(rule, admin_rule)?;
     let mut pager = Pager::of::<Cluster>(call)?;
     let filter = ListFilter::of(call)?;
     let reading = call.read().await?;
@@ -150,19 +148,15 @@ pub(super) async fn create(
     let mut attempt = 1;
     loop {
         let reading = call.read_newest().await?;
-        if let Some(applied) =
-            call.prior_outcome(&reading).map_err(|error| error.reclassify(Class::Missing, missing))?
-        {
+        let prior =
+            call.prior_outcome(&reading).map_err(|error| error.reclassify(Class::Missing, missing))?;
+        if let Some(applied) = prior {
             return read_back(call, &applied, ClusterDetails::default()).await;
         }
         let spec = prepare_create(call, reading, request.clone(), missing).await?;
         if call.options.dry_run {
-            let previewed = previewed(
-                call,
-                &call.read_newest().await?,
-                spec.command.id,
-                Command::ClusterCreate(spec.command),
-            );
+            let reading = call.read_newest().await?;
+            let previewed = previewed(call, &reading, spec.command.id, Command::ClusterCreate(spec.command));
             return previewed.map_err(|error| error.reclassify(Class::Missing, missing));
         }
         match submit_create(call, spec, missing).await {
@@ -190,7 +184,7 @@ async fn prepare_create(
 ) -> Result<PreparedCreate, Error> {
     let (mut command, details, template) = compose_create(call, &*reading.view, request)
         .map_err(|error| error.reclassify(Class::Missing, missing))?;
-    // Lookups can be slow; do not hold the snapshot meanwhile.
+    // Lookups can be slow; do not keep the snapshot meanwhile.
     drop(reading);
     if let Some(development) = &call.app.settings.development {
         // Clients would retry a 503.
@@ -207,19 +201,14 @@ async fn prepare_create(
     if versions::apply_to(call, &command.driver, subject) {
         versions::create(&command.spec, facts.kube_version)?;
     }
-    facts
-        .subnet
-        .as_ref()
-        .map_or(Ok(()), |range| admission::fixed_subnet(call, &command.driver, subject, range))?;
+    if let Some(range) = &facts.subnet {
+        admission::fixed_subnet(call, &command.driver, subject, range)?;
+    }
     facts.check_master_image(&command.spec)?;
     let candidate =
         lookup::Candidate { ids: Some(&facts.ids), ..admission::candidate(call, &details.cluster, subject) };
-    Box::pin(lookup::in_new_cluster(
-        call,
-        candidate,
-        command.node_count.saturating_add(command.master_count),
-    ))
-    .await?;
+    let nodes = command.node_count.saturating_add(command.master_count);
+    Box::pin(lookup::in_new_cluster(call, candidate, nodes)).await?;
     trust::check_caller(call, command.secrets.as_ref()).await?;
     if driver::creates_servers(call, &command.driver) && facts.ids != ResolvedIds::default() {
         command.resolved = Some(Box::new(facts.ids));
@@ -247,7 +236,8 @@ fn compose_create(
     privileged::allow(call, &driver, &template.spec.coe)?;
     let node_count = request.node_count;
     let master_count = request.master_count;
-    let mut spec = inherit(call, request, &template, driver::spec_version(call, view, &driver)?);
+    let spec_version = driver::spec_version(call, view, &driver)?;
+    let mut spec = inherit(call, request, &template, spec_version);
     if matches!(template.spec.coe.as_str(), "swarm" | "swarm-mode") {
         let version = model::meta::cluster_version(view)?;
         if version >= model::version::CONTAINER_NETWORKS {
@@ -255,25 +245,26 @@ fn compose_create(
         }
     }
     let subject = Subject { cluster: &spec, template: &template.spec };
-    let warning = admission::create(call, &driver, subject, (master_count, node_count))?;
+    let warning = admission::create(call, &driver, subject, master_count, node_count)?;
     let max_node_count = admission::max_node_count(call, &driver, subject, node_count)?;
     let id = ClusterId::new(call.uuid());
+    let worker_group = NodeGroupId::new(call.uuid());
+    let master_group = NodeGroupId::new(call.uuid());
+    let operation = OperationId::new(call.uuid());
+    let cas = encrypt::initial_cas(call, view, id, &template.spec.coe)?;
+    let secrets = trust::first(call, id, &driver, cas)?;
     let command = ClusterCreate {
         id,
         template_id: template.id,
         spec: spec.clone(),
         node_count,
         master_count,
-        worker_group: NodeGroupId::new(call.uuid()),
-        master_group: NodeGroupId::new(call.uuid()),
-        operation: OperationId::new(call.uuid()),
+        worker_group,
+        master_group,
+        operation,
         driver: driver.clone(),
         default_quota: call.app.settings.default_quota,
-        secrets: trust::first(
-            call,
-            (id, &driver),
-            encrypt::initial_cas(call, view, id, &template.spec.coe)?,
-        )?,
+        secrets,
         // Apply copies the COE from the template, which must therefore still be the one that was checked
         // above.
         template_revision: if privileged::restricted(call, &driver) { template.revision } else { 0 },
@@ -302,15 +293,9 @@ fn inherit(call: &Call<'_>, request: CreateRequest, template: &Template, version
     let rng = &call.app.handle.platform().rng;
     let name =
         if request.name.is_empty() { defaults::name(rng.number(), rng.number(), NOUN) } else { request.name };
-    let labels = match (request.labels.is_empty(), request.merge_labels) {
-        (true, _) => parent.labels.clone(),
-        (false, false) => request.labels,
-        (false, true) => {
-            let mut labels = parent.labels.clone();
-            labels.extend(request.labels);
-            labels
-        }
-    };
+    let inherits_labels = request.merge_labels || request.labels.is_empty();
+    let mut labels = if inherits_labels { parent.labels.clone() } else { BTreeMap::new() };
+    labels.extend(request.labels);
     ClusterSpec {
         name,
         keypair: request.keypair.or_else(|| parent.keypair_id.clone()),
@@ -350,7 +335,8 @@ pub(super) async fn update(
         call.allow_cluster("cluster:update", &cluster)?;
         let details = ClusterDetails::of(&*reading.view, cluster)?;
         call.check_revision(details.cluster.revision)?;
-        let command = update_command(call, &*reading.view, &details, change(&details)?).await?;
+        let patch = change(&details)?;
+        let command = update_command(call, &*reading.view, &details, patch).await?;
         obstacles::check(call, &reading, &details.cluster, &command).await?;
         if call.options.dry_run {
             return previewed(call, &reading, details.cluster.id, command);
@@ -372,8 +358,9 @@ async fn update_command(
 ) -> Result<Command, Error> {
     let Change { node_count, health, rollback, target } = patch;
     let cluster = &details.cluster;
+    let resizes = node_count.is_some_and(|count| count != details.workers());
     if let Some(target) = target {
-        if node_count.is_some_and(|count| count != details.workers()) || health.is_some() || rollback {
+        if resizes || health.is_some() || rollback {
             return Err(Error::invalid(
                 "a change of flavors, labels or masters needs a request without node_count, health or \
                  rollback",
@@ -382,12 +369,13 @@ async fn update_command(
         if target.master_count != details.counts.masters {
             call.allow_cluster("cluster:resize", cluster)?;
         }
-        return change::command(call, view, cluster, target, change::max_batch_size(call)?).await;
+        let batch = change::max_batch_size(call)?;
+        return change::command(call, view, cluster, target, batch).await;
     }
     change::refuse_batch_size(call)?;
     admission::group_size(call, &cluster.driver, &cluster.coe, node_count.unwrap_or(0))?;
-    admission::growth(call, view, cluster, (details.workers(), node_count.unwrap_or(0)))?;
-    if node_count.is_some_and(|count| count != details.workers()) {
+    admission::growth(call, view, cluster, details.workers(), node_count.unwrap_or(0))?;
+    if resizes {
         nominal::warn(call, cluster);
     }
     Ok(Command::ClusterUpdate(ClusterUpdate {
@@ -428,7 +416,8 @@ pub(crate) async fn act<R: Into<Request>>(
     let cluster = require_one(query::find(&*reading.view, ident(name), scope)?, NOUN, name)?;
     let details = ClusterDetails::of(&*reading.view, cluster)?;
     let expected_revision = call.bound_revision(details.cluster.revision)?;
-    let command = match command(&*reading.view, &details, expected_revision)?.into() {
+    let request: Request = command(&*reading.view, &details, expected_revision)?.into();
+    let command = match request {
         Request::Command(command) => *command,
         Request::Change(target) => {
             change::command(call, &*reading.view, &details.cluster, *target, None).await?
@@ -502,17 +491,19 @@ pub(crate) fn previewed(
     let cluster = cluster.ok_or_else(|| Error::internal("a dry run produced no cluster"))?;
     // Apply adds warnings of its own to the command's, so the events have them all.
     let events = model::event::query::of_cluster(&state, id, reading.index, PREVIEWED_EVENTS)?;
-    for reason in
-        events.iter().filter(|event| event.action == "warning").filter_map(|event| event.reason.as_ref())
-    {
-        call.warn(&format!("cluster {}: {reason}", cluster.wanted.name));
+    for event in &events {
+        if event.action == "warning"
+            && let Some(reason) = &event.reason
+        {
+            call.warn(&format!("cluster {}: {reason}", cluster.wanted.name));
+        }
     }
     let operation = match applied.operation() {
         Some(operation) => operation::query::by_id(&state, OperationId::new(operation))?,
         None => None,
     };
     let mut details = ClusterDetails::of(&state, cluster)?;
-    let preview = Preview::of(call, &state, (&mut details.cluster, &mut details.groups), operation)?;
+    let preview = Preview::of(call, &state, &mut details.cluster, &mut details.groups, operation)?;
     details.counts = nodegroup::query::counts(&details.groups);
     Ok(WriteResult { details, replayed: false, previewed: Some(preview) })
 }

@@ -73,55 +73,49 @@ impl Preview {
     pub(super) fn of(
         call: &Call<'_>,
         state: &dyn View,
-        (cluster, groups): (&mut Cluster, &mut [NodeGroup]),
+        cluster: &mut Cluster,
+        groups: &mut [NodeGroup],
         operation: Option<Operation>,
     ) -> Result<Self, Error> {
         let (Some(driver), Some(started)) = (driver::capabilities(call, &cluster.driver), &operation) else {
             return Ok(Self { operation, servers: None, masters: 0 });
         };
-        started.target.iter().for_each(|target| target.apply(cluster, groups));
+        if let Some(target) = &started.target {
+            target.apply(cluster, groups);
+        }
         let spec = |id| Ok::<_, Error>(template::query::by_id(state, id)?.unwrap_or_default().spec);
-        let mut after = cluster.clone();
         let template = spec(started.template.unwrap_or(cluster.template_id))?;
-        relabel(&mut after.wanted.labels, &spec(cluster.template_id)?, &template, false);
-        let snapshot =
-            started.snapshot.map(|id| snapshot::by_id(state, cluster.id, id)).transpose()?.flatten();
+        let old_template = spec(cluster.template_id)?;
+        let mut after = cluster.clone();
+        relabel(&mut after.wanted.labels, &old_template, &template, false);
+        let snapshot = match started.snapshot {
+            Some(id) => snapshot::by_id(state, cluster.id, id)?,
+            None => None,
+        };
         let records = Records { cluster: &after, template: &template, groups };
-        let servers = driver
-            .plan(records, started, snapshot.as_ref(), &ledger::rows(state, cluster.id, "")?)
-            .map_err(Error::invalid)?;
+        let rows = ledger::rows(state, cluster.id, "")?;
+        let planned = driver.plan(records, started, snapshot.as_ref(), &rows).map_err(Error::invalid)?;
         // Behind a running operation, the nodes will be others by the time that this one starts.
-        Ok(Self {
-            servers: servers.filter(|_| !started.queued),
-            masters: model::nodegroup::query::counts(groups).masters,
-            operation,
-        })
+        let servers = if started.queued { None } else { planned };
+        let masters = model::nodegroup::query::counts(groups).masters;
+        Ok(Self { operation, servers, masters })
     }
 
     /// Looks up the flavors that the cluster does not use yet.
     pub(crate) async fn plan(&self, call: &Call<'_>) -> Result<Option<PlanResponse>, Error> {
-        let (Some(mut servers), Some(operation)) = (self.servers.clone(), &self.operation) else {
-            return Ok(None);
+        let Some(operation) = &self.operation else { return Ok(None) };
+        let Some(mut servers) = self.servers.clone() else { return Ok(None) };
+        look_up_sizes(call, &mut servers).await?;
+        let is_restore = operation.kind() == Kind::ClusterRestore;
+        let batch = match &operation.roll {
+            Some(roll) if roll.batch_max > 0 && !is_restore => Some(roll.batch_max as usize),
+            _ => None,
         };
-        let mut sizes = BTreeMap::new();
-        for server in
-            servers.iter_mut().filter_map(|change| change.new.as_mut()).filter(|server| server.size.is_none())
-        {
-            if !sizes.contains_key(&server.flavor) {
-                sizes.insert(server.flavor.clone(), lookup::flavor_size(call, &server.flavor).await?);
-            }
-            server.size = sizes.get(&server.flavor).copied().flatten();
-        }
-        let batch = operation
-            .roll
-            .as_ref()
-            .map(|roll| roll.batch_max as usize)
-            .filter(|max| *max > 0 && operation.kind() != Kind::ClusterRestore);
         let peak = |usage: fn(&Server) -> Option<u64>| peak(&servers, batch, self.masters, usage);
         let quota = Quota {
             instances: peak(|_| Some(1)),
-            cores: peak(|server| Some(server.size?.0)),
-            ram_mb: peak(|server| Some(server.size?.1)),
+            cores: peak(|server| server.size.map(|(cores, _)| cores)),
+            ram_mb: peak(|server| server.size.map(|(_, ram_mb)| ram_mb)),
             volumes: peak(|server| Some(server.volumes.len() as u64)),
             gigabytes: peak(|server| Some(server.volumes.iter().sum())),
             floating_ips: peak(|server| Some(server.has_floating_ip.into())),
@@ -129,9 +123,28 @@ impl Preview {
         let replaces_master = servers
             .iter()
             .any(|change| change.group == DEFAULT_MASTER && change.old.is_some() && change.new.is_some());
-        let api_pause = operation.kind() == Kind::ClusterRestore || (replaces_master && self.masters == 1);
+        let api_pause = is_restore || (replaces_master && self.masters == 1);
         Ok(Some(PlanResponse { servers: servers.into_iter().map(planned).collect(), quota, api_pause }))
     }
+}
+
+/// Gives the new servers their sizes, with one lookup for each flavor.
+async fn look_up_sizes(call: &Call<'_>, servers: &mut [ServerChange]) -> Result<(), Error> {
+    let mut sizes = BTreeMap::new();
+    for change in servers {
+        let Some(server) = &mut change.new else { continue };
+        if server.size.is_some() {
+            continue;
+        }
+        if !sizes.contains_key(&server.flavor) {
+            let size = lookup::flavor_size(call, &server.flavor).await?;
+            sizes.insert(server.flavor.clone(), size);
+        }
+        if let Some(Some(size)) = sizes.get(&server.flavor) {
+            server.size = Some((size.cores, size.ram_mb));
+        }
+    }
+    Ok(())
 }
 
 fn planned(ServerChange { group, old, new }: ServerChange) -> PlannedServer {
@@ -140,10 +153,15 @@ fn planned(ServerChange { group, old, new }: ServerChange) -> PlannedServer {
         (None, _) => "create",
         (_, None) => "delete",
     };
-    let zone = new.as_ref().and_then(|new| new.zone.clone());
-    let (old_name, old_id) = old.map(|old| (old.name, old.id)).unzip();
-    let (new_name, flavor) = new.map(|new| (new.name, new.flavor)).unzip();
-    PlannedServer { action, nodegroup: group, old_name, old_id: old_id.flatten(), new_name, flavor, zone }
+    PlannedServer {
+        action,
+        nodegroup: group,
+        old_name: old.as_ref().map(|old| old.name.clone()),
+        old_id: old.and_then(|old| old.id),
+        new_name: new.as_ref().map(|new| new.name.clone()),
+        flavor: new.as_ref().map(|new| new.flavor.clone()),
+        zone: new.and_then(|new| new.zone),
+    }
 }
 
 /// Adds the growth of all servers to the largest batch, in which old and new ones exist together. Without
@@ -156,8 +174,12 @@ fn peak(
 ) -> Option<u64> {
     let mut growth = 0_u64;
     let mut overlaps = BTreeMap::<&str, Vec<u64>>::new();
-    for (change, new) in servers.iter().filter_map(|change| Some((change, change.new.as_ref()?))) {
-        let old = change.old.as_ref().map_or(Some(0), usage)?;
+    for change in servers {
+        let Some(new) = &change.new else { continue };
+        let old = match &change.old {
+            Some(old) => usage(old)?,
+            None => 0,
+        };
         let new = usage(new)?;
         growth = growth.saturating_add(new.saturating_sub(old));
         // An only master goes before its successor comes.
@@ -165,12 +187,17 @@ fn peak(
             overlaps.entry(&change.group).or_default().push(old.min(new));
         }
     }
-    let largest = overlaps.into_iter().map(|(group, mut sizes)| {
+    let batches = overlaps.into_iter().map(|(group, mut sizes)| {
+        let count = match batch {
+            Some(_) if group == DEFAULT_MASTER => 1,
+            Some(max) => max,
+            None => sizes.len(),
+        };
         sizes.sort_unstable();
-        let count = batch.map_or(usize::MAX, |max| if group == DEFAULT_MASTER { 1 } else { max });
         sizes.into_iter().rev().take(count).sum::<u64>()
     });
-    Some(growth.saturating_add(if batch.is_some() { largest.max().unwrap_or(0) } else { largest.sum() }))
+    let overlap = if batch.is_some() { batches.max().unwrap_or(0) } else { batches.sum() };
+    Some(growth.saturating_add(overlap))
 }
 
 #[cfg(test)]

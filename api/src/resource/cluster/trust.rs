@@ -19,7 +19,8 @@ fn delegates(call: &Call<'_>, driver: &str) -> bool {
 /// 503 if this member cannot encrypt.
 pub(super) fn first(
     call: &Call<'_>,
-    (cluster, driver): (ClusterId, &str),
+    cluster: ClusterId,
+    driver: &str,
     secrets: Option<Secrets>,
 ) -> Result<Option<Secrets>, Error> {
     match secrets {

@@ -51,7 +51,8 @@ pub(super) fn create(cluster: &ClusterSpec, image: Option<KubeVersion>) -> Resul
 /// 400 if its nodes could not work with the masters.
 pub(crate) fn create_group(
     call: &Call<'_>,
-    (cluster, template): (&Cluster, &TemplateSpec),
+    cluster: &Cluster,
+    template: &TemplateSpec,
     group: &NodeGroup,
     image: Option<KubeVersion>,
 ) -> Result<(), Error> {

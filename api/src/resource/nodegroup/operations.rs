@@ -230,7 +230,7 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
     call.allow_cluster("nodegroup:create", &cluster)?;
     request.node_metadata.validate(false)?;
     let template = template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default();
-    admission::growth(call, &*reading.view, &cluster, (0, request.node_count))?;
+    admission::growth(call, &*reading.view, &cluster, 0, request.node_count)?;
     drop(reading);
     let labels = merge_labels(&cluster.wanted.labels, request.labels, request.merge_labels);
     let mut group = NodeGroup {
@@ -268,8 +268,8 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
     let facts = lookup::machines(call, flavor, request.image_id.as_deref(), &group.labels).await?;
     let subject = Subject { cluster: &cluster.wanted, template: &template.spec };
     let candidate = admission::candidate(call, &cluster, subject);
-    lookup::in_labels(call, candidate, Setting::Group, (&labels::Labels::new(), &group.labels)).await?;
-    versions::create_group(call, (&cluster, &template.spec), &group, facts.kube_version)?;
+    lookup::in_labels(call, candidate, Setting::Group, &labels::Labels::new(), &group.labels).await?;
+    versions::create_group(call, &cluster, &template.spec, &group, facts.kube_version)?;
     if driver::creates_servers(call, &cluster.driver) {
         let inherited = cluster.resolved.as_deref().cloned().unwrap_or_default();
         group.resolved_image = if request.image_id.is_some() { facts.ids.image } else { inherited.image };
