@@ -17,12 +17,12 @@ use serde::{
 use serde_json::{Error, Value};
 
 /// Reads a struct of strings, booleans, `u32`s, `u64`s, options, lists, maps and other such structs.
-pub(super) fn read<T: DeserializeOwned + Default>(object: &Value) -> T {
+pub fn read<T: DeserializeOwned + Default>(object: &Value) -> T {
     T::deserialize(Lenient(object)).unwrap_or_default()
 }
 
 /// For a field whose absence does not mean zero or false: a value of another type counts as absent.
-pub(super) fn or_absent<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+pub fn or_absent<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     field: D,
 ) -> Result<Option<T>, D::Error> {
     let value = Value::deserialize(field)?;

@@ -41,7 +41,7 @@ pub mod error;
 pub mod etcd;
 mod kubeadm;
 pub mod kubeconfig;
-mod lenient;
+pub mod lenient;
 pub mod list;
 pub mod object;
 pub mod observe;
