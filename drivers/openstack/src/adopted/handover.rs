@@ -1,7 +1,7 @@
 //! Reports on a cluster whose adoption is not committed, and hands one back to Cluster API.
 
 use drivers_core::{DesiredCluster, Error, provision::Condition};
-use infrastructure::{Entry, Reconciler, Role};
+use infrastructure::{Entry, Role};
 use model::cluster::{
     adoption::{Need, Stage},
     obstacle::{Obstacle, Reach},
@@ -13,26 +13,26 @@ use crate::{
     base::{settings::Settings, stage, text::summary},
     kubernetes::control,
     owner::OwnedCluster,
-    records::{rows, state::State},
+    records::{rows, slot::Slot, state::State},
 };
+
 pub(crate) async fn obstacles(settings: &Settings, desired: &DesiredCluster) -> Result<Vec<Obstacle>, Error> {
     if desired.adoption.is_none() {
         return Ok(Vec::new());
     }
     let state = rows::read(desired).await?;
-    let conflict = control::conflict(settings, desired, &state)
-        .await?
-        .map(|reason| Obstacle { reason, ..Obstacle::default() });
-    let old = summary(
-        state.slots.values().filter(|slot| slot.serving().machine.is_inherited).map(|slot| slot.name()),
-        ", ",
-    );
-    let reason = format!(
-        "nodes of Cluster API cannot follow a CA rotation ({old}); first upgrade the cluster to another image"
-    );
-    let rotation =
-        (!old.is_empty()).then(|| Obstacle { reason, reach: Reach::AllNodes.into(), ..Obstacle::default() });
-    Ok(conflict.into_iter().chain(rotation).collect())
+    let mut obstacles = Vec::new();
+    if let Some(reason) = control::conflict(settings, desired, &state).await? {
+        obstacles.push(Obstacle { reason, ..Obstacle::default() });
+    }
+    let inherited = state.slots.values().filter(|slot| slot.serving().machine.is_inherited);
+    let names = summary(inherited.map(Slot::name), ", ");
+    if !names.is_empty() {
+        let remedy = "first upgrade the cluster to another image";
+        let reason = format!("nodes of Cluster API cannot follow a CA rotation ({names}); {remedy}");
+        obstacles.push(Obstacle { reason, reach: Reach::AllNodes.into(), ..Obstacle::default() });
+    }
+    Ok(obstacles)
 }
 
 /// Adds the adoption to a cluster's health. `is_poll` permits a call to the cluster.
@@ -48,27 +48,31 @@ pub(crate) async fn add_condition(
         condition.is_frozen = true;
         condition.is_due = false;
     } else if is_poll {
-        // The poll itself reports an API that does not respond.
-        let conflict = control::conflict(settings, desired, &rows::read(desired).await?).await;
-        condition.is_frozen |= !matches!(conflict, Ok(None));
-        condition.findings.extend(conflict.ok().flatten().map(|reason| ("adoption".to_owned(), reason)));
+        let state = rows::read(desired).await?;
+        match control::conflict(settings, desired, &state).await {
+            Ok(None) => {}
+            Ok(Some(reason)) => {
+                condition.is_frozen = true;
+                condition.findings.insert("adoption".to_owned(), reason);
+            }
+            // The poll itself reports an API that does not respond.
+            Err(_) => condition.is_frozen = true,
+        }
     }
     Ok(())
 }
 
 /// Describes each change that the owner would make to a held cluster as soon as it may.
 pub(crate) async fn first_plan(owned: OwnedCluster<'_>) -> Result<Findings, Error> {
-    let notes = match owned.state.head.origin.as_ref().and_then(|origin| origin.stack.as_ref()) {
-        Some(found) => stack::missing(&owned.session, found).await?,
-        None => {
-            owned.api().await?.check_readiness().await?;
-            let spec = owned.spec_of(&owned.state)?;
-            // The adopted entries were recorded at time 0, and a missing resource counts only after some
-            // seconds.
-            Reconciler::new(&owned.session, &owned.uuid)
-                .differences(&spec, &owned.state.ledger, u64::MAX)
-                .await
-        }
+    let adopted_stack = owned.state.head.origin.as_ref().and_then(|origin| origin.stack.as_ref());
+    let notes = if let Some(adopted_stack) = adopted_stack {
+        stack::missing(&owned.session, adopted_stack).await?
+    } else {
+        owned.api().await?.check_readiness().await?;
+        let spec = owned.spec_of(&owned.state)?;
+        // The adopted entries were recorded at time 0, and a missing resource counts only after some seconds.
+        let now_ms = u64::MAX;
+        owned.reconciler().differences(&spec, &owned.state.ledger, now_ms).await
     };
     Ok(Findings { epoch: owned.epoch, notes, ..Findings::default() })
 }
@@ -77,10 +81,9 @@ pub(crate) async fn first_plan(owned: OwnedCluster<'_>) -> Result<Findings, Erro
 /// here stays too, because the cluster runs on it.
 pub(crate) fn hand_back(state: &mut State) {
     let Some(origin) = state.head.origin.take() else { return };
-    let is_of_added_worker = |role: &Role| match (role, role.node()) {
-        (Role::ServerGroup(_), _) => true,
-        (_, Some(node)) => state.slots.get(node).is_none_or(|slot| !slot.machine.is_inherited),
-        (_, None) => false,
+    let is_of_added_worker = |role: &Role| match role.node() {
+        Some(node) => state.slots.get(node).is_none_or(|slot| !slot.machine.is_inherited),
+        None => matches!(role, Role::ServerGroup(_)),
     };
     let goes_back =
         |entry: &Entry| entry.serial < origin.first_own_serial || !is_of_added_worker(&entry.role);

@@ -1,6 +1,7 @@
 //! Turns failed reads and missing things into the driver's errors.
 
 use drivers_core::Error;
+
 /// Classifies the error of a read. A timeout leaves nothing in doubt.
 pub(crate) fn failed(subject: &str) -> impl Fn(openstack_client::Error) -> Error + '_ {
     move |error| match Error::from_openstack(&format!("failed to read {subject}"), &error) {
@@ -9,6 +10,7 @@ pub(crate) fn failed(subject: &str) -> impl Fn(openstack_client::Error) -> Error
     }
 }
 
+/// Returns the one resource that a name or an ID has matched.
 pub(crate) fn only<T: Clone>(kind: &str, ident: &str, ids: impl IntoIterator<Item = T>) -> Result<T, Error> {
     match Vec::from_iter(ids).as_slice() {
         [id] => Ok(id.clone()),

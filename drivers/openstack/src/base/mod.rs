@@ -17,7 +17,7 @@ pub const MAX_NODES: u32 = 1000;
 /// The state of the current operation.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// Holds a description for users.
+    /// With a description for users.
     Working(String),
     Failed(String),
     Done,

@@ -5,6 +5,7 @@ use std::{num::NonZeroU32, time::Duration};
 use drivers_cloud as cloud;
 
 use super::store::Store;
+
 /// The cloud, and the way from its servers to the members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {

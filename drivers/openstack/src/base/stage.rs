@@ -3,6 +3,7 @@
 
 use drivers_core::DesiredCluster;
 use model::cluster::adoption::{Need, Stage};
+
 pub(crate) fn of(desired: &DesiredCluster) -> Option<Stage> {
     desired.adoption.as_ref().map(|adoption| adoption.stage())
 }

@@ -2,10 +2,8 @@
 //! small, and written once.
 
 use std::{
-    fs,
-    fs::File,
-    io,
-    io::Write as _,
+    fs::{self, File},
+    io::{self, ErrorKind, Write as _},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -16,6 +14,7 @@ use http::{Method, StatusCode};
 use model::snapshot::{Snapshot, State};
 use openstack_client::{HttpTransport, Limits, Secret, Transport as _};
 use rusty_s3::{Bucket, Credentials, S3Action as _, UrlStyle};
+
 /// The most objects of one attempt.
 pub(crate) const MAX_PARTS: u32 = 4200;
 const LIMITS: Limits =
@@ -66,14 +65,16 @@ fn failed(action: &str, cause: impl std::fmt::Display) -> Error {
     Error::Broken(format!("failed to {action} in the store for snapshots: {cause}"))
 }
 
+fn invalid(error: impl std::fmt::Display) -> Error {
+    Error::Refused(format!("snapshot_store is invalid: {error}"))
+}
+
 async fn on_disk<T: Send + 'static>(
     action: &str,
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, Error> {
-    tokio::task::spawn_blocking(work)
-        .await
-        .map_err(|error| failed(action, error))?
-        .map_err(|error| failed(action, error))
+    let result = tokio::task::spawn_blocking(work).await.map_err(|error| failed(action, error))?;
+    result.map_err(|error| failed(action, error))
 }
 
 /// Creates the directories below `root` but not `root` itself, whose absence means that the store is not
@@ -82,29 +83,48 @@ fn write(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let path = root.join(name);
     let root_directory = File::open(root)?;
     let directories = Vec::from_iter(path.ancestors().skip(1).take_while(|directory| *directory != root));
-    directories.first().map(fs::create_dir_all).transpose()?;
+    if let Some(parent) = directories.first() {
+        fs::create_dir_all(parent)?;
+    }
     let mut file = File::create(&path)?;
-    file.write_all(bytes).and_then(|()| file.sync_all())?;
-    directories.iter().try_for_each(|directory| File::open(directory)?.sync_all())?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    for directory in directories {
+        File::open(directory)?.sync_all()?;
+    }
     root_directory.sync_all()
 }
 
-fn remove(root: &Path, cluster: &str, snapshot: &str) -> io::Result<()> {
+/// Fails if the store is not mounted, so that its files do not count as deleted.
+fn require_mounted(root: &Path) -> io::Result<()> {
     File::open(root)?;
-    let ignoring = |result: io::Result<()>, kinds: &[io::ErrorKind]| {
-        result.or_else(|error| if kinds.contains(&error.kind()) { Ok(()) } else { Err(error) })
-    };
-    ignoring(fs::remove_dir_all(root.join(cluster).join(snapshot)), &[io::ErrorKind::NotFound])?;
-    ignoring(fs::remove_dir(root.join(cluster)), &[io::ErrorKind::NotFound, io::ErrorKind::DirectoryNotEmpty])
+    Ok(())
+}
+
+/// Removes a snapshot's directory, and its cluster's unless that has other snapshots.
+fn remove(root: &Path, cluster: &str, snapshot: &str) -> io::Result<()> {
+    require_mounted(root)?;
+    let of_cluster = root.join(cluster);
+    if let Err(error) = fs::remove_dir_all(of_cluster.join(snapshot))
+        && error.kind() != ErrorKind::NotFound
+    {
+        return Err(error);
+    }
+    match fs::remove_dir(of_cluster) {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::DirectoryNotEmpty) => Ok(()),
+        removed => removed,
+    }
 }
 
 /// Removes the parts of one attempt, the last one first.
 fn remove_attempt(root: &Path, prefix: &str) -> io::Result<()> {
-    File::open(root)?;
-    let parts = Vec::from_iter(
-        (0..MAX_PARTS).map(|part| root.join(format!("{prefix}{part}"))).take_while(|path| path.exists()),
-    );
-    parts.iter().rev().try_for_each(fs::remove_file)
+    require_mounted(root)?;
+    let paths = (0..MAX_PARTS).map(|part| root.join(format!("{prefix}{part}")));
+    let parts = Vec::from_iter(paths.take_while(|path| path.exists()));
+    for part in parts.iter().rev() {
+        fs::remove_file(part)?;
+    }
+    Ok(())
 }
 
 impl S3 {
@@ -123,20 +143,25 @@ impl S3 {
             _ => ("read an object", bucket.get_object(credentials, name).sign(SIGNATURE_LIFETIME)),
         };
         let request = http::Request::builder().method(&method).uri(url.as_str()).body(Bytes::from(body));
-        let response = self.transport.send("S3", request.map_err(|error| failed(action, error))?).await;
-        match response.map_err(|error| failed(action, error))? {
-            response if response.status.is_success() => Ok(Some(response.body)),
-            response if response.status == StatusCode::NOT_FOUND && method != Method::PUT => Ok(None),
-            response => Err(failed(action, format_args!("S3 responded with {}", response.status))),
+        let request = request.map_err(|error| failed(action, error))?;
+        let response = self.transport.send("S3", request).await.map_err(|error| failed(action, error))?;
+        if response.status.is_success() {
+            Ok(Some(response.body))
+        } else if response.status == StatusCode::NOT_FOUND && method != Method::PUT {
+            Ok(None)
+        } else {
+            Err(failed(action, format_args!("S3 responded with {}", response.status)))
         }
     }
 
+    async fn exists(&self, name: &str) -> Result<bool, Error> {
+        Ok(self.send(Method::HEAD, name, Vec::new()).await?.is_some())
+    }
+
     /// Parts are written in order and deleted in reverse, so those that are left can be found without listing
-    /// the bucket.
+    /// the bucket. The search for further ones starts after the known `parts`.
     async fn delete(&self, prefix: &str, mut parts: u32) -> Result<(), Error> {
-        while parts < MAX_PARTS
-            && self.send(Method::HEAD, &format!("{prefix}{parts}"), Vec::new()).await?.is_some()
-        {
+        while parts < MAX_PARTS && self.exists(&format!("{prefix}{parts}")).await? {
             parts += 1;
         }
         for part in (0..parts).rev() {
@@ -149,22 +174,16 @@ impl S3 {
 impl Objects {
     /// Makes no call. `authorities` are further CAs of an S3 service.
     pub(crate) fn open(store: &Store, authorities: Option<&[u8]>) -> Result<Self, Error> {
-        let invalid =
-            |error: &dyn std::fmt::Display| Error::Refused(format!("snapshot_store is invalid: {error}"));
-        Ok(match store.clone() {
-            Store::Directory(root) => Self::Directory(root),
-            Store::S3 { endpoint, bucket, region, access_key, secret_key } => Self::S3(Box::new(S3 {
-                bucket: Bucket::new(
-                    endpoint.parse().map_err(|error| invalid(&error))?,
-                    UrlStyle::Path,
-                    bucket,
-                    region,
-                )
-                .map_err(|error| invalid(&error))?,
-                credentials: Credentials::new(access_key, secret_key.expose()),
-                transport: HttpTransport::new(LIMITS, authorities).map_err(|error| invalid(&error))?,
-            })),
-        })
+        match store.clone() {
+            Store::Directory(root) => Ok(Self::Directory(root)),
+            Store::S3 { endpoint, bucket, region, access_key, secret_key } => {
+                let endpoint = endpoint.parse().map_err(invalid)?;
+                let bucket = Bucket::new(endpoint, UrlStyle::Path, bucket, region).map_err(invalid)?;
+                let credentials = Credentials::new(access_key, secret_key.expose());
+                let transport = HttpTransport::new(LIMITS, authorities).map_err(invalid)?;
+                Ok(Self::S3(Box::new(S3 { bucket, credentials, transport })))
+            }
+        }
     }
 
     /// Returns once the object is durable.
@@ -184,10 +203,10 @@ impl Objects {
                 let path = root.join(name);
                 on_disk("read a file", move || fs::read(path).map(Bytes::from)).await
             }
-            Self::S3(s3) => s3
-                .send(Method::GET, name, Vec::new())
-                .await?
-                .ok_or_else(|| failed("read an object", "it does not exist")),
+            Self::S3(s3) => {
+                let found = s3.send(Method::GET, name, Vec::new()).await?;
+                found.ok_or_else(|| failed("read an object", "it does not exist"))
+            }
         }
     }
 
@@ -199,10 +218,8 @@ impl Objects {
                 let root = root.clone();
                 let prefixes =
                     Vec::from_iter((1..=snapshot.attempts).map(|attempt| prefix(snapshot, attempt)));
-                on_disk("delete files", move || {
-                    prefixes.iter().try_for_each(|prefix| remove_attempt(&root, prefix))
-                })
-                .await
+                let remove_all = move || prefixes.iter().try_for_each(|prefix| remove_attempt(&root, prefix));
+                on_disk("delete files", remove_all).await
             }
             Self::Directory(root) => {
                 let root = root.clone();
@@ -212,9 +229,12 @@ impl Objects {
             }
             Self::S3(s3) => {
                 for attempt in 1..=snapshot.attempts {
-                    let stored = snapshot.contents.as_ref().filter(|_| attempt == snapshot.attempts);
-                    s3.delete(&prefix(snapshot, attempt), stored.map_or(0, |contents| contents.parts))
-                        .await?;
+                    // The record describes only the last attempt.
+                    let known_parts = match &snapshot.contents {
+                        Some(contents) if attempt == snapshot.attempts => contents.parts,
+                        _ => 0,
+                    };
+                    s3.delete(&prefix(snapshot, attempt), known_parts).await?;
                 }
                 Ok(())
             }
@@ -225,12 +245,14 @@ impl Objects {
 impl Store {
     /// Writes, reads and deletes a small object. `authorities` are further CAs of an S3 service.
     pub async fn check(&self, authorities: Option<&[u8]>) -> Result<(), Error> {
-        // No cluster has the nil ID.
         let objects = Objects::open(self, authorities)?;
+        // No cluster has the nil ID.
         let probe = Snapshot { attempts: 1, state: State::Deleting.into(), ..Snapshot::default() };
         let name = format!("{}0", prefix(&probe, 1));
         objects.put(name.clone(), b"probe".to_vec()).await?;
         let read = objects.get(&name).await;
-        objects.delete(&probe).await.and(read).map(drop)
+        objects.delete(&probe).await?;
+        read?;
+        Ok(())
     }
 }

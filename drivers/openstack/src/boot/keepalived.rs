@@ -2,7 +2,7 @@
 //!
 //! The address is with a master whose API server is ready, or else with one whose API server responds. The
 //! checks only change priorities, so a check that fails on all masters takes no API down. Among equals, the
-//! holder keeps it.
+//! one that has it keeps it.
 //!
 //! VRRP goes by multicast, because a master's peers get new addresses while it runs.
 
@@ -11,16 +11,23 @@ use std::net::Ipv4Addr;
 use infrastructure::Addresses;
 
 use crate::records::{config::Config, slot::Slot};
+
 /// Returns the multicast group and the router ID, which differ for any two addresses of a /18. The groups are
 /// link-local, so IGMP snooping does not drop them, and are not that of VRRP itself, which a provider
 /// network's routers may use.
 fn channel(address: Ipv4Addr) -> (String, u32) {
-    (format!("224.0.0.{}", 160 + address.to_bits() / 255 % 80), 1 + address.to_bits() % 255)
+    let bits = address.to_bits();
+    let group = format!("224.0.0.{}", 160 + bits / 255 % 80);
+    let router = 1 + bits % 255;
+    (group, router)
 }
 
 /// The boot script replaces `INTERFACE`.
 pub(super) fn configuration(config: &Config, slot: &Slot, endpoint: &Addresses) -> Option<String> {
-    let address: Ipv4Addr = endpoint.fixed.as_ref().filter(|_| config.uses_keepalived())?.parse().ok()?;
+    if !config.uses_keepalived() {
+        return None;
+    }
+    let address: Ipv4Addr = endpoint.fixed.as_ref()?.parse().ok()?;
     let (group, router) = channel(address);
     let own = slot.addresses.fixed.as_ref()?;
     let port = config.api_port;

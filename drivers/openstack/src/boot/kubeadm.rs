@@ -8,13 +8,19 @@ use serde_json::{Value, json};
 
 use crate::{
     definitions::{api_server, inherited, kubelet_tls, resolve::DEFAULT_REGISTRY},
-    records::{config::Config, slot::Slot},
+    records::{
+        config::Config,
+        groups,
+        slot::{Registration, Slot},
+    },
     snapshots::restorable,
 };
+
 const API_VERSION: &str = "kubeadm.k8s.io/v1beta4";
-/// The flavor is the user's choice, and the successor of an only master finds its etcd data on its volume.
+/// The flavor is the user's choice, and the successor of a single master finds its etcd data on its volume.
 const IGNORED_CHECKS: [&str; 4] =
     ["NumCPU", "Mem", "DirAvailable--var-lib-etcd", "FileAvailable--etc-kubernetes-pki-ca.crt"];
+const NO_PROFILING: (&str, &str) = ("profiling", "false");
 
 /// The inputs of one node's configuration.
 pub(crate) struct Configuration<'a> {
@@ -30,17 +36,26 @@ pub(crate) struct Configuration<'a> {
     pub systemd_cgroups: bool,
 }
 
+/// Returns kubeadm's form of `flags`, and of those `further` ones that have a value.
 fn arguments(flags: &[Flag], further: &[(&str, &str)]) -> Value {
-    let flags = flags.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-    flags
-        .chain(further.iter().copied().filter(|(_, value)| !value.is_empty()))
-        .map(|(name, value)| json!({"name": name, "value": value}))
-        .collect()
+    let mut arguments = Vec::new();
+    for (name, value) in flags {
+        arguments.push(json!({"name": name, "value": value}));
+    }
+    for (name, value) in further {
+        if !value.is_empty() {
+            arguments.push(json!({"name": name, "value": value}));
+        }
+    }
+    arguments.into()
 }
 
 /// Kubernetes lists the primary family first.
 fn families(ipv4: &str, ipv6: Option<&String>) -> String {
-    ipv6.map_or_else(|| ipv4.to_owned(), |ipv6| format!("{ipv4},{ipv6}"))
+    match ipv6 {
+        Some(ipv6) => format!("{ipv4},{ipv6}"),
+        None => ipv4.to_owned(),
+    }
 }
 
 fn documents(documents: &[Value]) -> String {
@@ -59,123 +74,173 @@ impl Configuration<'_> {
         Ok(documents(&[join]))
     }
 
-    /// For `kubeadm init` and its phases. The configuration that masters share lacks the names in this one's
+    /// For `kubeadm init` and its phases.
+    pub(super) fn init(&self) -> Result<String, Error> {
+        self.init_with(self.cluster_document(Some(self.certificate_names())))
+    }
+
+    /// Like [`Self::init`], for the configuration that masters share. It lacks the names in this one's
     /// certificate.
-    pub(super) fn init(&self, is_shared: bool) -> Result<String, Error> {
-        // kubeadm would reset kube-proxy's settings in an upgrade.
-        let proxy = self
-            .config
-            .inherited
-            .as_ref()
-            .map(|inherited| inherited.kubeadm.proxy.clone())
-            .filter(Value::is_object);
-        Ok(documents(&Vec::from_iter(self.init_documents(is_shared)?.into_iter().chain(proxy))))
+    pub(super) fn shared(&self) -> Result<String, Error> {
+        self.init_with(self.cluster_document(None))
     }
 
     /// Makes kubeadm pull an image of etcd that has `etcdutl`.
     pub(crate) fn restore(&self) -> Result<String, Error> {
-        let [init, mut cluster, kubelet] = self.init_documents(true)?;
+        let mut cluster = self.cluster_document(None);
         cluster["etcd"] = json!({"local": {"imageTag": restorable::TAG}});
-        Ok(documents(&[init, cluster, kubelet]))
+        Ok(documents(&[self.init_document()?, cluster, self.kubelet_document()]))
     }
 
-    fn init_documents(&self, is_shared: bool) -> Result<[Value; 3], Error> {
+    fn init_with(&self, cluster: Value) -> Result<String, Error> {
+        let mut all = vec![self.init_document()?, cluster, self.kubelet_document()];
+        // kubeadm would reset kube-proxy's settings in an upgrade.
+        if let Some(inherited) = &self.config.inherited
+            && inherited.kubeadm.proxy.is_object()
+        {
+            all.push(inherited.kubeadm.proxy.clone());
+        }
+        Ok(documents(&all))
+    }
+
+    fn init_document(&self) -> Result<Value, Error> {
         let mut init = self.node("InitConfiguration")?;
-        // kubeadm always creates a token, which no node uses.
         init["localAPIEndpoint"] = self.local_endpoint();
+        // kubeadm always creates a token, which no node uses.
         init["bootstrapTokens"] = json!([{"ttl": "1m"}]);
+        Ok(init)
+    }
+
+    fn cluster_document(&self, certificate_names: Option<Vec<&str>>) -> Value {
         let options = &self.config.options;
-        let api_server = [&self.config.api_server.flags[..], &options.api_server].concat();
-        let own = self.slot.machine.control_plane.as_ref();
-        let profiling = |flags: &[Flag]| {
-            let is_off =
-                own.is_some_and(|own| !own.profiling) && flags.iter().all(|(name, _)| name != "profiling");
-            ("profiling", if is_off { "false" } else { "" })
-        };
-        let signer = ("cluster-signing-cert-file", "/etc/kubernetes/pki/signer.crt");
-        let kubelet_ca =
-            if own.is_some_and(|own| own.verifies_kubelets) { "/etc/kubernetes/pki/ca.crt" } else { "" };
-        let (pods, services) =
-            self.config.dual_stack.as_ref().map(|ipv6| (&ipv6.pods, &ipv6.services)).unzip();
+        let ipv6 = self.config.dual_stack.as_ref();
+        let has_own_registry = !options.registry.is_empty();
         let mut cluster = json!({
             "apiVersion": API_VERSION,
             "kind": "ClusterConfiguration",
             "clusterName": self.cluster,
             "kubernetesVersion": self.version,
             "controlPlaneEndpoint": format!("{}:{}", self.endpoint, self.config.api_port),
-            "imageRepository": if options.registry.is_empty() { DEFAULT_REGISTRY } else { &options.registry },
+            "imageRepository": if has_own_registry { &options.registry } else { DEFAULT_REGISTRY },
             "encryptionAlgorithm": "ECDSA-P256",
             "networking": {
-                "podSubnet": families(&options.pods, pods),
-                "serviceSubnet": families(&options.services, services),
+                "podSubnet": families(&options.pods, ipv6.map(|ipv6| &ipv6.pods)),
+                "serviceSubnet": families(&options.services, ipv6.map(|ipv6| &ipv6.services)),
             },
-            "apiServer": {
-                "extraArgs": arguments(&api_server, &[("profiling", "false"), (kubelet_tls::CA_FLAG, kubelet_ca)]),
-            },
-            "controllerManager": {
-                "extraArgs": arguments(&options.controller_manager, &[signer, profiling(&options.controller_manager)]),
-            },
-            "scheduler": {"extraArgs": arguments(&options.scheduler, &[profiling(&options.scheduler)])},
+            "apiServer": {"extraArgs": self.api_server_arguments()},
+            "controllerManager": {"extraArgs": self.controller_manager_arguments()},
+            "scheduler": {"extraArgs": self.scheduler_arguments()},
         });
         api_server::mount(&self.config.api_server, &mut cluster["apiServer"]);
-        if !is_shared {
-            let public =
-                [self.public_endpoint, self.slot.addresses.floating.as_deref()].into_iter().flatten();
-            let names = own.into_iter().flat_map(|own| &own.names).map(String::as_str);
-            cluster["apiServer"]["certSANs"] =
-                ["127.0.0.1", "localhost"].into_iter().chain(public).chain(names).collect();
+        if let Some(names) = certificate_names {
+            cluster["apiServer"]["certSANs"] = names.into();
         }
         if let Some(inherited) = &self.config.inherited {
-            inherited::extend_cluster(inherited, &mut cluster, !options.registry.is_empty());
+            inherited::extend_cluster(inherited, &mut cluster, has_own_registry);
         }
-        let kubelet = json!({
+        cluster
+    }
+
+    fn api_server_arguments(&self) -> Value {
+        let mut flags = self.config.api_server.flags.clone();
+        flags.extend_from_slice(&self.config.options.api_server);
+        let mut own = vec![NO_PROFILING];
+        if self.slot.machine.verifies_kubelets() {
+            own.push((kubelet_tls::CA_FLAG, "/etc/kubernetes/pki/ca.crt"));
+        }
+        arguments(&flags, &own)
+    }
+
+    fn controller_manager_arguments(&self) -> Value {
+        let flags = &self.config.options.controller_manager;
+        let mut own = vec![("cluster-signing-cert-file", "/etc/kubernetes/pki/signer.crt")];
+        if self.disables_profiling(flags) {
+            own.push(NO_PROFILING);
+        }
+        arguments(flags, &own)
+    }
+
+    fn scheduler_arguments(&self) -> Value {
+        let flags = &self.config.options.scheduler;
+        if self.disables_profiling(flags) { arguments(flags, &[NO_PROFILING]) } else { arguments(flags, &[]) }
+    }
+
+    /// The user's own flag for a component wins.
+    fn disables_profiling(&self, flags: &[Flag]) -> bool {
+        let Some(control_plane) = &self.slot.machine.control_plane else { return false };
+        !control_plane.profiling && flags.iter().all(|(name, _)| name != "profiling")
+    }
+
+    /// Returns the names in this master's certificate, beside those that kubeadm adds.
+    fn certificate_names(&self) -> Vec<&str> {
+        let mut names = vec!["127.0.0.1", "localhost"];
+        names.extend(self.public_endpoint);
+        names.extend(self.slot.addresses.floating.as_deref());
+        if let Some(control_plane) = &self.slot.machine.control_plane {
+            names.extend(control_plane.names.iter().map(String::as_str));
+        }
+        names
+    }
+
+    fn kubelet_document(&self) -> Value {
+        json!({
             "apiVersion": "kubelet.config.k8s.io/v1beta1",
             "kind": "KubeletConfiguration",
             "failSwapOn": false,
             "cgroupDriver": if self.systemd_cgroups { "systemd" } else { "cgroupfs" },
-        });
-        Ok([init, cluster, kubelet])
+        })
     }
 
     fn local_endpoint(&self) -> Value {
         json!({"advertiseAddress": self.slot.addresses.fixed, "bindPort": self.config.api_port})
     }
 
-    fn node(&self, kind: &str) -> Result<Value, Error> {
-        let group = self.group.filter(|_| !self.slot.is_master());
-        let [mut labels, taints] = match (self.slot.machine.registration.clone(), group) {
-            (None, Some(group)) => [node_labels::labels(group)?, node_labels::taints(group)?],
-            (recorded, _) => recorded.unwrap_or_default(),
-        };
+    fn registration(&self) -> Result<Registration, Error> {
+        if let Some(recorded) = &self.slot.machine.registration {
+            return Ok(recorded.clone());
+        }
+        // A worker from cluster version 13 has no record of it.
+        match self.group {
+            Some(group) if !self.slot.is_master() => groups::registration(group),
+            _ => Ok(Registration::default()),
+        }
+    }
+
+    fn kubelet_arguments(&self) -> Result<Value, Error> {
+        let slot = self.slot;
+        let Registration { mut labels, taints } = self.registration()?;
         // Without a cloud controller, nothing else tells the scheduler.
-        if let Some(zone) = self.slot.machine.listed_zone().filter(|zone| node_labels::is_valid_name(zone)) {
+        if let Some(zone) = slot.machine.listed_zone()
+            && node_labels::is_valid_name(zone)
+        {
             labels = format!("topology.kubernetes.io/zone={zone},{labels}").trim_end_matches(',').to_owned();
         }
-        let provider_id = format!("openstack:///{}", self.slot.server.as_deref().unwrap_or_default());
-        let addresses = families(
-            self.slot.addresses.fixed.as_deref().unwrap_or_default(),
-            self.slot.addresses.ipv6.as_ref(),
-        );
-        let [certificate, key] = kubelet_tls::flags(&self.config.options);
-        let own = [
+        let provider_id = format!("openstack:///{}", slot.server.as_deref().unwrap_or_default());
+        let ipv4 = slot.addresses.fixed.as_deref().unwrap_or_default();
+        let addresses = families(ipv4, slot.addresses.ipv6.as_ref());
+        let mut own = vec![
             ("node-labels", labels.as_str()),
             ("register-with-taints", taints.as_str()),
-            ("node-ip", &addresses),
-            ("provider-id", &provider_id),
-            certificate,
-            key,
+            ("node-ip", addresses.as_str()),
+            ("provider-id", provider_id.as_str()),
         ];
-        let flags = &self.config.options.kubelet;
-        let flags = self
-            .config
-            .inherited
-            .as_ref()
-            .map_or_else(|| flags.clone(), |inherited| inherited::kubelet_flags(inherited, flags));
+        own.extend(kubelet_tls::flags(&self.config.options));
+        let of_user = &self.config.options.kubelet;
+        let flags = match &self.config.inherited {
+            Some(inherited) => inherited::kubelet_flags(inherited, of_user),
+            None => of_user.clone(),
+        };
+        Ok(arguments(&flags, &own))
+    }
+
+    /// Returns the part that `InitConfiguration` and `JoinConfiguration` have in common.
+    fn node(&self, kind: &str) -> Result<Value, Error> {
+        let kubelet_arguments = self.kubelet_arguments()?;
         let registration = json!({
             "name": self.slot.name(),
             "criSocket": "unix:///run/containerd/containerd.sock",
             "ignorePreflightErrors": IGNORED_CHECKS,
-            "kubeletExtraArgs": arguments(&flags, &own),
+            "kubeletExtraArgs": kubelet_arguments,
         });
         Ok(json!({
             "apiVersion": API_VERSION,

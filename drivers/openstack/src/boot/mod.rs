@@ -6,6 +6,7 @@
 //!
 //! It may read the cluster's secrets and sign with its CA. It calls nothing, and changes no record.
 
+pub(crate) mod file;
 mod keepalived;
 mod kubeadm;
 pub(crate) mod node_certificates;

@@ -4,16 +4,25 @@
 use std::collections::BTreeMap;
 
 use drivers_boot as boot;
-use drivers_boot::write_file;
 use drivers_core::{DesiredCluster, Error};
+use infrastructure::Addresses;
 
-use super::{keepalived, kubeadm::Configuration, node_certificates};
+use super::{file::NodeFile, keepalived, kubeadm::Configuration, node_certificates};
 use crate::{
     base::errors::require,
-    definitions::{api_server, api_server::AUDIT_POLICY, control_plane, inherited},
+    definitions::{
+        api_server::{self, AUDIT_POLICY},
+        control_plane, inherited,
+    },
     kubernetes::trust,
-    records::{keys, keys::ETCD_KEY, slot::Slot, state::State},
+    records::{
+        config::Config,
+        keys::{self, ETCD_KEY},
+        slot::Slot,
+        state::State,
+    },
 };
+
 pub(crate) async fn render(
     desired: &DesiredCluster,
     state: &State,
@@ -30,113 +39,137 @@ pub(crate) async fn render(
         config,
         slot,
         group: desired.groups.iter().find(|group| group.name == slot.machine.group),
-        endpoint: config
-            .inherited
-            .as_ref()
-            .map(|inherited| &inherited.host)
-            .or(endpoint.fixed.as_ref())
-            .map_or("", String::as_str),
+        endpoint: api_host(config, &endpoint),
         public_endpoint: endpoint.floating.as_deref(),
         version,
         systemd_cgroups,
     };
+
     let authority = desired.authorities.valid_at(store.wall_ms()).await?;
-    let mut files =
-        vec![write_file("ca.crt", authority.certificate_pem()), write_file("join.yaml", &kubeadm.join()?)];
-    let mut keys = if slot.is_master() || config.inherited.is_some() {
-        keys::read(desired).await?
-    } else {
-        BTreeMap::new()
-    };
-    files.extend(
-        config
-            .inherited
-            .as_ref()
-            .map(|_| write_file("inherited", &inherited::take_files(&mut keys, slot.is_master()))),
-    );
-    if slot.is_master() {
-        files.extend(keys.iter().map(|(name, key)| write_file(name, key)));
-        let encryption =
-            control_plane::encryption_file(&slot.machine, &config.options, require(keys.get(ETCD_KEY))?);
-        files.extend(encryption.map(|file| write_file("encryption.yaml", &file)));
-        files.push(write_file("addons", &config.addons.manifest_for(version)));
-        files.extend(
-            api_server::audit_policy(&config.api_server).map(|policy| write_file(AUDIT_POLICY, &policy)),
-        );
-        files.extend([
-            write_file("init.yaml", &kubeadm.init(false)?),
-            write_file("shared.yaml", &kubeadm.init(true)?),
-        ]);
-        files.extend(
-            keepalived::configuration(config, slot, &endpoint)
-                .map(|file| write_file("keepalived.template", &file)),
-        );
-        if state.restoring().is_some() {
-            files.push(write_file("restore.yaml", &kubeadm.restore()?));
-        }
-    }
-    let serving = node_certificates::of_kubelet(&authority, slot, store.wall_ms())?;
-    files.extend(
-        node_certificates::credentials(&authority, slot, store.wall_ms())?
-            .iter()
-            .chain([&serving])
-            .map(|(name, text)| write_file(name, text)),
-    );
-    let trust = if slot.is_master() && config.needs_trust { store.trust(desired.id).await? } else { None };
-    let own = [
-        ("CLUSTER", cluster.clone()),
-        ("VERSION", version.to_owned()),
-        ("TRUST", trust.as_ref().map_or_else(|| "{}".to_owned(), trust::encode)),
+    let mut files = vec![
+        NodeFile::new("ca.crt", authority.certificate_pem()),
+        NodeFile::new("join.yaml", kubeadm.join()?),
     ];
-    let settings = own
-        .into_iter()
-        .chain(config.options.script_settings(&config.addons, &config.region))
-        .chain(settings(state, slot)?);
-    let line = |(name, value): (&str, String)| match value.contains(char::is_control) {
-        true => Err(Error::Refused(format!("the node's setting {name} contains a control character"))),
-        false => Ok(format!("{name}={value}\n")),
-    };
-    let functions = if slot.is_master() { boot::JOINED.master } else { boot::JOINED.minion }.concat();
-    Ok(format!(
-        "{functions}take <<'END'\n{}END\n{}up \"$@\"\n",
-        settings.map(line).collect::<Result<String, _>>()?,
-        files.concat()
-    ))
+    let needs_keys = slot.is_master() || config.inherited.is_some();
+    let mut keys = if needs_keys { keys::read(desired).await? } else { BTreeMap::new() };
+    if config.inherited.is_some() {
+        files.push(NodeFile::new("inherited", inherited::take_files(&mut keys, slot.is_master())));
+    }
+    if slot.is_master() {
+        files.extend(master_files(state, &kubeadm, &keys, &endpoint)?);
+    }
+    let of_kubelet = node_certificates::of_kubelet(&authority, slot, store.wall_ms())?;
+    files.extend(node_certificates::credentials(&authority, slot, store.wall_ms())?);
+    files.push(of_kubelet);
+
+    let mut trust = "{}".to_owned();
+    if slot.is_master()
+        && config.needs_trust
+        && let Some(stored) = store.trust(desired.id).await?
+    {
+        trust = trust::encode(&stored);
+    }
+    let mut settings = vec![("CLUSTER", cluster), ("VERSION", version.to_owned()), ("TRUST", trust)];
+    settings.extend(config.options.script_settings(&config.addons, &config.region));
+    settings.extend(node_settings(state, config, slot));
+    assemble(slot, &settings, &files)
 }
 
-fn settings(state: &State, slot: &Slot) -> Result<Vec<(&'static str, String)>, Error> {
-    let config = state.require_config()?;
-    let masters: Vec<_> = state.masters().filter_map(|master| master.addresses.fixed.clone()).collect();
+fn assemble(slot: &Slot, settings: &[(&str, String)], files: &[NodeFile]) -> Result<String, Error> {
+    let functions = if slot.is_master() { boot::JOINED.master } else { boot::JOINED.minion };
+    let mut script = functions.concat();
+    script.push_str("take <<'END'\n");
+    for (name, value) in settings {
+        if value.contains(char::is_control) {
+            return Err(Error::Refused(format!("the node's setting {name} contains a control character")));
+        }
+        script.push_str(&format!("{name}={value}\n"));
+    }
+    script.push_str("END\n");
+    for file in files {
+        script.push_str(&boot::write_file(&file.name, &file.text));
+    }
+    script.push_str("up \"$@\"\n");
+    Ok(script)
+}
+
+/// Returns the address at which nodes reach the API: an adopted cluster's old one, or else the fixed one of
+/// `addresses`. It is empty if there is none.
+fn api_host<'a>(config: &'a Config, addresses: &'a Addresses) -> &'a str {
+    match &config.inherited {
+        Some(inherited) => &inherited.host,
+        None => addresses.fixed.as_deref().unwrap_or_default(),
+    }
+}
+
+/// `keys` are the entries of the provisioner's secret.
+fn master_files(
+    state: &State,
+    kubeadm: &Configuration<'_>,
+    keys: &BTreeMap<String, String>,
+    endpoint: &Addresses,
+) -> Result<Vec<NodeFile>, Error> {
+    let Configuration { config, slot, version, .. } = *kubeadm;
+    let mut files = Vec::from_iter(keys.iter().map(|(name, key)| NodeFile::new(name, key)));
+    let etcd_key = require(keys.get(ETCD_KEY))?;
+    if let Some(encryption) = control_plane::encryption_file(&slot.machine, &config.options, etcd_key) {
+        files.push(NodeFile::new("encryption.yaml", encryption));
+    }
+    files.push(NodeFile::new("addons", config.addons.manifest_for(version)));
+    if let Some(policy) = api_server::audit_policy(&config.api_server) {
+        files.push(NodeFile::new(AUDIT_POLICY, policy));
+    }
+    files.push(NodeFile::new("init.yaml", kubeadm.init()?));
+    files.push(NodeFile::new("shared.yaml", kubeadm.shared()?));
+    if let Some(template) = keepalived::configuration(config, slot, endpoint) {
+        files.push(NodeFile::new("keepalived.template", template));
+    }
+    if state.restoring().is_some() {
+        files.push(NodeFile::new("restore.yaml", kubeadm.restore()?));
+    }
+    Ok(files)
+}
+
+/// Returns the way in which a master gets its etcd: empty, from a snapshot, from its volume, or from the
+/// other members.
+fn start(state: &State, slot: &Slot) -> &'static str {
+    if !state.head.initialized {
+        "init"
+    } else if state.restoring().is_some() {
+        "snapshot"
+    } else if state.is_permanent(slot) {
+        "restore"
+    } else {
+        "join"
+    }
+}
+
+fn node_settings(state: &State, config: &Config, slot: &Slot) -> Vec<(&'static str, String)> {
+    let masters = Vec::from_iter(state.masters().filter_map(|master| master.addresses.fixed.clone()));
     let predecessors = Vec::from_iter(state.stale_members());
-    let start = match (state.head.initialized, state.is_permanent(slot)) {
-        (false, _) => "init",
-        (true, _) if state.restoring().is_some() => "snapshot",
-        (true, true) => "restore",
-        (true, false) => "join",
-    };
-    let [http_proxy, https_proxy, no_proxy] = config.proxies.clone();
+    let proxies = &config.proxies;
     let ipv6 = config.dual_stack.as_ref();
-    let no_proxy =
-        ipv6.map(|ipv6| format!("{},{},", ipv6.pods, ipv6.services)).unwrap_or_default() + &no_proxy;
-    let balancer =
-        config.inherited.as_ref().map(|inherited| &inherited.host).or(state.head.balancer.fixed.as_ref());
-    Ok(vec![
+    let no_proxy = match ipv6 {
+        Some(ipv6) => format!("{},{},{}", ipv6.pods, ipv6.services, proxies.no_proxy),
+        None => proxies.no_proxy.clone(),
+    };
+    vec![
         ("NODE_NAME", slot.inherited_name.clone().unwrap_or_default()),
         ("PREFIX", slot.id.group.clone()),
         ("NUMBER", slot.id.index.to_string()),
         ("ADDRESS", slot.addresses.fixed.clone().unwrap_or_default()),
         ("VOLUME", slot.volume.clone().unwrap_or_default()),
-        ("START", start.to_owned()),
+        ("START", start(state, slot).to_owned()),
         ("SNAPSHOT_PARTS", state.restoring().map_or(0, |restore| restore.parts).to_string()),
         ("PREDECESSORS", predecessors.join(" ")),
         ("MASTERS", masters.join(" ")),
-        ("BALANCER", balancer.cloned().unwrap_or_default()),
+        ("BALANCER", api_host(config, &state.head.balancer).to_owned()),
         ("API_PORT", config.api_port.to_string()),
         ("PODS", config.options.pods.clone()),
         ("IPV6_PODS", ipv6.map(|ipv6| ipv6.pods.clone()).unwrap_or_default()),
         ("IPV6_ADDRESS", slot.addresses.ipv6.clone().unwrap_or_default()),
-        ("PROXY", http_proxy),
-        ("PROXY_TLS", https_proxy),
+        ("PROXY", proxies.http_proxy.clone()),
+        ("PROXY_TLS", proxies.https_proxy.clone()),
         ("PROXY_NOT", no_proxy),
-    ])
+    ]
 }

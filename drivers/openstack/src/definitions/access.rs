@@ -10,31 +10,40 @@ use crate::{
     base::settings::Settings,
     records::config::{Config, RangeChange},
 };
+
 pub(super) const ANYWHERE: &str = "0.0.0.0/0";
 
 /// Returns the user's ranges and then the members'; none if the API is open to all.
 pub(crate) fn api_sources(settings: &Settings, desired: &DesiredCluster) -> Result<Vec<String>, Error> {
     let mut sources = resources::allowed_cidrs(&desired.spec.labels)?;
-    sources.extend((!sources.is_empty()).then(|| settings.cloud.api_cidr.clone()));
+    if !sources.is_empty() {
+        sources.push(settings.cloud.api_cidr.clone());
+    }
     Ok(sources)
 }
 
 pub(super) fn ssh_sources(desired: &DesiredCluster) -> Vec<String> {
-    match SSH_ALLOWED_CIDRS
-        .given(&desired.spec.labels)
-        .filter(|_| !SSH_ALLOWED_CIDRS.is_dormant(&desired.spec))
+    let spec = &desired.spec;
+    if !SSH_ALLOWED_CIDRS.is_dormant(spec)
+        && let Some(text) = SSH_ALLOWED_CIDRS.given(&spec.labels)
     {
-        Some(text) => labels::cidrs(text).iter().flatten().map(|range| range.trunc().to_string()).collect(),
-        None if desired.adoption.is_some() => Vec::new(),
-        None => Vec::from_iter(
-            (desired.spec.keypair.is_some() || !control_plane::is_new(desired)).then(|| ANYWHERE.to_owned()),
-        ),
+        let ranges = labels::cidrs(text).unwrap_or_default();
+        return ranges.iter().map(|range| range.trunc().to_string()).collect();
     }
+    // An adopted cluster keeps the rules of its old driver.
+    if desired.adoption.is_some() {
+        return Vec::new();
+    }
+    let is_closed_by_default = control_plane::is_new(desired) && spec.keypair.is_none();
+    if is_closed_by_default { Vec::new() } else { vec![ANYWHERE.to_owned()] }
 }
 
 /// Octavia stores a range without its host bits.
 pub(crate) fn normalized(range: &str) -> String {
-    model::network::parse(range).map_or_else(|| range.to_owned(), |range| range.trunc().to_string())
+    match model::network::parse(range) {
+        Some(parsed) => parsed.trunc().to_string(),
+        None => range.to_owned(),
+    }
 }
 
 /// Drops the members' range, which is the last.
@@ -49,7 +58,8 @@ pub(crate) fn follow_ranges(
     desired: &DesiredCluster,
     operation: Option<&str>,
 ) -> Result<(), Error> {
-    let former = std::mem::replace(&mut config.api_sources, api_sources(settings, desired)?);
+    let sources = api_sources(settings, desired)?;
+    let former = std::mem::replace(&mut config.api_sources, sources);
     if let Some(balancer) = &mut config.balancer
         && former != config.api_sources
     {

@@ -8,11 +8,19 @@ use labels::{Flag, Invalid, Label, Labels, OIDC_CLIENT_ID, OIDC_ISSUER_URL};
 use serde_json::{Value, json};
 
 use crate::records::config::ApiServer;
-/// The documented name, which is also the flag's, and the name that magnum-cluster-api reads.
-const AUDIT_LIMITS: [(Label, Label); 3] = [
-    (labels::AUDIT_LOG_MAXAGE, labels::AUDIT_LOG_MAX_AGE),
-    (labels::AUDIT_LOG_MAXBACKUP, labels::AUDIT_LOG_MAX_BACKUP),
-    (labels::AUDIT_LOG_MAXSIZE, labels::AUDIT_LOG_MAX_SIZE),
+
+/// A limit of the audit log, which has two labels.
+struct AuditLimit {
+    /// Its name is also the flag's.
+    documented: Label,
+    /// The one that magnum-cluster-api reads.
+    alias: Label,
+}
+
+const AUDIT_LIMITS: [AuditLimit; 3] = [
+    AuditLimit { documented: labels::AUDIT_LOG_MAXAGE, alias: labels::AUDIT_LOG_MAX_AGE },
+    AuditLimit { documented: labels::AUDIT_LOG_MAXBACKUP, alias: labels::AUDIT_LOG_MAX_BACKUP },
+    AuditLimit { documented: labels::AUDIT_LOG_MAXSIZE, alias: labels::AUDIT_LOG_MAX_SIZE },
 ];
 const AUDIT_DIRECTORY: &str = "/var/log/kubernetes/audit";
 /// The name of the policy among a master's files.
@@ -31,11 +39,16 @@ fn oidc_flags(labels: &Labels) -> Result<Vec<Flag>, Invalid> {
     if !has_host || !issuer.starts_with("https://") || issuer.contains(['?', '#', '@']) {
         return Err(OIDC_ISSUER_URL.invalid("an https URL without a query, a fragment or a user"));
     }
-    OIDC_CLIENT_ID
-        .given(labels)
-        .ok_or_else(|| OIDC_CLIENT_ID.invalid("set together with oidc_issuer_url"))?;
-    let read = |label: &Label| label.text(labels).map(|value| Some(flag(label.name, value?))).transpose();
-    labels::ALL.iter().filter(|label| label.name.starts_with("oidc_")).filter_map(read).collect()
+    if OIDC_CLIENT_ID.given(labels).is_none() {
+        return Err(OIDC_CLIENT_ID.invalid("set together with oidc_issuer_url"));
+    }
+    let mut flags = Vec::new();
+    for label in labels::ALL.iter().filter(|label| label.name.starts_with("oidc_")) {
+        if let Some(value) = label.text(labels)? {
+            flags.push(flag(label.name, value));
+        }
+    }
+    Ok(flags)
 }
 
 fn audit_flags(labels: &Labels) -> Result<Vec<Flag>, Invalid> {
@@ -46,10 +59,11 @@ fn audit_flags(labels: &Labels) -> Result<Vec<Flag>, Invalid> {
         flag("audit_policy_file", format_args!("/etc/jeroboam/{AUDIT_POLICY}")),
         flag("audit_log_path", format_args!("{AUDIT_DIRECTORY}/kube-apiserver-audit.log")),
     ];
-    for (documented, read) in AUDIT_LIMITS {
-        let value = if read.given(labels).is_some() { read } else { documented }.number(labels)?;
+    for AuditLimit { documented, alias } in AUDIT_LIMITS {
+        let chosen = if alias.given(labels).is_some() { alias } else { documented };
+        let value = chosen.number(labels)?;
         if documented.given(labels).is_some() && documented.number(labels)? != value {
-            return Err(read.invalid(format_args!("equal to {}", documented.name)));
+            return Err(alias.invalid(format_args!("equal to {}", documented.name)));
         }
         flags.push(flag(documented.name, value));
     }
@@ -58,21 +72,25 @@ fn audit_flags(labels: &Labels) -> Result<Vec<Flag>, Invalid> {
 
 /// Reads a cluster's labels. `options` are the flags of `kubeapi_options`.
 pub(crate) fn of(labels: &Labels, options: &[Flag]) -> Result<ApiServer, Error> {
-    let settings = ApiServer { flags: [oidc_flags(labels)?, audit_flags(labels)?].concat() };
-    let conflicts = |name: &str| {
-        settings.has(name) || (name == "authentication-config" && settings.has("oidc-issuer-url"))
-    };
-    match options.iter().find(|(name, _)| conflicts(name)) {
-        Some((name, _)) => Err(labels::KUBEAPI_OPTIONS
-            .invalid(format_args!("without --{name}, which the labels oidc_* or audit_log_* decide"))
-            .into()),
-        None => Ok(settings),
+    let mut flags = oidc_flags(labels)?;
+    flags.extend(audit_flags(labels)?);
+    let settings = ApiServer { flags };
+    for (name, _) in options {
+        let replaces_oidc = name == "authentication-config" && settings.has("oidc-issuer-url");
+        if settings.has(name) || replaces_oidc {
+            let expected = format!("without --{name}, which the labels oidc_* or audit_log_* decide");
+            return Err(labels::KUBEAPI_OPTIONS.invalid(expected).into());
+        }
     }
+    Ok(settings)
 }
 
 /// Returns the audit policy, if the log is on. Only changes of access rules are logged with their bodies,
 /// so the log holds no secret.
 pub(crate) fn audit_policy(settings: &ApiServer) -> Option<String> {
+    if !settings.has("audit-policy-file") {
+        return None;
+    }
     let rules = json!([
         {"level": "None", "nonResourceURLs": ["/healthz*", "/livez*", "/readyz*", "/version"]},
         {
@@ -93,7 +111,7 @@ pub(crate) fn audit_policy(settings: &ApiServer) -> Option<String> {
         "omitStages": ["RequestReceived"],
         "rules": rules,
     });
-    settings.has("audit-policy-file").then(|| policy.to_string())
+    Some(policy.to_string())
 }
 
 /// Adds the files that the flags need to `component`, which is kubeadm's `apiServer`.

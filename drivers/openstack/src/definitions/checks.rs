@@ -2,8 +2,7 @@
 
 use drivers_cloud::{
     kubeadm::Options,
-    resources,
-    resources::{BARE_METAL, LoadBalancer, Placement},
+    resources::{self, BARE_METAL, LoadBalancer, Placement},
 };
 use drivers_core::{DesiredCluster, Error};
 use labels::Labels;
@@ -14,6 +13,7 @@ use model::{
 
 use super::{api_server, dual_stack, machines, networks};
 use crate::base::NAME;
+
 /// Runs the checks of a new cluster that need no cloud.
 pub(crate) fn check(desired: &DesiredCluster, masters: u32) -> Result<(), Error> {
     let labels = &desired.spec.labels;
@@ -43,7 +43,8 @@ pub(crate) fn check(desired: &DesiredCluster, masters: u32) -> Result<(), Error>
     }
     let options = Options::of(desired)?;
     dual_stack::check(desired, &options)?;
-    api_server::of(labels, &options.api_server).map(drop)
+    api_server::of(labels, &options.api_server)?;
+    Ok(())
 }
 
 /// Runs the checks of a node group that need no cloud.
@@ -59,8 +60,10 @@ fn check_labels(
     labels: &Labels,
     setting: fn(&'static str) -> Setting<'static>,
 ) -> Result<(), Error> {
-    let mut own = labels::ALL
-        .iter()
-        .filter(|label| !label.is_always_checked && labels::honours(NAME, subject, setting(label.name)));
-    Ok(own.try_for_each(|label| label.text(labels).map(drop))?)
+    for label in labels::ALL.iter() {
+        if !label.is_always_checked && labels::honours(NAME, subject, setting(label.name)) {
+            label.text(labels)?;
+        }
+    }
+    Ok(())
 }

@@ -14,11 +14,11 @@ use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    kubelet_tls,
-    kubelet_tls::Level,
+    kubelet_tls::{self, Level},
     safe_default::{ENCRYPTION, NO_PROFILING},
 };
 use crate::records::slot::{ControlPlane, Machine};
+
 /// With this flag, the user manages the encryption.
 const PROVIDER_FLAG: &str = "encryption-provider-config";
 
@@ -32,10 +32,8 @@ fn has_own_provider(flags: &[labels::Flag]) -> bool {
 }
 
 fn names_own_provider(desired: &DesiredCluster) -> bool {
-    KUBEAPI_OPTIONS
-        .given(&desired.spec.labels)
-        .and_then(labels::flags)
-        .is_some_and(|flags| has_own_provider(&flags))
+    let flags = KUBEAPI_OPTIONS.given(&desired.spec.labels).and_then(labels::flags);
+    flags.is_some_and(|flags| has_own_provider(&flags))
 }
 
 pub(crate) fn should_encrypt(desired: &DesiredCluster) -> bool {
@@ -48,9 +46,8 @@ pub(crate) fn check_provider(
     after: &DesiredCluster,
     has_encrypted: bool,
 ) -> Result<(), Error> {
-    if (SECRETS_ENCRYPTION.is_dormant(&after.spec) && !has_encrypted)
-        || names_own_provider(before) == names_own_provider(after)
-    {
+    let may_be_encrypted = has_encrypted || !SECRETS_ENCRYPTION.is_dormant(&after.spec);
+    if !may_be_encrypted || names_own_provider(before) == names_own_provider(after) {
         return Ok(());
     }
     Err(Error::Refused(format!(
@@ -60,21 +57,21 @@ pub(crate) fn check_provider(
 
 /// Returns the API server's `EncryptionConfiguration`. The key's name and derivation are a stored format.
 pub(crate) fn encryption_file(machine: &Machine, options: &Options, etcd_key: &str) -> Option<String> {
-    let key =
-        STANDARD.encode(Sha256::new_with_prefix("jeroboam secrets\0").chain_update(etcd_key).finalize());
-    let mut providers =
-        [json!({"identity": {}}), json!({"secretbox": {"keys": [{"name": "jeroboam-1", "secret": key}]}})];
-    // The first one writes.
-    if machine.encrypts() {
-        providers.reverse();
+    if has_own_provider(&options.api_server) {
+        return None;
     }
+    let key = Sha256::new_with_prefix("jeroboam secrets\0").chain_update(etcd_key).finalize();
+    let plain = json!({"identity": {}});
+    let encrypted = json!({"secretbox": {"keys": [{"name": "jeroboam-1", "secret": STANDARD.encode(key)}]}});
+    // The first one writes.
+    let providers = if machine.encrypts() { [encrypted, plain] } else { [plain, encrypted] };
     let resources = json!([{"resources": ["secrets"], "providers": providers}]);
     let file = json!({
         "apiVersion": "apiserver.config.k8s.io/v1",
         "kind": "EncryptionConfiguration",
         "resources": resources,
     });
-    (!has_own_provider(&options.api_server)).then(|| file.to_string())
+    Some(file.to_string())
 }
 
 /// Returns `None` for a cluster that is older than these labels. A member of an earlier release may write its

@@ -13,25 +13,25 @@ use serde_json::json;
 use super::safe_default::is_spelled_out;
 use crate::records::groups;
 
+/// The characters of the digest that are stored.
+const LENGTH: usize = 16;
+
 /// Returns the definition of a group's new nodes.
 pub(crate) fn of(desired: &DesiredCluster, group: &NodeGroup) -> String {
     with_flavor(desired, group, groups::flavor_of(desired, group))
 }
 
 pub(crate) fn with_flavor(desired: &DesiredCluster, group: &NodeGroup, flavor: &str) -> String {
-    let own = groups::labels_of(desired, group);
     let is_master = group.name == DEFAULT_MASTER;
-    let of_cluster = defining(desired, &desired.spec.labels, |change| {
-        change == Change::AllNodes || (is_master && change == Change::Masters)
-    });
-    let settings = [
-        of_cluster,
-        defining(desired, own, |change| change == Change::Group || (!is_master && change == Change::Workers)),
-    ]
-    .concat();
+    let is_of_cluster = |change| change == Change::AllNodes || (is_master && change == Change::Masters);
+    let is_of_group = |change| change == Change::Group || (!is_master && change == Change::Workers);
+    let mut settings = defining(desired, &desired.spec.labels, is_of_cluster);
+    settings.extend(defining(desired, groups::labels_of(desired, group), is_of_group));
     let taints =
         Vec::from_iter(group.node_taints.iter().map(|taint| (&taint.key, &taint.value, &taint.effect)));
-    digest(&json!([flavor, settings, group.node_labels, taints]).to_string()).chars().take(16).collect()
+    // This array is a stored format: with another digest, every node would be outdated.
+    let inputs = json!([flavor, settings, group.node_labels, taints]);
+    digest(&inputs.to_string()).chars().take(LENGTH).collect()
 }
 
 /// Returns the labels that are set and have this effect. They are sorted by name, so the order of
@@ -41,11 +41,16 @@ fn defining<'a>(
     labels: &'a Labels,
     has_effect: impl Fn(Change) -> bool,
 ) -> Vec<(&'a str, &'a str)> {
-    let declared = labels.keys().filter_map(|name| labels::find(name));
-    let own = declared.filter(|label| {
-        has_effect(label.change) && label.applies(desired.subject()) && !is_spelled_out(desired, label)
-    });
-    own.filter_map(|label| Some((label.name, label.given(labels)?))).collect()
+    let mut settings = Vec::new();
+    for name in labels.keys() {
+        let Some(label) = labels::find(name) else { continue };
+        let is_defining =
+            has_effect(label.change) && label.applies(desired.subject()) && !is_spelled_out(desired, label);
+        if is_defining && let Some(value) = label.given(labels) {
+            settings.push((label.name, value));
+        }
+    }
+    settings
 }
 
 pub(crate) fn of_masters(desired: &DesiredCluster) -> Result<String, Error> {

@@ -12,50 +12,72 @@ use crate::records::{
     config::Inherited,
     keys::{ETCD_CERTIFICATE, FRONT_PROXY_CERTIFICATE, MASTER_FILES, WORKER_FILES},
 };
-/// The lists in kubeadm's `ClusterConfiguration` that gain the old items, each with the fields in which two
-/// items must differ.
-const LISTS: [(&[&str], &[&str]); 6] = [
-    (&["apiServer", "extraArgs"], &["name"]),
-    (&["apiServer", "extraVolumes"], &["name", "mountPath"]),
-    (&["apiServer", "certSANs"], &[]),
-    (&["controllerManager", "extraArgs"], &["name"]),
-    (&["scheduler", "extraArgs"], &["name"]),
-    (&["etcd", "local", "extraArgs"], &["name"]),
+
+/// A list in kubeadm's `ClusterConfiguration` that gains the old items.
+struct List {
+    path: &'static [&'static str],
+    /// The fields in each of which an old item must differ from all of ours.
+    keys: &'static [&'static str],
+}
+
+const LISTS: [List; 6] = [
+    List { path: &["apiServer", "extraArgs"], keys: &["name"] },
+    List { path: &["apiServer", "extraVolumes"], keys: &["name", "mountPath"] },
+    List { path: &["apiServer", "certSANs"], keys: &[] },
+    List { path: &["controllerManager", "extraArgs"], keys: &["name"] },
+    List { path: &["scheduler", "extraArgs"], keys: &["name"] },
+    List { path: &["etcd", "local", "extraArgs"], keys: &["name"] },
 ];
+
+impl List {
+    fn items<'a>(&self, document: &'a Value) -> &'a [Value] {
+        read(document, self.path).as_array().map(Vec::as_slice).unwrap_or_default()
+    }
+
+    fn collide(&self, own: &Value, old: &Value) -> bool {
+        own == old || self.keys.iter().any(|key| own[key] == old[key])
+    }
+
+    fn extend(&self, cluster: &mut Value, old_cluster: &Value) {
+        let own_items = self.items(cluster);
+        let mut items = own_items.to_vec();
+        for old in self.items(old_cluster) {
+            if !own_items.iter().any(|own| self.collide(own, old)) {
+                items.push(old.clone());
+            }
+        }
+        if !items.is_empty() {
+            *place(cluster, self.path) = items.into();
+        }
+    }
+}
 
 /// Adds the old settings to our `ClusterConfiguration`. Ours win, because they follow the cluster's
 /// labels.
 pub(crate) fn extend_cluster(inherited: &Inherited, cluster: &mut Value, has_own_registry: bool) {
-    let old = &with_default_authorizers(inherited.kubeadm.cluster.clone());
-    let registry = (!has_own_registry).then_some(&["imageRepository"][..]);
-    for path in [&["clusterName"][..], &["networking", "dnsDomain"]].into_iter().chain(registry) {
-        if let Some(text) = read(old, path).as_str() {
-            *place(cluster, path) = text.into();
-        }
+    let old = with_default_authorizers(inherited.kubeadm.cluster.clone());
+    copy_text(&old, cluster, &["clusterName"]);
+    copy_text(&old, cluster, &["networking", "dnsDomain"]);
+    if !has_own_registry {
+        copy_text(&old, cluster, &["imageRepository"]);
     }
-    for (path, keys) in LISTS {
-        let mut items = read(cluster, path).as_array().cloned().unwrap_or_default();
-        let own = items.clone();
-        let is_new = |item: &&Value| {
-            own.iter().all(|own| own != *item && keys.iter().all(|key| own[key] != item[key]))
-        };
-        items.extend(read(old, path).as_array().into_iter().flatten().filter(is_new).cloned());
-        if !items.is_empty() {
-            *place(cluster, path) = items.into();
-        }
+    for list in LISTS {
+        list.extend(cluster, &old);
+    }
+}
+
+fn copy_text(from: &Value, to: &mut Value, path: &[&str]) {
+    if let Some(text) = read(from, path).as_str() {
+        *place(to, path) = text.into();
     }
 }
 
 /// Returns the old flags of the kubelet that `own` lacks, and then those.
 pub(crate) fn kubelet_flags(inherited: &Inherited, own: &[Flag]) -> Vec<Flag> {
-    inherited
-        .kubeadm
-        .kubelet
-        .iter()
-        .filter(|(old, _)| own.iter().all(|(name, _)| name != old))
-        .chain(own)
-        .cloned()
-        .collect()
+    let mut flags = inherited.kubeadm.kubelet.clone();
+    flags.retain(|(old, _)| own.iter().all(|(name, _)| name != old));
+    flags.extend_from_slice(own);
+    flags
 }
 
 /// Repairs a configuration that 0.3.0 has stored. Magnum's drivers add the Keystone webhook as a second
@@ -82,26 +104,30 @@ fn place<'a>(document: &'a mut Value, path: &[&str]) -> &'a mut Value {
 
 /// Returns one line for each file.
 pub(crate) fn file_list(files: &[File]) -> Result<String, Error> {
-    let line = |File { path, mode, base64 }: &File| {
+    let mut lines = String::new();
+    for File { path, mode, base64 } in files {
         let is_base64 = base64.chars().all(|char| char.is_ascii_alphanumeric() || "+/=".contains(char));
-        match File::is_inherited(path) && *mode <= 0o777 && is_base64 {
-            true => Ok(format!("{mode:o} {path} {base64}\n")),
-            false => Err(Error::Refused(format!("the file {path:.200?} cannot be given to new nodes"))),
+        if !File::is_inherited(path) || *mode > 0o777 || !is_base64 {
+            return Err(Error::Refused(format!("the file {path:.200?} cannot be given to new nodes")));
         }
-    };
-    files.iter().map(line).collect()
+        lines.push_str(&format!("{mode:o} {path} {base64}\n"));
+    }
+    Ok(lines)
 }
 
 /// Turns the entries of the provisioner's secret into the file `inherited` of one node. An empty text is not
 /// written.
 pub(crate) fn take_files(keys: &mut BTreeMap<String, String>, is_master: bool) -> String {
-    let [masters, workers] = [MASTER_FILES, WORKER_FILES].map(|name| keys.remove(name).unwrap_or_default());
+    let mut of_masters = keys.remove(MASTER_FILES).unwrap_or_default();
+    let of_workers = keys.remove(WORKER_FILES).unwrap_or_default();
     let places = [(ETCD_CERTIFICATE, "etcd/ca.crt"), (FRONT_PROXY_CERTIFICATE, "front-proxy-ca.crt")];
-    let line = |(name, path)| {
-        Some(format!("644 /etc/kubernetes/pki/{path} {}\n", STANDARD.encode(keys.remove(name)?)))
-    };
-    let certificates: String = places.into_iter().filter_map(line).collect();
-    if is_master { masters + &certificates } else { workers }
+    for (name, path) in places {
+        if let Some(certificate) = keys.remove(name) {
+            let base64 = STANDARD.encode(certificate);
+            of_masters.push_str(&format!("644 /etc/kubernetes/pki/{path} {base64}\n"));
+        }
+    }
+    if is_master { of_masters } else { of_workers }
 }
 
 #[cfg(test)]

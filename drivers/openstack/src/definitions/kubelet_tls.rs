@@ -11,6 +11,7 @@ use labels::{Flag, KUBEAPI_OPTIONS, KUBELET_CERTIFICATES, KUBELET_OPTIONS, Label
 
 use super::safe_default::VERIFIED_KUBELETS;
 use crate::records::{slot::Slot, state::State};
+
 /// The certificate and its key are in one file, so that a rotation replaces both at once.
 pub(crate) const FILE: &str = "serving.pem";
 const PATH: &str = "/etc/jeroboam/serving.pem";
@@ -22,15 +23,20 @@ fn own_flag(kubelet: &[Flag], api_server: &[Flag]) -> Option<&'static str> {
     let has = |flags: &[Flag], own: &str| {
         flags.iter().any(|(name, value)| name.replace('_', "-") == own && value != "false")
     };
-    let of_kubelet =
-        ["tls-cert-file", "cert-dir", "rotate-server-certificates"].into_iter().find(|own| has(kubelet, own));
-    of_kubelet.or(has(api_server, CA_FLAG).then_some(CA_FLAG))
+    for flag in ["tls-cert-file", "cert-dir", "rotate-server-certificates"] {
+        if has(kubelet, flag) {
+            return Some(flag);
+        }
+    }
+    has(api_server, CA_FLAG).then_some(CA_FLAG)
 }
 
 /// Returns the kubelet's flags beside the user's.
-pub(crate) fn flags(options: &Options) -> [(&'static str, &'static str); 2] {
-    let path = if own_flag(&options.kubelet, &options.api_server).is_some() { "" } else { PATH };
-    [("tls-cert-file", path), ("tls-private-key-file", path)]
+pub(crate) fn flags(options: &Options) -> Vec<(&'static str, &'static str)> {
+    if own_flag(&options.kubelet, &options.api_server).is_some() {
+        return Vec::new();
+    }
+    vec![("tls-cert-file", PATH), ("tls-private-key-file", PATH)]
 }
 
 /// The state of the certificates that a cluster's labels ask for.
@@ -56,13 +62,20 @@ pub(crate) fn level(desired: &DesiredCluster) -> Result<Level, Error> {
     if KUBELET_CERTIFICATES.is_dormant(&desired.spec) {
         return Ok(Level::Any);
     }
-    match (KUBELET_CERTIFICATES.text(&desired.spec.labels)?, managed_by_user(desired)) {
-        (Some(_), Some(flag)) => {
-            Err(KUBELET_CERTIFICATES.invalid(format_args!("empty while an option sets --{flag}")).into())
+    let chosen = KUBELET_CERTIFICATES.text(&desired.spec.labels)?;
+    if let Some(flag) = managed_by_user(desired) {
+        if chosen.is_some() {
+            let expected = format!("empty while an option sets --{flag}");
+            return Err(KUBELET_CERTIFICATES.invalid(expected).into());
         }
-        (Some("signed"), None) => Ok(Level::Signed),
-        (_, None) if VERIFIED_KUBELETS.is_on(desired)? => Ok(Level::Verified),
-        _ => Ok(Level::Any),
+        return Ok(Level::Any);
+    }
+    if chosen == Some("signed") {
+        Ok(Level::Signed)
+    } else if VERIFIED_KUBELETS.is_on(desired)? {
+        Ok(Level::Verified)
+    } else {
+        Ok(Level::Any)
     }
 }
 
@@ -72,7 +85,8 @@ pub(crate) fn check_options(
     after: &DesiredCluster,
     has_verified: bool,
 ) -> Result<(), Error> {
-    if is_certain(before) && !is_certain(after) && (has_verified || level(before)? == Level::Verified) {
+    let user_takes_over = is_certain(before) && !is_certain(after);
+    if user_takes_over && (has_verified || level(before)? == Level::Verified) {
         return Err(Error::Refused(format!(
             "the masters would reject the kubelets' own certificates; {REMEDY}"
         )));
@@ -105,5 +119,6 @@ pub(crate) fn check_change(
             node.name()
         )));
     }
-    check_options(before, after, state.masters().any(|slot| slot.machine.verifies_kubelets()))
+    let has_verified = state.masters().any(|slot| slot.machine.verifies_kubelets());
+    check_options(before, after, has_verified)
 }

@@ -1,11 +1,12 @@
 //! Defines the new nodes of a group.
 
 use drivers_cloud::{
-    kubeadm, node_labels, resources,
-    resources::{BARE_METAL, Placement},
+    kubeadm,
+    resources::{self, BARE_METAL, Placement},
 };
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::spec::{Flavor, Node, Tier, Volume};
+use labels::Labels;
 use model::nodegroup::{DEFAULT_MASTER, NodeGroup};
 use openstack_client::{Session, glance, nova};
 
@@ -14,28 +15,33 @@ use crate::{
     base::errors::{failed, only},
     records::{config::Config, groups, slot::Machine},
 };
+
 /// Makes the checks of Nova's `_validate_flavor_image`, which would come too late for a master that has been
 /// deleted.
 fn check_fit(flavor: &nova::Flavor, image: &glance::Image, node: &Node) -> Result<(), Error> {
     let name = &flavor.name;
+    if flavor.is_disabled {
+        return Err(Error::Refused(format!("the flavor {name} is disabled")));
+    }
+    if let Some(status) = &image.status
+        && status != "active"
+    {
+        return Err(Error::Refused(format!("the image {} is {status}", image.id)));
+    }
+    if let Some(min) = image.min_ram
+        && min > flavor.ram
+    {
+        return Err(Error::Refused(format!("the image needs {min} MiB of memory, which {name} lacks")));
+    }
     let disk_gb = node.boot_volume.as_ref().map_or(flavor.disk, |volume| volume.size_gb);
-    let reasons = [
-        flavor.is_disabled.then(|| format!("the flavor {name} is disabled")),
-        image
-            .status
-            .as_ref()
-            .filter(|status| *status != "active")
-            .map(|status| format!("the image {} is {status}", image.id)),
-        image
-            .min_ram
-            .filter(|min| *min > flavor.ram)
-            .map(|min| format!("the image needs {min} MiB of memory, which {name} lacks")),
-        image
-            .min_disk
-            .filter(|min| (1..*min).contains(&disk_gb))
-            .map(|min| format!("the image needs a disk of {min} GiB, not {disk_gb}")),
-    ];
-    reasons.into_iter().flatten().next().map_or(Ok(()), |reason| Err(Error::Refused(reason)))
+    // For a flavor with a disk of 0, Nova takes the image's size.
+    if let Some(min) = image.min_disk
+        && disk_gb > 0
+        && disk_gb < min
+    {
+        return Err(Error::Refused(format!("the image needs a disk of {min} GiB, not {disk_gb}")));
+    }
+    Ok(())
 }
 
 /// Defines a group's new nodes. Those of a group with a list of zones have yet to be placed.
@@ -49,10 +55,12 @@ pub(crate) async fn machine(
     let mut machine = draft(&config.volume_zones, desired, group, image)?;
     let ident = groups::flavor_of(desired, group);
     let (flavor, images) = tokio::join!(nova::any_flavor(session, ident), glance::images(session, image));
-    let missing =
-        || Error::Refused(format!("the flavor {ident:?} of the node group {} does not exist", group.name));
-    let flavor = flavor.map_err(failed("the flavor"))?.ok_or_else(missing)?;
-    let image = only("image", image, images.map_err(failed("the image"))?)?;
+    let Some(flavor) = flavor.map_err(failed("the flavor"))? else {
+        let group = &group.name;
+        return Err(Error::Refused(format!("the flavor {ident:?} of the node group {group} does not exist")));
+    };
+    let images = images.map_err(failed("the image"))?;
+    let image = only("image", image, images)?;
     check_fit(&flavor, &image, &machine.node)?;
     if machine.node.tier == Tier::Masters && config.uses_keepalived() && !image.has_keepalived() {
         return Err(Error::Refused(format!(
@@ -76,39 +84,34 @@ pub(crate) fn draft(
     image: &str,
 ) -> Result<Machine, Error> {
     let spec = &desired.spec;
-    let own = Some(group).filter(|group| !group.is_default);
     let is_master = group.name == DEFAULT_MASTER;
     let labels = &groups::active_labels(desired, group);
-    let server_type = labels::WORKER_SERVER_TYPE
-        .text(labels)?
-        .filter(|_| !is_master)
-        .unwrap_or(&desired.template.server_type);
+    let server_type = match labels::WORKER_SERVER_TYPE.text(labels)? {
+        Some(of_workers) if !is_master => of_workers,
+        _ => &desired.template.server_type,
+    };
     let bare_metal = server_type == BARE_METAL;
-    let own_volume = own.and_then(|group| group.docker_volume_size);
-    if bare_metal && own_volume.is_some_and(|size| size > 0) {
+    if bare_metal && own_volume_size(group).is_some_and(|size| size > 0) {
         return Err(Error::Refused(
             "bare metal nodes cannot have volumes; omit docker_volume_size".to_owned(),
         ));
     }
     let placement = Placement::of(labels, is_master && group.node_count > 1)?;
     let is_spread = !zones::of(desired, group)?.is_empty();
-    let zone = placement.zone.filter(|_| !is_spread).map(str::to_owned);
-    let volume = |(size, kind): (u32, Option<&str>)| Volume {
+    let zone = if is_spread { None } else { placement.zone.map(str::to_owned) };
+    let volume_zone = zone.clone().filter(|zone| volume_zones.contains(zone));
+    let boot_volume = placement.boot_volume_size.map(|size| Volume {
         size_gb: size.into(),
-        volume_type: kind.map(str::to_owned),
-        zone: zone.clone().filter(|zone| volume_zones.contains(zone)),
-    };
-    let docker_volume =
-        (resources::docker_volume(desired, own_volume)?, labels::DOCKER_VOLUME_TYPE.given(labels));
-    let data_volume = resources::etcd_volume(&spec.labels, bare_metal && is_master)?
-        .filter(|_| is_master)
-        .unwrap_or(docker_volume);
+        volume_type: placement.boot_volume_type.map(str::to_owned),
+        zone: volume_zone.clone(),
+    });
+    let data_volume = data_volume(desired, group, labels, bare_metal, volume_zone)?;
     let mut node = Node {
         tier: if is_master { Tier::Masters } else { Tier::Workers },
         image: image.to_owned(),
         flavor: Flavor { id: groups::flavor_of(desired, group).to_owned(), cores: 0, ram_mb: 0 },
-        boot_volume: placement.boot_volume_size.map(|size| volume((size, placement.boot_volume_type))),
-        data_volume: Some(data_volume).filter(|(size, _)| *size > 0 && !bare_metal).map(volume),
+        boot_volume,
+        data_volume,
         zone,
         floating_ip: spec.floating_ip_enabled,
         bare_metal,
@@ -118,21 +121,50 @@ pub(crate) fn draft(
     if !is_master {
         networks::draft_ports(desired, labels, &mut node)?;
     }
-    Ok(Machine {
+    let mut machine = Machine {
         group: group.name.clone(),
         node,
         image: image.to_owned(),
         policy: placement.policy.map(str::to_owned),
-        kube_tag: if is_master { kubeadm::version(&spec.labels)? } else { String::new() },
+        kube_tag: String::new(),
         is_spread,
         has_signed_kubelet: kubelet_tls::is_certain(desired),
         is_inherited: false,
-        control_plane: if is_master { control_plane::of(desired)? } else { None },
+        control_plane: None,
         definition: Some(definition::of(desired, group)),
-        registration: if is_master {
-            None
-        } else {
-            Some([node_labels::labels(group)?, node_labels::taints(group)?])
-        },
-    })
+        registration: None,
+    };
+    if is_master {
+        machine.kube_tag = kubeadm::version(&spec.labels)?;
+        machine.control_plane = control_plane::of(desired)?;
+    } else {
+        machine.registration = Some(groups::registration(group)?);
+    }
+    Ok(machine)
+}
+
+/// The default groups use the cluster's size.
+fn own_volume_size(group: &NodeGroup) -> Option<u32> {
+    if group.is_default { None } else { group.docker_volume_size }
+}
+
+/// Returns a master's volume for etcd, if the cluster asks for one, and otherwise the volume for containers.
+fn data_volume(
+    desired: &DesiredCluster,
+    group: &NodeGroup,
+    labels: &Labels,
+    bare_metal: bool,
+    zone: Option<String>,
+) -> Result<Option<Volume>, Error> {
+    let is_master = group.name == DEFAULT_MASTER;
+    let docker_size = resources::docker_volume(desired, own_volume_size(group))?;
+    let etcd_volume = resources::etcd_volume(&desired.spec.labels, bare_metal && is_master)?;
+    let (size, volume_type) = match etcd_volume {
+        Some(etcd_volume) if is_master => etcd_volume,
+        _ => (docker_size, labels::DOCKER_VOLUME_TYPE.given(labels)),
+    };
+    if size == 0 || bare_metal {
+        return Ok(None);
+    }
+    Ok(Some(Volume { size_gb: size.into(), volume_type: volume_type.map(str::to_owned), zone }))
 }

@@ -3,6 +3,7 @@
 
 use drivers_cloud::{capabilities, resources::LoadBalancer};
 use drivers_core::{DesiredCluster, Error};
+use drivers_engines::kubernetes::lenient::{self, or_absent};
 use infrastructure::spec::{Balancer, ExtraPort, Network, Node};
 use labels::{
     API_SERVER_FIXED_IP, API_SERVER_FLOATING_IP, EXTRA_NETWORK_PORT_TYPE, EXTRA_SECURITY_GROUPS, Label,
@@ -10,80 +11,131 @@ use labels::{
     SSH_ALLOWED_CIDRS,
 };
 use openstack_client::{Collection, Session, Subnets, neutron};
-use serde_json::Value;
+use serde::{
+    Deserialize,
+    de::{DeserializeOwned, IgnoredAny},
+};
 
 use crate::base::errors::{failed, only};
+
 /// The defaults of Magnum's templates.
 const DEFAULT_NAMESERVER: &str = "8.8.8.8";
 const DEFAULT_EXTERNAL_NETWORK: &str = "public";
 
 const DEFAULT_API_PORT: u16 = 6443;
 
+/// A resource of which only the ID is used.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Identified {
+    pub id: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ExtraNetwork {
+    id: String,
+    /// Absent if Neutron lacks the extension.
+    #[serde(deserialize_with = "or_absent")]
+    port_security_enabled: Option<bool>,
+    #[serde(deserialize_with = "or_absent")]
+    subnets: Option<Vec<IgnoredAny>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Subnet {
+    pub id: String,
+    pub cidr: String,
+    #[serde(deserialize_with = "or_absent")]
+    enable_dhcp: Option<bool>,
+}
+
+impl Subnet {
+    pub(super) fn lacks_dhcp(&self) -> bool {
+        self.enable_dhcp == Some(false)
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct FloatingIp {
+    id: String,
+    project_id: Option<String>,
+    port_id: Option<String>,
+    floating_network_id: Option<String>,
+}
+
+/// The network of a cluster's nodes.
+pub(super) struct NodeNetwork {
+    pub network: Network,
+    /// Whether its IPv4 subnet has no DHCP.
+    pub lacks_dhcp: bool,
+}
+
 pub(super) fn api_port(desired: &DesiredCluster) -> Result<u16, Error> {
-    let port = desired.template.apiserver_port.map_or(Ok(DEFAULT_API_PORT), u16::try_from);
-    port.map_err(|_| Error::Refused("apiserver_port must be at most 65535".to_owned()))
+    let Some(port) = desired.template.apiserver_port else { return Ok(DEFAULT_API_PORT) };
+    u16::try_from(port).map_err(|_| Error::Refused("apiserver_port must be at most 65535".to_owned()))
 }
 
 pub(crate) fn has_port_security(desired: &DesiredCluster) -> bool {
     PORT_SECURITY.is_dormant(&desired.spec) || PORT_SECURITY.is_on(&desired.spec.labels)
 }
 
-/// Fails if one of `dependent` is set, although the cluster `lacks` something that it needs.
-pub(super) fn refuse_if(
-    labels: &Labels,
-    dependent: &[Label],
-    (lacks, need): (bool, &str),
-) -> Result<(), Error> {
-    let given = dependent.iter().find(|label| lacks && label.given(labels).is_some());
-    given.map_or(Ok(()), |label| Err(Error::Refused(format!("the label {} needs {need}", label.name))))
+/// Fails if one of `dependent` is set. `need` names what the cluster lacks for those labels.
+pub(super) fn forbid(labels: &Labels, dependent: &[Label], need: &str) -> Result<(), Error> {
+    for label in dependent {
+        if label.given(labels).is_some() {
+            return Err(Error::Refused(format!("the label {} needs {need}", label.name)));
+        }
+    }
+    Ok(())
 }
 
 /// Fails if the cluster's labels contradict each other or its fields.
 pub(super) fn check(desired: &DesiredCluster) -> Result<(), Error> {
     let spec = &desired.spec;
     let labels = &labels::active(&desired.spec, &desired.spec.labels);
-    let is_open = !has_port_security(desired);
     let is_private = MASTER_LB_FLOATING_IP_ENABLED.boolean(labels)? == Some(false);
-    refuse_if(
-        labels,
-        &[API_SERVER_FLOATING_IP, API_SERVER_FIXED_IP, MASTER_LB_FLAVOR],
-        (!spec.master_lb_enabled, "master_lb_enabled"),
-    )?;
-    refuse_if(
-        labels,
-        &[MASTER_LB_TYPE],
-        (labels::uses_keepalived(spec) && !spec.master_lb_enabled, "master_lb_enabled"),
-    )?;
-    refuse_if(labels, &[MASTER_LB_FLAVOR], (labels::uses_keepalived(spec), "master_lb_type=octavia"))?;
-    refuse_if(labels, &[API_SERVER_FLOATING_IP], (is_private, "master_lb_floating_ip_enabled"))?;
-    refuse_if(
-        labels,
-        &[API_SERVER_FIXED_IP],
-        (spec.fixed_network.is_none() || spec.fixed_subnet.is_none(), "fixed_network and fixed_subnet"),
-    )?;
-    refuse_if(
-        labels,
-        &[MASTER_LB_FLAVOR],
-        (LoadBalancer::of(labels)?.provider == Some("ovn"), "another octavia_provider than ovn"),
-    )?;
-    refuse_if(
-        labels,
-        &[PORT_SECURITY],
-        (is_open && spec.fixed_network.is_none(), "a fixed_network to be false"),
-    )?;
-    refuse_if(labels, &[&labels::API_RANGES[..], &[SSH_ALLOWED_CIDRS]].concat(), (is_open, "port_security"))
+    if !spec.master_lb_enabled {
+        let of_balancer = [API_SERVER_FLOATING_IP, API_SERVER_FIXED_IP, MASTER_LB_FLAVOR];
+        forbid(labels, &of_balancer, "master_lb_enabled")?;
+    }
+    if labels::uses_keepalived(spec) {
+        if !spec.master_lb_enabled {
+            forbid(labels, &[MASTER_LB_TYPE], "master_lb_enabled")?;
+        }
+        forbid(labels, &[MASTER_LB_FLAVOR], "master_lb_type=octavia")?;
+    }
+    if is_private {
+        forbid(labels, &[API_SERVER_FLOATING_IP], "master_lb_floating_ip_enabled")?;
+    }
+    if spec.fixed_network.is_none() || spec.fixed_subnet.is_none() {
+        forbid(labels, &[API_SERVER_FIXED_IP], "fixed_network and fixed_subnet")?;
+    }
+    if LoadBalancer::of(labels)?.provider == Some("ovn") {
+        forbid(labels, &[MASTER_LB_FLAVOR], "another octavia_provider than ovn")?;
+    }
+    if !has_port_security(desired) {
+        if spec.fixed_network.is_none() {
+            forbid(labels, &[PORT_SECURITY], "a fixed_network to be false")?;
+        }
+        forbid(labels, &labels::API_RANGES, "port_security")?;
+        forbid(labels, &[SSH_ALLOWED_CIDRS], "port_security")?;
+    }
+    Ok(())
 }
 
 /// Gives a worker the extra ports and security groups of its group's `labels`, still with names.
 pub(super) fn draft_ports(desired: &DesiredCluster, labels: &Labels, node: &mut Node) -> Result<(), Error> {
     let networks = labels::extra_networks(labels).list(labels)?;
     let vnic_type = EXTRA_NETWORK_PORT_TYPE.text(labels)?.map(str::to_owned);
-    refuse_if(
-        labels,
-        &[EXTRA_NETWORK_PORT_TYPE],
-        (networks.is_empty() || node.bare_metal, "extra_network_names and virtual machines"),
-    )?;
-    refuse_if(labels, &[EXTRA_SECURITY_GROUPS], (!has_port_security(desired), "port_security"))?;
+    if networks.is_empty() || node.bare_metal {
+        forbid(labels, &[EXTRA_NETWORK_PORT_TYPE], "extra_network_names and virtual machines")?;
+    }
+    if !has_port_security(desired) {
+        forbid(labels, &[EXTRA_SECURITY_GROUPS], "port_security")?;
+    }
     let port = |network: &str| ExtraPort {
         network: network.to_owned(),
         vnic_type: vnic_type.clone(),
@@ -94,29 +146,30 @@ pub(super) fn draft_ports(desired: &DesiredCluster, labels: &Labels, node: &mut 
     Ok(())
 }
 
-pub(crate) fn id(resource: &Value) -> String {
-    resource["id"].as_str().unwrap_or_default().to_owned()
-}
-
-pub(super) async fn find(
+/// Reads the one resource with this name or ID.
+pub(super) async fn find<T: DeserializeOwned + Default>(
     session: &Session,
     collection: Collection,
     kind: &str,
     ident: &str,
-) -> Result<Value, Error> {
-    only(kind, ident, collection.named(session, ident).await.map_err(failed(&format!("the {kind}")))?)
+) -> Result<T, Error> {
+    let found = collection.named(session, ident).await.map_err(failed(&format!("the {kind}")))?;
+    let resource = only(kind, ident, found)?;
+    Ok(lenient::read(&resource))
 }
 
 /// Replaces the names of [`draft_ports`] with IDs.
 pub(super) async fn resolve_ports(session: &Session, node: &mut Node) -> Result<(), Error> {
     for port in &mut node.extra_ports {
-        let network = find(session, Collection::NETWORKS, "extra network", &port.network).await?;
-        port.network = id(&network);
-        port.is_filtered = network["port_security_enabled"] != false;
-        port.lacks_subnet = network["subnets"].as_array().is_some_and(Vec::is_empty);
+        let network: ExtraNetwork =
+            find(session, Collection::NETWORKS, "extra network", &port.network).await?;
+        port.network = network.id;
+        port.is_filtered = network.port_security_enabled != Some(false);
+        port.lacks_subnet = network.subnets.is_some_and(|subnets| subnets.is_empty());
     }
     for group in &mut node.security_groups {
-        *group = id(&find(session, Collection::SECURITY_GROUPS, "security group", group).await?);
+        let found: Identified = find(session, Collection::SECURITY_GROUPS, "security group", group).await?;
+        *group = found.id;
     }
     Ok(())
 }
@@ -135,21 +188,34 @@ pub(super) async fn external(
     let ident = desired.template.external_network_id.as_deref().unwrap_or(DEFAULT_EXTERNAL_NETWORK);
     let found = neutron::external_networks(session, ident).await.map_err(failed("the external network"))?;
     let external = only("external network", ident, found.into_iter().map(|found| found.id))?;
-    if let Some(address) = balancer.and_then(|balancer| balancer.borrowed_address.as_ref()) {
-        let address = Collection::FLOATING_IPS
-            .show(session, address, "")
-            .await
-            .map_err(failed("the floating IP"))?
-            .unwrap_or_default();
-        if address["floating_network_id"].as_str().is_some_and(|network| network != external) {
-            return Err(API_SERVER_FLOATING_IP
-                .invalid(format_args!("an address of the external network {ident}"))
-                .into());
+    if let Some(balancer) = balancer
+        && let Some(borrowed) = &balancer.borrowed_address
+    {
+        let shown = Collection::FLOATING_IPS.show(session, borrowed, "").await;
+        let shown = shown.map_err(failed("the floating IP"))?;
+        let address: FloatingIp = lenient::read(&shown.unwrap_or_default());
+        if address.floating_network_id.is_some_and(|network| network != external) {
+            let expected = format!("an address of the external network {ident}");
+            return Err(API_SERVER_FLOATING_IP.invalid(expected).into());
         }
     }
     Ok(external)
 }
 
+/// Returns the ID of the project's floating IP with this address, which no port may have.
+async fn free_floating_ip(session: &Session, project: &str, address: &str) -> Result<String, Error> {
+    let found = Collection::FLOATING_IPS.with(session, "floating_ip_address", address).await;
+    let mut free = Vec::new();
+    for resource in found.map_err(failed("the floating IP"))? {
+        let candidate: FloatingIp = lenient::read(&resource);
+        if candidate.port_id.is_none() && candidate.project_id.as_deref() == Some(project) {
+            free.push(candidate.id);
+        }
+    }
+    only("free floating IP", address, free)
+}
+
+/// Returns the API's load balancer, if the cluster has one.
 pub(crate) async fn balancer(
     session: &Session,
     desired: &DesiredCluster,
@@ -159,22 +225,21 @@ pub(crate) async fn balancer(
     let labels = &labels::active(&desired.spec, &desired.spec.labels);
     let chosen = LoadBalancer::of(labels)?;
     let mut flavor = None;
-    let mut borrowed_address = None;
     if let Some(ident) = MASTER_LB_FLAVOR.given(labels) {
-        flavor = Some(id(&find(session, Collection::BALANCER_FLAVORS, "load balancer flavor", ident).await?));
+        let found: Identified =
+            find(session, Collection::BALANCER_FLAVORS, "load balancer flavor", ident).await?;
+        flavor = Some(found.id);
     }
+    let mut borrowed_address = None;
     if let Some(address) = API_SERVER_FLOATING_IP.given(labels) {
-        let found = Collection::FLOATING_IPS
-            .with(session, "floating_ip_address", address)
-            .await
-            .map_err(failed("the floating IP"))?;
-        let free = found
-            .iter()
-            .filter(|found| found["port_id"].is_null() && found["project_id"] == desired.project_id);
-        borrowed_address = Some(only("free floating IP", address, free.map(id))?);
+        borrowed_address = Some(free_floating_ip(session, &desired.project_id, address).await?);
     }
-    Ok(spec.master_lb_enabled.then_some(Balancer {
-        port: api_port(desired)?,
+    let port = api_port(desired)?;
+    if !spec.master_lb_enabled {
+        return Ok(None);
+    }
+    Ok(Some(Balancer {
+        port,
         floating_ip: borrowed_address.is_some() || chosen.floating_ip.unwrap_or(spec.floating_ip_enabled),
         provider: chosen.provider.map(str::to_owned),
         algorithm: chosen.algorithm.unwrap_or("ROUND_ROBIN").to_owned(),
@@ -186,31 +251,22 @@ pub(crate) async fn balancer(
     }))
 }
 
-/// Returns the nodes' network, and whether its subnet lacks DHCP.
-pub(super) async fn of_nodes(session: &Session, desired: &DesiredCluster) -> Result<(Network, bool), Error> {
+pub(super) async fn of_nodes(session: &Session, desired: &DesiredCluster) -> Result<NodeNetwork, Error> {
     if let Some(cidr) = capabilities::own_subnet(desired.subject()) {
-        let nameservers = desired
-            .template
-            .dns_nameserver
-            .as_deref()
-            .unwrap_or(DEFAULT_NAMESERVER)
-            .split(',')
-            .map(str::trim);
-        let nameservers = nameservers.filter(|server| !server.is_empty()).map(str::to_owned).collect();
-        return Ok((Network::Own { cidr: cidr.to_string(), nameservers }, false));
+        let network = Network::Own { cidr: cidr.to_string(), nameservers: nameservers(desired) };
+        return Ok(NodeNetwork { network, lacks_dhcp: false });
     }
     let ident = desired.spec.fixed_network.as_deref().unwrap_or_default();
-    let wanted = desired.spec.fixed_subnet.as_deref();
-    let network = only(
-        "network",
-        ident,
-        neutron::networks(session, ident)
-            .await
-            .map_err(failed("the network"))?
-            .into_iter()
-            .map(|found| found.id),
-    )?;
+    let found = neutron::networks(session, ident).await.map_err(failed("the network"))?;
+    let network = only("network", ident, found.into_iter().map(|found| found.id))?;
     let subnets = Subnets::of(session, &network).await.map_err(failed("the network's subnets"))?;
-    let subnet = subnets.only_ipv4(wanted).map_err(Error::Refused)?;
-    Ok((Network::Existing { network, subnet: id(subnet) }, subnet["enable_dhcp"] == false))
+    let subnet = subnets.only_ipv4(desired.spec.fixed_subnet.as_deref()).map_err(Error::Refused)?;
+    let subnet: Subnet = lenient::read(subnet);
+    let lacks_dhcp = subnet.lacks_dhcp();
+    Ok(NodeNetwork { network: Network::Existing { network, subnet: subnet.id }, lacks_dhcp })
+}
+
+fn nameservers(desired: &DesiredCluster) -> Vec<String> {
+    let list = desired.template.dns_nameserver.as_deref().unwrap_or(DEFAULT_NAMESERVER);
+    list.split(',').map(str::trim).filter(|server| !server.is_empty()).map(str::to_owned).collect()
 }

@@ -2,6 +2,7 @@
 
 use drivers_core::{DesiredCluster, Error};
 use labels::{CONTROL_PLANE_PROFILING, KUBELET_CERTIFICATES, Label, Labels, SECRETS_ENCRYPTION};
+
 pub(crate) struct SafeDefault {
     label: Label,
     /// Whether the label, which is set, has the safe value.
@@ -22,11 +23,10 @@ impl SafeDefault {
     /// Whether the cluster has this protection, by its label or by default.
     pub(crate) fn is_on(&self, desired: &DesiredCluster) -> Result<bool, Error> {
         let labels = &desired.spec.labels;
-        Ok(if self.label.text(labels)?.is_some() {
-            (self.is_chosen)(&self.label, labels)
-        } else {
-            self.is_default(desired)
-        })
+        if self.label.text(labels)?.is_none() {
+            return Ok(self.is_default(desired));
+        }
+        Ok((self.is_chosen)(&self.label, labels))
     }
 }
 

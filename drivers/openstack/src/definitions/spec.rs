@@ -1,5 +1,7 @@
 //! Derives the cloud resources that a cluster should have from its records.
 
+use std::collections::BTreeMap;
+
 use drivers_core::DesiredCluster;
 use infrastructure::{
     Kind, Role, Spec,
@@ -7,14 +9,19 @@ use infrastructure::{
     spec::{Node, Rule, Source, Tier},
 };
 
-use super::{access, access::ANYWHERE, networks};
+use super::{
+    access::{self, ANYWHERE},
+    networks,
+};
 use crate::records::{
     config::Config,
     groups,
     slot::{Boot, Slot},
     state::State,
 };
+
 const VRRP: &str = "112";
+const SSH_PORT: u16 = 22;
 const NODE_PORTS: (u16, u16) = (30_000, 32_767);
 /// The masters' ports that workers use: the kubelet, VXLAN, Cilium's health checks and Hubble, and Calico's
 /// Typha and VXLAN.
@@ -22,66 +29,81 @@ const FROM_WORKERS: [(&str, u16); 6] =
     [("tcp", 10_250), ("udp", 8472), ("tcp", 4240), ("tcp", 4244), ("tcp", 5473), ("udp", 4789)];
 
 pub(crate) fn of(state: &State, config: &Config, desired: &DesiredCluster) -> Spec {
-    let chosen = labels::API_SERVER_FIXED_IP
-        .given(&labels::active(&desired.spec, &desired.spec.labels))
-        .map(str::to_owned);
-    let node = |slot: &Slot| {
-        (
-            slot.id.clone(),
-            Node {
-                is_permanent: state.is_permanent(slot),
-                is_withdrawn: slot.is_expelled,
-                ..slot.machine.node.clone()
-            },
-        )
-    };
-    let policies =
-        state.slots.values().filter_map(|slot| Some((slot.id.group.clone(), slot.machine.policy.clone()?)));
-    let mut inherited =
-        config.inherited.as_ref().map(|inherited| inherited.server_groups.clone()).unwrap_or_default();
-    inherited.retain(|prefix, _| {
-        desired.groups.iter().any(|group| groups::prefix(group) == *prefix && !group.leaves())
-    });
+    let ssh_sources = access::ssh_sources(desired);
+    // An adopted cluster keeps the rules of its old driver, which fit its pod network.
+    let rules =
+        if config.inherited.is_some() { ssh_rules(&ssh_sources) } else { rules(config, &ssh_sources) };
+    let mut nodes = BTreeMap::new();
+    let mut names = BTreeMap::new();
+    for slot in state.slots.values() {
+        let node = Node {
+            is_permanent: state.is_permanent(slot),
+            is_withdrawn: slot.is_expelled,
+            ..slot.machine.node.clone()
+        };
+        nodes.insert(slot.id.clone(), node);
+        if let Some(name) = &slot.inherited_name {
+            names.insert(slot.id.clone(), name.clone());
+        }
+    }
     Spec {
         external_network: config.external_network.clone(),
         network: config.network.clone(),
         ipv6_subnet: config.dual_stack.as_ref().map(|ipv6| ipv6.subnet.clone()),
         port_security: networks::has_port_security(desired),
-        // An adopted cluster keeps the rules of its old driver, which fit its pod network.
-        rules: if config.inherited.is_some() {
-            ssh_rules(&access::ssh_sources(desired))
-        } else {
-            rules(config, &access::ssh_sources(desired))
-        },
+        rules,
         balancer: config.balancer.clone(),
-        balancer_address: state.head.balancer.fixed.clone().filter(|_| state.head.initialized).or(chosen),
+        balancer_address: balancer_address(state, desired),
         paused: state.slots.values().flat_map(paused).collect(),
-        server_groups: policies.chain(inherited).collect(),
-        names: state
-            .slots
-            .values()
-            .filter_map(|slot| Some((slot.id.clone(), slot.inherited_name.clone()?)))
-            .collect(),
-        nodes: state.slots.values().map(node).collect(),
+        server_groups: server_groups(state, config, desired),
+        names,
+        nodes,
     }
 }
 
+/// Once a master has booted, the address is in the nodes' configuration, so a new load balancer must get it
+/// again.
+fn balancer_address(state: &State, desired: &DesiredCluster) -> Option<String> {
+    if state.head.initialized
+        && let Some(address) = &state.head.balancer.fixed
+    {
+        return Some(address.clone());
+    }
+    let labels = labels::active(&desired.spec, &desired.spec.labels);
+    labels::API_SERVER_FIXED_IP.given(&labels).map(str::to_owned)
+}
+
+/// Returns the affinity policies by the prefix of their nodes. An adopted server group keeps its policy.
+fn server_groups(state: &State, config: &Config, desired: &DesiredCluster) -> BTreeMap<String, String> {
+    let mut policies = BTreeMap::new();
+    for slot in state.slots.values() {
+        if let Some(policy) = &slot.machine.policy {
+            policies.insert(slot.id.group.clone(), policy.clone());
+        }
+    }
+    let Some(inherited) = &config.inherited else { return policies };
+    for (prefix, policy) in &inherited.server_groups {
+        if desired.groups.iter().any(|group| groups::prefix(group) == *prefix && !group.leaves()) {
+            policies.insert(prefix.clone(), policy.clone());
+        }
+    }
+    policies
+}
+
+/// Returns the roles of a node that get no new resource at present.
 fn paused(slot: &Slot) -> impl Iterator<Item = Role> {
-    let is_paused = |role: &Role| {
-        slot.has_failed() || (slot.overlap() == Some(Overlap::Port) && role.kind() != Kind::Port)
-    };
-    Role::of_node(&slot.id).into_iter().filter(is_paused)
+    let has_failed = slot.has_failed();
+    let gets_only_port = slot.overlap() == Some(Overlap::Port);
+    let roles = Role::of_node(&slot.id).into_iter();
+    roles.filter(move |role| has_failed || (gets_only_port && role.kind() != Kind::Port))
 }
 
 /// Without an operation, only the nodes that have a server or have lost one to a replacement are completed.
 pub(crate) fn paused_while_idle(state: &State) -> impl Iterator<Item = Role> {
     let has_begun =
         |slot: &Slot| slot.former.is_some() || state.ledger.live(&Role::Server(slot.id.clone())).is_some();
-    state
-        .slots
-        .values()
-        .filter(move |slot| slot.boot != Boot::Waiting || !has_begun(slot))
-        .flat_map(|slot| Role::of_node(&slot.id))
+    let is_paused = move |slot: &&Slot| slot.boot != Boot::Waiting || !has_begun(slot);
+    state.slots.values().filter(is_paused).flat_map(|slot| Role::of_node(&slot.id))
 }
 
 fn over_ipv6(rule: &Rule) -> Option<Rule> {
@@ -93,50 +115,66 @@ fn over_ipv6(rule: &Rule) -> Option<Rule> {
     Some(Rule { source, ..*rule })
 }
 
+fn open_port(tier: Tier, protocol: &'static str, port: u16, source: Source) -> Rule {
+    Rule { tier, protocol, ports: Some((port, port)), source }
+}
+
+fn open_protocol(tier: Tier, protocol: &'static str, source: Source) -> Rule {
+    Rule { tier, protocol, ports: None, source }
+}
+
+fn anywhere() -> Source {
+    Source::Cidr(ANYWHERE.to_owned())
+}
+
 fn ssh_rules(sources: &[String]) -> Vec<Rule> {
-    let of = |tier| {
-        sources.iter().map(move |range| Rule {
-            tier,
-            protocol: "tcp",
-            ports: Some((22, 22)),
-            source: Source::Cidr(range.clone()),
-        })
-    };
-    [Tier::Masters, Tier::Workers].into_iter().flat_map(of).collect()
+    let mut rules = Vec::new();
+    for tier in [Tier::Masters, Tier::Workers] {
+        for range in sources {
+            rules.push(open_port(tier, "tcp", SSH_PORT, Source::Cidr(range.clone())));
+        }
+    }
+    rules
+}
+
+fn api_rules(config: &Config) -> Vec<Rule> {
+    let open_to = |source| open_port(Tier::Masters, "tcp", config.api_port, source);
+    if config.api_sources.is_empty() {
+        return vec![open_to(anywhere())];
+    }
+    let mut rules = Vec::new();
+    for range in &config.api_sources {
+        rules.push(open_to(Source::Cidr(range.clone())));
+    }
+    rules.push(open_to(Source::Subnet));
+    rules
 }
 
 /// Workers never reach etcd. SSH and the API are open only over IPv4.
 fn rules(config: &Config, ssh_sources: &[String]) -> Vec<Rule> {
-    let rule = |tier, protocol, ports, source| Rule { tier, protocol, ports, source };
-    let anywhere = || Source::Cidr(ANYWHERE.to_owned());
     let mut rules = Vec::new();
     for tier in [Tier::Masters, Tier::Workers] {
-        rules.push(rule(tier, "icmp", None, anywhere()));
+        rules.push(open_protocol(tier, "icmp", anywhere()));
         for protocol in ["tcp", "udp"] {
-            rules.extend([
-                rule(tier, protocol, Some(NODE_PORTS), anywhere()),
-                rule(tier, protocol, None, Source::Tier(Tier::Masters)),
-            ]);
+            rules.push(Rule { tier, protocol, ports: Some(NODE_PORTS), source: anywhere() });
+            rules.push(open_protocol(tier, protocol, Source::Tier(Tier::Masters)));
         }
     }
     for protocol in ["tcp", "udp"] {
-        let sources = [Source::Tier(Tier::Workers), Source::Cidr(config.options.pods.clone())];
-        rules.extend(sources.map(|source| rule(Tier::Workers, protocol, None, source)));
+        rules.push(open_protocol(Tier::Workers, protocol, Source::Tier(Tier::Workers)));
+        rules.push(open_protocol(Tier::Workers, protocol, Source::Cidr(config.options.pods.clone())));
     }
-    rules.extend(FROM_WORKERS.map(|(protocol, port)| {
-        rule(Tier::Masters, protocol, Some((port, port)), Source::Tier(Tier::Workers))
-    }));
+    for (protocol, port) in FROM_WORKERS {
+        rules.push(open_port(Tier::Masters, protocol, port, Source::Tier(Tier::Workers)));
+    }
     if config.dual_stack.is_some() {
-        rules.extend(Vec::from_iter(rules.iter().filter_map(over_ipv6)));
+        let ipv6_rules = Vec::from_iter(rules.iter().filter_map(over_ipv6));
+        rules.extend(ipv6_rules);
     }
     rules.extend(ssh_rules(ssh_sources));
-    rules.extend(
-        config.uses_keepalived().then(|| rule(Tier::Masters, VRRP, None, Source::Tier(Tier::Masters))),
-    );
-    let listed = config.api_sources.iter().cloned().map(Source::Cidr);
-    let sources = listed.chain([if config.api_sources.is_empty() { anywhere() } else { Source::Subnet }]);
-    rules.extend(
-        sources.map(|source| rule(Tier::Masters, "tcp", Some((config.api_port, config.api_port)), source)),
-    );
+    if config.uses_keepalived() {
+        rules.push(open_protocol(Tier::Masters, VRRP, Source::Tier(Tier::Masters)));
+    }
+    rules.extend(api_rules(config));
     rules
 }

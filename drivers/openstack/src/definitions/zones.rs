@@ -17,13 +17,13 @@ use crate::records::{
     slot::{Machine, Slot},
     state::State,
 };
+
 /// Returns a group's zones; none if it is not spread.
 pub(crate) fn of(desired: &DesiredCluster, group: &NodeGroup) -> Result<Vec<String>, Error> {
     let labels = &groups::active_labels(desired, group);
-    if AVAILABILITY_ZONES.given(labels).and(AVAILABILITY_ZONE.given(labels)).is_some() {
-        return Err(AVAILABILITY_ZONE
-            .invalid("empty while availability_zones is set, or the other way round")
-            .into());
+    if AVAILABILITY_ZONES.given(labels).is_some() && AVAILABILITY_ZONE.given(labels).is_some() {
+        let expected = "empty while availability_zones is set, or the other way round";
+        return Err(AVAILABILITY_ZONE.invalid(expected).into());
     }
     let is_own = group.name == DEFAULT_MASTER && CONTROL_PLANE_AVAILABILITY_ZONES.given(labels).is_some();
     let label = if is_own { CONTROL_PLANE_AVAILABILITY_ZONES } else { AVAILABILITY_ZONES };
@@ -46,7 +46,9 @@ struct Share {
 }
 
 /// Chooses the zones of a group's new nodes.
-pub(crate) struct Spread(Vec<Share>);
+pub(crate) struct Spread {
+    shares: Vec<Share>,
+}
 
 impl Spread {
     pub(crate) fn new<'a>(zones: &[String], nodes: impl Iterator<Item = &'a Machine>) -> Self {
@@ -56,11 +58,11 @@ impl Spread {
             staying: taken.iter().filter(|taken| *taken == zone).count(),
             leaving: 0,
         };
-        Self(zones.iter().map(share).collect())
+        Self { shares: zones.iter().map(share).collect() }
     }
 
     pub(crate) fn vacate(&mut self, node: &Machine) {
-        if let Some(share) = self.0.iter_mut().find(|share| node.zone() == Some(&share.zone)) {
+        if let Some(share) = self.shares.iter_mut().find(|share| node.zone() == Some(&share.zone)) {
             share.staying = share.staying.saturating_sub(1);
             share.leaving += 1;
         }
@@ -73,17 +75,16 @@ impl Spread {
 
     /// Keeps only the zones that are wanted, unless none is.
     pub(crate) fn prefer(&mut self, is_wanted: impl Fn(&str) -> bool) {
-        if self.0.iter().any(|share| is_wanted(&share.zone)) {
-            self.0.retain(|share| is_wanted(&share.zone));
+        if self.shares.iter().any(|share| is_wanted(&share.zone)) {
+            self.shares.retain(|share| is_wanted(&share.zone));
         }
     }
 
     /// Puts a new node into the emptiest zone. Among equals, that of a leaving node wins, because its pods'
     /// volumes are there.
     pub(crate) fn place(&mut self, machine: Machine, volume_zones: &[String]) -> Machine {
-        let Some(share) = self.0.iter_mut().min_by_key(|share| (share.staying, share.leaving == 0)) else {
-            return machine;
-        };
+        let emptiest = self.shares.iter_mut().min_by_key(|share| (share.staying, share.leaving == 0));
+        let Some(share) = emptiest else { return machine };
         share.staying += 1;
         share.leaving = share.leaving.saturating_sub(1);
         machine.in_zone(&share.zone, volume_zones)
@@ -92,15 +93,21 @@ impl Spread {
 
 /// Returns the nodes beyond their zone's share of the group.
 fn crowding<'a>(zones: &[String], slots: &[&'a Slot]) -> Vec<&'a Slot> {
-    let Some(share) = slots.len().checked_div(zones.len()) else { return Vec::new() };
+    if zones.is_empty() {
+        return Vec::new();
+    }
+    let share = slots.len() / zones.len();
+    // This many zones may keep one node more.
     let mut spare = slots.len() % zones.len();
     let mut crowding = Vec::new();
     for zone in zones {
-        let mut beyond = slots.iter().copied().filter(|slot| slot.machine.zone() == Some(zone)).skip(share);
-        if spare > 0 && beyond.next().is_some() {
+        let in_zone = Vec::from_iter(slots.iter().copied().filter(|slot| slot.machine.zone() == Some(zone)));
+        let mut allowed = share;
+        if in_zone.len() > share && spare > 0 {
+            allowed += 1;
             spare -= 1;
         }
-        crowding.extend(beyond);
+        crowding.extend(in_zone.into_iter().skip(allowed));
     }
     crowding
 }
@@ -113,8 +120,16 @@ pub(crate) fn misplaced(
     slots: &[&Slot],
     is_new_list: bool,
 ) -> BTreeSet<NodeId> {
-    let outside =
-        slots.iter().copied().filter(|slot| slot.machine.is_outside(zones) && !state.is_pinned(slot));
-    let crowding = crowding(zones, slots).into_iter().filter(|slot| is_new_list || slot.is_master());
-    outside.chain(crowding).map(|slot| slot.id.clone()).collect()
+    let mut misplaced = BTreeSet::new();
+    for slot in slots {
+        if slot.machine.is_outside(zones) && !state.is_pinned(slot) {
+            misplaced.insert(slot.id.clone());
+        }
+    }
+    for slot in crowding(zones, slots) {
+        if is_new_list || slot.is_master() {
+            misplaced.insert(slot.id.clone());
+        }
+    }
+    misplaced
 }

@@ -1,10 +1,7 @@
 //! The requests that the driver `openstack` supports.
 
-use drivers_cloud::{
-    capabilities,
-    capabilities::{KUBERNETES, desired},
-};
-use drivers_core::DesiredCluster;
+use drivers_cloud::capabilities::{self, KUBERNETES, desired};
+use drivers_core::{DesiredCluster, Error};
 use model::{
     cluster::upgrade::relabel,
     driver::{Adopted, Capabilities, Setting, Subject},
@@ -36,8 +33,16 @@ fn decode(rows: &[LedgerRow]) -> Result<State, String> {
     Ok(state)
 }
 
-fn of_records(Records { cluster, template, groups }: Records<'_>) -> DesiredCluster {
-    DesiredCluster::new(cluster, template.clone(), groups.to_vec())
+fn of_records(records: Records<'_>) -> DesiredCluster {
+    DesiredCluster::new(records.cluster, records.template.clone(), records.groups.to_vec())
+}
+
+/// Fails unless the labels that a new template brings may be changed in this way.
+fn check_relabelling(before: &DesiredCluster, after: &DesiredCluster) -> Result<(), Error> {
+    permitted::keep_api_ranges(before, after, "by a template; update the cluster first")?;
+    permitted::check_settings(before, after)?;
+    control_plane::check_provider(before, after, false)?;
+    kubelet_tls::check_options(before, after, false)
 }
 
 impl Capabilities for OpenStackCapabilities {
@@ -112,21 +117,16 @@ impl Capabilities for OpenStackCapabilities {
         relabel(&mut after.spec.labels, subject.template, to, true);
         // A template without a label must not leave the cluster less protected.
         for label in [labels::SSH_ALLOWED_CIDRS, labels::SECRETS_ENCRYPTION, labels::KUBELET_CERTIFICATES] {
-            if label.applies(subject)
-                && label.given(&subject.cluster.labels).is_some()
-                && label.given(&after.spec.labels).is_none()
-            {
+            let is_removed =
+                label.given(&subject.cluster.labels).is_some() && label.given(&after.spec.labels).is_none();
+            if is_removed && label.applies(subject) {
                 return Err(format!(
                     "cannot upgrade: the template would remove the label {}; update the cluster first",
                     label.name
                 ));
             }
         }
-        permitted::keep_api_ranges(&desired(subject), &after, "by a template; update the cluster first")
-            .and_then(|()| permitted::check_settings(&desired(subject), &after))
-            .and_then(|()| control_plane::check_provider(&desired(subject), &after, false))
-            .and_then(|()| kubelet_tls::check_options(&desired(subject), &after, false))
-            .map_err(|error| format!("cannot upgrade: {error}"))
+        check_relabelling(&desired(subject), &after).map_err(|error| format!("cannot upgrade: {error}"))
     }
 
     fn maintains_clusters(&self) -> bool {
@@ -140,7 +140,8 @@ impl Capabilities for OpenStackCapabilities {
         rows: &[LedgerRow],
         down: &[String],
     ) -> Result<Vec<Machine>, String> {
-        change::outdated(&of_records(before), &of_records(after), &decode(rows)?.serving(), down)
+        let state = decode(rows)?.serving();
+        change::outdated(&of_records(before), &of_records(after), &state, down)
             .map_err(|error| error.to_string())
     }
 
@@ -152,9 +153,9 @@ impl Capabilities for OpenStackCapabilities {
         rows: &[LedgerRow],
     ) -> Result<Option<Vec<ServerChange>>, String> {
         let image = operation.resolved_image.as_ref().unwrap_or(&after.template.image_id);
-        forecast::servers((&of_records(after), image), operation, snapshot, &decode(rows)?.serving())
-            .map(Some)
-            .map_err(|error| error.to_string())
+        let state = decode(rows)?.serving();
+        let changes = forecast::servers(&of_records(after), image, operation, snapshot, &state);
+        changes.map(Some).map_err(|error| error.to_string())
     }
 
     fn check_master_replacement(&self, _subject: Subject<'_>) -> Result<(), String> {

@@ -194,8 +194,8 @@ impl Provisioner for OpenStack {
         let is_deleted = state.config.is_none();
         let own = operation.to_string();
         // A deletion is the last chance to name what earlier operations have left.
-        let kept = state.head.kept.iter().filter(|(operation, _)| is_deleted || *operation == own);
-        let mut parts = vec![summary(kept.map(|(_, sentence)| sentence.clone()), "; ")];
+        let kept = state.head.kept.iter().filter(|kept| is_deleted || kept.operation == own);
+        let mut parts = vec![summary(kept.map(|kept| kept.sentence.clone()), "; ")];
         // A cluster that has never run has no volumes, and its project may be out of reach.
         if is_deleted && has_ever_run(&state) {
             parts.extend(self.describe_volumes(cluster, state).await);

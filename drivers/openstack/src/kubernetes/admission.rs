@@ -8,12 +8,15 @@
 use std::{borrow::Cow, time::Duration};
 
 use drivers_core::{Error, limit, untrusted::select::Fields};
-use drivers_engines::kubernetes::{client::Payload, list::list_all, object::list};
+use drivers_engines::kubernetes::{client::Payload, lenient, list::list_all};
 use http::Method;
 use input::percent::encoded;
 use serde_json::{Value, json};
 
-use super::api::Api;
+use super::{
+    api::Api,
+    objects::{Webhook, WebhookConfiguration, WebhookRule},
+};
 use crate::{
     base::settings::Settings,
     records::{
@@ -21,6 +24,7 @@ use crate::{
         state::State,
     },
 };
+
 const CONDITION: &str = "jeroboam-new-nodes";
 const FIELDS: Fields = Fields::new(&[
     &["metadata", "name", "webhooks", "failurePolicy", "clientConfig", "service"],
@@ -29,17 +33,38 @@ const FIELDS: Fields = Fields::new(&[
 /// The most webhooks of one kind that a call changes.
 const MAX_CHANGES: usize = 100;
 
+/// A kind of object.
+struct Resource {
+    /// The API group; empty for the core group.
+    group: &'static str,
+    name: &'static str,
+}
+
+impl Resource {
+    fn is_covered_by(&self, rule: &WebhookRule) -> bool {
+        includes(&rule.api_groups, self.group) && includes(&rule.resources, self.name)
+    }
+}
+
+/// A pattern for a subresource, such as `nodes/status`, counts for its resource.
+fn includes(patterns: &[String], wanted: &str) -> bool {
+    patterns.iter().any(|pattern| {
+        let name = pattern.split('/').next().unwrap_or_default();
+        name == wanted || name == "*"
+    })
+}
+
 /// The requests that bypass the webhooks.
 pub(crate) struct Exemption {
-    /// Selects the webhooks, by API group and resource.
-    resources: &'static [(&'static str, &'static str)],
+    /// Selects the webhooks.
+    resources: &'static [Resource],
     /// In CEL; false for those requests.
     expression: Cow<'static, str>,
 }
 
 const NONE: Exemption = Exemption { resources: &[], expression: Cow::Borrowed("") };
 const OF_MASTERS: Exemption = Exemption {
-    resources: &[("", "nodes")],
+    resources: &[Resource { group: "", name: "nodes" }],
     expression: Cow::Borrowed(
         "!(request.resource.group == '' && request.resource.resource == 'nodes' && has(request.name) && \
          request.name.startsWith('master-'))",
@@ -47,10 +72,10 @@ const OF_MASTERS: Exemption = Exemption {
 };
 const RESTORE: Exemption = Exemption {
     resources: &[
-        ("", "nodes"),
-        ("", "pods"),
-        ("coordination.k8s.io", "leases"),
-        ("certificates.k8s.io", "certificatesigningrequests"),
+        Resource { group: "", name: "nodes" },
+        Resource { group: "", name: "pods" },
+        Resource { group: "coordination.k8s.io", name: "leases" },
+        Resource { group: "certificates.k8s.io", name: "certificatesigningrequests" },
     ],
     expression: Cow::Borrowed(
         "!(has(request.namespace) && request.namespace != '' ? request.namespace in ['kube-system', \
@@ -60,64 +85,68 @@ const RESTORE: Exemption = Exemption {
 };
 
 impl Exemption {
-    fn concerns(&self, webhook: &Value) -> bool {
-        let has = |rule: &Value, field: &str, wanted: &str| {
-            list(rule, field)
-                .iter()
-                .filter_map(|name| name.as_str()?.split('/').next())
-                .any(|name| name == wanted || name == "*")
-        };
-        let covers = |rule| {
-            self.resources
-                .iter()
-                .any(|(group, resource)| has(rule, "/apiGroups", group) && has(rule, "/resources", resource))
-        };
-        webhook["failurePolicy"] != "Ignore"
-            && webhook["clientConfig"]["service"].is_object()
-            && list(webhook, "/rules").iter().any(covers)
+    /// Whether the webhook can stop these requests: it fails closed, and runs in the cluster.
+    fn concerns(&self, webhook: &Webhook) -> bool {
+        if webhook.failure_policy == "Ignore" || webhook.client_config.service.is_none() {
+            return false;
+        }
+        webhook.rules.iter().any(|rule| self.resources.iter().any(|resource| resource.is_covered_by(rule)))
     }
 
     /// Returns a strategic merge patch for a webhook, unless it needs none.
-    fn patch(&self, webhook: &Value) -> Option<Value> {
-        let present =
-            list(webhook, "/matchConditions").iter().find(|condition| condition["name"] == CONDITION);
-        let condition = match (self.concerns(webhook), present) {
-            (true, Some(present)) if present["expression"] == *self.expression => return None,
-            (true, _) => json!({"name": CONDITION, "expression": self.expression}),
-            (false, Some(_)) => json!({"name": CONDITION, "$patch": "delete"}),
-            (false, None) => return None,
+    fn patch(&self, webhook: &Webhook) -> Option<Value> {
+        let name = webhook.name.as_ref()?;
+        let present = webhook.match_conditions.iter().find(|condition| condition.name == CONDITION);
+        let condition = if self.concerns(webhook) {
+            if present.is_some_and(|present| present.expression == self.expression) {
+                return None;
+            }
+            json!({"name": CONDITION, "expression": self.expression})
+        } else if present.is_some() {
+            json!({"name": CONDITION, "$patch": "delete"})
+        } else {
+            return None;
         };
-        Some(json!({"name": webhook["name"].as_str()?, "matchConditions": [condition]}))
+        Some(json!({"name": name, "matchConditions": [condition]}))
     }
 
     /// Makes this the only exemption. No webhook is asked about changes to webhooks.
     pub(crate) async fn apply(&self, api: &Api<'_>, time: Duration) -> Result<(), Error> {
-        let both = async { self.apply_to(api, "mutating").await.and(self.apply_to(api, "validating").await) };
+        let both = async {
+            // A failure with one kind does not keep the other from being changed.
+            let mutating = self.apply_to(api, "mutating").await;
+            let validating = self.apply_to(api, "validating").await;
+            mutating.and(validating)
+        };
         limit::with_timeout(time, "update its admission webhooks", Box::pin(both)).await
     }
 
     async fn apply_to(&self, api: &Api<'_>, kind: &str) -> Result<(), Error> {
-        let path = format!("/apis/admissionregistration.k8s.io/v1/{kind}webhookconfigurations");
+        let collection = format!("/apis/admissionregistration.k8s.io/v1/{kind}webhookconfigurations");
         let mut room = MAX_CHANGES;
-        let change = |configuration: &Value| {
-            let needed = list(configuration, "/webhooks").iter().filter_map(|webhook| self.patch(webhook));
+        let change_of = |object: &Value| {
+            let WebhookConfiguration { metadata, webhooks } = lenient::read(object);
+            let needed = webhooks.iter().filter_map(|webhook| self.patch(webhook));
             let patches = Vec::from_iter(needed.take(room));
             room -= patches.len();
-            let name = configuration["metadata"]["name"].as_str().filter(|_| !patches.is_empty())?;
-            Some((
-                format!("{path}/{}?fieldManager=jeroboam", encoded(name)),
-                Payload::Strategic(json!({"webhooks": patches})),
-            ))
+            if patches.is_empty() || metadata.name.is_empty() {
+                return None;
+            }
+            Some((metadata.name, patches))
         };
+        let changes = list_all(&api.client, &format!("{collection}?"), FIELDS, change_of).await?;
+        // Every change is tried, and the first error is returned.
         let mut result = Ok(());
-        for (path, patch) in list_all(&api.client, &format!("{path}?"), FIELDS, change).await? {
-            result = result.and(api.send(Method::PATCH, &path, &patch).await);
+        for (name, patches) in changes {
+            let path = format!("{collection}/{}?fieldManager=jeroboam", encoded(&name));
+            let patch = Payload::Strategic(json!({"webhooks": patches}));
+            let sent = api.send(Method::PATCH, &path, &patch).await;
+            result = result.and(sent);
         }
         if room == 0 {
-            Err(Error::State(format!("{MAX_CHANGES} or more {kind} webhooks needed a change")))
-        } else {
-            result
+            return Err(Error::State(format!("{MAX_CHANGES} or more {kind} webhooks needed a change")));
         }
+        result
     }
 }
 
@@ -140,11 +169,16 @@ pub(crate) fn needed(settings: &Settings, state: &State) -> Option<Exemption> {
     }
     let is_booting =
         |slot: &Slot| slot.boot == Boot::Waiting && slot.running_ms.is_some() && slot.overlap().is_none();
-    let restore = state.head.restore.as_ref();
-    if restore.is_some_and(|restore| restore.is_pending || restore.operation == state.head.operation) {
+    if let Some(restore) = &state.head.restore
+        && (restore.is_pending || restore.operation == state.head.operation)
+    {
         return state.slots.values().any(is_booting).then_some(RESTORE);
     }
-    (state.head.initialized && state.masters().any(is_booting)).then(|| of_masters(state))
+    // Before the first master has booted, there are no webhooks.
+    if state.head.initialized && state.masters().any(is_booting) {
+        return Some(of_masters(state));
+    }
+    None
 }
 
 /// Between operations: ends the exemption, unless a node is still booting.
@@ -173,16 +207,16 @@ mod tests {
             let mut webhook =
                 json!({"name": "w", "failurePolicy": policy, "clientConfig": {target: {}}, "rules": rules});
             assert_eq!(
-                [OF_MASTERS, RESTORE].map(|exemption| exemption.patch(&webhook).is_some()),
+                [OF_MASTERS, RESTORE].map(|exemption| exemption.patch(&lenient::read(&webhook)).is_some()),
                 expected,
                 "{webhook}"
             );
-            assert_eq!(NONE.patch(&webhook), None);
-            if let Some(mut patch) = RESTORE.patch(&webhook) {
+            assert_eq!(NONE.patch(&lenient::read(&webhook)), None);
+            if let Some(mut patch) = RESTORE.patch(&lenient::read(&webhook)) {
                 webhook["matchConditions"] = patch["matchConditions"].take();
-                assert_eq!(RESTORE.patch(&webhook), None);
+                assert_eq!(RESTORE.patch(&lenient::read(&webhook)), None);
                 assert_eq!(
-                    NONE.patch(&webhook).unwrap()["matchConditions"],
+                    NONE.patch(&lenient::read(&webhook)).unwrap()["matchConditions"],
                     json!([{"name": CONDITION, "$patch": "delete"}])
                 );
             }

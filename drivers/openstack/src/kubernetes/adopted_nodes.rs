@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::api::Api;
 use crate::records::{slot::Boot, state::State};
+
 const ROLES: &str = "/apis/rbac.authorization.k8s.io/v1";
 
 /// Gives the Nodes of the current operation the labels that the old driver gave their group, and by which
@@ -19,8 +20,10 @@ pub(crate) async fn label_new_nodes(api: &Api<'_>, state: &State) -> Result<(), 
         if slot.boot != Boot::Up || slot.machine.is_inherited || slot.operation != state.head.operation {
             continue;
         }
-        let labels = inherited.node_labels.get(&slot.machine.group);
-        let Some(labels) = labels.filter(|labels| !labels.is_empty()) else { continue };
+        let Some(labels) = inherited.node_labels.get(&slot.machine.group) else { continue };
+        if labels.is_empty() {
+            continue;
+        }
         let path = format!("/api/v1/nodes/{}", slot.name());
         let patch = Payload::Merge(json!({"metadata": {"labels": labels}}));
         let patched = async {
@@ -35,7 +38,7 @@ pub(crate) async fn label_new_nodes(api: &Api<'_>, state: &State) -> Result<(), 
 }
 
 /// Labels the nodes that have booted since their operation has ended, and does the work of `bind_viewers` in
-/// `boot/joined-master.sh`.
+/// `drivers/boot/src/joined-master.sh`.
 pub(crate) async fn update(api: &Api<'_>, state: &State) -> Result<(), Error> {
     if state.head.origin.is_none() {
         return Ok(());
@@ -54,12 +57,13 @@ pub(crate) async fn update(api: &Api<'_>, state: &State) -> Result<(), Error> {
         "resources": ["nodes", "persistentvolumes"],
         "verbs": ["get", "list", "watch"],
     });
-    create(api, "clusterroles", "jeroboam:view-nodes", json!({"kind": "ClusterRole", "rules": [rule]}))
-        .await?;
+    let role = json!({"kind": "ClusterRole", "rules": [rule]});
+    create(api, "clusterroles", "jeroboam:view-nodes", role).await?;
     create(api, "clusterrolebindings", "jeroboam:view-nodes", binding("jeroboam:view-nodes")).await?;
     create(api, "clusterrolebindings", "jeroboam:view", binding("view")).await
 }
 
+/// Creates an object of RBAC, unless it exists.
 async fn create(api: &Api<'_>, collection: &str, name: &str, mut object: Value) -> Result<(), Error> {
     let path = format!("{ROLES}/{collection}/{name}");
     if api.get(&path).await?.is_some() {

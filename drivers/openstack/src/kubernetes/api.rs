@@ -10,21 +10,25 @@ use drivers_engines::kubernetes::{
     Client,
     client::{Payload, with_timeout},
     etcd::{Etcd, Members, Messages},
+    lenient,
     list::list_all,
     observe,
 };
 use http::Method;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::objects::{Node, Secret, Version};
 use crate::{
     base::{errors::require, settings::Settings},
     records::{
-        describe, keys,
-        keys::{ETCD_CERTIFICATE, ETCD_KEY},
+        describe,
+        keys::{self, ETCD_CERTIFICATE, ETCD_KEY},
         slot::Slot,
         state::State,
     },
 };
+
 /// The lifetime of the owner's certificates.
 const LIFETIME: Duration = Duration::from_secs(3600);
 
@@ -45,18 +49,17 @@ impl<'a> Api<'a> {
         let address = require(provisioned.api_address)?;
         let store = desired.ledger.store()?;
         let access = desired.authorities.clone().renewing(true).access(store.wall_ms(), LIFETIME).await?;
-        Ok(Self { desired, client: Client::new(&address, access)?.through(store.tunnel(desired.id).await?) })
+        let client = Client::new(&address, access)?;
+        let tunnel = store.tunnel(desired.id).await?;
+        Ok(Self { desired, client: client.through(tunnel) })
     }
 
     /// Returns the version of an API server.
     pub(crate) async fn version(&self) -> Result<String, Error> {
-        let found = with_timeout(
-            limit::LOOK,
-            "tell its version",
-            self.client.object(Method::GET, "/version", &Payload::Nothing),
-        )
-        .await?;
-        Ok(found["gitVersion"].as_str().unwrap_or_default().chars().take(64).collect())
+        let call = self.client.object(Method::GET, "/version", &Payload::Nothing);
+        let response = with_timeout(limit::LOOK, "tell its version", call).await?;
+        let version: Version = lenient::read(&response);
+        Ok(version.git_version.chars().take(64).collect())
     }
 
     /// Reads an object, if it exists.
@@ -64,16 +67,25 @@ impl<'a> Api<'a> {
         with_timeout(limit::LOOK, "return an object", self.client.get(path)).await
     }
 
+    /// Like [`Self::get`], for one of the [`objects`](super::objects).
+    pub(crate) async fn read<T: DeserializeOwned + Default>(&self, path: &str) -> Result<Option<T>, Error> {
+        let object = self.get(path).await?;
+        Ok(object.as_ref().map(lenient::read))
+    }
+
     /// Makes a change. An admission webhook may take longer than a read.
     pub(crate) async fn send(&self, method: Method, path: &str, body: &Payload) -> Result<(), Error> {
-        with_timeout(limit::CHANGE, "change an object", self.client.bytes(method, path, body)).await.map(drop)
+        with_timeout(limit::CHANGE, "change an object", self.client.bytes(method, path, body)).await?;
+        Ok(())
     }
 
     /// Writes a Secret that the masters watch.
     pub(crate) async fn write_secret(&self, name: &str, key: &str, value: &str) -> Result<(), Error> {
+        let path = format!("/api/v1/namespaces/kube-system/secrets/{name}");
         // Even a write that changes nothing needs the user's admission webhooks.
-        let stored = self.get(&format!("/api/v1/namespaces/kube-system/secrets/{name}")).await?;
-        if stored.is_some_and(|stored| stored["data"][key] == STANDARD.encode(value)) {
+        if let Some(stored) = self.read::<Secret>(&path).await?
+            && stored.data.get(key) == Some(&STANDARD.encode(value))
+        {
             return Ok(());
         }
         let secret = Payload::Apply(json!({
@@ -82,14 +94,13 @@ impl<'a> Api<'a> {
             "metadata": {"name": name},
             "stringData": {key: value},
         }));
-        let path = format!("/api/v1/namespaces/kube-system/secrets/{name}?fieldManager=jeroboam&force=true");
-        with_timeout(limit::LOOK, "store a Secret", self.client.bytes(Method::PATCH, &path, &secret))
-            .await
-            .map(drop)
+        let path = format!("{path}?fieldManager=jeroboam&force=true");
+        with_timeout(limit::LOOK, "store a Secret", self.client.bytes(Method::PATCH, &path, &secret)).await?;
+        Ok(())
     }
 
     /// Masters derive the certificate of etcd's CA from its key and this name (`derive_ca` in
-    /// `boot/kubeadm-master.sh`).
+    /// `drivers/boot/src/kubeadm-master.sh`).
     async fn etcd_access(&self) -> Result<Access, Error> {
         let keys = keys::read(self.desired).await?;
         let now_ms = self.desired.ledger.store()?.wall_ms();
@@ -117,24 +128,21 @@ impl<'a> Api<'a> {
     /// Starts a snapshot on the first of `masters` that responds.
     pub(crate) async fn snapshot(&self, masters: &[String]) -> Result<Messages, Error> {
         let access = self.etcd_access().await?;
-        let mut started = Err(Error::Refused("no master of the cluster has booted".to_owned()));
+        let mut last_error = Error::Refused("no master of the cluster has booted".to_owned());
         for master in masters {
-            started = Etcd { api: &self.client, master, access: &access }.snapshot().await;
-            if started.is_ok() {
-                break;
+            let etcd = Etcd { api: &self.client, master, access: &access };
+            match etcd.snapshot().await {
+                Ok(messages) => return Ok(messages),
+                Err(error) => last_error = error,
             }
         }
-        started
+        Err(last_error)
     }
 
     pub(crate) async fn check_readiness(&self) -> Result<(), Error> {
-        with_timeout(
-            limit::LOOK,
-            "tell whether it is ready",
-            self.client.bytes(Method::GET, "/readyz", &Payload::Nothing),
-        )
-        .await
-        .map(drop)
+        let call = self.client.bytes(Method::GET, "/readyz", &Payload::Nothing);
+        with_timeout(limit::LOOK, "tell whether it is ready", call).await?;
+        Ok(())
     }
 
     pub(crate) async fn nodes(&self) -> Result<Vec<KnownNode>, Error> {
@@ -142,22 +150,21 @@ impl<'a> Api<'a> {
             &["metadata", "name", "labels", node_labels::GROUP, node_labels::ROLE, "spec", "providerID"],
             &["status", "conditions", "type", "addresses", "address"],
         ]);
-        with_timeout(
-            limit::LOOK,
-            "list the nodes",
-            list_all(&self.client, "/api/v1/nodes?", FIELDS, |node| Some(KnownNode::of(node))),
-        )
-        .await
+        let call = list_all(&self.client, "/api/v1/nodes?", FIELDS, |node| Some(KnownNode::of(node)));
+        with_timeout(limit::LOOK, "list the nodes", call).await
     }
 
     pub(crate) async fn etcd_members(&self, master: String) -> Result<Members, Error> {
-        let etcd = Etcd { api: &self.client, master: &master, access: &self.etcd_access().await? };
+        let access = self.etcd_access().await?;
+        let etcd = Etcd { api: &self.client, master: &master, access: &access };
         with_timeout(limit::LOOK, "list etcd's members", async { Ok(etcd.members().await?) }).await
     }
 
     /// Asks the etcd member of `master` to remove those at `addresses`.
     pub(crate) async fn remove_etcd_members(&self, master: &str, addresses: &[String]) -> Result<(), Error> {
-        Etcd { api: &self.client, master, access: &self.etcd_access().await? }.remove_members(addresses).await
+        let access = self.etcd_access().await?;
+        let etcd = Etcd { api: &self.client, master, access: &access };
+        etcd.remove_members(addresses).await
     }
 }
 
@@ -173,22 +180,17 @@ pub(crate) struct KnownNode {
 }
 
 impl KnownNode {
-    fn of(node: &Value) -> Self {
-        let ObservedNode { name, address, ready, .. } = observe::node(node);
-        let label = |key| {
-            node["metadata"]["labels"][key]
-                .as_str()
-                .filter(|text| node_labels::is_valid_name(text))
-                .map(str::to_owned)
-        };
-        let provider = node["spec"]["providerID"].as_str().unwrap_or_default().to_owned();
+    fn of(object: &Value) -> Self {
+        let ObservedNode { name, address, ready, .. } = observe::node(object);
+        let Node { metadata, spec, .. } = lenient::read(object);
+        let label = |key| metadata.label(key).filter(|text| node_labels::is_valid_name(text));
         Self {
             name,
             address,
             is_ready: ready,
-            provider,
-            group: label(node_labels::GROUP),
-            role: label(node_labels::ROLE),
+            provider: spec.provider_id,
+            group: label(node_labels::GROUP).map(str::to_owned),
+            role: label(node_labels::ROLE).map(str::to_owned),
         }
     }
 

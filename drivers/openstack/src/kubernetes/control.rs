@@ -7,15 +7,17 @@
 
 use adoption::description::{OWNER, OWNER_ANNOTATION};
 use drivers_core::{DesiredCluster, Error, limit, untrusted::select::Fields};
-use drivers_engines::kubernetes::{client::with_timeout, list::list_all};
+use drivers_engines::kubernetes::{client::with_timeout, lenient, list::list_all};
 use model::cluster::adoption::{Need, Stage};
 use serde_json::Value;
 
-use super::api::Api;
+use super::{api::Api, objects::Node};
 use crate::{
     base::{settings::Settings, stage},
     records::{rows, state::State},
 };
+
+const MASTERS: &str = "/api/v1/nodes?labelSelector=node-role.kubernetes.io/control-plane&";
 const FIELDS: Fields = Fields::new(&[&["metadata", "name", "annotations", OWNER_ANNOTATION]]);
 
 /// Returns the reason to freeze a managed cluster. Fails if its API cannot tell.
@@ -24,26 +26,27 @@ pub(crate) async fn conflict(
     desired: &DesiredCluster,
     state: &State,
 ) -> Result<Option<String>, Error> {
-    if !matches!(stage::of(desired), Some(Stage::Managed | Stage::Committing)) {
+    let step = match stage::of(desired) {
+        Some(Stage::Managed) => "manage",
+        Some(Stage::Committing) => "commit",
+        _ => return Ok(None),
+    };
+    let api = Api::new(settings, desired, state).await?;
+    let is_marked_as_ours = |object: &Value| {
+        let Node { metadata, .. } = lenient::read(object);
+        if state.masters().all(|slot| slot.name() != metadata.name) {
+            return None;
+        }
+        Some(metadata.annotation(OWNER_ANNOTATION) == Some(OWNER))
+    };
+    let call = list_all(&api.client, MASTERS, FIELDS, is_marked_as_ours);
+    let marks = with_timeout(limit::LOOK, "list the masters", call).await?;
+    if !marks.is_empty() && !marks.contains(&false) {
         return Ok(None);
     }
-    let api = Api::new(settings, desired, state).await?;
-    let is_ours = |node: &Value| {
-        let is_master = state.masters().any(|slot| node["metadata"]["name"] == slot.name());
-        is_master.then(|| node["metadata"]["annotations"][OWNER_ANNOTATION] == OWNER)
-    };
-    let masters = list_all(
-        &api.client,
-        "/api/v1/nodes?labelSelector=node-role.kubernetes.io/control-plane&",
-        FIELDS,
-        is_ours,
-    );
-    let masters = with_timeout(limit::LOOK, "list the masters", masters).await?;
-    Ok((masters.is_empty() || masters.contains(&false)).then(|| {
-        let step = if stage::of(desired) == Some(Stage::Managed) { "manage" } else { "commit" };
-        let remedy = format!("the cloud's operator must run `jeroboam adopt {step} {}` again", desired.id);
-        format!("the cluster is frozen, because Cluster API may have resumed its work on it; {remedy}")
-    }))
+    let cause = "Cluster API may have resumed its work on it";
+    let remedy = format!("the cloud's operator must run `jeroboam adopt {step} {}` again", desired.id);
+    Ok(Some(format!("the cluster is frozen, because {cause}; {remedy}")))
 }
 
 /// Whether no other controller can get the cluster any more.
@@ -63,15 +66,18 @@ pub(crate) async fn require_control(
         Some(stage) if !stage.permits(Need::Workers) => {
             Err(Error::Refused(format!("the cluster is {}: {}", stage.word(), stage.limits())))
         }
-        _ => conflict(settings, desired, state).await?.map_or(Ok(()), |reason| Err(Error::Refused(reason))),
+        _ => match conflict(settings, desired, state).await? {
+            Some(reason) => Err(Error::Refused(reason)),
+            None => Ok(()),
+        },
     }
 }
 
 /// As [`require_control`], for a caller that has not read the records.
 pub(crate) async fn check_control(settings: &Settings, desired: &DesiredCluster) -> Result<(), Error> {
     if is_final(desired) {
-        Ok(())
-    } else {
-        require_control(settings, desired, &rows::read(desired).await?).await
+        return Ok(());
     }
+    let state = rows::read(desired).await?;
+    require_control(settings, desired, &state).await
 }

@@ -2,7 +2,7 @@
 //!
 //! Both are published in an annotation of kubeadm's ConfigMap `kubelet-config`, which every node may read
 //! already. A user who can write it configures the kubelets too, so it grants nothing new.
-//! `boot/joined-members.sh` is the node's side.
+//! `drivers/boot/src/joined-members.sh` is the node's side.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use drivers_core::Error;
@@ -10,28 +10,29 @@ use drivers_engines::kubernetes::client::Payload;
 use http::Method;
 use serde_json::json;
 
-use super::api::Api;
+use super::{api::Api, objects::ConfigMap};
 use crate::base::settings::Settings;
+
 const CONFIG_MAP: &str = "/api/v1/namespaces/kube-system/configmaps/kubelet-config";
 const ANNOTATION: &str = "jeroboam.members";
 
-/// Returns the files of a node that lead it to the members.
-pub(crate) fn files(settings: &Settings) -> [(&'static str, String); 2] {
-    let authorities = String::from_utf8_lossy(settings.cloud.node_authorities.as_deref().unwrap_or_default());
-    [("join.url", settings.join_url.clone()), ("cloud.crt", authorities.into_owned())]
+/// The names of a node's files with the members' URL, and with their CAs.
+pub(crate) const URL_FILE: &str = "join.url";
+pub(crate) const AUTHORITIES_FILE: &str = "cloud.crt";
+
+/// Returns the CAs that nodes trust beside their image's, as PEM.
+pub(crate) fn authorities(settings: &Settings) -> String {
+    let pem = settings.cloud.node_authorities.as_deref().unwrap_or_default();
+    String::from_utf8_lossy(pem).into_owned()
 }
 
 pub(crate) async fn publish(settings: &Settings, api: &Api<'_>) -> Result<(), Error> {
-    let [(_, url), (_, authorities)] = files(settings);
-    let value = format!("{url} {}", STANDARD.encode(authorities));
-    if api.get(CONFIG_MAP).await?.is_some_and(|stored| stored["metadata"]["annotations"][ANNOTATION] == value)
+    let value = format!("{} {}", settings.join_url, STANDARD.encode(authorities(settings)));
+    if let Some(stored) = api.read::<ConfigMap>(CONFIG_MAP).await?
+        && stored.metadata.annotation(ANNOTATION) == Some(&value)
     {
         return Ok(());
     }
-    api.send(
-        Method::PATCH,
-        CONFIG_MAP,
-        &Payload::Merge(json!({"metadata": {"annotations": {ANNOTATION: value}}})),
-    )
-    .await
+    let patch = Payload::Merge(json!({"metadata": {"annotations": {ANNOTATION: value}}}));
+    api.send(Method::PATCH, CONFIG_MAP, &patch).await
 }

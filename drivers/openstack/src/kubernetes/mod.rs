@@ -8,6 +8,7 @@ pub(crate) mod adopted_nodes;
 pub(crate) mod api;
 pub(crate) mod control;
 pub(crate) mod members;
+pub(crate) mod objects;
 pub(crate) mod restarts;
 mod root_ca;
 pub(crate) mod trust;

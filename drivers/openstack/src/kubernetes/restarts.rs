@@ -20,12 +20,16 @@ use crate::{
     base::text::summary,
     records::{head::Restarts, state::State},
 };
+
 const KINDS: [&str; 3] = ["daemonsets", "deployments", "statefulsets"];
 /// The wait ends after this time without progress.
 const PATIENCE_MS: u64 = 180_000;
 /// Small pages, because a tenant decides the size of the objects.
 const PAGE_SIZE: usize = 10;
 const MAX_PAGES: usize = 50;
+const MAX_WORKLOADS: usize = PAGE_SIZE * MAX_PAGES;
+/// Kubernetes' limit for the name of an object.
+const MAX_NAME_BYTES: usize = 253;
 pub(crate) const POLL: Duration = Duration::from_secs(2);
 
 #[derive(Default, Deserialize)]
@@ -91,50 +95,61 @@ struct Status {
     available_replicas: u32,
 }
 
+/// A workload that is not done, or a namespace that lacks the CA.
+struct Unfinished {
+    name: String,
+    pods: u64,
+}
+
 impl Workload {
+    /// Returns the last operation that has restarted its pods.
+    fn restarted_by(&self) -> &str {
+        &self.spec.template.metadata.annotations.operation
+    }
+
+    fn has_overlong_name(&self) -> bool {
+        self.metadata.name.len() > MAX_NAME_BYTES || self.restarted_by().len() > MAX_NAME_BYTES
+    }
+
     /// Counts the pods that are old or not yet available.
     fn remaining(&self, is_patched: bool) -> u64 {
         let status = &self.status;
         let all = status.replicas.max(self.spec.replicas.unwrap_or_default());
         let is_observed = is_patched && status.observed_generation >= self.metadata.generation;
-        all.saturating_sub(if is_observed {
-            status.updated_replicas.min(status.available_replicas)
-        } else {
-            0
-        })
-        .into()
+        // Until the controller has seen the patch, the status counts the old pods as updated.
+        let done = if is_observed { status.updated_replicas.min(status.available_replicas) } else { 0 };
+        all.saturating_sub(done).into()
     }
 }
 
 /// Returns `kube-system` and the namespaces in the add-ons' manifest, those of an operator's workloads
 /// included.
 fn namespaces(manifest: &str) -> Vec<&str> {
-    let named = manifest
-        .lines()
-        .filter_map(|line| line.strip_prefix("addon "))
-        .flat_map(|line| line.split(' ').skip(1).take(2));
+    let mut others = BTreeSet::new();
+    for line in manifest.lines() {
+        if let Some(fields) = line.strip_prefix("addon ") {
+            // The two namespaces follow the add-on's name.
+            others.extend(fields.split(' ').skip(1).take(2));
+        }
+    }
+    others.remove("-");
+    others.remove("kube-system");
     // kube-proxy comes first, because the others' changes may need a webhook.
-    ["kube-system"]
-        .into_iter()
-        .chain(BTreeSet::from_iter(named.filter(|namespace| !["-", "kube-system"].contains(namespace))))
-        .collect()
+    let mut namespaces = vec!["kube-system"];
+    namespaces.extend(others);
+    namespaces
 }
 
 async fn list(api: &Api<'_>, path: &str) -> Result<Vec<Workload>, Error> {
     let mut workloads = Vec::new();
     let mut position = String::new();
     for _ in 0..MAX_PAGES {
-        let bytes = api
-            .client
-            .bytes(Method::GET, &format!("{path}?limit={PAGE_SIZE}&continue={position}"), &Payload::Nothing)
-            .await?;
+        let query = format!("{path}?limit={PAGE_SIZE}&continue={position}");
+        let bytes = api.client.bytes(Method::GET, &query, &Payload::Nothing).await?;
         let page: Page = serde_json::from_slice(&bytes)
             .map_err(|error| Error::Broken(format!("invalid response to {path}: {error}")))?;
         let items = page.items.unwrap_or_default();
-        let is_large = |item: &Workload| {
-            item.metadata.name.len().max(item.spec.template.metadata.annotations.operation.len()) > 253
-        };
-        if workloads.len() + items.len() > PAGE_SIZE * MAX_PAGES || items.iter().any(is_large) {
+        if workloads.len() + items.len() > MAX_WORKLOADS || items.iter().any(Workload::has_overlong_name) {
             break;
         }
         workloads.extend(items);
@@ -143,7 +158,7 @@ async fn list(api: &Api<'_>, path: &str) -> Result<Vec<Workload>, Error> {
         }
         position = encoded(&page.metadata.r#continue).to_string();
     }
-    Err(Error::Refused(format!("{path} has more than {} objects, or overlong names", PAGE_SIZE * MAX_PAGES)))
+    Err(Error::Refused(format!("{path} has more than {MAX_WORKLOADS} objects, or overlong names")))
 }
 
 /// Annotates the workloads that lack the annotation, and returns those that are not done, each with its
@@ -153,36 +168,41 @@ async fn pass(
     manifest: &str,
     restarts: &mut Restarts,
     ca: Option<&str>,
-) -> Result<Vec<(String, u64)>, Error> {
+) -> Result<Vec<Unfinished>, Error> {
     let operation = restarts.operation.as_str();
-    let patch = Payload::Merge(json!({
-        "spec": {"template": {"metadata": {"annotations": Annotations { operation: operation.to_owned() }}}},
-    }));
-    let mut remaining = Vec::new();
-    if let Some(ca) = ca.filter(|_| !restarts.is_published) {
-        remaining.extend(
-            root_ca::retry_everywhere(api, ca).await.into_iter().map(|name| (format!("the CA in {name}"), 1)),
-        );
-        restarts.is_published = remaining.is_empty();
+    let annotations = Annotations { operation: operation.to_owned() };
+    let patch = Payload::Merge(json!({"spec": {"template": {"metadata": {"annotations": annotations}}}}));
+    let mut unfinished = Vec::new();
+    if !restarts.is_published
+        && let Some(ca) = ca
+    {
+        for name in root_ca::retry_everywhere(api, ca).await {
+            unfinished.push(Unfinished { name: format!("the CA in {name}"), pods: 1 });
+        }
+        restarts.is_published = unfinished.is_empty();
     }
     for namespace in namespaces(manifest) {
-        if let Some(ca) = ca.filter(|_| !restarts.is_published) {
+        if !restarts.is_published
+            && let Some(ca) = ca
+        {
             root_ca::require(api, namespace, ca).await?;
         }
         for kind in KINDS {
             let path = format!("/apis/apps/v1/namespaces/{namespace}/{kind}");
             for workload in list(api, &path).await? {
                 let name = &workload.metadata.name;
-                let is_patched = workload.spec.template.metadata.annotations.operation == operation;
+                let is_patched = workload.restarted_by() == operation;
                 if !is_patched {
                     api.send(Method::PATCH, &format!("{path}/{}", encoded(name)), &patch).await?;
                 }
-                remaining.push((format!("{namespace}/{name}"), workload.remaining(is_patched)));
+                let pods = workload.remaining(is_patched);
+                if pods > 0 {
+                    unfinished.push(Unfinished { name: format!("{namespace}/{name}"), pods });
+                }
             }
         }
     }
-    remaining.retain(|(_, pods)| *pods > 0);
-    Ok(remaining)
+    Ok(unfinished)
 }
 
 /// Makes one pass, once new pods would get `ca`. Returns whether the wait has ended, and fails if the
@@ -194,38 +214,47 @@ pub(crate) async fn advance(
     ca: Option<&str>,
     now_ms: u64,
 ) -> Result<bool, Error> {
-    let mut restarts = match state.head.restarts.clone().filter(|restarts| restarts.operation == operation) {
-        Some(Restarts { waiting: None, .. }) => return Ok(true),
-        Some(restarts) => restarts,
-        None => Restarts { operation: operation.to_owned(), progress_ms: now_ms, ..Restarts::default() },
+    let mut restarts = match &state.head.restarts {
+        Some(begun) if begun.operation == operation => {
+            if begun.waiting.is_none() {
+                return Ok(true);
+            }
+            begun.clone()
+        }
+        _ => Restarts { operation: operation.to_owned(), progress_ms: now_ms, ..Restarts::default() },
     };
     let manifest = &state.require_config()?.addons.manifest;
-    let remaining = match tokio::time::timeout(limit::CHANGE, pass(api, manifest, &mut restarts, ca)).await {
-        Ok(Ok(remaining)) => Ok(remaining),
+    let passed = tokio::time::timeout(limit::CHANGE, pass(api, manifest, &mut restarts, ca)).await;
+    let outcome = match passed {
+        Ok(Ok(unfinished)) => Ok(unfinished),
         Ok(Err(error)) => Err(format!("{:.300}", error.to_string())),
         Err(_) => Err("timed out".to_owned()),
     };
-    if let Ok(remaining) = &remaining {
-        let pods = remaining.iter().map(|(_, pods)| pods).sum::<u64>();
+    if let Ok(unfinished) = &outcome {
+        let pods = unfinished.iter().map(|workload| workload.pods).sum::<u64>();
         if restarts.fewest.is_none_or(|fewest| pods < fewest) {
             restarts.fewest = Some(pods);
             restarts.progress_ms = now_ms;
         }
     }
     let is_stalled = now_ms.saturating_sub(restarts.progress_ms) >= PATIENCE_MS;
-    let names = remaining.map(|remaining| summary(remaining.into_iter().map(|(name, _)| name), ", "));
-    restarts.waiting = match names {
+    restarts.waiting = match outcome {
         Err(error) if is_stalled => {
             return Err(Error::Refused(format!("failed to restart the system pods and add-ons: {error}")));
         }
-        Ok(names) if names.is_empty() => None,
-        // A workload that was broken before must not block the operation. Its controller goes on trying.
-        Ok(names) if is_stalled => {
-            let cluster = api.desired.id;
-            tracing::warn!(%cluster, workloads = names, "no longer waiting for pods to restart");
-            None
+        Err(error) => Some(error),
+        Ok(unfinished) if unfinished.is_empty() => None,
+        Ok(unfinished) => {
+            let names = summary(unfinished.into_iter().map(|workload| workload.name), ", ");
+            // A workload that was broken before must not block the operation. Its controller goes on trying.
+            if is_stalled {
+                let cluster = api.desired.id;
+                tracing::warn!(%cluster, workloads = names, "no longer waiting for pods to restart");
+                None
+            } else {
+                Some(names)
+            }
         }
-        Ok(waiting) | Err(waiting) => Some(waiting),
     };
     let has_ended = restarts.waiting.is_none();
     state.head.restarts = Some(restarts);
@@ -242,11 +271,10 @@ pub(crate) async fn advance_after_restore(
     let authority = api.desired.authorities.open(Purpose::Cluster).await?;
     let store = api.desired.ledger.store()?;
     // Each master has its own renewed certificate of an expired CA.
-    let ca = (!authority.has_expired(store.wall_ms())).then(|| authority.certificate_pem());
+    let ca = if authority.has_expired(store.wall_ms()) { None } else { Some(authority.certificate_pem()) };
     let restarted = advance(state, api, operation, ca, store.now_ms()).await;
-    if let Some(restore) = &mut state.head.restore
-        && !matches!(restarted, Ok(false))
-    {
+    let is_waiting = matches!(restarted, Ok(false));
+    if !is_waiting && let Some(restore) = &mut state.head.restore {
         restore.is_unfinished = false;
     }
     Ok(restarted)

@@ -4,6 +4,7 @@
 use drivers_core::{Error, limit, untrusted::select::Fields};
 use drivers_engines::kubernetes::{
     client::{Payload, with_timeout},
+    lenient,
     list::list_all,
 };
 use futures::{StreamExt as _, stream};
@@ -11,7 +12,8 @@ use http::Method;
 use input::percent::encoded;
 use serde_json::{Value, json};
 
-use super::api::Api;
+use super::{api::Api, objects::ConfigMap};
+
 const NAME: &str = "kube-root-ca.crt";
 /// During a rotation, the text has several certificates.
 const FIELDS: Fields = Fields {
@@ -33,10 +35,16 @@ struct Outdated {
 }
 
 impl Outdated {
-    fn of(map: &Value, ca: &str) -> Option<Self> {
-        let text = |field: &str| format!("{:.63}", map["metadata"][field].as_str().unwrap_or_default());
-        let has_ca = map["data"]["ca.crt"].as_str().unwrap_or_default().contains(ca.trim());
-        (!has_ca).then(|| Self { namespace: text("namespace"), version: text("resourceVersion") })
+    fn of(map: &ConfigMap, ca: &str) -> Option<Self> {
+        let published = map.data.get("ca.crt").map_or("", String::as_str);
+        if published.contains(ca.trim()) {
+            return None;
+        }
+        // The tenant decides the length of these.
+        Some(Self {
+            namespace: format!("{:.63}", map.metadata.namespace),
+            version: format!("{:.63}", map.metadata.resource_version),
+        })
     }
 
     /// After a webhook's outage, the controller's backoff can last as long again. Any change of the ConfigMap
@@ -50,10 +58,12 @@ impl Outdated {
 /// Fails unless new pods in the namespace would get `ca`.
 pub(super) async fn require(api: &Api<'_>, namespace: &str, ca: &str) -> Result<(), Error> {
     // Without this ConfigMap no pod starts, and it is created with the current CA.
-    let Some(outdated) = api.get(&path(namespace)).await?.and_then(|map| Outdated::of(&map, ca)) else {
-        return Ok(());
+    let Some(map) = api.read::<ConfigMap>(&path(namespace)).await? else { return Ok(()) };
+    let Some(outdated) = Outdated::of(&map, ca) else { return Ok(()) };
+    let cause = match outdated.retry(api).await {
+        Ok(()) => String::new(),
+        Err(error) => format!(": {error}"),
     };
-    let cause = outdated.retry(api).await.err().map(|error| format!(": {error}")).unwrap_or_default();
     Err(Error::State(format!("the controller manager has not published the CA in {namespace}{cause}")))
 }
 
@@ -63,15 +73,20 @@ pub(super) async fn retry_everywhere(api: &Api<'_>, ca: &str) -> Vec<String> {
     let path = format!("/api/v1/configmaps?fieldSelector=metadata.name%3D{NAME}&");
     let mut names = vec![format!("*/{NAME}")];
     let retries = async {
-        let mut outdated = list_all(&api.client, &path, FIELDS, |map| Outdated::of(map, ca)).await?;
+        let if_outdated = |object: &Value| Outdated::of(&lenient::read(object), ca);
+        let mut outdated = list_all(&api.client, &path, FIELDS, if_outdated).await?;
         names = Vec::from_iter(outdated.iter().map(|map| format!("{}/{NAME}", map.namespace)));
         outdated.truncate(MAX_PATCHES);
         let results: Vec<_> =
             stream::iter(outdated).map(|map| map.retry(api)).buffer_unordered(CONCURRENCY).collect().await;
-        Ok(results.into_iter().collect::<Result<(), Error>>()?)
+        for result in results {
+            result?;
+        }
+        Ok(())
     };
     if let Err(error) = with_timeout(limit::LOOK, "update its namespaces", Box::pin(retries)).await {
-        tracing::warn!(cluster = %api.desired.id, %error, "failed to request the CA's publication in every namespace");
+        let cluster = api.desired.id;
+        tracing::warn!(%cluster, %error, "failed to request the CA's publication in every namespace");
     }
     names
 }

@@ -99,7 +99,8 @@ pub(super) fn roll_back(state: &mut State, slot: &Slot, now_ms: u64) -> Result<(
     if let Some(config) = &mut state.config
         && let Some(proven) = config.proven.take()
     {
-        (config.options, config.api_server) = *proven;
+        config.options = proven.options;
+        config.api_server = proven.api_server;
         config.source = None;
     }
     if let Some(next) = state.slots.get_mut(&slot.id).and_then(|slot| slot.former.as_mut()) {

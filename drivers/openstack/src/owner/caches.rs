@@ -8,18 +8,26 @@ use std::{
 
 use infrastructure::Cache;
 use model::id::ClusterId;
+
 /// Beyond this, a cluster's passes read everything.
 const MAX_CLUSTERS: usize = 1000;
 
+/// What a cluster's passes have read under one epoch.
+#[derive(Debug)]
+struct Observed {
+    epoch: u64,
+    cache: Cache,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Caches {
-    observations: Mutex<BTreeMap<ClusterId, (u64, Cache)>>,
+    observations: Mutex<BTreeMap<ClusterId, Observed>>,
     /// The times of the recent attempts to exempt booting nodes from admission webhooks.
     exemptions: Mutex<BTreeMap<ClusterId, u64>>,
 }
 
 impl Caches {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterId, (u64, Cache)>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterId, Observed>> {
         self.observations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -28,25 +36,26 @@ impl Caches {
     pub(crate) fn start_exemption(&self, cluster: ClusterId, now_ms: u64, interval_ms: u64) -> bool {
         let mut attempts = self.exemptions.lock().unwrap_or_else(PoisonError::into_inner);
         attempts.retain(|_, last_ms| now_ms.abs_diff(*last_ms) < interval_ms);
-        let is_due = !attempts.contains_key(&cluster);
-        attempts.entry(cluster).or_insert(now_ms);
-        is_due
+        if attempts.contains_key(&cluster) {
+            return false;
+        }
+        attempts.insert(cluster, now_ms);
+        true
     }
 
     /// Under another epoch, another member may have changed the resources.
     pub(crate) fn take(&self, cluster: ClusterId, epoch: u64) -> Cache {
-        self.lock()
-            .remove(&cluster)
-            .filter(|(own, _)| *own == epoch)
-            .map(|(_, cache)| cache)
-            .unwrap_or_default()
+        match self.lock().remove(&cluster) {
+            Some(observed) if observed.epoch == epoch => observed.cache,
+            _ => Cache::default(),
+        }
     }
 
     pub(crate) fn put(&self, cluster: ClusterId, epoch: u64, cache: Cache, now_ms: u64) {
         let mut caches = self.lock();
-        caches.retain(|_, (_, cache)| cache.is_useful(now_ms));
+        caches.retain(|_, observed| observed.cache.is_useful(now_ms));
         if cache.is_useful(now_ms) && caches.len() < MAX_CLUSTERS {
-            caches.insert(cluster, (epoch, cache));
+            caches.insert(cluster, Observed { epoch, cache });
         }
     }
 }

@@ -16,8 +16,9 @@ use crate::{
     base::settings::Settings,
     boot::user_data,
     kubernetes::control,
-    records::{rows::HEAD, slot::Boot, state::State, token::Token},
+    records::{head::Kept, rows::HEAD, slot::Boot, state::State, token::Token},
 };
+
 const MAX_KEPT: usize = 50;
 
 /// A cluster's records as last read or written.
@@ -49,15 +50,11 @@ impl<'a> Owner<'a> {
         let rows = store.rows(desired.id, "").await?;
         let mut state = State::decode(&rows)?;
         let revision = rows.iter().find(|row| row.name == HEAD).map_or(0, |row| row.revision);
+        // They are encoded first, so that the next save writes what synchronizing has changed.
         let rows = state.encode()?;
         state.synchronize();
-        Ok(Self {
-            store,
-            settings,
-            desired,
-            epoch,
-            stored: Mutex::new(Stored { state, rows, revision, tokens: BTreeMap::new() }),
-        })
+        let stored = Stored { state, rows, revision, tokens: BTreeMap::new() };
+        Ok(Self { store, settings, desired, epoch, stored: Mutex::new(stored) })
     }
 
     fn stored(&self) -> MutexGuard<'_, Stored> {
@@ -76,13 +73,19 @@ impl<'a> Owner<'a> {
             expected_revision: (name == HEAD).then_some(stored.revision),
             value,
         };
-        let written =
-            rows.iter().filter(|(name, value)| *name == HEAD || stored.rows.get(*name) != Some(*value));
-        let deleted = stored.rows.keys().filter(|name| !rows.contains_key(*name));
-        written
-            .map(|(name, value)| change(name, Some(value.clone())))
-            .chain(deleted.map(|name| change(name, None)))
-            .collect()
+        let mut changes = Vec::new();
+        for (name, value) in rows {
+            // The head is always written, because its revision orders the owner's writes.
+            if name == HEAD || stored.rows.get(name) != Some(value) {
+                changes.push(change(name, Some(value.clone())));
+            }
+        }
+        for name in stored.rows.keys() {
+            if !rows.contains_key(name) {
+                changes.push(change(name, None));
+            }
+        }
+        changes
     }
 
     /// Writes the rows that differ, unless an earlier call's write has arrived since they were read. Returns
@@ -93,7 +96,8 @@ impl<'a> Owner<'a> {
         if rows == self.stored().rows {
             return Ok(state);
         }
-        let revision = self.store.write(self.desired.id, self.epoch, self.changes(&rows), secret).await?;
+        let changes = self.changes(&rows);
+        let revision = self.store.write(self.desired.id, self.epoch, changes, secret).await?;
         let mut stored = self.stored();
         stored.state = state.clone();
         stored.rows = rows;
@@ -115,6 +119,23 @@ impl<'a> Owner<'a> {
         caches.put(self.desired.id, self.epoch, cache, self.store.now_ms());
         Ok(report)
     }
+
+    /// Creates the join token of the server with this serial.
+    fn issue_token(&self, state: &mut State, node: NodeId, serial: u64, now_ms: u64) -> Result<(), Error> {
+        let secret = Secret::password().map_err(|error| Error::Broken(error.to_string()))?;
+        let token = Token {
+            node,
+            serial,
+            issued_ms: now_ms,
+            claim: None,
+            boot: Boot::Waiting,
+            writes: 0,
+            heartbeat: None,
+        };
+        state.tokens.insert(digest(secret.text().unwrap_or_default()), token);
+        self.stored().tokens.insert(serial, secret);
+        Ok(())
+    }
 }
 
 impl infrastructure::Owner for Owner<'_> {
@@ -130,17 +151,18 @@ impl infrastructure::Owner for Owner<'_> {
 
     fn user_data(&self, _: &NodeId, attempt: u64) -> String {
         let stored = self.stored();
-        let inputs = stored.state.config.as_ref().zip(stored.tokens.get(&attempt).and_then(Secret::text));
-        inputs
-            .map(|(config, token)| {
-                user_data::render(self.settings, config, &format!("{}.{token}", self.desired.id))
-            })
-            .unwrap_or_default()
+        let Some(config) = &stored.state.config else { return String::new() };
+        let Some(secret) = stored.tokens.get(&attempt).and_then(Secret::text) else { return String::new() };
+        let token = format!("{}.{secret}", self.desired.id);
+        user_data::render(self.settings, config, &token)
     }
 
     async fn may_write(&self) -> bool {
-        control::is_final(self.desired)
-            || Box::pin(control::require_control(self.settings, self.desired, &self.state())).await.is_ok()
+        if control::is_final(self.desired) {
+            return true;
+        }
+        let state = self.state();
+        Box::pin(control::require_control(self.settings, self.desired, &state)).await.is_ok()
     }
 
     async fn commit(&self, changes: Vec<Change>) -> Result<Ledger, Error> {
@@ -148,24 +170,19 @@ impl infrastructure::Owner for Owner<'_> {
         let now_ms = self.store.now_ms();
         state.change(now_ms, &changes)?;
         for change in changes {
-            if let Change::Keep(_, sentence) = &change {
-                state.head.kept.insert(0, (state.head.operation.clone(), sentence.clone()));
-                state.head.kept.truncate(MAX_KEPT);
+            match change {
+                Change::Keep(_, sentence) => {
+                    let operation = state.head.operation.clone();
+                    state.head.kept.insert(0, Kept { operation, sentence });
+                    state.head.kept.truncate(MAX_KEPT);
+                }
+                Change::Intend { serial, role: Role::Server(node), .. } => {
+                    self.issue_token(&mut state, node, serial, now_ms)?;
+                }
+                _ => {}
             }
-            let Change::Intend { serial, role: Role::Server(node), .. } = change else { continue };
-            let secret = Secret::password().map_err(|error| Error::Broken(error.to_string()))?;
-            let token = Token {
-                node,
-                serial,
-                issued_ms: now_ms,
-                claim: None,
-                boot: Boot::Waiting,
-                writes: 0,
-                heartbeat: None,
-            };
-            state.tokens.insert(digest(secret.text().unwrap_or_default()), token);
-            self.stored().tokens.insert(serial, secret);
         }
-        Ok(self.save(state, None).await?.ledger)
+        let saved = self.save(state, None).await?;
+        Ok(saved.ledger)
     }
 }

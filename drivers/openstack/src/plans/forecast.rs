@@ -10,128 +10,186 @@ use model::{
 };
 
 use crate::{
-    definitions::{machines, zones, zones::Spread},
+    definitions::{
+        machines,
+        zones::{self, Spread},
+    },
     records::{
         groups,
-        slot::{MASTERS, Slot},
+        slot::{MASTERS, Machine, Slot},
         slots,
         state::State,
     },
     snapshots::snapshot::KnownNodes,
 };
-fn server(name: String, id: Option<String>, node: &Node) -> Server {
-    let volumes =
-        [&node.boot_volume, &node.data_volume].into_iter().flatten().map(|volume| volume.size_gb).collect();
-    let size = Some((node.flavor.cores, node.flavor.ram_mb)).filter(|(cores, _)| *cores > 0);
-    Server {
-        name,
-        id,
-        flavor: node.flavor.id.clone(),
-        size,
-        zone: node.zone.clone(),
-        volumes,
-        has_floating_ip: node.floating_ip,
-    }
-}
 
 /// `desired` is the state that the operation aims at, and `image` that of an upgrade.
 pub(crate) fn servers(
-    (desired, image): (&DesiredCluster, &str),
+    desired: &DesiredCluster,
+    image: &str,
     operation: &Operation,
     snapshot: Option<&Snapshot>,
     state: &State,
 ) -> Result<Vec<ServerChange>, Error> {
-    let kind = operation.kind();
-    let known = snapshot.map(KnownNodes::in_snapshot).transpose()?;
-    let named =
-        Vec::from_iter(operation.roll.iter().flat_map(|roll| roll.resume()).map(|node| node.external_id));
-    let leaves = |slot: &Slot| match &known {
-        Some(known) => slot.is_master() || known.lacks(slot),
-        None => slot.is_among(&named) && (kind != Kind::ClusterUpgrade || slot.machine.image != image),
+    let restored = match snapshot {
+        Some(snapshot) => Some(KnownNodes::in_snapshot(snapshot)?),
+        None => None,
     };
+    let rolled = operation.roll.iter().flat_map(|roll| roll.resume());
+    let named = Vec::from_iter(rolled.map(|node| node.external_id));
+    let forecast = Forecast { desired, image, operation, state, restored, named };
     let mut changes = Vec::new();
     for group in &desired.groups {
-        let prefix = groups::prefix(group);
-        let (failed, own): (Vec<_>, Vec<_>) =
-            state.of_group(&prefix).partition(|slot| slot.has_failed() && !slot.is_master());
-        let (mut leaving, mut staying): (Vec<_>, Vec<_>) = own.into_iter().partition(|slot| leaves(slot));
-        leaving.sort_by_key(|slot| named.iter().position(|id| *id == slot.external_id()));
-        if (kind.leads() || kind == Kind::ClusterChange) && prefix != MASTERS {
-            slots::sort_for_removal(&mut staying, &[]);
-            leaving.extend(staying.split_off(groups::size(group).min(staying.len())));
-        }
-        let grows = kind != Kind::ClusterUpgrade || !leaving.is_empty();
-        let missing = if grows { groups::size(group).saturating_sub(staying.len()) } else { 0 };
-        let batch = operation
-            .roll
-            .as_ref()
-            .map(|roll| roll.batch_max as usize)
-            .filter(|max| *max > 0 && known.is_none());
-        let batch = if prefix == MASTERS { 1 } else { batch.unwrap_or(usize::MAX) };
-        let avoids_zones = known.is_some()
-            || (prefix != MASTERS && !matches!(kind, Kind::ClusterUpgrade | Kind::ClusterChange));
-        let mut of_group =
-            of_group(desired, group, state, &[leaving, failed].concat(), (missing, batch), avoids_zones)?;
-        if prefix == MASTERS && operation.restore_zone.is_some() {
-            for new in of_group.iter_mut().filter_map(|change| change.new.as_mut()) {
-                new.zone.clone_from(&operation.restore_zone);
-            }
-        }
-        changes.extend(of_group);
+        changes.extend(forecast.of_group(group)?);
     }
     Ok(changes)
 }
 
-/// Pairs the nodes that leave a group with the `missing` ones. A master's successor has its name.
-fn of_group(
-    desired: &DesiredCluster,
-    group: &NodeGroup,
-    state: &State,
-    leaving: &[&Slot],
-    (missing, batch): (usize, usize),
-    avoids_zones: bool,
-) -> Result<Vec<ServerChange>, Error> {
-    let prefix = groups::prefix(group);
-    let mut machine = machines::draft(&[], desired, group, "")?;
-    let counts = |slot: &&Slot| slot.is_master() || !slot.has_failed();
-    let mut spread = Spread::new(
-        &zones::of(desired, group)?,
-        state.of_group(&prefix).filter(counts).map(|slot| &slot.machine),
-    );
-    let node = &mut machine.node;
-    node.flavor = state
-        .slots
-        .values()
-        .map(|slot| &slot.machine.node.flavor)
-        .find(|known| known.id == node.flavor.id)
-        .unwrap_or(&node.flavor)
-        .clone();
-    if avoids_zones {
-        spread.avoid(state, &node.flavor.id);
-    }
-    let mut indexes = state.head.next_index.get(&prefix).copied().unwrap_or_default()..;
-    let change = |old: Option<&Slot>, new: Option<Server>| ServerChange {
-        group: group.name.clone(),
-        old: old.map(|slot| server(slot.name(), slot.server.clone(), &slot.machine.node)),
-        new,
-    };
-    let mut changes = Vec::new();
-    for position in 0..missing {
-        if position.is_multiple_of(batch) {
-            leaving
-                .iter()
-                .copied()
-                .skip(position)
-                .take(batch)
-                .filter(counts)
-                .for_each(|slot| spread.vacate(&slot.machine));
+struct Forecast<'a> {
+    desired: &'a DesiredCluster,
+    image: &'a str,
+    operation: &'a Operation,
+    state: &'a State,
+    /// In a restore, the nodes that its snapshot has.
+    restored: Option<KnownNodes>,
+    /// The external IDs of the nodes that the operation names, in its order.
+    named: Vec<String>,
+}
+
+/// The change of one group.
+struct Turnover<'a> {
+    /// The nodes that go, in that order.
+    leaving: Vec<&'a Slot>,
+    /// The number of new nodes.
+    missing: usize,
+}
+
+impl<'a> Forecast<'a> {
+    /// Whether the operation removes or replaces this node, whatever its group's size.
+    fn leaves(&self, slot: &Slot) -> bool {
+        if let Some(restored) = &self.restored {
+            return slot.is_master() || restored.lacks(slot);
         }
-        let old = leaving.get(position).copied();
-        let name = old
-            .filter(|slot| slot.is_master())
-            .map_or_else(|| groups::name(&prefix, indexes.next().unwrap_or_default()), Slot::name);
-        changes.push(change(old, Some(server(name, None, &spread.place(machine.clone(), &[]).node))));
+        let is_upgraded = self.operation.kind() == Kind::ClusterUpgrade && slot.machine.image == self.image;
+        slot.is_among(&self.named) && !is_upgraded
     }
-    changes.extend(leaving.iter().skip(missing).map(|old| change(Some(old), None)));
-    Ok(changes)
+
+    fn turnover(&self, group: &NodeGroup, prefix: &'a str) -> Turnover<'a> {
+        let kind = self.operation.kind();
+        let size = groups::size(group);
+        let mut failed = Vec::new();
+        let mut leaving = Vec::new();
+        let mut staying = Vec::new();
+        for slot in self.state.of_group(prefix) {
+            if !slot.is_kept() {
+                failed.push(slot);
+            } else if self.leaves(slot) {
+                leaving.push(slot);
+            } else {
+                staying.push(slot);
+            }
+        }
+        leaving.sort_by_key(|slot| self.named.iter().position(|id| *id == slot.external_id()));
+        let drops_surplus = prefix != MASTERS && (kind.leads() || kind == Kind::ClusterChange);
+        if drops_surplus && staying.len() > size {
+            slots::sort_for_removal(&mut staying, &[]);
+            leaving.extend(staying.split_off(size));
+        }
+        let is_untouched = kind == Kind::ClusterUpgrade && leaving.is_empty();
+        let missing = if is_untouched { 0 } else { size.saturating_sub(staying.len()) };
+        leaving.extend(failed);
+        Turnover { leaving, missing }
+    }
+
+    /// Returns the number of nodes that are replaced together.
+    fn batch_size(&self, is_masters: bool) -> usize {
+        if is_masters {
+            return 1;
+        }
+        match &self.operation.roll {
+            Some(roll) if roll.batch_max > 0 && self.restored.is_none() => roll.batch_max as usize,
+            _ => usize::MAX,
+        }
+    }
+
+    /// Whether new nodes stay out of the zones in which Nova has lately failed.
+    fn avoids_zones(&self, is_masters: bool) -> bool {
+        let is_roll = matches!(self.operation.kind(), Kind::ClusterUpgrade | Kind::ClusterChange);
+        self.restored.is_some() || (!is_masters && !is_roll)
+    }
+
+    /// Defines a group's new nodes. Without the cloud, only another node can tell the size of their flavor.
+    fn draft(&self, group: &NodeGroup) -> Result<Machine, Error> {
+        let mut machine = machines::draft(&[], self.desired, group, "")?;
+        let mut flavors = self.state.slots.values().map(|slot| &slot.machine.node.flavor);
+        if let Some(known) = flavors.find(|known| known.id == machine.node.flavor.id) {
+            machine.node.flavor = known.clone();
+        }
+        Ok(machine)
+    }
+
+    /// Pairs the nodes that leave a group with the new ones.
+    fn of_group(&self, group: &NodeGroup) -> Result<Vec<ServerChange>, Error> {
+        let prefix = groups::prefix(group);
+        let is_masters = prefix == MASTERS;
+        let Turnover { leaving, missing } = self.turnover(group, &prefix);
+        let machine = self.draft(group)?;
+        let zones = zones::of(self.desired, group)?;
+        let kept = self.state.of_group(&prefix).filter(|slot| slot.is_kept());
+        let mut spread = Spread::new(&zones, kept.map(|slot| &slot.machine));
+        if self.avoids_zones(is_masters) {
+            spread.avoid(self.state, &machine.node.flavor.id);
+        }
+        let batch_size = self.batch_size(is_masters);
+        let mut next_index = self.state.head.next_index.get(&prefix).copied().unwrap_or_default();
+        let mut changes = Vec::new();
+        for position in 0..missing {
+            if position.is_multiple_of(batch_size) {
+                let batch = leaving.iter().skip(position).take(batch_size);
+                for slot in batch.filter(|slot| slot.is_kept()) {
+                    spread.vacate(&slot.machine);
+                }
+            }
+            let old = leaving.get(position).copied();
+            let name = match old {
+                // A master's successor has its name.
+                Some(slot) if slot.is_master() => slot.name(),
+                _ => {
+                    let name = groups::name(&prefix, next_index);
+                    next_index += 1;
+                    name
+                }
+            };
+            let placed = spread.place(machine.clone(), &[]);
+            let mut new = server(name, None, &placed.node);
+            if is_masters && let Some(zone) = &self.operation.restore_zone {
+                new.zone = Some(zone.clone());
+            }
+            changes.push(ServerChange { group: group.name.clone(), old: old.map(server_of), new: Some(new) });
+        }
+        for slot in leaving.into_iter().skip(missing) {
+            changes.push(ServerChange { group: group.name.clone(), old: Some(server_of(slot)), new: None });
+        }
+        Ok(changes)
+    }
+}
+
+fn server_of(slot: &Slot) -> Server {
+    server(slot.name(), slot.server.clone(), &slot.machine.node)
+}
+
+fn server(name: String, id: Option<String>, node: &Node) -> Server {
+    let flavor = &node.flavor;
+    // A draft's flavor has no size.
+    let size = if flavor.cores > 0 { Some((flavor.cores, flavor.ram_mb)) } else { None };
+    let volumes = node.boot_volume.iter().chain(&node.data_volume);
+    Server {
+        name,
+        id,
+        flavor: flavor.id.clone(),
+        size,
+        zone: node.zone.clone(),
+        volumes: volumes.map(|volume| volume.size_gb).collect(),
+        has_floating_ip: node.floating_ip,
+    }
 }

@@ -24,6 +24,7 @@ use crate::{
         state::State,
     },
 };
+
 /// The kubelet's defaults.
 const MAX_PODS: u64 = 110;
 const EVICTION_THRESHOLD_MB: u64 = 100;
@@ -102,20 +103,26 @@ pub fn groups(groups: &[NodeGroup], rows: &[LedgerRow], leaving: &[Machine]) -> 
     let mut state = State::decode(rows)?;
     state.synchronize();
     let leaving = Vec::from_iter(leaving.iter().map(|machine| machine.external_id.clone()));
-    let is_scaled = |group: &&NodeGroup| {
-        group.role == ROLE_WORKER && group.max_node_count.is_some_and(|max| max > 0) && !group.leaves()
-    };
-    let describe = |group: &NodeGroup| Group {
-        spec: group.clone(),
-        instances: instances(&state, group, &leaving),
-        template: state.head.shapes.get(&groups::prefix(group)).map(|shape| template(&state, group, shape)),
-    };
-    Ok(groups.iter().filter(is_scaled).map(describe).collect())
+    let mut scaled = Vec::new();
+    for group in groups {
+        let has_maximum = group.max_node_count.is_some_and(|max| max > 0);
+        if group.role != ROLE_WORKER || !has_maximum || group.leaves() {
+            continue;
+        }
+        let shape = state.head.shapes.get(&groups::prefix(group));
+        scaled.push(Group {
+            spec: group.clone(),
+            instances: instances(&state, group, &leaving),
+            template: shape.map(|shape| template(&state, group, shape)),
+        });
+    }
+    Ok(scaled)
 }
 
 fn instances(state: &State, group: &NodeGroup, leaving: &[String]) -> Vec<Instance> {
     let prefix = groups::prefix(group);
     let mut slots: Vec<&Slot> = state.of_group(&prefix).collect();
+    // The group's size includes running nodes first, and failed ones last.
     slots.sort_by_key(|slot| (slot.has_failed(), slot.boot != Boot::Up));
     let mut vacancies = groups::size(group);
     let mut instances = Vec::new();
@@ -127,47 +134,64 @@ fn instances(state: &State, group: &NodeGroup, leaving: &[String]) -> Vec<Instan
             Boot::Failed(reason) => InstanceState::Failed(reason.clone()),
         };
         let counts = state != InstanceState::Deleting && vacancies > 0;
-        vacancies -= usize::from(counts);
-        let id = slot.server.as_ref().map_or_else(
-            || format!("jeroboam:///{}", slot.name()),
-            |server| format!("openstack:///{server}"),
-        );
+        if counts {
+            vacancies -= 1;
+        }
+        let id = match &slot.server {
+            Some(server) => format!("openstack:///{server}"),
+            None => format!("jeroboam:///{}", slot.name()),
+        };
         let reference =
             if slot.machine.is_inherited { slot.external_id() } else { slot.id.index.to_string() };
         instances.push(Instance { id, state, reference: Some(reference), counts });
     }
-    let planned = |number| Instance {
-        id: format!("jeroboam:///{prefix}/{number}"),
-        state: InstanceState::Creating,
-        reference: None,
-        counts: true,
-    };
-    instances.extend((0..vacancies.min(MAX_NODES as usize)).map(planned));
+    for number in 0..vacancies.min(MAX_NODES as usize) {
+        instances.push(Instance {
+            id: format!("jeroboam:///{prefix}/{number}"),
+            state: InstanceState::Creating,
+            reference: None,
+            counts: true,
+        });
+    }
     instances
 }
 
-fn template(state: &State, group: &NodeGroup, Shape { flavor, zone, resources, .. }: &Shape) -> Template {
-    let flags = state.config.iter().flat_map(|config| &config.options.kubelet);
-    let pods = flags
-        .filter(|(name, _)| name == "max-pods")
-        .filter_map(|(_, value)| value.parse().ok())
-        .next_back()
-        .unwrap_or(MAX_PODS);
-    let own = node_labels::labels(group).unwrap_or_default();
-    // Nova does not tell a flavor's architecture; a node label of the group can.
-    let usual = [("kubernetes.io/os", "linux"), ("kubernetes.io/arch", "amd64")];
-    let zone = zone.as_deref().map(|zone| ("topology.kubernetes.io/zone", zone));
-    let labels =
-        usual.into_iter().chain(zone).chain(own.split(',').filter_map(|label| label.split_once('=')));
+fn template(state: &State, group: &NodeGroup, shape: &Shape) -> Template {
+    // The kernel keeps a few percent. With too high a figure, nodes would be added for pods that then do not
+    // fit.
+    let usable_mb = shape.flavor.ram_mb - shape.flavor.ram_mb / 20;
     Template {
-        cores: flavor.cores,
-        // The kernel keeps a few percent. With too high a figure, nodes would be added for pods that then do
-        // not fit.
-        memory_mb: (flavor.ram_mb - flavor.ram_mb / 20).saturating_sub(EVICTION_THRESHOLD_MB),
-        pods,
-        resources: resources.clone(),
-        labels: labels.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
+        cores: shape.flavor.cores,
+        memory_mb: usable_mb.saturating_sub(EVICTION_THRESHOLD_MB),
+        pods: max_pods(state),
+        resources: shape.resources.clone(),
+        labels: template_labels(group, shape),
     }
+}
+
+/// Of several flags, the last one counts.
+fn max_pods(state: &State) -> u64 {
+    let Some(config) = &state.config else { return MAX_PODS };
+    let mut pods = MAX_PODS;
+    for (name, value) in &config.options.kubelet {
+        if name == "max-pods"
+            && let Ok(value) = value.parse()
+        {
+            pods = value;
+        }
+    }
+    pods
+}
+
+fn template_labels(group: &NodeGroup, shape: &Shape) -> BTreeMap<String, String> {
+    // Nova does not tell a flavor's architecture; a node label of the group can.
+    let mut labels = vec![("kubernetes.io/os", "linux"), ("kubernetes.io/arch", "amd64")];
+    if let Some(zone) = &shape.zone {
+        labels.push(("topology.kubernetes.io/zone", zone));
+    }
+    let of_group = node_labels::labels(group).unwrap_or_default();
+    labels.extend(of_group.split(',').filter_map(|label| label.split_once('=')));
+    labels.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
 impl Group {
@@ -179,7 +203,8 @@ impl Group {
     }
 
     fn count(&self, selects: impl Fn(&Instance) -> bool) -> u32 {
-        u32::try_from(self.instances.iter().filter(|instance| selects(instance)).count()).unwrap_or(u32::MAX)
+        let count = self.instances.iter().filter(|instance| selects(instance)).count();
+        u32::try_from(count).unwrap_or(u32::MAX)
     }
 
     /// Adds nodes. Apply checks the group's bounds.
@@ -193,9 +218,11 @@ impl Group {
     /// Fails if that would remove a node that has.
     pub fn decrease(&self, nodes: u32) -> Result<Resize, String> {
         let running = self.count(|instance| instance.state == InstanceState::Running);
-        match self.target_size().checked_sub(nodes).filter(|size| *size >= running) {
-            Some(size) => Ok(Resize { node_count: size.min(self.spec.node_count), remove: Vec::new() }),
-            None => Err(format!(
+        match self.target_size().checked_sub(nodes) {
+            Some(size) if size >= running => {
+                Ok(Resize { node_count: size.min(self.spec.node_count), remove: Vec::new() })
+            }
+            _ => Err(format!(
                 "the node group {} has {running} running nodes; name those that are to be deleted",
                 self.spec.name
             )),
@@ -208,24 +235,26 @@ impl Group {
     /// # Errors
     /// Fails if one is not in the group.
     pub fn delete(&self, ids: &[String]) -> Result<Option<Resize>, String> {
-        if let Some(id) = ids.iter().find(|id| self.instances.iter().all(|instance| instance.id != **id)) {
-            return Err(format!("the node group {} has no node {id:.100}", self.spec.name));
+        for id in ids {
+            if self.instances.iter().all(|instance| instance.id != *id) {
+                return Err(format!("the node group {} has no node {id:.100}", self.spec.name));
+            }
         }
         let is_named =
-            |instance: &Instance| instance.state != InstanceState::Deleting && ids.contains(&instance.id);
-        // During a surge there are more running nodes than the size, and any of them may be the one that it
-        // includes.
-        let fewer = self.count(|instance| {
-            is_named(instance) && (instance.counts || instance.state == InstanceState::Running)
-        });
-        let remove = self
-            .instances
-            .iter()
-            .filter(|instance| is_named(instance))
-            .filter_map(|instance| instance.reference.clone());
-        Ok((self.count(is_named) > 0).then(|| Resize {
-            node_count: self.spec.node_count.saturating_sub(fewer),
-            remove: remove.collect(),
-        }))
+            |instance: &&Instance| instance.state != InstanceState::Deleting && ids.contains(&instance.id);
+        let named = Vec::from_iter(self.instances.iter().filter(is_named));
+        if named.is_empty() {
+            return Ok(None);
+        }
+        let mut resize = Resize { node_count: self.spec.node_count, remove: Vec::new() };
+        for instance in named {
+            // During a surge there are more running nodes than the size, and any of them may be the one that
+            // it includes.
+            if instance.counts || instance.state == InstanceState::Running {
+                resize.node_count = resize.node_count.saturating_sub(1);
+            }
+            resize.remove.extend(instance.reference.clone());
+        }
+        Ok(Some(resize))
     }
 }

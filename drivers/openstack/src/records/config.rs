@@ -6,7 +6,9 @@ use adoption::description::Kubeadm;
 use drivers_cloud::{addons::Plan, kubeadm::Options};
 use infrastructure::spec::{Balancer, Ipv6Subnet, Network};
 use labels::Flag;
+use model::template::TemplateSpec;
 use serde::{Deserialize, Serialize};
+
 /// The settings of the cluster as a whole. The API's ranges, and the fields from `options` on, follow its
 /// labels; the others are fixed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -26,8 +28,7 @@ pub(crate) struct Config {
     pub public_key: Option<String>,
     pub volume_zones: Vec<String>,
     pub region: String,
-    /// `http_proxy`, `https_proxy` and `no_proxy`.
-    pub proxies: [String; 3],
+    pub proxies: Proxies,
     pub options: Options,
     #[serde(default, skip_serializing_if = "ApiServer::is_empty")]
     pub api_server: ApiServer,
@@ -39,8 +40,9 @@ pub(crate) struct Config {
     pub source: Option<String>,
     /// The options with which a master has last booted, if they have been refreshed since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub proven: Option<Box<(Options, ApiServer)>>,
-    /// Meanwhile, the [definition](Machine::definition) of a master whose boot proves the present options.
+    pub proven: Option<Box<Proven>>,
+    /// Meanwhile, the [definition](super::slot::Machine::definition) of a master whose boot proves the
+    /// present options.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -50,6 +52,57 @@ pub(crate) struct Config {
 impl Config {
     pub(crate) fn uses_keepalived(&self) -> bool {
         self.balancer.as_ref().is_some_and(|balancer| balancer.is_virtual_ip)
+    }
+}
+
+/// The template's proxy settings, each empty if it is not set. They are stored as an array.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(from = "[String; 3]", into = "[String; 3]")]
+pub(crate) struct Proxies {
+    pub http_proxy: String,
+    pub https_proxy: String,
+    pub no_proxy: String,
+}
+
+impl Proxies {
+    pub(crate) fn of(template: &TemplateSpec) -> Self {
+        Self {
+            http_proxy: template.http_proxy.clone().unwrap_or_default(),
+            https_proxy: template.https_proxy.clone().unwrap_or_default(),
+            no_proxy: template.no_proxy.clone().unwrap_or_default(),
+        }
+    }
+}
+
+impl From<[String; 3]> for Proxies {
+    fn from([http_proxy, https_proxy, no_proxy]: [String; 3]) -> Self {
+        Self { http_proxy, https_proxy, no_proxy }
+    }
+}
+
+impl From<Proxies> for [String; 3] {
+    fn from(proxies: Proxies) -> Self {
+        [proxies.http_proxy, proxies.https_proxy, proxies.no_proxy]
+    }
+}
+
+/// Settings with which a master has booted. They are stored as an array.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(from = "(Options, ApiServer)", into = "(Options, ApiServer)")]
+pub(crate) struct Proven {
+    pub options: Options,
+    pub api_server: ApiServer,
+}
+
+impl From<(Options, ApiServer)> for Proven {
+    fn from((options, api_server): (Options, ApiServer)) -> Self {
+        Self { options, api_server }
+    }
+}
+
+impl From<Proven> for (Options, ApiServer) {
+    fn from(proven: Proven) -> Self {
+        (proven.options, proven.api_server)
     }
 }
 

@@ -1,5 +1,7 @@
 //! Describes a cluster's records to the conductor and to users. None of it needs the cloud.
 
+use std::collections::BTreeMap;
+
 use adoption::description::Stack;
 use drivers_core::{DesiredCluster, ObservedNode, Phase, Provisioned};
 use infrastructure::{Entry, Role, Stage, State as EntryState};
@@ -9,63 +11,62 @@ use super::{
     slot::{Boot, Slot},
     state::State,
 };
+
 /// Returns `None` while the cluster has nothing in the cloud.
 pub(crate) fn provisioned(desired: &DesiredCluster, state: &State) -> Option<Provisioned> {
-    let backend_id = desired
-        .adoption
-        .as_ref()
-        .map_or_else(|| desired.id.to_string(), |adoption| adoption.backend_name.clone());
-    if let Some(Stack { api_address, master_addresses, node_addresses, .. }) =
-        state.head.origin.as_ref().and_then(|origin| origin.stack.clone())
-    {
-        let api_address = Some(api_address);
-        let group_backend_ids = Default::default();
-        let phase = Phase::Ready;
-        let network = None;
-        let epoch = None;
-        return Some(Provisioned {
-            backend_id,
-            group_backend_ids,
-            phase,
-            api_address,
-            network,
-            master_addresses,
-            node_addresses,
-            epoch,
-        });
-    }
-    state.ledger.entries().find(|entry| entry.state != EntryState::Abandoned)?;
-    let addresses = |of_masters| {
-        state
-            .slots
-            .values()
-            .map(Slot::serving)
-            .filter(|slot| slot.is_master() == of_masters)
-            .filter_map(Slot::address)
-            .collect()
+    let backend_id = match &desired.adoption {
+        Some(adoption) => adoption.backend_name.clone(),
+        None => desired.id.to_string(),
     };
-    let host = state.endpoint().and_then(|endpoint| endpoint.floating.as_ref().or(endpoint.fixed.as_ref()));
+    if let Some(origin) = &state.head.origin
+        && let Some(stack) = &origin.stack
+    {
+        return Some(of_stack(backend_id, stack));
+    }
+    if state.ledger.entries().all(|entry| entry.state == EntryState::Abandoned) {
+        return None;
+    }
+    let phase = if state.config.is_none() {
+        Phase::Deleting
+    } else if state.head.initialized {
+        Phase::Ready
+    } else {
+        Phase::Working
+    };
+    // With an ID, a group is known to be able to have more nodes than its size.
+    let group_ids = desired.groups.iter().map(|group| (group.name.clone(), group.id.to_string()));
+    let serving = state.slots.values().map(Slot::serving);
+    let (masters, workers): (Vec<_>, Vec<_>) = serving.partition(|slot| slot.is_master());
     Some(Provisioned {
         backend_id,
-        // With an ID, a group is known to be able to hold more nodes than its size.
-        group_backend_ids: desired
-            .groups
-            .iter()
-            .map(|group| (group.name.clone(), group.id.to_string()))
-            .collect(),
-        phase: match (&state.config, state.head.initialized) {
-            (None, _) => Phase::Deleting,
-            (Some(_), false) => Phase::Working,
-            (Some(_), true) => Phase::Ready,
-        },
-        api_address: host
-            .zip(state.config.as_ref())
-            .map(|(host, config)| format!("https://{host}:{}", config.api_port)),
+        group_backend_ids: group_ids.collect(),
+        phase,
+        api_address: api_address(state),
         network: state.ledger.live(&Role::Network).and_then(|entry| entry.id.clone()),
-        master_addresses: addresses(true),
-        node_addresses: addresses(false),
+        master_addresses: masters.into_iter().filter_map(Slot::address).collect(),
+        node_addresses: workers.into_iter().filter_map(Slot::address).collect(),
         epoch: None,
     })
+}
+
+fn of_stack(backend_id: String, stack: &Stack) -> Provisioned {
+    Provisioned {
+        backend_id,
+        group_backend_ids: BTreeMap::new(),
+        phase: Phase::Ready,
+        api_address: Some(stack.api_address.clone()),
+        network: None,
+        master_addresses: stack.master_addresses.clone(),
+        node_addresses: stack.node_addresses.clone(),
+        epoch: None,
+    }
+}
+
+fn api_address(state: &State) -> Option<String> {
+    let endpoint = state.endpoint()?;
+    let host = endpoint.floating.as_ref().or(endpoint.fixed.as_ref())?;
+    let port = state.config.as_ref()?.api_port;
+    Some(format!("https://{host}:{port}"))
 }
 
 /// A node counts as ready here once it has booted. Kubernetes tells whether it still is.
@@ -87,40 +88,40 @@ pub(crate) fn nodes(state: &State) -> Vec<ObservedNode> {
 }
 
 pub(crate) fn inventory(state: &State) -> Inventory {
-    let resource = |entry: &Entry| Resource {
+    let steps = state.boot_steps();
+    let nodes = state.slots.values().map(|slot| progress(slot, steps.get(&slot.id)));
+    let mut problems = state.head.problems.clone();
+    problems.extend(state.head.kept.iter().map(|kept| kept.sentence.clone()));
+    Inventory { resources: state.ledger.entries().map(resource).collect(), nodes: nodes.collect(), problems }
+}
+
+fn resource(entry: &Entry) -> Resource {
+    let state = match entry.state {
+        EntryState::Intended => "requested",
+        EntryState::Created => "building",
+        EntryState::Ready | EntryState::Borrowed => "ready",
+        EntryState::Abandoned => "abandoned",
+        // An outgoing server is still in service.
+        EntryState::Condemned if entry.is_outgoing => "ready",
+        EntryState::Condemned => "deleting",
+    };
+    Resource {
         kind: entry.role.kind().word(),
         role: entry.role.to_string(),
         id: entry.id.clone(),
-        state: match entry.state {
-            EntryState::Intended => "requested",
-            EntryState::Created => "building",
-            EntryState::Ready | EntryState::Borrowed => "ready",
-            EntryState::Abandoned => "abandoned",
-            EntryState::Condemned if entry.is_outgoing => "ready",
-            EntryState::Condemned => "deleting",
-        },
+        state,
         is_borrowed: entry.state == EntryState::Borrowed,
-    };
-    let steps = state.boot_steps();
-    let node = |slot: &Slot| {
-        let (stage, reason) = match (&slot.boot, slot.stage) {
-            (Boot::Up, _) => ("joined", None),
-            (Boot::Failed(reason), _) => ("failed", Some(reason.clone())),
-            (Boot::Waiting, Stage::Running) => ("booting", steps.get(&slot.id).cloned()),
-            (Boot::Waiting, _) if slot.server.is_some() => ("building", None),
-            (Boot::Waiting, _) => ("preparing", None),
-        };
-        NodeProgress { name: slot.name(), group: slot.machine.group.clone(), stage, reason }
-    };
-    Inventory {
-        resources: state.ledger.entries().map(resource).collect(),
-        nodes: state.slots.values().map(node).collect(),
-        problems: state
-            .head
-            .problems
-            .iter()
-            .chain(state.head.kept.iter().map(|(_, sentence)| sentence))
-            .cloned()
-            .collect(),
     }
+}
+
+/// `step` is the last one that the node has reported.
+fn progress(slot: &Slot, step: Option<&String>) -> NodeProgress {
+    let (stage, reason) = match &slot.boot {
+        Boot::Up => ("joined", None),
+        Boot::Failed(reason) => ("failed", Some(reason.clone())),
+        Boot::Waiting if slot.stage == Stage::Running => ("booting", step.cloned()),
+        Boot::Waiting if slot.server.is_some() => ("building", None),
+        Boot::Waiting => ("preparing", None),
+    };
+    NodeProgress { name: slot.name(), group: slot.machine.group.clone(), stage, reason }
 }

@@ -1,12 +1,14 @@
 //! The names, sizes and settings that follow from the record of a node group.
 
+use drivers_cloud::node_labels;
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::spec::NodeId;
 use labels::Labels;
 use model::nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup};
 
-use super::slot::MASTERS;
+use super::slot::{MASTERS, Registration};
 use crate::base::errors::require;
+
 /// The default of Magnum's templates.
 const DEFAULT_FLAVOR: &str = "m1.small";
 
@@ -48,18 +50,24 @@ pub(crate) fn labels_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) -
     if group.is_default { &desired.spec.labels } else { &group.labels }
 }
 
-/// Those without the labels that are newer than the cluster.
+/// Returns a group's labels without those that are newer than the cluster.
 pub(crate) fn active_labels(desired: &DesiredCluster, group: &NodeGroup) -> Labels {
     labels::active(&desired.spec, labels_of(desired, group))
 }
 
 pub(crate) fn flavor_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) -> &'a str {
     let spec = &desired.spec;
-    let own = group.flavor_id.as_deref().filter(|_| !group.is_default);
-    if group.name == DEFAULT_MASTER {
+    let flavor = if group.name == DEFAULT_MASTER {
         spec.master_flavor_id.as_deref()
+    } else if group.is_default {
+        spec.flavor_id.as_deref()
     } else {
-        own.or(spec.flavor_id.as_deref())
-    }
-    .unwrap_or(DEFAULT_FLAVOR)
+        group.flavor_id.as_deref().or(spec.flavor_id.as_deref())
+    };
+    flavor.unwrap_or(DEFAULT_FLAVOR)
+}
+
+/// Returns the labels and taints with which a group's new workers register.
+pub(crate) fn registration(group: &NodeGroup) -> Result<Registration, Error> {
+    Ok(Registration { labels: node_labels::labels(group)?, taints: node_labels::taints(group)? })
 }

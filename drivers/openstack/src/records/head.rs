@@ -39,8 +39,8 @@ pub(crate) struct Head {
     /// The last restart of the system pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restarts: Option<Restarts>,
-    /// The servers that the groups of an autoscaled cluster get, by [`NodeId::group`]. An empty group has no
-    /// slot that could tell.
+    /// The servers that the groups of an autoscaled cluster get, by the prefix of their nodes. An empty group
+    /// has no slot that could tell.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub shapes: BTreeMap<String, Shape>,
     /// The last restore.
@@ -65,10 +65,9 @@ pub(crate) struct Head {
     /// The addresses of etcd's members that belong to no master.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stale_members: Vec<String>,
-    /// The last resources that were left to the user instead of being deleted, each as a sentence after its
-    /// operation.
+    /// The last resources that were left to the user instead of being deleted, the newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub kept: Vec<(String, String)>,
+    pub kept: Vec<Kept>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub avoided: Vec<Avoided>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -96,6 +95,28 @@ impl Head {
     }
 }
 
+/// A resource that was left to the user. It is stored as an array.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(from = "[String; 2]", into = "[String; 2]")]
+pub(crate) struct Kept {
+    /// The operation that has left it.
+    pub operation: String,
+    /// Describes it to the user.
+    pub sentence: String,
+}
+
+impl From<[String; 2]> for Kept {
+    fn from([operation, sentence]: [String; 2]) -> Self {
+        Self { operation, sentence }
+    }
+}
+
+impl From<Kept> for [String; 2] {
+    fn from(kept: Kept) -> Self {
+        [kept.operation, kept.sentence]
+    }
+}
+
 /// A restore of the cluster's state.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Restore {
@@ -120,7 +141,7 @@ pub(crate) struct Shape {
     pub zone: Option<String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub resources: BTreeMap<String, u32>,
-    /// See [`Machine::definition`].
+    /// See [`Machine::definition`](super::slot::Machine::definition).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub definition: Option<String>,
 }

@@ -8,12 +8,15 @@ use model::ledger::digest;
 use secrets::Secret;
 
 use super::rows;
+
 /// The files of the keys that all masters share. The two CAs are not those whose certificates tenants can
 /// request: one of the front proxy's can impersonate every user.
 const KEYS: [&str; 3] = [ETCD_KEY, FRONT_PROXY_KEY, ACCOUNTS_KEY];
 pub(crate) const ACCOUNTS_KEY: &str = "accounts.key";
 pub(crate) const ETCD_KEY: &str = "etcd.key";
 pub(crate) const FRONT_PROXY_KEY: &str = "front-proxy.key";
+/// The entry with the secret that opens the tunnels of a private cluster.
+const TUNNEL_TOKEN: &str = "tunnel.token";
 
 /// The entries of the provisioner's secret with the files of masters and of workers, as
 /// `install_inherited_files` reads them.
@@ -27,30 +30,40 @@ pub(crate) const FRONT_PROXY_CERTIFICATE: &str = "front-proxy.crt";
 /// Generates the provisioner's secret: a JSON object with the keys of [`KEYS`]. For a private cluster it also
 /// has the secret that opens tunnels, whose digest is returned.
 pub(crate) fn generate(is_private: bool) -> Result<(Secret, Option<String>), Error> {
-    let keys = KEYS
-        .iter()
-        .map(|name| Ok((*name, PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))?)));
-    let keys: Vec<_> = keys.collect::<Result<_, Error>>()?;
-    let tunnel =
-        is_private.then(Secret::password).transpose().map_err(|error| Error::Broken(error.to_string()))?;
-    let tunnel = tunnel.as_ref().and_then(Secret::text);
-    let files = keys
-        .iter()
-        .map(|(name, key)| (*name, key.pem()))
-        .chain(tunnel.map(|secret| ("tunnel.token", secret)));
-    Ok((Secret::new(rows::encode(&BTreeMap::from_iter(files))?), tunnel.map(digest)))
+    let mut keys = Vec::new();
+    for name in KEYS {
+        keys.push((name, new_key()?));
+    }
+    let mut files = BTreeMap::from_iter(keys.iter().map(|(name, key)| (*name, key.pem())));
+    let password = if is_private {
+        Some(Secret::password().map_err(|error| Error::Broken(error.to_string()))?)
+    } else {
+        None
+    };
+    let tunnel_token = password.as_ref().and_then(Secret::text);
+    if let Some(token) = tunnel_token {
+        files.insert(TUNNEL_TOKEN, token);
+    }
+    let secret = Secret::new(rows::encode(&files)?);
+    Ok((secret, tunnel_token.map(digest)))
+}
+
+fn new_key() -> Result<PrivateKey, Error> {
+    PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))
 }
 
 /// Returns the files of the provisioner's secret by name.
 pub(crate) async fn read(desired: &DesiredCluster) -> Result<BTreeMap<String, String>, Error> {
-    serde_json::from_slice(desired.ledger.store()?.secret(desired.id).await?.bytes())
+    let secret = desired.ledger.store()?.secret(desired.id).await?;
+    // The parser's own message may quote a key.
+    serde_json::from_slice(secret.bytes())
         .map_err(|_| Error::Refused("the keys of the cluster's masters cannot be read".to_owned()))
 }
 
 /// Returns the provisioner's secret with a new key for the front proxy's CA.
 pub(crate) async fn with_new_front_proxy_key(desired: &DesiredCluster) -> Result<Secret, Error> {
     let mut keys = read(desired).await?;
-    let key = PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))?;
+    let key = new_key()?;
     keys.insert(FRONT_PROXY_KEY.to_owned(), key.pem().to_owned());
     keys.remove(FRONT_PROXY_CERTIFICATE);
     Ok(Secret::new(rows::encode(&keys)?))

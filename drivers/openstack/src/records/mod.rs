@@ -1,6 +1,7 @@
 //! The records of a cluster, with the queries and edits that need nothing else.
 //!
-//! Rows are JSON, and are a stored format: a field never changes its stored name, and a new one has a default.
+//! Rows are JSON, and are a stored format: a field never changes its stored name, and a new one has a
+//! default.
 //!
 //! Only `rows` and `keys` touch anything: they read the cluster's ledger. The rest is pure, and an edit takes
 //! effect only when the `owner` commits it.

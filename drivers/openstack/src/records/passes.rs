@@ -11,7 +11,7 @@ use super::{
 };
 use crate::base::text::summary;
 
-/// After this time, a deletion holds up only the operation that has asked for it, and only if it is that of a
+/// After this time, a deletion blocks only the operation that has asked for it, and only if it is that of a
 /// server.
 const STUCK_AFTER_MS: u64 = 600_000;
 const MAX_PROBLEMS: usize = 20;

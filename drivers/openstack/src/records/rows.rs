@@ -8,6 +8,7 @@ use model::ledger::{LedgerRow, TOKEN_PREFIX, TUNNEL};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{head::Head, slot::Slot, state::State, token::Credential};
+
 pub(crate) const HEAD: &str = "head";
 pub(crate) const CONFIG: &str = "config";
 const SLOT: &str = "node/";

@@ -7,6 +7,7 @@ use infrastructure::{
 };
 use model::operation::Machine as Reference;
 use serde::{Deserialize, Serialize};
+
 /// The [`NodeId::group`] of the masters.
 pub(crate) const MASTERS: &str = "master";
 
@@ -31,12 +32,12 @@ pub(crate) struct Machine {
     pub policy: Option<String>,
     /// A master's Kubernetes version; empty for the image's.
     pub kube_tag: String,
-    /// The [digest of its settings](crate::definitions::definition), and its Node's labels and taints. Absent in nodes
-    /// from cluster version 13.
+    /// The [digest of its settings](crate::definitions::definition). This and `registration` are absent in
+    /// nodes from cluster version 13.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub definition: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub registration: Option<[String; 2]>,
+    pub registration: Option<Registration>,
     /// Whether its zone comes from a list.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_spread: bool,
@@ -57,7 +58,7 @@ impl Machine {
 
     /// Its zone, if that comes from a list.
     pub(crate) fn listed_zone(&self) -> Option<&str> {
-        self.zone().filter(|_| self.is_spread)
+        if self.is_spread { self.zone() } else { None }
     }
 
     pub(crate) fn is_outside(&self, zones: &[String]) -> bool {
@@ -89,6 +90,26 @@ impl Machine {
 
     pub(crate) fn verifies_kubelets(&self) -> bool {
         self.control_plane.as_ref().is_some_and(|own| own.verifies_kubelets)
+    }
+}
+
+/// The labels and taints of a worker's Node, as values of the kubelet's flags. They are stored as an array.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(from = "[String; 2]", into = "[String; 2]")]
+pub(crate) struct Registration {
+    pub labels: String,
+    pub taints: String,
+}
+
+impl From<[String; 2]> for Registration {
+    fn from([labels, taints]: [String; 2]) -> Self {
+        Self { labels, taints }
+    }
+}
+
+impl From<Registration> for [String; 2] {
+    fn from(registration: Registration) -> Self {
+        [registration.labels, registration.taints]
     }
 }
 

@@ -11,6 +11,7 @@ use super::{
     slot::{Boot, Machine, Slot},
     state::State,
 };
+
 impl State {
     /// Starts an operation, unless it has begun. Workers that have never booted are given up, so that they
     /// fail no other operation; the operation adds as many as it needs.

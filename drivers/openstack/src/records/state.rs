@@ -12,6 +12,7 @@ use super::{
     token::{Follower, Token},
 };
 use crate::base::errors::require;
+
 /// All records of a cluster.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct State {

@@ -6,6 +6,7 @@ use infrastructure::spec::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::slot::Boot;
+
 /// The time for which the node that has redeemed a token can use it.
 pub(crate) const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// The most log entries that the holder of a token can cause, beside its heartbeats. A report of success is
@@ -78,7 +79,8 @@ impl Follower {
     pub(crate) fn failure(&self) -> Option<&str> {
         if self.is_contested {
             return Some(
-                "two parties have used its secret, so it has been copied; replace that node, and rotate again",
+                "two parties have used its secret, so it has been copied; replace that node, and rotate \
+                 again",
             );
         }
         self.failure.as_deref()

@@ -13,14 +13,12 @@ use model::{
 use super::progress::fingerprint;
 use crate::{
     base::settings::Settings,
-    boot::node_certificates,
+    boot::{file::NodeFile, node_certificates},
     kubernetes::members,
     records::{
         head::Rotation,
-        keys,
-        keys::FRONT_PROXY_KEY,
-        rows,
-        rows::HEAD,
+        keys::{self, FRONT_PROXY_KEY},
+        rows::{self, HEAD},
         slot::Slot,
         state::State,
         token::{Follower, MAX_WRITES},
@@ -39,64 +37,85 @@ pub(crate) async fn respond(
 ) -> Result<JoinResponse, Error> {
     let store = desired.ledger.store()?;
     let node = &follower.node;
-    let state = State::decode(
-        &[
-            store.rows(desired.id, HEAD).await?,
-            store.rows(desired.id, &rows::slot_row(&node.group, node.index)).await?,
-        ]
-        .concat(),
-    )?;
-    let Some((rotation, slot)) = state.head.rotation.as_ref().zip(state.slots.get(node)) else {
-        return Ok(JoinOutcome::Denied.into());
-    };
-    let write = |value| {
-        store.write(
-            desired.id,
-            epoch,
-            vec![RowChange { name: row.name, expected_revision: Some(row.revision), value }],
-            None,
-        )
-    };
+    let mut needed_rows = store.rows(desired.id, HEAD).await?;
+    needed_rows.extend(store.rows(desired.id, &rows::slot_row(&node.group, node.index)).await?);
+    let state = State::decode(&needed_rows)?;
+    let Some(rotation) = &state.head.rotation else { return Ok(JoinOutcome::Denied.into()) };
+    let Some(slot) = state.slots.get(node) else { return Ok(JoinOutcome::Denied.into()) };
+    let change_row = |value| vec![RowChange { name: row.name, expected_revision: Some(row.revision), value }];
+
     let phase = rotation.phase();
-    if request.reason == phase
-        && fingerprint(&desired.authorities.in_use().trusted(Purpose::Cluster)) == rotation.ca
-    {
-        return write(None).await.map(|_| JoinOutcome::Denied.into());
+    // Once the new CA is in use and the node has completed the last phase, its token is closed.
+    if request.reason == phase && is_in_use(desired, rotation) {
+        store.write(desired.id, epoch, change_row(None), None).await?;
+        return Ok(JoinOutcome::Denied.into());
     }
 
-    let mut next = follower.clone();
-    let mut text = None;
-    if next.operation != rotation.operation {
-        next = Follower::new(next.node, rotation.operation.clone());
+    let mut next = if follower.operation == rotation.operation {
+        follower.clone()
+    } else {
+        Follower::new(node.clone(), rotation.operation.clone())
+    };
+    let is_other_party = next.claim.as_ref().is_some_and(|claim| *claim != request.claim);
+    if rotation.is_switching {
+        if next.is_contested || is_other_party {
+            return Ok(JoinOutcome::Denied.into());
+        }
+    } else if request.reason.starts_with(&phase) {
+        // A node names the first phase only after it has generated its new secret.
+        next.claim.get_or_insert_with(|| request.claim.clone());
+        next.is_contested |= is_other_party;
     }
-    // A node names the first phase only after it has generated its new secret.
-    if !rotation.is_switching && request.reason.starts_with(&phase) {
-        next.is_contested |= *next.claim.get_or_insert_with(|| request.claim.clone()) != request.claim;
-    }
-    if rotation.is_switching
-        && (next.is_contested || next.claim.as_ref().is_some_and(|claim| *claim != request.claim))
-    {
-        return Ok(JoinOutcome::Denied.into());
-    }
-    let is_exhausted = next.writes >= MAX_WRITES;
-    match (request.succeeded, request.reason.strip_prefix(&phase)) {
-        (None, Some("")) => (next.followed, next.failure) = (phase, None),
-        _ if is_exhausted => {}
-        // The request that only presents the new secret.
-        (None, Some(_)) => {}
-        (None, _) => text = render(settings, desired, rotation, slot, store.wall_ms()).await?,
-        (Some(false), Some(reason)) => next.failure = Some(reason.trim().to_owned()),
-        // A report about an earlier phase.
-        (Some(_), _) => {}
+
+    let mut script = None;
+    match Message::of(request, &phase) {
+        Message::Completed => {
+            next.followed = phase;
+            next.failure = None;
+        }
+        _ if next.writes >= MAX_WRITES => {}
+        Message::Fetch => script = render(settings, desired, rotation, slot, store.wall_ms()).await?,
+        Message::Failed(reason) => next.failure = Some(reason.to_owned()),
+        Message::Other => {}
     }
     // As for a boot script, the write shows that the token is still open.
-    if next != follower || text.is_some() {
-        write(Some(rows::encode(&Follower { writes: next.writes.saturating_add(1), ..next })?)).await?;
+    if next != follower || script.is_some() {
+        next.writes = next.writes.saturating_add(1);
+        let value = rows::encode(&next)?;
+        store.write(desired.id, epoch, change_row(Some(value)), None).await?;
     }
-    Ok(text.map_or_else(
-        || JoinOutcome::Noted.into(),
-        |text| JoinResponse { text, ..JoinOutcome::Script.into() },
-    ))
+    match script {
+        Some(text) => Ok(JoinResponse { text, ..JoinOutcome::Script.into() }),
+        None => Ok(JoinOutcome::Noted.into()),
+    }
+}
+
+/// The meaning of a node's request in the current phase.
+enum Message<'a> {
+    /// The node needs the phase's files.
+    Fetch,
+    Completed,
+    /// With the reason.
+    Failed(&'a str),
+    /// It only presents its new secret, or reports on an earlier phase.
+    Other,
+}
+
+impl<'a> Message<'a> {
+    fn of(request: &'a JoinRequest, phase: &str) -> Self {
+        let after_phase = request.reason.strip_prefix(phase);
+        match (request.succeeded, after_phase) {
+            (None, None) => Self::Fetch,
+            (None, Some("")) => Self::Completed,
+            (Some(false), Some(reason)) => Self::Failed(reason.trim()),
+            _ => Self::Other,
+        }
+    }
+}
+
+/// Whether the rotation's CA has become the cluster's.
+fn is_in_use(desired: &DesiredCluster, rotation: &Rotation) -> bool {
+    fingerprint(&desired.authorities.in_use().trusted(Purpose::Cluster)) == rotation.ca
 }
 
 /// Returns the lines that replace a node's files, or `None` if a later rotation has staged another CA and not
@@ -114,35 +133,67 @@ async fn render(
     if fingerprint(new.certificate_pem()) != rotation.ca {
         return Ok(None);
     }
-    let phase = rotation.phase();
-    let mut files = Vec::new();
+    let mut files = vec![NodeFile::new("phase", rotation.phase())];
     let commands = if rotation.is_switching {
-        files.extend(node_certificates::credentials(new, slot, now_ms)?);
-        files.push(node_certificates::of_kubelet(new, slot, now_ms)?);
-        files.push(("ca.crt", new.certificate_pem().to_owned()));
-        if slot.is_master() {
-            files
-                .extend(keys::read(desired).await?.remove(FRONT_PROXY_KEY).map(|key| (FRONT_PROXY_KEY, key)));
-        }
+        files.extend(files_to_switch(desired, new, slot, now_ms).await?);
         boot::ROTATION_SWITCH
     } else {
-        let certificate = rotation.renewed.as_deref().unwrap_or(current.certificate_pem());
-        let signer = CertificateAuthority::from_pem(certificate, current.key().pem())
-            .map_err(|error| Error::Refused(error.to_string()))?;
-        // Anyone with a copy of the node's secret can fetch this phase.
-        if !(slot.is_master() && rotation.masters_have_key) {
-            files.extend(node_certificates::credentials(&signer, slot, now_ms)?);
-        }
-        // The node may have switched in a failed rotation, or its certificate may have expired with the CA.
-        if !rotation.masters_have_key || rotation.renewed.is_some() {
-            files.push(node_certificates::of_kubelet(&signer, slot, now_ms)?);
-        }
-        files.push(("ca.crt", format!("{certificate}\n{}", new.certificate_pem())));
-        // A node from an earlier release has no other way to get these.
-        files.extend(members::files(settings).into_iter().chain([("join", boot::JOIN_CLIENT.to_owned())]));
+        files.extend(files_to_trust(settings, rotation, &current, new, slot, now_ms)?);
         boot::ROTATION_TRUST
     };
-    let replace =
-        |(name, text): (&str, String)| format!("replace {name} <<'END'\n{}\nEND\n", text.trim_end());
-    Ok(Some([("phase", phase)].into_iter().chain(files).map(replace).chain([commands.to_owned()]).collect()))
+    let mut script = String::new();
+    for NodeFile { name, text } in files {
+        script.push_str(&format!("replace {name} <<'END'\n{}\nEND\n", text.trim_end()));
+    }
+    script.push_str(commands);
+    Ok(Some(script))
+}
+
+/// Returns the files of the first phase, in which a node trusts both CAs.
+fn files_to_trust(
+    settings: &Settings,
+    rotation: &Rotation,
+    current: &CertificateAuthority,
+    new: &CertificateAuthority,
+    slot: &Slot,
+    now_ms: u64,
+) -> Result<Vec<NodeFile>, Error> {
+    let certificate = rotation.renewed.as_deref().unwrap_or(current.certificate_pem());
+    let signer = CertificateAuthority::from_pem(certificate, current.key().pem())
+        .map_err(|error| Error::Refused(error.to_string()))?;
+    let mut files = Vec::new();
+    // Anyone with a copy of the node's secret can fetch this phase, so the CA's key is sent only if needed.
+    let has_key = slot.is_master() && rotation.masters_have_key;
+    if !has_key {
+        files.extend(node_certificates::credentials(&signer, slot, now_ms)?);
+    }
+    // The node may have switched in a failed rotation, or its certificate may have expired with the CA.
+    if !rotation.masters_have_key || rotation.renewed.is_some() {
+        files.push(node_certificates::of_kubelet(&signer, slot, now_ms)?);
+    }
+    files.push(NodeFile::new("ca.crt", format!("{certificate}\n{}", new.certificate_pem())));
+    // A node from an earlier release has no other way to get these.
+    files.push(NodeFile::new(members::URL_FILE, &settings.join_url));
+    files.push(NodeFile::new(members::AUTHORITIES_FILE, members::authorities(settings)));
+    files.push(NodeFile::new("join", boot::JOIN_CLIENT));
+    Ok(files)
+}
+
+/// Returns the files of the second phase, in which a node uses only the new CA.
+async fn files_to_switch(
+    desired: &DesiredCluster,
+    new: &CertificateAuthority,
+    slot: &Slot,
+    now_ms: u64,
+) -> Result<Vec<NodeFile>, Error> {
+    let mut files = node_certificates::credentials(new, slot, now_ms)?;
+    files.push(node_certificates::of_kubelet(new, slot, now_ms)?);
+    files.push(NodeFile::new("ca.crt", new.certificate_pem()));
+    if slot.is_master() {
+        let mut keys = keys::read(desired).await?;
+        if let Some(key) = keys.remove(FRONT_PROXY_KEY) {
+            files.push(NodeFile::new(FRONT_PROXY_KEY, key));
+        }
+    }
+    Ok(files)
 }

@@ -16,6 +16,7 @@ use drivers_core::Error;
 use tokio::{sync::Semaphore, time::Instant};
 
 use crate::records::token::TOKEN_LIFETIME;
+
 /// A master fetches one part at a time, but may repeat a request that is still running.
 const CONCURRENT: usize = 2;
 /// The reads for each part, and the further ones for lost responses.
@@ -30,6 +31,12 @@ struct Download {
     reads: AtomicU32,
 }
 
+impl Download {
+    fn new() -> Self {
+        Self { began: Instant::now(), running: Semaphore::new(CONCURRENT), reads: AtomicU32::new(0) }
+    }
+}
+
 /// The downloads by the digest of their master's token.
 #[derive(Debug, Default)]
 pub(crate) struct Downloads(Mutex<BTreeMap<String, Arc<Download>>>);
@@ -38,15 +45,11 @@ impl Downloads {
     fn of(&self, token: &str) -> Option<Arc<Download>> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, download| download.began.elapsed() < TOKEN_LIFETIME);
-        let new = || {
-            Arc::new(Download {
-                began: Instant::now(),
-                running: Semaphore::new(CONCURRENT),
-                reads: AtomicU32::new(0),
-            })
-        };
-        (all.len() < MAX_MASTERS || all.contains_key(token))
-            .then(|| Arc::clone(all.entry(token.to_owned()).or_insert_with(new)))
+        if all.len() >= MAX_MASTERS && !all.contains_key(token) {
+            return None;
+        }
+        let download = all.entry(token.to_owned()).or_insert_with(|| Arc::new(Download::new()));
+        Some(Arc::clone(download))
     }
 
     /// Runs the read of one of `parts`. A failure of the store is not counted.
@@ -62,15 +65,18 @@ impl Downloads {
         };
         let download = self.of(token).ok_or_else(busy)?;
         let _running = download.running.try_acquire().map_err(|_| busy())?;
-        if download.reads.load(Relaxed) >= parts.saturating_mul(PER_PART).saturating_add(SPARE) {
+        let max_reads = parts.saturating_mul(PER_PART).saturating_add(SPARE);
+        if download.reads.load(Relaxed) >= max_reads {
             return Err(Error::Refused(
                 "this master has fetched the snapshot too often; retry the restore".to_owned(),
             ));
         }
         download.reads.fetch_add(1, Relaxed);
-        read.await.inspect_err(|_| {
+        let result = read.await;
+        if result.is_err() {
             download.reads.fetch_sub(1, Relaxed);
-        })
+        }
+        result
     }
 }
 

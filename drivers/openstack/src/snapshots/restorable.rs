@@ -1,8 +1,8 @@
 //! Checks that a new master will have a program that restores a snapshot, before any master is deleted.
 //!
-//! The master takes it from etcd's image (`boot/joined-restore.sh`): `etcdutl`, or in 3.5 also `etcdctl`. The
-//! image 3.6.4-0 of kubeadm 1.34.0 and 1.34.1 has neither, so those masters pull [`TAG`], which a mirror may
-//! lack. A pod on a present master shows whether it runs.
+//! The master takes it from etcd's image (`drivers/boot/src/joined-restore.sh`): `etcdutl`, or in 3.5 also
+//! `etcdctl`. The image 3.6.4-0 of kubeadm 1.34.0 and 1.34.1 has neither, so those masters pull [`TAG`],
+//! which a mirror may lack. A pod on a present master shows whether it runs.
 
 use std::time::Duration;
 
@@ -10,15 +10,19 @@ use drivers_core::{DesiredCluster, Error};
 use drivers_engines::kubernetes::client::Payload;
 use http::Method;
 use model::{cluster::skew::KubeVersion, snapshot::Snapshot};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use crate::{
     base::settings::Settings,
     definitions::resolve::DEFAULT_REGISTRY,
-    kubernetes::api::Api,
+    kubernetes::{
+        api::Api,
+        objects::{ContainerState, Node, Pod, StateDetails},
+    },
     records::{rows, state::State},
 };
+
 /// The first image of etcd 3.6 that has `etcdutl`.
 pub(crate) const TAG: &str = "3.6.5-0";
 const AFFECTED: [&str; 2] = ["v1.34.0", "v1.34.1"];
@@ -31,6 +35,13 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// the user can try again.
 const FAILURES: [&str; 5] =
     ["ErrImagePull", "ImagePullBackOff", "InvalidImageName", "CreateContainerError", "RunContainerError"];
+
+/// The result of the pod.
+enum Probed {
+    Runs,
+    /// With the cause.
+    Fails(String),
+}
 
 /// Fails if the restore would replace working masters by one that cannot start. Without a working master, a
 /// restore is always tried.
@@ -47,25 +58,24 @@ pub(crate) async fn check(
     let state = rows::read(desired).await?;
     let api = Api::new(settings, desired, &state).await?;
     let Some(master) = affected_master(&api, &state).await else { return Ok(()) };
-    let mirror =
-        Some(state.require_config()?.options.registry.as_str()).filter(|registry| !registry.is_empty());
-    let image = format!("{}/etcd:{TAG}", mirror.unwrap_or(DEFAULT_REGISTRY));
+    let mirror = &state.require_config()?.options.registry;
+    let registry = if mirror.is_empty() { DEFAULT_REGISTRY } else { mirror };
+    let image = format!("{registry}/etcd:{TAG}");
     let probed = timeout(PROBE, probe(&api, &master, &image)).await;
     if let Err(error) = delete_pod(&api).await {
         tracing::warn!(cluster = %desired.id, %error, "failed to delete the pod {POD}");
     }
-    let cause = match probed
-        .unwrap_or_else(|_| Ok(Some(format!("it has not started within {} s", PROBE.as_secs()))))
-    {
-        Ok(None) => return Ok(()),
-        Ok(Some(cause)) => cause,
+    let cause = match probed {
+        Err(_) => format!("it has not started within {} s", PROBE.as_secs()),
+        Ok(Ok(Probed::Runs)) => return Ok(()),
+        Ok(Ok(Probed::Fails(cause))) => cause,
         // A webhook that refuses all pods may be the reason for the restore, and this registry is known to
         // have the image.
-        Err(error) if mirror.is_none() => {
+        Ok(Err(error)) if mirror.is_empty() => {
             tracing::warn!(cluster = %desired.id, %error, "restoring without a check of {image}");
             return Ok(());
         }
-        Err(error) => error.to_string(),
+        Ok(Err(error)) => error.to_string(),
     };
     Err(Error::Refused(format!(
         "a restore needs etcdutl from the image {image}, which {master} could not run: {cause:.300}; no \
@@ -76,12 +86,12 @@ pub(crate) async fn check(
 /// Returns a ready master whose image has an affected kubeadm, which has the version of its kubelet.
 async fn affected_master(api: &Api<'_>, state: &State) -> Option<String> {
     for master in state.masters() {
-        let Some(node) = api.get(&format!("/api/v1/nodes/{}", master.name())).await.ok()? else { continue };
-        let version = node["status"]["nodeInfo"]["kubeletVersion"].as_str().and_then(KubeVersion::parse);
-        let mut conditions = node["status"]["conditions"].as_array().into_iter().flatten();
-        let is_ready =
-            conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True");
-        if is_ready && AFFECTED.map(KubeVersion::parse).contains(&version) {
+        let path = format!("/api/v1/nodes/{}", master.name());
+        // An API that does not respond has no working master to lose.
+        let found = api.read::<Node>(&path).await.ok()?;
+        let Some(node) = found else { continue };
+        let version = KubeVersion::parse(&node.status.node_info.kubelet_version);
+        if node.is_ready() && AFFECTED.map(KubeVersion::parse).contains(&version) {
             return Some(master.name());
         }
     }
@@ -89,14 +99,15 @@ async fn affected_master(api: &Api<'_>, state: &State) -> Option<String> {
 }
 
 async fn delete_pod(api: &Api<'_>) -> Result<(), Error> {
-    match api.send(Method::DELETE, &format!("{PODS}/{POD}?gracePeriodSeconds=0"), &Payload::Nothing).await {
+    let path = format!("{PODS}/{POD}?gracePeriodSeconds=0");
+    match api.send(Method::DELETE, &path, &Payload::Nothing).await {
         Err(Error::Gone(_)) => Ok(()),
         deleted => deleted,
     }
 }
 
-/// Returns the reason why the program does not run, if there is one.
-async fn probe(api: &Api<'_>, master: &str, image: &str) -> Result<Option<String>, Error> {
+/// Runs the program in a pod on `master`, and waits until the result is known.
+async fn probe(api: &Api<'_>, master: &str, image: &str) -> Result<Probed, Error> {
     let spec = json!({
         "nodeName": master,
         "hostNetwork": true,
@@ -105,27 +116,35 @@ async fn probe(api: &Api<'_>, master: &str, image: &str) -> Result<Option<String
         "tolerations": [{"operator": "Exists"}],
         "containers": [{"name": "etcdutl", "image": image, "command": ["/usr/local/bin/etcdutl", "version"]}],
     });
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": POD}, "spec": spec});
     // An earlier owner may have left one.
     delete_pod(api).await?;
-    api.send(
-        Method::POST,
-        PODS,
-        &Payload::Object(json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": POD}, "spec": spec})),
-    )
-    .await?;
+    api.send(Method::POST, PODS, &Payload::Object(pod)).await?;
     loop {
         sleep(PAUSE).await;
-        let pod = api.get(&format!("{PODS}/{POD}")).await?.unwrap_or_default();
-        let state = &pod["status"]["containerStatuses"][0]["state"];
-        let describe = |state: &Value| {
-            Some(state["message"].as_str().or(state["reason"].as_str()).unwrap_or("it has failed").to_owned())
-        };
-        if state["running"].is_object() || state["terminated"]["exitCode"] == 0 {
-            return Ok(None);
-        } else if state["terminated"].is_object() {
-            return Ok(describe(&state["terminated"]));
-        } else if FAILURES.iter().any(|reason| state["waiting"]["reason"] == *reason) {
-            return Ok(describe(&state["waiting"]));
+        let pod: Pod = api.read(&format!("{PODS}/{POD}")).await?.unwrap_or_default();
+        if let Some(container) = pod.status.container_statuses.first()
+            && let Some(probed) = judge(&container.state)
+        {
+            return Ok(probed);
         }
     }
+}
+
+/// Returns `None` while the container may still start.
+fn judge(state: &ContainerState) -> Option<Probed> {
+    if state.running.is_some() {
+        return Some(Probed::Runs);
+    }
+    if let Some(terminated) = &state.terminated {
+        return Some(if terminated.exit_code == Some(0) { Probed::Runs } else { failure(terminated) });
+    }
+    let waiting = state.waiting.as_ref()?;
+    let reason = waiting.reason.as_deref()?;
+    FAILURES.contains(&reason).then(|| failure(waiting))
+}
+
+fn failure(details: &StateDetails) -> Probed {
+    let cause = details.message.as_deref().or(details.reason.as_deref());
+    Probed::Fails(cause.unwrap_or("it has failed").to_owned())
 }

@@ -13,19 +13,16 @@ use secrets::{DataKey, Secret};
 use sha2::{Digest as _, Sha256};
 
 use crate::{
-    base::{
-        store,
-        store::{MAX_PARTS, Objects},
-    },
+    base::store::{self, MAX_PARTS, Objects},
     kubernetes::api::Api,
     records::{
-        keys,
-        keys::ETCD_KEY,
+        keys::{self, ETCD_KEY},
         rows,
         slot::{Boot, Slot},
         state::State,
     },
 };
+
 /// The size of a part before compression. With [`MAX_PARTS`] it admits etcd's largest database, of 8 GiB.
 const PART_BYTES: usize = 2 << 20;
 /// etcd ends a snapshot with its SHA-256.
@@ -36,24 +33,20 @@ pub(crate) struct KnownNodes(BTreeMap<String, u64>);
 
 impl KnownNodes {
     fn of(state: &State) -> Self {
-        let first_booting =
-            |group: &str| state.of_group(group).find(|slot| slot.boot != Boot::Up).map(|slot| slot.id.index);
-        Self(
-            state
-                .head
-                .next_index
-                .iter()
-                .map(|(group, next)| (group.clone(), first_booting(group).unwrap_or(*next)))
-                .collect(),
-        )
+        let mut first_unknown = BTreeMap::new();
+        for (group, next_index) in &state.head.next_index {
+            let first_booting = state.of_group(group).find(|slot| slot.boot != Boot::Up);
+            let index = first_booting.map_or(*next_index, |slot| slot.id.index);
+            first_unknown.insert(group.clone(), index);
+        }
+        Self(first_unknown)
     }
 
     pub(crate) fn in_snapshot(snapshot: &Snapshot) -> Result<Self, Error> {
-        let nodes =
-            snapshot.contents.as_ref().and_then(|contents| serde_json::from_slice(&contents.nodes).ok());
-        nodes
-            .map(Self)
-            .ok_or_else(|| Error::Refused(format!("the record of snapshot {} cannot be read", snapshot.id)))
+        let unreadable = || Error::Refused(format!("the record of snapshot {} cannot be read", snapshot.id));
+        let contents = snapshot.contents.as_ref().ok_or_else(unreadable)?;
+        let first_unknown = serde_json::from_slice(&contents.nodes).map_err(|_| unreadable())?;
+        Ok(Self(first_unknown))
     }
 
     /// A kubelet registers only once, so a worker whose Node the snapshot lacks would never return.
@@ -70,6 +63,12 @@ async fn key(desired: &DesiredCluster) -> Result<DataKey, Error> {
     let keys = keys::read(desired).await?;
     let secret = keys.get(ETCD_KEY).ok_or_else(|| failed("the cluster has no key"))?;
     DataKey::derive(secret.as_bytes(), "jeroboam snapshot", *desired.id.bytes()).map_err(failed)
+}
+
+fn compress(plain: &Secret) -> std::io::Result<Secret> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(plain.bytes())?;
+    Ok(Secret::new(encoder.finish()?))
 }
 
 /// Writes the parts of one attempt.
@@ -89,7 +88,10 @@ impl Writer<'_> {
         self.digest.update(&self.last);
         self.pending.extend_from_slice(&piece);
         self.last = piece;
-        if self.pending.len() >= PART_BYTES { self.flush().await } else { Ok(()) }
+        if self.pending.len() >= PART_BYTES {
+            self.flush().await?;
+        }
+        Ok(())
     }
 
     async fn flush(&mut self) -> Result<(), Error> {
@@ -100,16 +102,16 @@ impl Writer<'_> {
         let name = format!("{}{}", self.prefix, self.contents.parts);
         self.contents.parts += 1;
         self.contents.bytes += plain.len() as u64;
-        let compress = move || {
-            let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-            encoder.write_all(Secret::new(plain).bytes()).and_then(|()| encoder.finish()).map(Secret::new)
-        };
-        let compressed = tokio::task::spawn_blocking(compress).await.map_err(failed)?.map_err(failed)?;
-        self.objects.put(name.clone(), self.key.encrypt(&name, &compressed).map_err(failed)?).await
+        let plain = Secret::new(plain);
+        let compressed = tokio::task::spawn_blocking(move || compress(&plain)).await.map_err(failed)?;
+        let compressed = compressed.map_err(failed)?;
+        let encrypted = self.key.encrypt(&name, &compressed).map_err(failed)?;
+        self.objects.put(name, encrypted).await
     }
 
     async fn finish(mut self) -> Result<Contents, Error> {
-        if self.last.len() != DIGEST_BYTES || *self.digest.clone().finalize() != *self.last {
+        let computed = self.digest.clone().finalize();
+        if self.last.len() != DIGEST_BYTES || *computed != *self.last {
             return Err(Error::Broken("etcd has sent an incomplete snapshot".to_owned()));
         }
         if !self.pending.is_empty() {
@@ -127,8 +129,11 @@ pub(crate) async fn take(
     snapshot: &Snapshot,
 ) -> Result<Contents, Error> {
     let mut masters = Vec::from_iter(state.booted_masters().map(Slot::name));
-    let first = (snapshot.attempts as usize).saturating_sub(1).checked_rem(masters.len()).unwrap_or_default();
-    masters.rotate_left(first);
+    if !masters.is_empty() {
+        let earlier_attempts = (snapshot.attempts as usize).saturating_sub(1);
+        let first = earlier_attempts % masters.len();
+        masters.rotate_left(first);
+    }
     let contents = Contents {
         kube_version: api.version().await?,
         nodes: rows::encode(&KnownNodes::of(state).0)?,
@@ -161,7 +166,8 @@ pub(crate) async fn read(
 ) -> Result<Secret, Error> {
     let name = format!("{prefix}{part}");
     let key = key(desired).await?;
-    key.decrypt(&name, &objects.get(&name).await?)
+    let encrypted = objects.get(&name).await?;
+    key.decrypt(&name, &encrypted)
         .map_err(|_| Error::Refused(format!("part {part} of the snapshot is damaged")))
 }
 

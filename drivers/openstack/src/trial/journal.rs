@@ -1,6 +1,7 @@
 //! Keeps a trial's ledger in a file, so that the next trial can delete the resources of one that was killed.
 
 use std::{
+    collections::BTreeMap,
     fs::{self, File},
     io::{self, BufRead as _, BufReader, Write as _},
     path::{Path, PathBuf},
@@ -29,12 +30,8 @@ pub(super) struct Journal {
 
 impl Journal {
     pub(super) fn open(path: &Path) -> Result<Self, Refusal> {
-        let file = File::options()
-            .read(true)
-            .append(true)
-            .create(true)
-            .open(path)
-            .map_err(|error| failure(path, &error))?;
+        let opened = File::options().read(true).append(true).create(true).open(path);
+        let file = opened.map_err(|error| failure(path, &error))?;
         file.try_lock().map_err(|_| Refusal::Busy)?;
         Ok(Self { path: path.to_owned(), file })
     }
@@ -43,13 +40,15 @@ impl Journal {
     pub(super) fn last(&self) -> Result<Option<(Uuid, Ledger)>, String> {
         let mut last = None;
         for line in BufReader::new(&self.file).split(b'\n') {
-            last = serde_json::from_slice::<Line>(&line.map_err(|error| failure(&self.path, &error))?)
-                .ok()
-                .or(last);
+            let bytes = line.map_err(|error| failure(&self.path, &error))?;
+            // A kill may have cut a line.
+            if let Ok(complete) = serde_json::from_slice::<Line>(&bytes) {
+                last = Some(complete);
+            }
         }
-        Ok(last.and_then(|line| {
-            Some((line.trial.parse().ok()?, Ledger::restore(line.entries, [].into(), line.next_serial)))
-        }))
+        let Some(line) = last else { return Ok(None) };
+        let Ok(id) = line.trial.parse() else { return Ok(None) };
+        Ok(Some((id, Ledger::restore(line.entries, BTreeMap::new(), line.next_serial))))
     }
 
     pub(super) fn append(&self, trial: &str, ledger: &Ledger) -> Result<(), String> {
@@ -58,12 +57,14 @@ impl Journal {
             entries: ledger.entries().cloned().collect(),
             next_serial: ledger.next_serial(),
         };
-        let append = || {
-            // The newline comes first, because a kill may have cut the last line.
-            (&self.file).write_all(format!("\n{}", serde_json::to_string(&line)?).as_bytes())?;
-            self.file.sync_data()
-        };
-        append().map_err(|error| failure(&self.path, &error))
+        self.write(&line).map_err(|error| failure(&self.path, &error))
+    }
+
+    fn write(&self, line: &Line) -> io::Result<()> {
+        // The newline comes first, because a kill may have cut the last line.
+        let text = format!("\n{}", serde_json::to_string(line)?);
+        (&self.file).write_all(text.as_bytes())?;
+        self.file.sync_data()
     }
 
     pub(super) fn remove(self) -> Result<(), String> {

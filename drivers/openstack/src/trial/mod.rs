@@ -2,7 +2,6 @@
 //!
 //! The server is in the project of the driver's user, and gets no valid token. `probes` lists the URLs for
 //! `probe.sh`, `server` has the resources, and `journal` records them before they are requested.
-
 //!
 //! It creates and deletes only its own resources, and touches no cluster or ledger.
 
@@ -10,7 +9,11 @@ mod journal;
 mod probes;
 mod server;
 
-use std::{path::Path, sync::Mutex};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+    sync::Mutex,
+};
 
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::{Ledger, Spec, spec::NodeId};
@@ -32,6 +35,7 @@ use crate::{
     base::{NAME, errors::failed, settings::Settings},
     boot::user_data,
     definitions::{machines, networks, resolve},
+    records::config::{Config, Proxies},
 };
 
 /// The labels that decide how a worker boots and what it reaches. Others may name resources that only a whole
@@ -101,6 +105,13 @@ pub struct Outcome {
     pub deletion: Result<(), String>,
 }
 
+/// All that a trial needs to create its server.
+struct Prepared {
+    spec: Spec,
+    probes: Vec<Probe>,
+    user_data: String,
+}
+
 impl Trial<'_> {
     /// Deletes the resources of a trial that was killed, and runs this one. It deletes its own even after
     /// `interrupt`.
@@ -112,28 +123,32 @@ impl Trial<'_> {
         if let Some((id, ledger)) = journal.last()? {
             self.server(&journal, id, ledger, String::new()).delete().await?;
         }
-        let (spec, probes, user_data) = match Box::pin(self.prepare()).await {
+        let Prepared { spec, probes, user_data } = match Box::pin(self.prepare()).await {
             Ok(prepared) => prepared,
-            Err(error) => return journal.remove().and(Err(error.to_string())).map_err(Refusal::Unprepared),
+            Err(error) => {
+                journal.remove()?;
+                return Err(Refusal::Unprepared(error.to_string()));
+            }
         };
         let server = self.server(&journal, self.id, Ledger::default(), user_data);
         let probes = tokio::select! {
             probes = self.boot(&server, &spec, &probes) => probes,
             () = interrupt => Err(Failure::Interrupted),
         };
-        let deletion = server.delete().await;
-        Ok(Outcome { probes, deletion: deletion.and_then(|()| journal.remove()) })
+        let deletion = match server.delete().await {
+            Ok(()) => journal.remove(),
+            // The journal stays, so that the next trial deletes the rest.
+            Err(cause) => Err(cause),
+        };
+        Ok(Outcome { probes, deletion })
     }
 
     fn server<'a>(&'a self, journal: &'a Journal, id: Uuid, ledger: Ledger, user_data: String) -> Server<'a> {
-        let session = self.session;
-        let now_ms = self.now_ms;
-        let poll = self.settings.cloud.poll;
         Server {
-            session,
+            session: self.session,
             journal,
-            now_ms,
-            poll,
+            now_ms: self.now_ms,
+            poll: self.settings.cloud.poll,
             trial: id.to_string(),
             user_data,
             ledger: Mutex::new(ledger),
@@ -153,9 +168,13 @@ impl Trial<'_> {
             label_version: VERSION,
             ..ClusterSpec::default()
         };
-        let name = DEFAULT_WORKER.to_owned();
-        let role = ROLE_WORKER.to_owned();
-        let workers = NodeGroup { name, role, is_default: true, node_count: 1, ..NodeGroup::default() };
+        let workers = NodeGroup {
+            name: DEFAULT_WORKER.to_owned(),
+            role: ROLE_WORKER.to_owned(),
+            is_default: true,
+            node_count: 1,
+            ..NodeGroup::default()
+        };
         let cluster = Cluster {
             id: ClusterId::new(self.id),
             coe: template.coe.clone(),
@@ -166,80 +185,93 @@ impl Trial<'_> {
         DesiredCluster::new(&cluster, template, vec![workers])
     }
 
-    /// Returns the resources, the probes and the user data.
-    async fn prepare(&self) -> Result<(Spec, Vec<Probe>, String), Error> {
-        let settings = self.settings;
-        let session = self.session;
+    async fn prepare(&self) -> Result<Prepared, Error> {
         let mut desired = self.cluster();
-        let calls_cloud = [labels::CLOUD_PROVIDER_ENABLED, labels::CINDER_CSI_ENABLED]
-            .iter()
-            .any(|label| label.is_on(&desired.spec.labels));
+        let all_labels = &desired.spec.labels;
+        let calls_cloud =
+            labels::CLOUD_PROVIDER_ENABLED.is_on(all_labels) || labels::CINDER_CSI_ENABLED.is_on(all_labels);
         desired.spec.labels.retain(|name, _| LABELS.iter().any(|label| label.name == name));
-        let config = resolve::config(session, settings, &desired, None).await?;
-        let mut nodes = std::collections::BTreeMap::new();
-        for group in &desired.groups {
-            let mut node =
-                machines::machine(session, &config, &desired, group, &desired.template.image_id).await?.node;
-            node.name = format!("jeroboam-{}-trial", self.id);
-            nodes.insert(NodeId { group: "trial".to_owned(), index: 0 }, node);
-        }
-        let spec = Spec {
-            external_network: config.external_network.clone(),
-            network: config.network.clone(),
-            ipv6_subnet: None,
-            port_security: networks::has_port_security(&desired),
-            rules: Vec::new(),
-            balancer: None,
-            balancer_address: None,
-            paused: [].into(),
-            server_groups: [].into(),
-            nodes,
-            names: [].into(),
-        };
-        let granted = session.granted().await.map_err(failed("the catalog"))?;
-        let mut probes =
-            vec![Probe::new(Purpose::Members, &settings.join_url, true), probes::of_registry(&config)];
-        probes.extend(probes::of_cloud(
-            &granted.token.catalog,
-            settings.cloud.region.as_deref(),
-            calls_cloud,
-        ));
-        // As for the join route, a proxy's password must not be in user data.
-        let proxies: String = config
-            .proxies
-            .iter()
-            .map(|url| if url.contains(['@', '\n']) { "\n".to_owned() } else { format!("{url}\n") })
-            .collect();
+        let config = resolve::config(self.session, self.settings, &desired, None).await?;
+        let spec = self.spec(&desired, &config).await?;
+        let probes = self.probes(&config, calls_cloud).await?;
         let files = [
             ("trial", include_str!("probe.sh")),
             ("trial.urls", &probes::list(&probes)),
-            ("trial.proxies", &proxies),
+            ("trial.proxies", &proxy_list(&config.proxies)),
         ];
-        let user_data = user_data::running("trial", &files, settings, &config, "trial");
-        Ok((spec, probes, user_data))
+        let user_data = user_data::running("trial", &files, self.settings, &config, "trial");
+        Ok(Prepared { spec, probes, user_data })
+    }
+
+    async fn spec(&self, desired: &DesiredCluster, config: &Config) -> Result<Spec, Error> {
+        let image = &desired.template.image_id;
+        let mut nodes = BTreeMap::new();
+        for group in &desired.groups {
+            let mut machine = machines::machine(self.session, config, desired, group, image).await?;
+            machine.node.name = format!("jeroboam-{}-trial", self.id);
+            nodes.insert(NodeId { group: "trial".to_owned(), index: 0 }, machine.node);
+        }
+        Ok(Spec {
+            external_network: config.external_network.clone(),
+            network: config.network.clone(),
+            ipv6_subnet: None,
+            port_security: networks::has_port_security(desired),
+            rules: Vec::new(),
+            balancer: None,
+            balancer_address: None,
+            paused: BTreeSet::new(),
+            server_groups: BTreeMap::new(),
+            nodes,
+            names: BTreeMap::new(),
+        })
+    }
+
+    async fn probes(&self, config: &Config, calls_cloud: bool) -> Result<Vec<Probe>, Error> {
+        let granted = self.session.granted().await.map_err(failed("the catalog"))?;
+        let region = self.settings.cloud.region.as_deref();
+        let of_members = Probe::new(Purpose::Members, &self.settings.join_url, true);
+        let mut probes = vec![of_members, probes::of_registry(config)];
+        probes.extend(probes::of_cloud(&granted.token.catalog, region, calls_cloud));
+        Ok(probes)
     }
 
     async fn boot(&self, server: &Server<'_>, spec: &Spec, probes: &[Probe]) -> Result<Vec<Probe>, Failure> {
         let limit = self.settings.boot_timeout;
-        let late = |_| Err(format!("Nova has not started it within {} s", limit.as_secs()));
-        let id = timeout(limit, server.create(spec)).await.unwrap_or_else(late).map_err(Failure::Creation)?;
-        let mut last = String::new();
-        let results = async {
+        let Ok(created) = timeout(limit, server.create(spec)).await else {
+            return Err(Failure::Creation(format!("Nova has not started it within {} s", limit.as_secs())));
+        };
+        let id = created.map_err(Failure::Creation)?;
+        let mut console = String::new();
+        let wait_for_results = async {
             loop {
-                last = nova::console_log(self.session, &id, CONSOLE_LINES)
-                    .await
-                    .unwrap_or_else(|error| error.to_string());
-                match probes::read(probes, &last) {
-                    Some(results) => return results,
-                    None => sleep(self.settings.cloud.poll).await,
+                console = match nova::console_log(self.session, &id, CONSOLE_LINES).await {
+                    Ok(log) => log,
+                    // It is shown in place of the log if the time runs out.
+                    Err(error) => error.to_string(),
+                };
+                if let Some(results) = probes::read(probes, &console) {
+                    return results;
                 }
+                sleep(self.settings.cloud.poll).await;
             }
         };
-        let results = timeout(limit, results).await;
-        results.map_err(|_| {
-            Failure::Silence(
-                last.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default().to_owned(),
-            )
-        })
+        if let Ok(results) = timeout(limit, wait_for_results).await {
+            return Ok(results);
+        }
+        let last_line = console.lines().rfind(|line| !line.trim().is_empty());
+        Err(Failure::Silence(last_line.unwrap_or_default().to_owned()))
     }
+}
+
+/// Returns the file `trial.proxies`, with one line for each setting.
+fn proxy_list(proxies: &Proxies) -> String {
+    let mut lines = String::new();
+    for value in [&proxies.http_proxy, &proxies.https_proxy, &proxies.no_proxy] {
+        // As for the join route, a proxy's password must not be in user data.
+        if !value.contains(['@', '\n']) {
+            lines.push_str(value);
+        }
+        lines.push('\n');
+    }
+    lines
 }

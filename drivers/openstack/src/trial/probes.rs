@@ -62,20 +62,19 @@ impl Probe {
     }
 }
 
-pub(super) fn of_cloud(
-    catalog: &Catalog,
-    region: Option<&str>,
-    is_required: bool,
-) -> impl Iterator<Item = Probe> {
-    let url = move |service: Target| catalog.endpoint(service.kinds, Interface::Public, region);
-    SERVICES
-        .into_iter()
-        .filter_map(move |service| Some(Probe::new(Purpose::Cloud(service.name), url(service)?, is_required)))
+pub(super) fn of_cloud(catalog: &Catalog, region: Option<&str>, is_required: bool) -> Vec<Probe> {
+    let mut probes = Vec::new();
+    for service in SERVICES {
+        if let Some(url) = catalog.endpoint(service.kinds, Interface::Public, region) {
+            probes.push(Probe::new(Purpose::Cloud(service.name), url, is_required));
+        }
+    }
+    probes
 }
 
 pub(super) fn of_registry(config: &Config) -> Probe {
-    let host =
-        config.options.registry.split('/').next().filter(|host| !host.is_empty()).unwrap_or(DEFAULT_REGISTRY);
+    let mirror = config.options.registry.split('/').next().unwrap_or_default();
+    let host = if mirror.is_empty() { DEFAULT_REGISTRY } else { mirror };
     // A registry with TLS responds to plain HTTP too, with an error.
     let scheme = if host == config.options.insecure_registry { "http" } else { "https" };
     Probe::new(Purpose::Registry, &format!("{scheme}://{host}/v2/"), true)
@@ -92,31 +91,42 @@ pub(super) fn list(probes: &[Probe]) -> String {
 
 /// Returns the probes with their results, once the log has all.
 pub(super) fn read(probes: &[Probe], console: &str) -> Option<Vec<Probe>> {
-    let results = BTreeMap::from_iter(
-        console.lines().filter_map(|line| line.split_once(MARK)?.1.trim_end().split_once(' ')),
-    );
+    let mut results = BTreeMap::new();
+    for line in console.lines() {
+        if let Some((_, report)) = line.split_once(MARK)
+            && let Some((name, result)) = report.trim_end().split_once(' ')
+        {
+            results.insert(name, result);
+        }
+    }
     // kubeadm pulls nothing if the image has the control plane.
     let is_preloaded = results.get("images")?.parse::<u32>().is_ok_and(|count| count > 0);
-    let complete = |probe: &Probe| {
-        let is_required = probe.is_required && !(probe.purpose == Purpose::Registry && is_preloaded);
-        Some(Probe { failure: failure(results.get(probe.name())?), is_required, ..probe.clone() })
-    };
-    probes.iter().map(complete).collect()
+    let mut probes = probes.to_vec();
+    for probe in &mut probes {
+        let result = results.get(probe.name())?;
+        probe.failure = failure(result);
+        if probe.purpose == Purpose::Registry && is_preloaded {
+            probe.is_required = false;
+        }
+    }
+    Some(probes)
 }
 
 /// The numbers are curl's exit codes.
 fn failure(result: &str) -> Option<(Cause, String)> {
     let message = result.chars().filter(|char| !char.is_control()).collect::<String>();
-    if let Some(status) = message.strip_prefix("status ").filter(|status| *status != "000") {
-        return status
-            .starts_with('5')
-            .then(|| (Cause::Response, format!("the response has the status {status}")));
+    // curl prints the status 000 if there was no response.
+    if let Some(status) = message.strip_prefix("status ")
+        && status != "000"
+    {
+        if !status.starts_with('5') {
+            return None;
+        }
+        return Some((Cause::Response, format!("the response has the status {status}")));
     }
     if let Some(status) = message.strip_prefix("foreign ") {
-        return Some((
-            Cause::Response,
-            format!("the response has the status {status}, and is not that of a member"),
-        ));
+        let message = format!("the response has the status {status}, and is not that of a member");
+        return Some((Cause::Response, message));
     }
     let cause = match message.strip_prefix("curl: (").and_then(|rest| rest.split_once(')')) {
         Some(("5" | "6", _)) => Cause::Dns,

@@ -35,7 +35,9 @@ impl Server<'_> {
     }
 
     async fn pass(&self, spec: Option<&Spec>, cache: &mut Cache) -> Result<Report, String> {
-        Box::pin(Reconciler::new(self.session, &self.trial).pass(self, spec, &self.ledger(), cache)).await
+        let reconciler = Reconciler::new(self.session, &self.trial);
+        let ledger = self.ledger();
+        Box::pin(reconciler.pass(self, spec, &ledger, cache)).await
     }
 
     /// Returns the server's ID once it runs.
@@ -44,18 +46,18 @@ impl Server<'_> {
         let mut last_good = Instant::now();
         loop {
             let report = self.pass(Some(spec), &mut cache).await?;
-            let running = report
-                .nodes
-                .values()
-                .find(|node| node.stage == Stage::Running)
-                .and_then(|node| node.server.clone());
-            match (report.problems.first(), running) {
-                (None, Some(id)) if report.is_settled() => return Ok(id),
-                (None, _) => last_good = Instant::now(),
-                (Some(problem), _) if report.is_settled() || last_good.elapsed() > MAX_PROBLEM_TIME => {
+            if let Some(problem) = report.problems.first() {
+                if report.is_settled() || last_good.elapsed() > MAX_PROBLEM_TIME {
                     return Err(problem.to_string());
                 }
-                (Some(_), _) => {}
+            } else {
+                let running = report.nodes.values().find(|node| node.stage == Stage::Running);
+                if report.is_settled()
+                    && let Some(id) = running.and_then(|node| node.server.clone())
+                {
+                    return Ok(id);
+                }
+                last_good = Instant::now();
             }
             if !report.progressed {
                 sleep(self.poll).await;
@@ -65,21 +67,23 @@ impl Server<'_> {
 
     pub(super) async fn delete(&self) -> Result<(), String> {
         let mut cache = Cache::default();
-        let mut cause = None;
+        let mut last_problem = None;
         let passes = async {
             while !self.ledger().is_empty() {
                 let report = self.pass(None, &mut cache).await?;
-                cause = report.problems.first().map(ToString::to_string);
+                last_problem = report.problems.first().map(ToString::to_string);
                 if !report.progressed {
                     sleep(self.poll).await;
                 }
             }
-            Ok(())
+            Ok::<(), String>(())
         };
-        let result = timeout(MAX_DELETION_TIME, passes).await;
-        let result =
-            result.unwrap_or_else(|_| Err(cause.unwrap_or_else(|| "the deletion timed out".to_owned())));
-        result.map_err(|cause| format!("resources named jeroboam-{}-… are left: {cause}", self.trial))
+        let cause = match timeout(MAX_DELETION_TIME, passes).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(error)) => error,
+            Err(_) => last_problem.unwrap_or_else(|| "the deletion timed out".to_owned()),
+        };
+        Err(format!("resources named jeroboam-{}-… are left: {cause}", self.trial))
     }
 }
 

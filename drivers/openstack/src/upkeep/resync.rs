@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::{
-    Adoption, FoundServer, Role, Stage,
+    Adoption, FoundServer, Ledger, Role, Stage,
     spec::{ExtraPort, Flavor, NodeId, Volume},
 };
 use model::{
@@ -25,6 +25,7 @@ use crate::{
         slot::{Boot, MASTERS, Machine, Slot},
     },
 };
+
 struct Resync<'a> {
     owned: OwnedCluster<'a>,
     /// The cluster with the groups as found so far.
@@ -45,17 +46,15 @@ pub(crate) async fn survey(mut owned: OwnedCluster<'_>) -> Result<Findings, Erro
         ));
     }
     let survey = audit::survey(&mut owned).await?;
-    let known = async { owned.api().await?.nodes().await }.await.ok();
+    let known = match owned.api().await {
+        Ok(api) => api.nodes().await.ok(),
+        Err(_) => None,
+    };
     let has_joined =
         |server: &str| known.iter().flatten().any(|node| node.is_ready && node.provider.ends_with(server));
     let Adoption { ledger, servers, gone, unused } =
         survey.adopt(&owned.state.ledger, has_joined, owned.now_ms).map_err(Error::Refused)?;
-    let shared = ledger
-        .entries()
-        .filter(|entry| entry.role.node().is_none() && entry.serial >= owned.state.ledger.next_serial());
-    let notes = Vec::from_iter(
-        shared.map(|entry| format!("the {} is {}", entry.role, entry.id.as_deref().unwrap_or_default())),
-    );
+    let notes = describe_new_shared(&owned.state.ledger, &ledger);
     owned.state.ledger = ledger;
     let mut resync = Resync {
         desired: owned.desired.clone(),
@@ -69,36 +68,68 @@ pub(crate) async fn survey(mut owned: OwnedCluster<'_>) -> Result<Findings, Erro
         resync.adopt(id, server).await?;
     }
     resync.forget(&gone);
-    resync.infer_masters(servers.keys().any(|id| id.group == MASTERS));
-    resync
-        .notes
-        .extend(unused.iter().map(|resource| format!("no node uses the {resource}, which will be deleted")));
+    let has_master_servers = servers.keys().any(|id| id.group == MASTERS);
+    resync.infer_masters(has_master_servers);
+    for resource in &unused {
+        resync.notes.push(format!("no node uses the {resource}, which will be deleted"));
+    }
     resync.finish().await
+}
+
+/// Describes the resources of the cluster as a whole that only the `found` ledger has.
+fn describe_new_shared(recorded: &Ledger, found: &Ledger) -> Vec<String> {
+    let mut notes = Vec::new();
+    for entry in found.entries() {
+        if entry.role.node().is_none() && entry.serial >= recorded.next_serial() {
+            notes.push(format!("the {} is {}", entry.role, entry.id.as_deref().unwrap_or_default()));
+        }
+    }
+    notes
+}
+
+/// Makes a definition's volume agree with the server. One that was not defined has no known size.
+fn match_volume(volume: &mut Option<Volume>, exists: bool) {
+    if !exists {
+        *volume = None;
+    } else if volume.is_none() {
+        *volume = Some(Volume { size_gb: 0, volume_type: None, zone: None });
+    }
 }
 
 /// Returns the value that all items have.
 fn common<T: Ord>(values: impl Iterator<Item = T>) -> Option<T> {
-    Some(BTreeSet::from_iter(values)).filter(|values| values.len() == 1)?.pop_first()
+    let mut distinct = BTreeSet::from_iter(values);
+    if distinct.len() == 1 { distinct.pop_first() } else { None }
 }
 
 impl Resync<'_> {
+    fn known_nodes(&self) -> impl Iterator<Item = &KnownNode> {
+        self.known.iter().flatten()
+    }
+
     /// Returns a node's group, and adds it if it has no record.
     fn group(&mut self, id: &NodeId) -> Result<NodeGroup, Error> {
         if let Some(group) = self.desired.groups.iter().find(|group| groups::prefix(group) == id.group) {
             return Ok(group.clone());
         }
         let serial = id.group.strip_prefix("minion-").and_then(|serial| serial.parse::<u64>().ok());
-        let serial = serial.ok_or_else(|| {
-            Error::Refused(format!("the server of {id} belongs to no node group; restore its name"))
-        })?;
-        let node = self.known.iter().flatten().find(|node| node.name.starts_with(&format!("{}-", id.group)));
-        let name = node
-            .and_then(|node| node.group.clone())
-            .filter(|name| self.desired.groups.iter().all(|group| group.name != *name));
+        let Some(serial) = serial else {
+            return Err(Error::Refused(format!(
+                "the server of {id} belongs to no node group; restore its name"
+            )));
+        };
+        // The labels of any of its Nodes tell its name and its role.
+        let name_start = format!("{}-", id.group);
+        let node = self.known_nodes().find(|node| node.name.starts_with(&name_start));
+        let name = match node.and_then(|node| node.group.as_ref()) {
+            Some(name) if self.desired.groups.iter().all(|group| group.name != *name) => name.clone(),
+            _ => format!("group-{serial}"),
+        };
+        let role = node.and_then(|node| node.role.as_deref()).unwrap_or(ROLE_WORKER);
         let group = NodeGroup {
             id: Uuid::new_v5(&self.desired.id.uuid(), id.group.as_bytes()).into(),
-            name: name.unwrap_or_else(|| format!("group-{serial}")),
-            role: node.and_then(|node| node.role.clone()).unwrap_or_else(|| ROLE_WORKER.to_owned()),
+            name,
+            role: role.to_owned(),
             labels: self.desired.spec.labels.clone(),
             former_serial: Some(serial),
             ..NodeGroup::default()
@@ -114,9 +145,9 @@ impl Resync<'_> {
     async fn flavor(&mut self, name: &str) -> Result<Option<Flavor>, Error> {
         if !self.flavors.contains_key(name) {
             let found = nova::any_flavor(&self.owned.session, name).await.map_err(failed("a flavor"))?;
-            self.flavors.extend(found.map(|found| {
-                (name.to_owned(), Flavor { id: found.id, cores: found.vcpus, ram_mb: found.ram })
-            }));
+            let Some(found) = found else { return Ok(None) };
+            let flavor = Flavor { id: found.id, cores: found.vcpus, ram_mb: found.ram };
+            self.flavors.insert(name.to_owned(), flavor);
         }
         Ok(self.flavors.get(name).cloned())
     }
@@ -126,63 +157,76 @@ impl Resync<'_> {
         let group = self.group(id)?;
         let flavor = self.flavor(server.flavor.as_deref().unwrap_or_default()).await?;
         let state = &self.owned.state;
+        let config = state.require_config()?;
         let image = server.image.as_deref().unwrap_or(groups::image_of(&self.desired, &group));
-        let mut machine =
-            machines::draft(&state.require_config()?.volume_zones, &self.desired, &group, image)?;
-        let mut alike =
-            state.slots.values().map(|slot| &slot.machine).filter(|other| other.node.image == image);
-        (machine.image, machine.kube_tag) = alike.next().map_or((machine.image, String::new()), |other| {
-            (
-                other.image.clone(),
-                Some(other.kube_tag.clone()).filter(|_| id.group == MASTERS).unwrap_or_default(),
-            )
-        });
-        machine.node.name = format!("jeroboam-{}-{id}", self.desired.id);
-        machine.node.flavor = flavor.unwrap_or(machine.node.flavor);
-        for (volume, exists) in
-            [&mut machine.node.boot_volume, &mut machine.node.data_volume].into_iter().zip(server.volumes)
-        {
-            *volume =
-                exists.then(|| volume.take().unwrap_or(Volume { size_gb: 0, volume_type: None, zone: None }));
+        let mut machine = machines::draft(&config.volume_zones, &self.desired, &group, image)?;
+        // Only a recorded node with the same image tells the name by which it was chosen, and the version.
+        machine.kube_tag = String::new();
+        if let Some(alike) = state.slots.values().find(|slot| slot.machine.node.image == image) {
+            machine.image = alike.machine.image.clone();
+            if id.group == MASTERS {
+                machine.kube_tag = alike.machine.kube_tag.clone();
+            }
         }
+        machine.node.name = format!("jeroboam-{}-{id}", self.desired.id);
+        if let Some(flavor) = flavor {
+            machine.node.flavor = flavor;
+        }
+        let [has_boot_volume, has_data_volume] = server.volumes;
+        match_volume(&mut machine.node.boot_volume, has_boot_volume);
+        match_volume(&mut machine.node.data_volume, has_data_volume);
         // These ports exist, so their networks are never read.
         machine.node.extra_ports.resize(server.extra_ports, ExtraPort::default());
-        machine.node.config_drive |= state.require_config()?.lacks_dhcp;
-        if let Some(zone) = server.zone.as_ref().filter(|_| machine.is_spread) {
-            machine = machine.in_zone(zone, &state.require_config()?.volume_zones);
+        machine.node.config_drive |= config.lacks_dhcp;
+        if machine.is_spread
+            && let Some(zone) = &server.zone
+        {
+            machine = machine.in_zone(zone, &config.volume_zones);
         }
         let has_server_group = state.ledger.live(&Role::ServerGroup(id.group.clone())).is_some();
-        machine.policy = machine.policy.or_else(|| has_server_group.then(|| "soft-anti-affinity".to_owned()));
+        if has_server_group && machine.policy.is_none() {
+            machine.policy = Some("soft-anti-affinity".to_owned());
+        }
         Ok(machine)
     }
 
+    /// Returns the record of this server, which may be a master's outgoing one.
+    fn recorded_slot(&self, id: &NodeId, server: &FoundServer) -> Option<Slot> {
+        let slot = self.owned.state.slots.get(id)?;
+        let candidates = [slot.serving(), slot];
+        candidates.into_iter().find(|slot| slot.server.as_ref() == Some(&server.id)).cloned()
+    }
+
+    /// Returns the slot for a server that the records lack.
+    async fn new_slot(&mut self, id: &NodeId, server: &FoundServer) -> Result<Slot, Error> {
+        let machine = self.machine(id, server).await?;
+        let state = &self.owned.state;
+        let id_of = |role: Role| state.ledger.live(&role)?.id.clone();
+        let mut slot = Slot::new(id.clone(), machine, String::new());
+        slot.server = id_of(Role::Server(id.clone()));
+        slot.port = id_of(Role::Port(id.clone()));
+        slot.stage = Stage::Running;
+        // The serial keeps the servers' order, which tells the newest master.
+        if self.known.is_some() {
+            slot.running_ms = Some(self.owned.now_ms.saturating_add(server.serial));
+        } else {
+            slot.boot = Boot::Up;
+            // One whose boot is only assumed must not pass on its image.
+            slot.running_ms = Some(server.serial);
+        }
+        if let Some(old) = state.slots.get(id) {
+            slot.predecessors = old.predecessors.clone();
+            slot.predecessors.extend(old.addresses.fixed.clone());
+            slot.inherited_name = old.inherited_name.clone();
+        }
+        Ok(slot)
+    }
+
     async fn adopt(&mut self, id: &NodeId, server: &FoundServer) -> Result<(), Error> {
-        let recorded = self.owned.state.slots.get(id).cloned();
-        let mut slot = match recorded
-            .iter()
-            .flat_map(|slot| [slot.serving(), slot])
-            .find(|slot| slot.server.as_ref() == Some(&server.id))
-        {
-            Some(slot) => slot.clone(),
+        let mut slot = match self.recorded_slot(id, server) {
+            Some(slot) => slot,
             None => {
-                let mut slot = Slot::new(id.clone(), self.machine(id, server).await?, String::new());
-                let part = |role: fn(NodeId) -> Role| {
-                    self.owned.state.ledger.live(&role(id.clone())).and_then(|entry| entry.id.clone())
-                };
-                slot.server = part(Role::Server);
-                slot.port = part(Role::Port);
-                slot.stage = Stage::Running;
-                // This keeps the servers' order, which tells the newest master. One whose boot is only
-                // assumed must not pass on its image.
-                slot.running_ms =
-                    Some(self.known.as_ref().map_or(0, |_| self.owned.now_ms).saturating_add(server.serial));
-                slot.predecessors = recorded
-                    .iter()
-                    .flat_map(|old| old.predecessors.iter().chain(&old.addresses.fixed))
-                    .cloned()
-                    .collect();
-                slot.inherited_name = recorded.as_ref().and_then(|old| old.inherited_name.clone());
-                slot.boot = if self.known.is_none() { Boot::Up } else { Boot::Waiting };
+                let slot = self.new_slot(id, server).await?;
                 self.notes.push(format!(
                     "{} has the server {}; replace it before the next CA rotation",
                     slot.name(),
@@ -195,9 +239,9 @@ impl Resync<'_> {
         if slot.boot != Boot::Up || slot.addresses.fixed.is_none() {
             slot.addresses = server.addresses.clone();
         }
-        if slot.boot == Boot::Waiting && self.known.iter().flatten().any(|node| node.is(&slot)) {
+        if slot.boot == Boot::Waiting && self.known_nodes().any(|node| node.is(&slot)) {
             slot.boot = Boot::Up;
-            slot.running_ms = slot.running_ms.or(Some(self.owned.now_ms));
+            slot.running_ms.get_or_insert(self.owned.now_ms);
             self.changed.insert(id.clone());
         }
         let next = self.owned.state.head.next_index.entry(id.group.clone()).or_default();
@@ -210,22 +254,22 @@ impl Resync<'_> {
     /// replaced.
     fn forget(&mut self, gone: &BTreeSet<NodeId>) {
         let state = &mut self.owned.state;
-        state
-            .slots
-            .values_mut()
-            .filter_map(|slot| slot.former.as_mut())
-            .for_each(|former| former.overlap = None);
+        for slot in state.slots.values_mut() {
+            if let Some(former) = &mut slot.former {
+                former.overlap = None;
+            }
+        }
         state.synchronize();
-        let keeps_masters = state.masters().filter(|slot| !gone.contains(&slot.id)).count().is_multiple_of(2);
+        let remaining_masters = state.masters().filter(|slot| !gone.contains(&slot.id)).count();
+        // No cluster is meant to have an even number.
+        let keeps_masters = remaining_masters.is_multiple_of(2);
         for id in gone {
             let Some(slot) = state.slots.remove(id) else { continue };
             self.notes.push(format!("{} no longer exists", slot.name()));
             self.changed.insert(id.clone());
             if slot.is_master() && keeps_masters {
-                state.slots.insert(
-                    id.clone(),
-                    Slot { boot: Boot::Failed("its server has been deleted".to_owned()), ..slot },
-                );
+                let boot = Boot::Failed("its server has been deleted".to_owned());
+                state.slots.insert(id.clone(), Slot { boot, ..slot });
             }
         }
     }
@@ -235,19 +279,18 @@ impl Resync<'_> {
     fn infer_masters(&mut self, has_servers: bool) {
         let state = &mut self.owned.state;
         let servers = state.masters().filter(|slot| slot.server.is_some()).count();
+        let only_server_responds = servers == 1 && self.known.is_some();
         // An upgrade reaches the default workers after the masters.
-        let workers = state
-            .slots
-            .values()
-            .filter(|slot| slot.machine.group == DEFAULT_WORKER && self.changed.contains(&slot.id));
-        let upgraded = workers
-            .map(|slot| slot.machine.clone())
-            .rfind(|machine| machine.image != self.desired.template.image_id);
+        let is_upgraded_worker = |slot: &&Slot| {
+            slot.machine.group == DEFAULT_WORKER
+                && self.changed.contains(&slot.id)
+                && slot.machine.image != self.desired.template.image_id
+        };
+        let upgraded = state.slots.values().rfind(is_upgraded_worker).map(|slot| slot.machine.clone());
         for slot in state.slots.values_mut().filter(|slot| slot.is_master()) {
-            if servers == 1 && self.known.is_some() && slot.server.is_some() && slot.boot == Boot::Waiting {
-                // No other server could have responded.
+            if only_server_responds && slot.server.is_some() && slot.boot == Boot::Waiting {
                 slot.boot = Boot::Up;
-            } else if let Some(worker) = upgraded.as_ref().filter(|_| !has_servers) {
+            } else if !has_servers && let Some(worker) = &upgraded {
                 slot.machine = slot.machine.clone().with_release_of(worker);
             }
         }
@@ -257,24 +300,32 @@ impl Resync<'_> {
     fn measure(&mut self, mut group: NodeGroup) -> NodeGroup {
         let prefix = groups::prefix(&group);
         let is_masters = group.name == DEFAULT_MASTER;
-        let nodes = || self.owned.state.of_group(&prefix).filter(|slot| slot.boot == Boot::Up || is_masters);
-        let count = u32::try_from(nodes().count()).unwrap_or(u32::MAX);
-        if count != group.node_count && !(is_masters && count.is_multiple_of(2)) {
+        let slots = self.owned.state.of_group(&prefix);
+        let nodes = Vec::from_iter(slots.filter(|slot| is_masters || slot.boot == Boot::Up));
+
+        let count = u32::try_from(nodes.len()).unwrap_or(u32::MAX);
+        let is_valid_size = !is_masters || !count.is_multiple_of(2);
+        if is_valid_size && count != group.node_count {
             self.notes.push(format!("the size of {} is {count}, not {}", group.name, group.node_count));
             group.node_count = count;
         }
-        let flavor = common(nodes().map(|slot| &slot.machine.node.flavor.id));
-        let recorded = groups::flavor_of(&self.desired, &group);
-        if let Some((name, Flavor { id, .. })) =
-            self.flavors.iter().find(|(_, found)| Some(&found.id) == flavor)
-            && (group.flavor_id.is_none() || (recorded != id && recorded != name))
+
+        if let Some(id) = common(nodes.iter().map(|slot| &slot.machine.node.flavor.id))
+            && let Some((name, _)) = self.flavors.iter().find(|(_, found)| found.id == *id)
         {
-            self.notes.push(format!("the flavor of {} is {name}", group.name));
-            group.flavor_id = Some(name.clone());
-            group.resolved_flavor = Some(id.clone());
+            let recorded = groups::flavor_of(&self.desired, &group);
+            let is_recorded = group.flavor_id.is_some() && (recorded == id || recorded == name);
+            if !is_recorded {
+                self.notes.push(format!("the flavor of {} is {name}", group.name));
+                group.flavor_id = Some(name.clone());
+                group.resolved_flavor = Some(id.clone());
+            }
         }
-        if let Some(image) = common(nodes().map(|slot| &slot.machine.image))
-            && !(group.is_default || group.image_id.as_ref() == Some(image))
+
+        // The image of the default groups is the cluster's, which `upgrade` finds.
+        if !group.is_default
+            && let Some(image) = common(nodes.iter().map(|slot| &slot.machine.image))
+            && group.image_id.as_ref() != Some(image)
         {
             self.notes.push(format!("the image of {} is {image}", group.name));
             group.image_id = Some(image.clone());
@@ -286,19 +337,17 @@ impl Resync<'_> {
     /// Records the definitions of a group's adopted nodes, so that a change replaces only those with another
     /// flavor.
     fn define(&mut self, group: &NodeGroup) {
-        for slot in self
-            .owned
-            .state
-            .slots
-            .values_mut()
-            .filter(|slot| slot.machine.group == group.name && slot.operation.is_empty())
-        {
+        let recorded = groups::flavor_of(&self.desired, group);
+        let recorded_id = self.flavors.get(recorded).map(|found| &found.id);
+        for slot in self.owned.state.slots.values_mut() {
+            // No operation has waited for an adopted node.
+            if slot.machine.group != group.name || !slot.operation.is_empty() {
+                continue;
+            }
             let id = &slot.machine.node.flavor.id;
-            let recorded = groups::flavor_of(&self.desired, group);
-            let is_named = group.resolved_flavor.is_none()
-                && self.flavors.get(recorded).is_some_and(|found| found.id == *id);
-            slot.machine.definition =
-                Some(definition::with_flavor(&self.desired, group, if is_named { recorded } else { id }));
+            let has_recorded_flavor = group.resolved_flavor.is_none() && recorded_id == Some(id);
+            let flavor = if has_recorded_flavor { recorded } else { id };
+            slot.machine.definition = Some(definition::with_flavor(&self.desired, group, flavor));
         }
     }
 
@@ -307,19 +356,16 @@ impl Resync<'_> {
         let is_default = |slot: &&Slot| {
             self.desired.groups.iter().any(|group| group.is_default && group.name == slot.machine.group)
         };
-        let image = common(
-            self.owned
-                .state
-                .slots
-                .values()
-                .filter(is_default)
-                .map(|slot| (&slot.machine.image, slot.boot == Boot::Up)),
-        );
-        let Some((image, true)) = image.filter(|(image, _)| **image != self.desired.template.image_id) else {
+        let nodes = Vec::from_iter(self.owned.state.slots.values().filter(is_default));
+        let Some(image) = common(nodes.iter().map(|slot| &slot.machine.image)) else { return Ok(Vec::new()) };
+        let have_booted = nodes.iter().all(|slot| slot.boot == Boot::Up);
+        if !have_booted || *image == self.desired.template.image_id {
             return Ok(Vec::new());
-        };
+        }
         let found = glance::images(&self.owned.session, image).await.map_err(failed("the image"))?;
-        Ok([image.clone()].into_iter().chain(found.into_iter().filter_map(|image| image.name)).collect())
+        let mut idents = vec![image.clone()];
+        idents.extend(found.into_iter().filter_map(|image| image.name));
+        Ok(idents)
     }
 
     async fn finish(mut self) -> Result<Findings, Error> {
@@ -340,6 +386,7 @@ impl Resync<'_> {
         let OwnedCluster { mut state, owner, epoch, .. } = self.owned;
         state.head.expect_change();
         state.synchronize();
-        Ok(Findings { epoch, rows: owner.changes(&state.encode()?), groups, image, notes: self.notes })
+        let rows = owner.changes(&state.encode()?);
+        Ok(Findings { epoch, rows, groups, image, notes: self.notes })
     }
 }
