@@ -60,7 +60,7 @@ addon_grpc_files() {
     files+=("$folder"/autoscaler.{crt,key} "$addon_state/ca.crt")
 }
 
-# The owner does this (native/restarts.rs).
+# The owner does this (drivers/openstack/src/kubernetes/restarts.rs).
 restart_system_pods() { :; }
 
 # etcd before 3.5.24 may have stored a voter as a learner, and 3.6 then refuses to join. An update stores each voter's record again.

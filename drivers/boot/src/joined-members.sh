@@ -1,5 +1,6 @@
 
-# Adopts the members' URL and CAs that the owner has published (native/members.rs), once the join route responds with them.
+# Adopts the members' URL and CAs that the owner has published
+# (drivers/openstack/src/kubernetes/members.rs), once the join route responds with them.
 # shellcheck shell=bash disable=SC2154 # common.sh defines $folder
 
 follow_members() (

@@ -19,7 +19,7 @@ mount_etcd_image() {
     ctr -n k8s.io images mount "$image" "$tools"
 }
 
-# Sets $program; native/restorable.rs explains the choice.
+# Sets $program; drivers/openstack/src/snapshots/restorable.rs explains the choice.
 find_restore_program() {
     local image
     mount_etcd_image "$folder/init.yaml"

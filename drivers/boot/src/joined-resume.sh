@@ -39,7 +39,8 @@ resume_control_plane() {
     [ -d /var/lib/etcd/member ] || fail "the only master has lost its etcd data"
     start_watching_roles
     run_kubeadm init --config "$folder/init.yaml" --skip-phases upload-config,upload-certs,mark-control-plane,bootstrap-token,addon,show-join-command
-    # The owner may have to exempt the Node from webhooks (native/admission.rs).
+    # The owner may have to exempt the Node from webhooks
+    # (drivers/openstack/src/kubernetes/admission.rs).
     start_tunnel
     register_again
     # With the CA of an older snapshot, kube-proxy keeps a pod network's chart, and so this boot, from starting. The owner restarts the rest.

@@ -1,5 +1,6 @@
 
-# A node's part of a CA rotation with the driver `openstack`; native/rotation.rs describes the protocol. The role defines `recertify`.
+# A node's part of a CA rotation with the driver `openstack`; drivers/openstack/src/rotation describes the
+# protocol. The role defines `recertify`.
 # shellcheck shell=bash disable=SC2154,SC2153 # common.sh and the node's settings define these variables
 
 # replace NAME: writes standard input to a file of the node.
