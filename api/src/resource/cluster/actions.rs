@@ -203,8 +203,8 @@ fn change_of_masters(
     if is_maintained && (!keeps_count || undoes) {
         if names_nodes || body.max_batch_size > 1 {
             return Err(Error::invalid(
-                "masters are added and removed one at a time, the newest first; omit nodes_to_remove and \
-                 max_batch_size",
+                "masters are added and removed one at a time, dead ones and then the newest first; omit \
+                 nodes_to_remove and max_batch_size",
             ));
         }
         let target = Target { master_count: body.node_count, ..Target::of(cluster, &details.groups) };

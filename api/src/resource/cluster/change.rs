@@ -95,6 +95,7 @@ pub(crate) async fn command(
     if let Some(old) = old_group
         && let Some(new) = &mut target.group
     {
+        // The cluster's labels stay, and this change may give the group the bound that the autoscaler lacks.
         warning =
             admission::relabel(call, &cluster.driver, subject, Some(&old.name), &old.labels, &new.labels)?;
         resolve_group(call, cluster, &template, old, new).await?;

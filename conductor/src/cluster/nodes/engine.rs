@@ -200,7 +200,11 @@ impl NodeChange<'_> {
             let next_pause = wait.next_pause(self.shared, self.mark.operation, &reason).await;
             let (true, Ok(pause)) = (is_patient, next_pause) else {
                 if has_volumes {
-                    tracing::warn!(cluster = %self.desired.id, reason, "ending a drain although a volume has not detached");
+                    tracing::warn!(
+                        cluster = %self.desired.id,
+                        reason,
+                        "ending a drain although a volume has not detached"
+                    );
                 }
                 return Ok(());
             };

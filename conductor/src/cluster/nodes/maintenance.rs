@@ -32,7 +32,11 @@ impl NodeChange<'_> {
     /// The remedy for a broken cluster never depends on its snapshot.
     pub(super) async fn try_back_up(&mut self) {
         if let Err(error) = self.back_up().await {
-            tracing::warn!(cluster = %self.desired.id, %error, "going on without a snapshot of the present state");
+            tracing::warn!(
+                cluster = %self.desired.id,
+                %error,
+                "going on without a snapshot of the present state"
+            );
         }
     }
 
@@ -41,7 +45,10 @@ impl NodeChange<'_> {
         if self.are_ready(&[]).await? {
             self.try_back_up().await;
         } else {
-            tracing::warn!(cluster = %self.desired.id, "going on without a snapshot of the present state, because the API is not ready");
+            tracing::warn!(
+                cluster = %self.desired.id,
+                "going on without a snapshot of the present state, because the API is not ready"
+            );
         }
         Ok(())
     }

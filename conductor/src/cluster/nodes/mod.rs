@@ -265,7 +265,11 @@ impl<'a> NodeChange<'a> {
     async fn follow(&mut self) {
         let Some(token) = self.pacer.follow(self.desired).await.join_token else { return };
         if let Err(error) = async { self.engine().await?.accept_join_token(&token).await }.await {
-            tracing::warn!(cluster = %self.desired.id, %error, "failed to store the join token of new nodes; will retry");
+            tracing::warn!(
+                cluster = %self.desired.id,
+                %error,
+                "failed to store the join token of new nodes; will retry"
+            );
         }
     }
 

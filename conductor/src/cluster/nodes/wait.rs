@@ -38,7 +38,12 @@ impl Wait {
         // The API rejects other values, but labels cannot be corrected on a cluster that an earlier version
         // accepted.
         let seconds = label.number(&desired.spec.labels).unwrap_or_else(|error| {
-            tracing::warn!(cluster = %desired.id, label = label.name, %error, "the label is not a number of seconds; using the default");
+            tracing::warn!(
+                cluster = %desired.id,
+                label = label.name,
+                %error,
+                "the label is not a number of seconds; using the default"
+            );
             label.number(&Labels::new()).unwrap_or_default()
         });
         Self { goal, label: label.name, limit: Duration::from_secs(seconds.into()), began: Instant::now() }

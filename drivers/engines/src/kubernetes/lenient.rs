@@ -22,9 +22,7 @@ pub fn read<T: DeserializeOwned + Default>(object: &Value) -> T {
 }
 
 /// For a field whose absence does not mean zero or false: a value of another type counts as absent.
-pub fn or_absent<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
-    field: D,
-) -> Result<Option<T>, D::Error> {
+pub fn or_absent<'de, D: Deserializer<'de>, T: Deserialize<'de>>(field: D) -> Result<Option<T>, D::Error> {
     let value = Value::deserialize(field)?;
     Ok(T::deserialize(value).ok())
 }

@@ -70,8 +70,8 @@ pub(crate) fn check_replaceable(state: &State, slot: &Slot) -> Result<(), Error>
         return Ok(());
     }
     Err(Error::Refused(format!(
-        "cannot replace the server of {} without losing the cluster's state: that needs {MIN_MASTERS} masters \
-         that have booted, or one with a volume for etcd",
+        "cannot replace the server of {} without losing the cluster's state: that needs {MIN_MASTERS} \
+         masters that have booted, or one with a volume for etcd",
         slot.name()
     )))
 }

@@ -22,7 +22,8 @@ pub(crate) enum Edit<'a> {
 
 impl Edit<'_> {
     /// Whether an objection that may end by itself is waited out here. After these edits the conductor checks
-    /// the other masters again, or needs none of them. Any other edit would act on a check that has grown old.
+    /// the other masters again, or needs none of them. Any other edit would act on a check that has grown
+    /// old.
     pub(super) fn can_wait(self) -> bool {
         matches!(self, Self::Nodes(NodeEdit::AddSuccessors(_) | NodeEdit::Surge(..)) | Self::Restore(_))
     }

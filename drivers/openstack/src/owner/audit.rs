@@ -24,7 +24,8 @@ pub(crate) fn remedy(desired: &DesiredCluster) -> String {
 pub(crate) fn freeze_reason(head: &Head, desired: &DesiredCluster) -> Option<String> {
     let strays = head.audit.as_ref()?.strays.as_ref()?;
     Some(format!(
-        "the cluster is frozen, because the cloud has resources that are newer than its records ({strays}); {}",
+        "the cluster is frozen, because the cloud has resources that are newer than its records \
+         ({strays}); {}",
         remedy(desired)
     ))
 }

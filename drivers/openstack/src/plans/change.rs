@@ -92,8 +92,8 @@ fn check_encryption(before: &DesiredCluster, after: &DesiredCluster, state: &Sta
         && let Some(master) = state.without_secrets_key().next()
     {
         return Err(Error::Refused(format!(
-            "{} could not read encrypted Secrets; first set the label secrets_encryption to false, which gives \
-             all masters the key, and then to true",
+            "{} could not read encrypted Secrets; first set the label secrets_encryption to false, which \
+             gives all masters the key, and then to true",
             master.name()
         )));
     }

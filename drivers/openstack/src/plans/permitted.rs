@@ -65,7 +65,8 @@ pub(crate) fn check(before: &DesiredCluster, after: &DesiredCluster) -> Result<(
         && let Some(Label { name, .. }) = of_cluster.iter().find(|label| addons::is_foreign(label.name))
     {
         return Err(Error::Refused(format!(
-            "the label {name} cannot be changed, because Magnum has installed this cluster's add-ons; use Helm"
+            "the label {name} cannot be changed, because Magnum has installed this cluster's add-ons; use \
+             Helm"
         )));
     }
     for Label { name, change, .. } in of_cluster {

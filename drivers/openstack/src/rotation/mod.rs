@@ -9,8 +9,8 @@
 //! therefore reaches them even if the masters no longer accept the owner's certificate. It starts with the
 //! first phase again.
 //!
-//! Between the phases, the owner [restarts](crate::kubernetes::restarts) the system pods. If the current CA has expired,
-//! the first phase brings a new certificate for its key, with which the cluster works again.
+//! Between the phases, the owner [restarts](crate::kubernetes::restarts) the system pods. If the current CA
+//! has expired, the first phase brings a new certificate for its key, with which the cluster works again.
 //!
 //! A former administrator may have a copy of a node's secret. So the first phase makes the node generate
 //! another, the first request with that binds the token, and only its sender gets the second phase. If two
