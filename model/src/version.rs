@@ -122,6 +122,8 @@ pub enum Gate {
     ConcurrentExecutes,
     /// A dead master can be replaced while others are dead too, as long as etcd has its quorum.
     SeveralDeadMasters,
+    /// A user can replace a master although an expired CA fails the polls.
+    ReplacementWithExpiredCa,
 }
 
 impl Gate {
@@ -146,7 +148,7 @@ impl Gate {
             Self::PausedUpdates | Self::ReservedPorts | Self::ObservedReasons | Self::ConcurrentExecutes => {
                 21
             }
-            Self::SeveralDeadMasters => 23,
+            Self::SeveralDeadMasters | Self::ReplacementWithExpiredCa => 23,
         };
         cluster_version >= since
     }

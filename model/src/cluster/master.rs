@@ -61,7 +61,15 @@ pub(super) fn replace(
         }
     };
     let nodes = node::query::of_cluster(context.tables, cluster.id)?;
-    ensure_quorum(cluster, group, &nodes, &machine, version::of(&context.meta))?;
+    let cluster_version = version::of(&context.meta);
+    ensure_permitted(cluster, group, &nodes, &machine, cluster_version)?;
+    // A poll fails once the CA has expired, and its rotation may need this replacement. An operation reaches
+    // the API all the same, and asks the rule again.
+    let may_fail_polls =
+        Gate::ReplacementWithExpiredCa.is_open(cluster_version) && health(cluster, "certificates").is_some();
+    if !may_fail_polls {
+        ensure_api_responds(cluster, &machine)?;
+    }
     for node in nodes.iter().filter(|node| machine.is(node)) {
         let node = if node.not_ready { heal::mark(context, node, command.operation) } else { node.clone() };
         context.event(EventDraft::node(&node, "replacing"));
@@ -73,7 +81,7 @@ pub(super) fn replace(
     )
 }
 
-/// Refuses unless the master `machine` of `group` may be replaced.
+/// Refuses unless current records show that the master `machine` of `group` may be replaced.
 pub(super) fn ensure_quorum(
     cluster: &Cluster,
     group: &NodeGroup,
@@ -81,38 +89,65 @@ pub(super) fn ensure_quorum(
     machine: &Machine,
     cluster_version: u32,
 ) -> Result<(), Abort> {
-    let refusal = |class, code, reason: &str| {
-        refuse(class, code, format!("cannot replace master {}: {reason}", machine.name))
-    };
-    let at_risk = |reason: &str| refusal(Class::Conflict, "quorum-at-risk", reason);
+    ensure_permitted(cluster, group, nodes, machine, cluster_version)?;
+    ensure_api_responds(cluster, machine)
+}
+
+fn refusal(machine: &Machine, class: Class, code: &'static str, reason: &str) -> Result<(), Abort> {
+    refuse(class, code, format!("cannot replace master {}: {reason}", machine.name))
+}
+
+fn at_risk(machine: &Machine, reason: &str) -> Result<(), Abort> {
+    refusal(machine, Class::Conflict, "quorum-at-risk", reason)
+}
+
+/// Asks the rule about the recorded masters.
+fn ensure_permitted(
+    cluster: &Cluster,
+    group: &NodeGroup,
+    nodes: &[Node],
+    machine: &Machine,
+    cluster_version: u32,
+) -> Result<(), Abort> {
     let size = group.node_count;
     if size < MIN_MASTERS {
         let reason = format!(
             "the cluster would lose its quorum; this needs at least {MIN_MASTERS} masters, and it has {size}"
         );
-        return refusal(Class::Invalid, "too-few-masters", &reason);
+        return refusal(machine, Class::Invalid, "too-few-masters", &reason);
     }
     if !Gate::SeveralDeadMasters.is_open(cluster_version)
         && let Some(reason) = legacy::master::objection(group, nodes, machine)
     {
-        return at_risk(&reason);
+        return at_risk(machine, &reason);
     }
     let membership = Membership {
         members: recorded_members(group, nodes, machine),
         removes_dead: removes_dead(&cluster.driver, cluster_version),
     };
     if membership.members.len() < size as usize {
-        return at_risk("the cluster would lose its quorum, because another master is missing");
+        return at_risk(machine, "the cluster would lose its quorum, because another master is missing");
     }
     if let Err(objection) = membership.judge(MasterStep::Replace(&machine.name)) {
-        return at_risk(&describe(&objection));
-    }
-    // While the API is down, the node records keep their last readiness.
-    let api = cluster.observed.as_ref().and_then(|observed| observed.health_reason.get("api"));
-    if api.is_some_and(|state| state != "ok") {
-        return at_risk("the cluster's API does not respond, so the other masters may not have a quorum");
+        return at_risk(machine, &describe(&objection));
     }
     Ok(())
+}
+
+/// While the API is down, the node records keep their last readiness.
+fn ensure_api_responds(cluster: &Cluster, machine: &Machine) -> Result<(), Abort> {
+    if health(cluster, "api").is_some_and(|state| state != "ok") {
+        return at_risk(
+            machine,
+            "the cluster's API does not respond, so the other masters may not have a quorum",
+        );
+    }
+    Ok(())
+}
+
+/// Returns an entry of the cluster's `health_status_reason`.
+fn health<'a>(cluster: &'a Cluster, key: &str) -> Option<&'a String> {
+    cluster.observed.as_ref()?.health_reason.get(key)
 }
 
 /// Takes each recorded master for a member of etcd. So is `leaving`, even if an earlier attempt has deleted

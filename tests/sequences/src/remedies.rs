@@ -16,6 +16,8 @@ use crate::{
 };
 
 const MAX_REMEDIES: usize = 14;
+/// A remedy may concern each master, and takes a second round to be named. The limit above covers three.
+const REMEDIES_PER_MASTER: usize = 2;
 pub(crate) const KINDS: [&str; 9] = [
     "servers",
     "server_groups",
@@ -43,7 +45,8 @@ impl Run {
         let mut refusal = String::new();
         let mut refusals = 0;
         let mut tried = Vec::new();
-        for round in 0..MAX_REMEDIES {
+        let further_masters = self.site.lock().masters().count().saturating_sub(3);
+        for round in 0..MAX_REMEDIES + REMEDIES_PER_MASTER * further_masters {
             self.await_idle().await?;
             self.check_status(Action::EndFaults).await?;
             if !self.is_well() {
@@ -136,7 +139,9 @@ impl Run {
             {
                 Action::RotateCa
             }
-            _ if refusal.contains("lose its quorum") && self.has_lost_majority(health) => {
+            _ if [refusal, reason].iter().any(|message| message.contains("lose its quorum"))
+                && self.has_lost_majority(health) =>
+            {
                 Action::RestoreSnapshot
             }
             _ if says("[nodes:") && masters == 1 && refusal.is_empty() => Action::ReplaceMaster,

@@ -258,10 +258,16 @@ pub(super) fn masters_problem(
         is_up: problem_of(node).is_none() && (node.ready || !is_leaving(node)),
     };
     let membership = Membership { members: masters().map(member).collect(), removes_dead };
-    match membership.judge(leaving.map_or(MasterStep::Keep, MasterStep::Replace)) {
+    let objection = membership.judge(leaving.map_or(MasterStep::Keep, MasterStep::Replace)).err()?;
+    let problem = masters().filter(|node| !is_leaving(node)).find_map(problem_of);
+    match objection {
         // No wait helps there. The provisioner knows whether the master is only removed, or has a volume.
-        Ok(_) | Err(Objection::TooFew) => None,
-        Err(_) => masters().filter(|node| !is_leaving(node)).find_map(problem_of),
+        Objection::TooFew => None,
+        // The records may not show it, so a request to replace the other master would point back at this one.
+        Objection::NoQuorum { .. } => problem.map(|problem| {
+            format!("{problem}, so the cluster would lose its quorum; if that lasts, restore a snapshot")
+        }),
+        Objection::DeadFirst(_) | Objection::AlsoDead(_) => problem,
     }
 }
 

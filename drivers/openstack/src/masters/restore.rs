@@ -42,6 +42,8 @@ pub(crate) async fn begin(owned: &mut OwnedCluster<'_>, target: RestoreTarget<'_
         return Ok(());
     }
 
+    // A master that has worked goes back to its own zone if the new one builds no server.
+    let leaves_dead_zone = drops_volume && !owned.api_is_ready().await;
     let state = &mut owned.state;
     if drops_volume && let Some(volume) = state.ledger.live(&Role::DataVolume(first.id.clone())) {
         state.change(owned.now_ms, &[Change::Condemn(volume.serial)])?;
@@ -56,7 +58,7 @@ pub(crate) async fn begin(owned: &mut OwnedCluster<'_>, target: RestoreTarget<'_
         is_unfinished: true,
     });
     retirement::give_up(owned, successors, clearance)?;
-    if drops_volume {
+    if leaves_dead_zone {
         move_fallback(&mut owned.state, &first.id)?;
     }
     Ok(())
@@ -125,7 +127,7 @@ async fn define_successors(
     Ok(successors)
 }
 
-/// A rollback keeps the new volume, so it must stay in the new zone.
+/// Keeps a rollback in the new zone.
 fn move_fallback(state: &mut State, id: &NodeId) -> Result<(), Error> {
     let volume_zones = state.require_config()?.volume_zones.clone();
     if let Some(slot) = state.slots.get_mut(id)

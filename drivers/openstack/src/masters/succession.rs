@@ -94,6 +94,9 @@ pub(super) fn roll_back(state: &mut State, slot: &Slot, now_ms: u64) -> Result<(
         _ => &slot.machine,
     };
     let machine = former.slot.machine.clone().with_release_of(release);
+    if machine.zone() != slot.machine.zone() {
+        drop_empty_volume(state, &former.slot, now_ms)?;
+    }
     restart(state, &slot.id, machine, None, now_ms)?;
     // The new options may be the cause. The next operation derives them from its labels again.
     if let Some(config) = &mut state.config
@@ -107,6 +110,18 @@ pub(super) fn roll_back(state: &mut State, slot: &Slot, now_ms: u64) -> Result<(
         next.slot = former.slot.clone();
         next.fallbacks = former.fallbacks + 1;
         next.fallback_ms = now_ms.saturating_add(FALLBACK_MS);
+    }
+    Ok(())
+}
+
+/// Gives up the volume that a restore has created for the successor of `former`. It would not attach in
+/// another zone.
+fn drop_empty_volume(state: &mut State, former: &Slot, now_ms: u64) -> Result<(), Error> {
+    let Some(volume) = state.ledger.live(&Role::DataVolume(former.id.clone())) else { return Ok(()) };
+    let is_empty = state.restoring().is_some() && volume.id != former.volume;
+    if is_empty {
+        let change = Change::Condemn(volume.serial);
+        state.change(now_ms, &[change])?;
     }
     Ok(())
 }

@@ -26,6 +26,9 @@ use crate::{
     },
 };
 
+/// A time before every recorded boot.
+const LONG_AGO_MS: u64 = 1_000_000_000;
+
 struct Resync<'a> {
     owned: OwnedCluster<'a>,
     /// The cluster with the groups as found so far.
@@ -211,8 +214,9 @@ impl Resync<'_> {
             slot.running_ms = Some(self.owned.now_ms.saturating_add(server.serial));
         } else {
             slot.boot = Boot::Up;
-            // One whose boot is only assumed must not pass on its image.
-            slot.running_ms = Some(server.serial);
+            // One whose boot is only assumed must not pass on its image. If all are, the oldest does: an
+            // upgrade that has failed has stopped at the newest.
+            slot.running_ms = Some(LONG_AGO_MS.saturating_sub(server.serial));
         }
         if let Some(old) = state.slots.get(id) {
             slot.predecessors = old.predecessors.clone();
