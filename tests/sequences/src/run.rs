@@ -228,7 +228,12 @@ impl Run {
         } else {
             Value::Null
         };
-        let pauses = plan["api_pause"] != false && plan["servers"].to_string().contains("default-master");
+        let mut pauses = plan["api_pause"] != false && plan["servers"].to_string().contains("default-master");
+        if restores && plan.is_null() {
+            // The operation that refuses the dry run may end before the request arrives.
+            self.site.lock().log(format_args!("the restore has no plan"));
+            pauses = true;
+        }
         let response = self.member.send(line, body, false).await?;
         ensure!(
             response.status < 500 || response.status == 503,
