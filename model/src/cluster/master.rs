@@ -121,17 +121,22 @@ fn ensure_permitted(
     {
         return at_risk(machine, &reason);
     }
-    let membership = Membership {
+    let mut membership = Membership {
         members: recorded_members(group, nodes, machine),
         removes_dead: removes_dead(&cluster.driver, cluster_version),
     };
-    if membership.members.len() < size as usize {
-        return at_risk(machine, "the cluster would lose its quorum, because another master is missing");
+    // A master without a record, as after a change that has stopped, may still be a member.
+    let lacks_records = membership.members.len() < size as usize;
+    if lacks_records {
+        membership.members.resize(size as usize, Member { name: String::new(), is_up: false });
     }
-    if let Err(objection) = membership.judge(MasterStep::Replace(&machine.name)) {
-        return at_risk(machine, &describe(&objection));
+    match membership.judge(MasterStep::Replace(&machine.name)) {
+        Ok(_) => Ok(()),
+        Err(_) if lacks_records => {
+            at_risk(machine, "the cluster would lose its quorum, because another master is missing")
+        }
+        Err(objection) => at_risk(machine, &describe(&objection)),
     }
-    Ok(())
 }
 
 /// While the API is down, the node records keep their last readiness.

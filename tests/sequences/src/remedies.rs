@@ -163,6 +163,11 @@ impl Run {
                     requests::resize(&self.member, "default-master", |count| count, None).await?,
                 )));
             }
+            _ if refusal.contains("restore a snapshot or, if it is ready")
+                && self.has_lost_majority(health) =>
+            {
+                Action::RestoreSnapshot
+            }
             _ if refusal.contains("go to three masters first") => Action::MasterCount,
             _ if ["unfinished upgrade", "cannot upgrade", "first upgrade the cluster"]
                 .iter()

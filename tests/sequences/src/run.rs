@@ -244,7 +244,9 @@ impl Run {
             self.has_failed |= !text(&self.cluster["status"]).ends_with("COMPLETE");
             self.permit(if action == Action::Retry { self.permissions } else { (pauses, restores) });
             self.accepted += 1;
-            self.is_disturbed = self.is_disturbed && self.site.lock().is_paused;
+            let site = self.site.lock();
+            // No request can tell beforehand that a zone will refuse the successor of a single master.
+            self.is_disturbed = (self.is_disturbed && site.is_paused) || site.has_only_master_in_full_zone();
         }
         if action == Action::Pause {
             self.wait(POLL).await?;

@@ -149,8 +149,8 @@ pub(super) fn of_only_master(
     master: Machine,
 ) -> Result<Command, Error> {
     let ClusterDetails { cluster, groups, .. } = details;
-    let reason = "cannot replace the only master, because it has no volume for etcd; go to three masters \
-                  first, or restore a snapshot";
+    let reason = "cannot replace the only master, because it has no volume for etcd; restore a snapshot \
+                  or, if it is ready, go to three masters first";
     let subject = Subject { cluster: &cluster.wanted, template };
     driver::check(call, &cluster.driver, |driver| {
         driver.check_upgrade(subject, 1).map_err(|_| reason.to_owned())

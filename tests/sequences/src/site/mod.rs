@@ -195,6 +195,11 @@ impl Site {
         result
     }
 
+    pub(crate) fn has_only_master_in_full_zone(&self) -> bool {
+        let masters = Vec::from_iter(self.masters());
+        matches!(masters[..], [only] if self.cloud.zones.get(only.zone.as_str()) == Some(&false))
+    }
+
     /// Lets the cloud and the cluster catch up with the clock.
     pub(crate) fn pass(&mut self) {
         self.cloud.pass(Pace {
