@@ -122,8 +122,9 @@ pub enum Gate {
     ConcurrentExecutes,
     /// A dead master can be replaced while others are dead too, as long as etcd has its quorum.
     SeveralDeadMasters,
-    /// A user can replace a master although an expired CA fails the polls.
-    ReplacementWithExpiredCa,
+    /// A user can replace a master although an expired CA fails the polls, and refusals name the way to a
+    /// restore.
+    RequestsWithoutApi,
 }
 
 impl Gate {
@@ -148,7 +149,7 @@ impl Gate {
             Self::PausedUpdates | Self::ReservedPorts | Self::ObservedReasons | Self::ConcurrentExecutes => {
                 21
             }
-            Self::SeveralDeadMasters | Self::ReplacementWithExpiredCa => 23,
+            Self::SeveralDeadMasters | Self::RequestsWithoutApi => 23,
         };
         cluster_version >= since
     }

@@ -126,8 +126,20 @@ def two_masters_die() -> None:
     assert "cluster.restore" not in kinds, kinds
 
 
+def master_dies_meanwhile() -> None:
+    """A dead master is replaced although a second one dies so late that Kubernetes still shows it as ready."""
+    servers = nodes(five)
+    machines("lose", servers["master-000001"])
+    eventually("bad health", lambda: five.show()["health_status_reason"].get("master-000001.Ready") == "False")
+    machines("lose", servers["master-000002"])
+    five.change("cluster", "resize", "five", "5", "--nodegroup", "default-master", "--nodes-to-remove", "master-000001")
+    assert sorted(etcd_members(five)) == [f"master-00000{index}" for index in (0, 1, 3, 4)]
+
+
 def shrink_five() -> None:
+    """The dead master is one of those that go."""
     five.change("cluster", "resize", "five", "3", "--nodegroup", "default-master")
+    five.wait_healthy()
     assert len(etcd_members(five)) == 3
 
 
@@ -201,4 +213,4 @@ def restore_in_named_zone() -> None:
     restore_elsewhere("availability_zone=zone-b", {"availability_zone": "nova"}, "nova")
 
 
-STEPS = [create_five, two_masters_die, shrink_five, second_pool, delete_five, restore_by_list, restore_in_named_zone]
+STEPS = [create_five, two_masters_die, master_dies_meanwhile, shrink_five, second_pool, delete_five, restore_by_list, restore_in_named_zone]

@@ -137,7 +137,11 @@ pub(super) fn plan(response: &DryRun) -> String {
 }
 
 fn servers_and_quota(plan: &Plan) -> String {
-    let table = list(&plan.servers, &["action", "nodegroup", "old_name", "new_name", "flavor"]);
+    let mut columns = vec!["action", "nodegroup", "old_name", "new_name", "flavor"];
+    if plan.servers.iter().any(|server| server["zone"].is_string()) {
+        columns.push("zone");
+    }
+    let table = list(&plan.servers, &columns);
     let mut needs = Vec::new();
     for (resource, amount) in &plan.quota {
         let amount = amount.as_u64().map_or("unknown".to_owned(), |amount| amount.to_string());
@@ -175,7 +179,14 @@ mod tests {
         let expected = "ACTION   NODEGROUP  OLD_NAME  NEW_NAME  FLAVOR\nreplace  pool       pool-0    \
                         pool-1    large\n\nFurther quota needed: 1 instances, unknown cores\nNothing was \
                         changed.\n";
-        assert_eq!(plan(&crate::api::decode(response).unwrap()), expected);
+        assert_eq!(plan(&crate::api::decode(response.clone()).unwrap()), expected);
+
+        let mut zoned = response;
+        zoned["plan"]["servers"][0]["zone"] = "az2".into();
+        assert!(
+            plan(&crate::api::decode(zoned).unwrap())
+                .contains("ZONE\nreplace  pool       pool-0    pool-1    large   az2\n")
+        );
     }
 
     #[test]

@@ -63,12 +63,10 @@ pub(super) fn replace(
     let nodes = node::query::of_cluster(context.tables, cluster.id)?;
     let cluster_version = version::of(&context.meta);
     ensure_permitted(cluster, group, &nodes, &machine, cluster_version)?;
-    // A poll fails once the CA has expired, and its rotation may need this replacement. An operation reaches
-    // the API all the same, and asks the rule again.
-    let may_fail_polls =
-        Gate::ReplacementWithExpiredCa.is_open(cluster_version) && health(cluster, "certificates").is_some();
-    if !may_fail_polls {
+    if !Gate::RequestsWithoutApi.is_open(cluster_version) {
         ensure_api_responds(cluster, &machine)?;
+    } else if let Some(reason) = api_outage(cluster) {
+        at_risk(&machine, reason)?;
     }
     for node in nodes.iter().filter(|node| machine.is(node)) {
         let node = if node.not_ready { heal::mark(context, node, command.operation) } else { node.clone() };
@@ -148,6 +146,20 @@ fn ensure_api_responds(cluster: &Cluster, machine: &Machine) -> Result<(), Abort
         );
     }
     Ok(())
+}
+
+/// Returns the reason why a user cannot change one of several masters now, although their records permit it.
+pub fn api_outage(cluster: &Cluster) -> Option<&'static str> {
+    // A poll fails once the CA has expired, and its rotation may need a new master. An operation reaches the
+    // API all the same, and asks the rule again.
+    let may_fail_polls = health(cluster, "certificates").is_some();
+    if may_fail_polls || health(cluster, "api").is_none_or(|state| state == "ok") {
+        return None;
+    }
+    Some(
+        "the cluster's API does not respond, so the other masters may not have a quorum; if most are dead, \
+         bring one back, or restore a snapshot",
+    )
 }
 
 /// Returns an entry of the cluster's `health_status_reason`.

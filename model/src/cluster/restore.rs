@@ -14,6 +14,7 @@ use crate::{
     operation::{self, Kind, Operation, Request},
     outcome::Class,
     snapshot::{self, State},
+    version::Gate,
 };
 
 /// Starts a restore.
@@ -48,6 +49,15 @@ fn start(
             "snapshot-not-ready",
             format!("snapshot {} is {}", snapshot.id, snapshot.state().word()),
         );
+    }
+    // The operation may be waiting for the very masters that are lost.
+    if previous.status() == Status::UpdateInProgress && context.is_open(Gate::RequestsWithoutApi) {
+        let message = format!(
+            "cluster {} cannot be changed while its status is UPDATE_IN_PROGRESS; wait for its operation, or \
+             cancel that first",
+            previous.id
+        );
+        return refuse(Class::Invalid, "cluster-not-idle", message);
     }
     ensure_idle(&previous)?;
     operation::ensure_capacity(context, &previous)?;

@@ -210,6 +210,12 @@ fn change_of_masters(
         let target = Target { master_count: body.node_count, ..Target::of(cluster, &details.groups) };
         return Ok(Some(Request::Change(Box::new(target))));
     }
+    if is_maintained && !names_nodes {
+        return Err(Error::invalid(format!(
+            "{} has the size {} already; to replace a master, name it in nodes_to_remove",
+            masters.name, masters.node_count
+        )));
+    }
     if !keeps_count || !names_nodes {
         return Ok(None);
     }
@@ -338,6 +344,9 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
         let subject = Subject { cluster: &cluster.wanted, template: from };
         if from.coe == to.coe && versions::apply_to(call, &cluster.driver, subject) {
             warnings.extend(check_versions(details, only, from, to, &images)?);
+        }
+        if driver::maintains_clusters(call, &cluster.driver) {
+            change::require_api(cluster, masters)?;
         }
         if cluster.adoption.is_some() && only.is_none() {
             warnings.push(

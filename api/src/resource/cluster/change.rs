@@ -126,6 +126,7 @@ pub(crate) async fn command(
         };
         let cluster_version = model::meta::cluster_version(view)?;
         change.check(master::removes_dead(&cluster.driver, cluster_version))?;
+        require_api(cluster, masters)?;
     }
     Ok(Command::ClusterChange(ClusterChange {
         id: cluster.id,
@@ -184,8 +185,17 @@ async fn look_up_labels(call: &Call<'_>, before: Records<'_>, after: Records<'_>
     Ok(())
 }
 
+/// Refuses to change several masters while their API is down. The operation would only wait, and keep out a
+/// restore.
+pub(super) fn require_api(cluster: &Cluster, masters: u32) -> Result<(), Error> {
+    match master::api_outage(cluster) {
+        Some(reason) if masters > 1 => Err(Error::class(Class::Conflict, reason)),
+        _ => Ok(()),
+    }
+}
+
 /// Returns the names of the masters that were last seen not ready.
-fn down_masters(view: &dyn View, cluster: &Cluster) -> Result<Vec<String>, Error> {
+pub(super) fn down_masters(view: &dyn View, cluster: &Cluster) -> Result<Vec<String>, Error> {
     let nodes = node::query::of_cluster(view, cluster.id)?;
     Ok(nodes.into_iter().filter(|node| node.master && node.not_ready).filter_map(|node| node.name).collect())
 }

@@ -15,7 +15,7 @@ use model::{
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::driver;
+use super::{change, driver};
 use crate::{error::Error, lookup, rest::call::Call};
 
 /// The result of a dry run, beside the cluster.
@@ -96,7 +96,10 @@ impl Preview {
         let rows = ledger::rows(state, cluster.id, "")?;
         let planned = driver.plan(records, started, snapshot.as_ref(), &rows).map_err(Error::invalid)?;
         // Behind a running operation, the nodes will be others by the time that this one starts.
-        let servers = if started.queued { None } else { planned };
+        let mut servers = if started.queued { None } else { planned };
+        if let Some(servers) = &mut servers {
+            put_dead_masters_first(servers, &change::down_masters(state, cluster)?);
+        }
         let masters = model::nodegroup::query::counts(groups).masters;
         Ok(Self { operation, servers, masters })
     }
@@ -125,6 +128,14 @@ impl Preview {
             .any(|change| change.group == DEFAULT_MASTER && change.old.is_some() && change.new.is_some());
         let api_pause = is_restore || (replaces_master && self.masters == 1);
         Ok(Some(PlanResponse { servers: servers.into_iter().map(planned).collect(), quota, api_pause }))
+    }
+}
+
+/// Follows the conductor's batches.
+fn put_dead_masters_first(servers: &mut [ServerChange], down: &[String]) {
+    let is_dead = |change: &ServerChange| change.old.as_ref().is_some_and(|old| down.contains(&old.name));
+    for of_group in servers.chunk_by_mut(|one, other| one.group == other.group) {
+        of_group.sort_by_key(|change| !is_dead(change));
     }
 }
 

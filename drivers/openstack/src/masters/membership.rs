@@ -5,6 +5,7 @@
 
 use drivers_core::Error;
 use drivers_engines::kubernetes::etcd;
+use futures::future::join_all;
 use model::cluster::{
     master,
     master::MIN_MASTERS,
@@ -114,14 +115,18 @@ pub(crate) async fn admit_successors(owned: &mut OwnedCluster<'_>) -> Result<(),
         let down = find_down(owned).await?;
         let in_the_way = dead_members(&owned.state, &successor, &down)?;
         let waited_ms = owned.now_ms.saturating_sub(successor.running_ms.unwrap_or_default());
-        if let Some(dead) = in_the_way.first()
-            && waited_ms < PATIENCE_MS
-        {
-            return Err(retirement::not_yet(format!(
-                "{} is down, and leaves etcd unless it returns within a minute, so that {} can join",
-                dead.name(),
-                successor.name()
-            )));
+        if waited_ms < PATIENCE_MS {
+            let suspect = match in_the_way.first() {
+                Some(dead) => Some(dead.name()),
+                None => find_silent(owned).await?,
+            };
+            if let Some(suspect) = suspect {
+                return Err(retirement::not_yet(format!(
+                    "{suspect} is down, and leaves etcd unless it returns within a minute, so that {} \
+                     can join",
+                    successor.name()
+                )));
+            }
         }
         for dead in in_the_way {
             tracing::warn!(cluster = %owned.uuid, master = dead.name(), "expelling a dead master from etcd");
@@ -132,6 +137,16 @@ pub(crate) async fn admit_successors(owned: &mut OwnedCluster<'_>) -> Result<(),
         }
     }
     Ok(())
+}
+
+/// Names a master whose etcd does not respond, which Kubernetes notices only within [`PATIENCE_MS`].
+///
+/// That is a reason to wait, but not to expel it: the call also needs its kubelet.
+async fn find_silent(owned: &OwnedCluster<'_>) -> Result<Option<String>, Error> {
+    let api = owned.api().await?;
+    let probe = async |name: String| api.etcd_members(name.clone()).await.is_err().then_some(name);
+    let probes = Vec::from_iter(owned.state.booted_masters().map(Slot::name)).into_iter().map(probe);
+    Ok(join_all(probes).await.into_iter().flatten().next())
 }
 
 /// Returns the masters that must leave etcd before `successor` joins.

@@ -164,8 +164,15 @@ impl<'a> Request<'a> {
         let new_zone = labels::AVAILABILITY_ZONE.given(&self.after.spec.labels);
         let is_there = new_zone.is_some() && new_zone == master.machine.zone();
         let moves = changes(labels::AVAILABILITY_ZONE) && !has_list && !is_there;
-        if moves || changes(labels::DOCKER_VOLUME_TYPE) {
-            return Err(permitted::fixed("the zone or the type of the only master's volume"));
+        if moves {
+            return Err(Error::Refused(
+                "the zone of the only master's volume cannot be changed in a running cluster; first restore \
+                 a snapshot with that availability_zone"
+                    .to_owned(),
+            ));
+        }
+        if changes(labels::DOCKER_VOLUME_TYPE) {
+            return Err(permitted::fixed("the type of the only master's volume"));
         }
         Ok(())
     }

@@ -164,6 +164,13 @@ impl<'a> Forecast<'a> {
             let mut new = server(name, None, &placed.node);
             if is_masters && let Some(zone) = &self.operation.restore_zone {
                 new.zone = Some(zone.clone());
+            } else if let Some(slot) = old
+                && zones.is_empty()
+                && self.state.is_pinned(slot)
+                && let Some(zone) = slot.machine.listed_zone()
+            {
+                // It stays with its volume, which a restore has moved out of the label's zone.
+                new.zone = Some(zone.to_owned());
             }
             changes.push(ServerChange { group: group.name.clone(), old: old.map(server_of), new: Some(new) });
         }
