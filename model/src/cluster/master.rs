@@ -62,11 +62,15 @@ pub(super) fn replace(
     };
     let nodes = node::query::of_cluster(context.tables, cluster.id)?;
     let cluster_version = version::of(&context.meta);
-    ensure_permitted(cluster, group, &nodes, &machine, cluster_version)?;
     if !Gate::RequestsWithoutApi.is_open(cluster_version) {
-        ensure_api_responds(cluster, &machine)?;
-    } else if let Some(reason) = api_outage(cluster) {
+        ensure_quorum(cluster, group, &nodes, &machine, cluster_version)?;
+    } else if group.node_count >= MIN_MASTERS
+        && let Some(reason) = api_outage(cluster)
+    {
+        // The rule would name a master by its outdated record.
         at_risk(&machine, reason)?;
+    } else {
+        ensure_permitted(cluster, group, &nodes, &machine, cluster_version)?;
     }
     for node in nodes.iter().filter(|node| machine.is(node)) {
         let node = if node.not_ready { heal::mark(context, node, command.operation) } else { node.clone() };
@@ -148,7 +152,7 @@ fn ensure_api_responds(cluster: &Cluster, machine: &Machine) -> Result<(), Abort
     Ok(())
 }
 
-/// Returns the reason why a user cannot change one of several masters now, although their records permit it.
+/// Returns the reason why a user cannot change one of several masters now, whatever their records say.
 pub fn api_outage(cluster: &Cluster) -> Option<&'static str> {
     // A poll fails once the CA has expired, and its rotation may need a new master. An operation reaches the
     // API all the same, and asks the rule again.

@@ -125,8 +125,8 @@ pub(crate) async fn command(
             count: target.master_count,
         };
         let cluster_version = model::meta::cluster_version(view)?;
-        change.check(master::removes_dead(&cluster.driver, cluster_version))?;
         require_api(cluster, masters)?;
+        change.check(master::removes_dead(&cluster.driver, cluster_version))?;
     }
     Ok(Command::ClusterChange(ClusterChange {
         id: cluster.id,
