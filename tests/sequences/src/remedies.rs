@@ -39,6 +39,21 @@ fn named_node(message: &str, choice: usize) -> Option<&str> {
     words.filter(move |word| word.len() >= "master-000000".len() && is_node(word)).cycle().nth(choice)
 }
 
+/// Returns the entries of a summary's health that are no warnings.
+fn problems_in(summary: &str) -> &str {
+    let Some((_, entries)) = summary.split_once("HEALTHY") else { return "" };
+    entries.split("[warning").next().unwrap_or_default()
+}
+
+/// Prefers the node that has stopped the last operation. Each refusal moves on to another unhealthy one.
+fn node_to_replace<'a>(health: &'a str, reason: &'a str, refusal: &str, refusals: usize) -> Option<&'a str> {
+    let obstacle = reason.split_once(": node ").and_then(|(_, rest)| named_node(rest, 0));
+    let obstacle = obstacle.filter(|node| health.contains(node) && refusal.is_empty());
+    obstacle
+        .or_else(|| named_node(health, refusals))
+        .or_else(|| named_node(reason, 0).filter(|_| reason.contains("replace that node")))
+}
+
 impl Run {
     pub(crate) async fn recover(&mut self) -> Result<()> {
         self.site.lock().end_faults();
@@ -95,12 +110,7 @@ impl Run {
     ) -> Result<Option<(Action, Request)>> {
         let summary = self.summary();
         let operation = requests::last_operation(&self.member).await?;
-        let health = summary
-            .split_once("HEALTHY")
-            .map_or("", |(_, parts)| parts)
-            .split("[warning")
-            .next()
-            .unwrap_or_default();
+        let health = problems_in(&summary);
         let reason = text(&self.cluster["status_reason"]);
         let kind = text(&operation["kind"]);
         let says = |words: &str| [health, refusal].iter().any(|message| message.contains(words));
@@ -109,11 +119,7 @@ impl Run {
             (site.has_quorum(), site.has_data(), site.api_works())
         };
         let masters = items(&self.cluster["master_addresses"]).len();
-        let obstacle = reason.split_once(": node ").and_then(|(_, rest)| named_node(rest, 0));
-        let obstacle = obstacle.filter(|node| health.contains(node) && refusal.is_empty());
-        let node = obstacle
-            .or_else(|| named_node(health, refusals))
-            .or_else(|| named_node(reason, 0).filter(|_| reason.contains("replace that node")));
+        let node = node_to_replace(health, reason, refusal, refusals);
         let action = match node {
             _ if says("actions/resync") => Action::Resync,
             _ if !has_quorum
