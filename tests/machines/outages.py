@@ -179,7 +179,8 @@ def second_pool() -> None:
         five.change("cluster", "upgrade", "five", five_template("kubernetes-next"))
     assert not set(before.values()) & set(five.servers().values())
     assert pool_members(pool) == members
-    addresses = [found["address"] for node in five.nodes().values() for found in node["status"]["addresses"] if found["type"] == "InternalIP"]
+    reported = [found for node in five.nodes().values() for found in node["status"]["addresses"]]
+    addresses = [found["address"] for found in reported if found["type"] == "InternalIP"]
     assert sorted(member["address"] for member in pool_members(own)) == sorted(addresses)
 
 
