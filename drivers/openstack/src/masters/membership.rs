@@ -6,6 +6,7 @@
 use drivers_core::Error;
 use drivers_engines::kubernetes::etcd;
 use futures::future::join_all;
+use infrastructure::Role;
 use model::cluster::{
     master,
     master::MIN_MASTERS,
@@ -108,7 +109,7 @@ pub(super) async fn leave_etcd(
 /// [`Error::Busy`] with the reason why a successor has to wait.
 pub(crate) async fn admit_successors(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
     let is_due = |slot: &&Slot| {
-        slot.running_ms.is_some() && Phase::of(&owned.state, slot) == Phase::AwaitingExpulsions
+        Phase::of(&owned.state, slot) == Phase::AwaitingExpulsions && successor_runs(&owned.state, slot)
     };
     let due = Vec::from_iter(owned.state.masters().filter(is_due).cloned());
     for successor in due {
@@ -137,6 +138,12 @@ pub(crate) async fn admit_successors(owned: &mut OwnedCluster<'_>) -> Result<(),
         }
     }
     Ok(())
+}
+
+/// Until the next commit, a slot still describes the server that this call has given up.
+fn successor_runs(state: &State, slot: &Slot) -> bool {
+    let server = state.ledger.live(&Role::Server(slot.id.clone()));
+    slot.running_ms.is_some() && server.is_some_and(|server| server.id == slot.server)
 }
 
 /// Names a master whose etcd does not respond, which Kubernetes notices only within [`PATIENCE_MS`].

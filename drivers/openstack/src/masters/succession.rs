@@ -47,7 +47,6 @@ pub(super) fn restart(
         slot.machine = machine;
         slot.operation = state.head.operation.clone();
         slot.boot = Boot::Waiting;
-        slot.running_ms = None;
         slot.is_expelled = false;
     }
     state.head.settled_ms = None;
