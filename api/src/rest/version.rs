@@ -62,9 +62,11 @@ impl Version {
         };
         let text = value.to_str().map_err(|_| unreadable())?;
         let mut words = text.split_ascii_whitespace();
-        let (Some(name), Some(asked), None) = (words.next(), words.next(), words.next()) else {
+        let name = words.next().ok_or_else(unreadable)?;
+        let asked = words.next().ok_or_else(unreadable)?;
+        if words.next().is_some() {
             return Err(unreadable());
-        };
+        }
         if asked.eq_ignore_ascii_case("latest") {
             return Ok(MAX);
         }

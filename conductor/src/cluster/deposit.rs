@@ -18,9 +18,8 @@ use crate::{
 
 /// Moves all CA keys from the state to Barbican. Returns true if there were none, so that no call was made.
 pub(super) async fn store_keys(shared: &Shared, cluster: ClusterId) -> Result<bool, Error> {
-    let (Some(store), Some(keyring)) = (&shared.settings.key_store, &shared.settings.keyring) else {
-        return Ok(true);
-    };
+    let Some(store) = &shared.settings.key_store else { return Ok(true) };
+    let Some(keyring) = &shared.settings.keyring else { return Ok(true) };
     let decrypted = DecryptedSecrets::of(&*shared.view().await.map_err(move_failed)?, keyring, cluster)
         .map_err(move_failed)?;
     let Some(mut decrypted) = decrypted.filter(|decrypted| decrypted.secrets.iter().any(is_key)) else {

@@ -62,9 +62,8 @@ async fn request(url: &Url, reach: &AddressPolicy) -> Result<Response, Error> {
     if !matches!(url.scheme(), "http" | "https") {
         return fail("manifest_url must begin with http:// or https://");
     }
-    let (Some(host), Some(port)) = (url.host_str(), url.port_or_known_default()) else {
-        return fail("manifest_url has no host");
-    };
+    let Some(host) = url.host_str() else { return fail("manifest_url has no host") };
+    let Some(port) = url.port_or_known_default() else { return fail("manifest_url has no host") };
     let name = host.trim_matches(['[', ']']);
     let found = lookup_host((name, port))
         .await

@@ -126,9 +126,8 @@ pub async fn stop_server(session: &Session, id: &str) -> Result<(), Error> {
 /// # Errors
 /// Fails if the request to Nova fails in another way.
 pub async fn host_is_silent(session: &Session, id: &str) -> Result<bool, Error> {
-    let (Some(id), body) = (segment(id), json!({"os-getConsoleOutput": {"length": 1}})) else {
-        return Ok(false);
-    };
+    let Some(id) = segment(id) else { return Ok(false) };
+    let body = json!({"os-getConsoleOutput": {"length": 1}});
     match session.ask(Target::NOVA, Method::POST, &format!("/servers/{id}/action"), Some(&body), &[]).await {
         Err(Error::TimedOut { .. }) => Ok(true),
         response => response.map(|response| {
@@ -147,7 +146,10 @@ pub async fn host_is_silent(session: &Session, id: &str) -> Result<bool, Error> 
 /// # Errors
 /// Fails if a request to Nova fails, other than by the host's silence.
 pub async fn would_queue_deletion(session: &Session, id: &str) -> Result<bool, Error> {
-    let (Some(id), true) = (segment(id), host_is_silent(session, id).await?) else { return Ok(false) };
+    if !host_is_silent(session, id).await? {
+        return Ok(false);
+    }
+    let Some(id) = segment(id) else { return Ok(false) };
     let resize = json!({"resize": {"flavorRef": format!("no-such-flavor-{id}")}});
     let status = session
         .ask(Target::NOVA, Method::POST, &format!("/servers/{id}/action"), Some(&resize), &[])

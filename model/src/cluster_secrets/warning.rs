@@ -38,9 +38,9 @@ pub(crate) fn warn(context: &mut Context<'_>, command: &CaExpiryWarning) -> Comm
     let stored = query::of(context.tables, cluster)?
         .filter(|stored| stored.revision == expected_revision && stored.is_news(days));
     let cluster = cluster::query::by_id(context.tables, cluster)?;
-    let (Some(stored), Some(cluster)) = (stored, cluster) else {
-        return refuse(Class::Precondition, "secrets-changed", Message::CaWarningStale);
-    };
+    let stale = || refuse(Class::Precondition, "secrets-changed", Message::CaWarningStale);
+    let Some(stored) = stored else { return stale() };
+    let Some(cluster) = cluster else { return stale() };
     record::put(context.tables, &ClusterSecrets { warned_days: Some(days), ..stored })?;
     let when = match days {
         0 => "has expired".to_owned(),

@@ -92,9 +92,8 @@ impl BarbicanKeys {
     /// # Errors
     /// Fails if the cloud's CA certificates cannot be parsed.
     pub(crate) fn from_config(config: &Config) -> Result<Option<Self>, Error> {
-        let (Some(name), Some(keystone)) = (&config.secrets.barbican, &config.keystone) else {
-            return Ok(None);
-        };
+        let Some(name) = &config.secrets.barbican else { return Ok(None) };
+        let Some(keystone) = &config.keystone else { return Ok(None) };
         Ok(Some(Self { session: identity::session(keystone)?, name: name.clone() }))
     }
 

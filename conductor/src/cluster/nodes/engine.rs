@@ -198,7 +198,8 @@ impl NodeChange<'_> {
             // The nodes are empty, so the end of this wait is no failure.
             let is_patient = emptied.get_or_insert_with(Instant::now).elapsed() < patience;
             let next_pause = wait.next_pause(self.shared, self.mark.operation, &reason).await;
-            let (true, Ok(pause)) = (is_patient, next_pause) else {
+            let pause = if is_patient { next_pause.ok() } else { None };
+            let Some(pause) = pause else {
                 if has_volumes {
                     tracing::warn!(
                         cluster = %self.desired.id,

@@ -304,10 +304,8 @@ pub(super) fn to_delete<'a>(
 /// Returns the cordoned nodes whose server is unchanged, or ready again after its change.
 pub(super) fn to_uncordon<'a>(listed: &[ObservedNode], report: &'a NodeReport) -> Vec<&'a EngineNode> {
     let in_service = |known: &&EngineNode| {
-        let (Some(cordon), Some(node)) = (&known.cordon, listed.iter().find(|node| node.name == known.name))
-        else {
-            return false;
-        };
+        let Some(cordon) = &known.cordon else { return false };
+        let Some(node) = listed.iter().find(|node| node.name == known.name) else { return false };
         cordon.server == server(node) || (known.ready && cordon.restarted)
     };
     report.nodes.iter().filter(in_service).collect()

@@ -80,9 +80,9 @@ pub(super) async fn container_of(
     task: &Task,
 ) -> Result<(Arc<Client>, String), Error> {
     let id = task.status.as_ref().and_then(|status| status.container_status.as_ref()?.container_id.clone());
-    let (Some(id), Some(node)) = (id, task.node_id.as_deref()) else {
-        return Err(Error::State("the container is on no node".to_owned()));
-    };
+    let unplaced = || Error::State("the container is on no node".to_owned());
+    let id = id.ok_or_else(unplaced)?;
+    let node = task.node_id.as_deref().ok_or_else(unplaced)?;
     let own = own_id(manager).await?;
     if own.as_deref() == Some(node) {
         return Ok((Arc::clone(manager), id));
