@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Downloads the programs of a node from their publishers into DIRECTORY, for install.sh, and checks each against its published checksum.
 set -euo pipefail
-[[ $# = 2 && $1 =~ ^v1\.[0-9]+\.[0-9]+$ ]] || { echo "usage: download.sh KUBERNETES-VERSION DIRECTORY, with a version such as v1.34.3" >&2; exit 2; }
+[[ $# = 2 && $1 =~ ^v1\.[0-9]+\.[0-9]+$ ]] || { echo "usage: download.sh KUBERNETES-VERSION DIRECTORY, with a version such as v1.36.3" >&2; exit 2; }
 version=$1 directory=$2
 crictl=${CRICTL_VERSION:-${version%.*}.0} cni=${CNI_VERSION:-v1.7.1} helm=${HELM_VERSION:-v3.19.0}
-containerd=${CONTAINERD_VERSION:-v2.3.0} runc=${RUNC_VERSION:-v1.4.0}
+containerd=${CONTAINERD_VERSION:-v2.3.4} runc=${RUNC_VERSION:-v1.4.0}
 kubernetes_url=${KUBERNETES_URL:-https://dl.k8s.io/release} github_url=${GITHUB_URL:-https://github.com} helm_url=${HELM_URL:-https://get.helm.sh}
 
 get() { curl --fail --silent --show-error --location --retry 3 --max-time 900 "$@"; }

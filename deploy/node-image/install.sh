@@ -17,16 +17,25 @@ install -Dm755 -t "$root/opt/cni/bin" "$programs"/cni/*
 mkdir -p "$root"/etc/{kubernetes/manifests,cni/net.d,containerd/{conf.d,certs.d}}
 
 version=$("$programs/bin/kubeadm" version -o short)
+containerd=/usr/bin/containerd
 if [ -d "$programs/runtime" ]; then
+    containerd=/usr/local/bin/containerd
     # Debian's package still provides the unit. This directory precedes its programs on the PATH.
     install -m755 -t "$root/usr/local/bin" "$programs"/runtime/*
-    printf '%s\n' '[Service]' ExecStart= ExecStart=/usr/local/bin/containerd | put /usr/lib/systemd/system/containerd.service.d/10-local.conf
-elif [ "$(cut -d . -f 2 <<<"$version")" -ge 35 ] && [[ $(chroot "$root" containerd --version) =~ \ v?1\.[0-6]\. ]]; then
+    printf '%s\n' '[Service]' ExecStart= "ExecStart=$containerd" | put /usr/lib/systemd/system/containerd.service.d/10-local.conf
+elif [ "$(cut -d . -f 2 <<<"$version")" -ge 35 ] && [[ $(chroot "$root" "$containerd" --version) =~ \ v?1\.[0-6]\. ]]; then
     echo "install.sh: the image's containerd does not support Kubernetes $version; run download.sh again to get $programs/runtime" >&2
     exit 1
 fi
 pause=$("$programs/bin/kubeadm" config images list --kubernetes-version "$version" | grep /pause:)
-sed "s,@PAUSE@,$pause," "$files/containerd.toml" | put /etc/containerd/config.toml
+# containerd exits if a file in conf.d has a higher version than this one, and NVIDIA's toolkit writes the program's own there.
+format=$(chroot "$root" "$containerd" config default | sed -n 's/^version = //p')
+case $format in
+    2) template=containerd-1.toml ;;
+    [3-9]) template=containerd-2.toml ;;
+    *) echo "install.sh: the image's containerd has the unknown configuration version '$format'" >&2 && exit 1 ;;
+esac
+sed "s,@PAUSE@,$pause,; s,@VERSION@,$format," "$files/$template" | put /etc/containerd/config.toml
 put /usr/lib/systemd/system/kubelet.service <"$files/kubelet.service"
 put /usr/lib/systemd/system/kubelet.service.d/10-kubeadm.conf <"$files/10-kubeadm.conf"
 echo 'KUBELET_EXTRA_ARGS=' | put /etc/default/kubelet

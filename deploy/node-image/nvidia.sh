@@ -14,13 +14,15 @@ rm -r "$root/tmp/toolkit"
 # DKMS made this key to sign the modules, and all nodes would share it.
 rm -f "$root"/var/lib/dkms/mok.{key,pub}
 
+config=$root/etc/containerd/config.toml plugin=io.containerd.cri.v1.runtime
+! grep -qx 'version = 2' "$config" || plugin=io.containerd.grpc.v1.cri
 # Not in conf.d, because some versions of containerd replace a plugin's whole section with an imported one.
-cat >>"$root/etc/containerd/config.toml" <<'CONFIG'
-[plugins."io.containerd.grpc.v1.cri".containerd]
+cat >>"$config" <<CONFIG
+[plugins."$plugin".containerd]
   default_runtime_name = "nvidia"
-[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.nvidia]
+[plugins."$plugin".containerd.runtimes.nvidia]
   runtime_type = "io.containerd.runc.v2"
-[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.nvidia.options]
+[plugins."$plugin".containerd.runtimes.nvidia.options]
   BinaryName = "/usr/bin/nvidia-container-runtime"
   SystemdCgroup = true
 CONFIG

@@ -41,8 +41,8 @@ pub(crate) const FULL: Expected = &[
     ],
     &["the advisory database cannot be reached"],
 ];
-/// The real add-ons are optional.
-pub(crate) const OPENSTACK: Expected = &[EVERYWHERE, &["TEST_CLOUD_ADDONS names no directory"]];
+/// The hand-built programs are optional.
+pub(crate) const OPENSTACK: Expected = &[EVERYWHERE, &["TEST_CLOUD_PROGRAMS named no directory"]];
 
 /// Returns the reasons of the skips in a step's log.
 pub(crate) fn reasons(log: &str) -> impl Iterator<Item = &str> {

@@ -18,10 +18,10 @@ done
 pack kubernetes-sigs/cri-tools/releases/download/v1.35.0/crictl-v1.35.0-linux-amd64.tar.gz .sha256 crictl
 pack containernetworking/plugins/releases/download/v1.7.1/cni-plugins-linux-amd64-v1.7.1.tgz .sha256 bridge
 pack ./helm-v3.19.0-linux-amd64.tar.gz .sha256sum linux-amd64/helm
-pack containerd/containerd/releases/download/v2.3.0/containerd-2.3.0-linux-amd64.tar.gz .sha256sum bin/{containerd{,-shim-runc-v2},ctr}
+pack containerd/containerd/releases/download/v2.3.4/containerd-2.3.4-linux-amd64.tar.gz .sha256sum bin/{containerd{,-shim-runc-v2},ctr}
 runc=opencontainers/runc/releases/download/v1.4.0/runc
 stub $runc.arm64 'echo other' && stub $runc.amd64 'echo upstream' && sha256sum $runc.{arm64,amd64} >$runc.sha256sum
-stub host/systemctl true && stub host/chroot 'echo containerd github.com/containerd/containerd 1.6.20~ds1'
+stub host/systemctl true && stub host/chroot '[ "$3" = config ] && echo version = 4 || echo containerd containerd.io 1.6.20~ds1'
 mkdir -p root/usr/{local/,}bin
 "#;
 
@@ -46,6 +46,11 @@ fn kubernetes_1_35_gets_upstreams_containerd_and_never_debians() {
     )
     .unwrap();
     assert!(unit.ends_with("ExecStart=/usr/local/bin/containerd\n"), "{unit}");
+    let config = fs::read_to_string(directory.path().join("root/etc/containerd/config.toml")).unwrap();
+    assert!(
+        config.starts_with("version = 4\n") && config.contains(r#"sandbox = "mirror.test/pause:3""#),
+        "{config}"
+    );
     for (script, reason) in [
         ("rm -r programs/runtime; install.sh root programs", "does not support Kubernetes v1.35.0"),
         (

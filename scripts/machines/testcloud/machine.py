@@ -175,9 +175,18 @@ class Machine:
             default = [f"route replace default via {port['gateway']} dev eth0"] if port["gateway"] else []
             metadata = [f"route replace {METADATA_ADDRESS} dev eth0"] if port["dhcp"] else []
             ip(self.namespace, *metadata, *default)
-            resolver = self.root / "etc/resolv.conf"
-            resolver.unlink(missing_ok=True)
-            resolver.write_text("".join(f"nameserver {address}\n" for address in port["dns"] or [port["gateway"]] if address))
+            self.set_name_servers([address for address in port["dns"] or [port["gateway"]] if address])
+
+    def set_name_servers(self, addresses: list[str]) -> None:
+        if (self.root / "lib/systemd/systemd-resolved").exists():
+            # Its /etc/resolv.conf is a link to the stub.
+            settings = self.root / "etc/systemd/resolved.conf.d/test-cloud.conf"
+            settings.parent.mkdir(exist_ok=True)
+            settings.write_text(f"[Resolve]\nDNS={' '.join(addresses)}\n")
+            return
+        resolver = self.root / "etc/resolv.conf"
+        resolver.unlink(missing_ok=True)
+        resolver.write_text("".join(f"nameserver {address}\n" for address in addresses))
 
     def attach(self, volume_id: str, device: str) -> None:
         self.state["volumes"][volume_id] = device

@@ -6,16 +6,21 @@ from typing import Any
 from . import api, bare_metal
 from .host import HOME, OUTSIDE, wait
 
+# Oldest first.
+HAND_BUILT = sorted((path.name for path in HOME.glob("hand-built/kubernetes/v*")), key=lambda name: [*map(int, name[1:].split("."))])
 # The images, with their Glance property kube_version.
 IMAGES = {
     "kubernetes": "v1.34.0",
     "kubernetes-previous": "v1.33.4",
     "kubernetes-next": "v1.34.3",
     "kubernetes-broken": "v1.34.3",
+    "kubernetes-podless": "v1.34.3",
+    "kubernetes-resolved": "v1.34.0",
+    "kubernetes-resolved-next": "v1.34.3",
     "kubernetes-classic": None,
     "swarm": None,
-}
-WITH_KEEPALIVED = {"kubernetes", "kubernetes-next"}
+} | {f"kubernetes-{version}": version for version in HAND_BUILT}
+WITH_KEEPALIVED = {"kubernetes", "kubernetes-next", *(f"kubernetes-{version}" for version in HAND_BUILT)}
 # Servers are not limited to their flavor. One without a disk boots only from a volume.
 FLAVORS = {"node": 10, "node-diskless": 0}
 # Without an aggregate of its own, `nova` would not keep its servers from the other hosts.
@@ -61,8 +66,9 @@ def add_images() -> None:
 def add_disk_image() -> None:
     name = "kubernetes-disk"
     body = {"name": name, "disk_format": "qcow2", "container_format": "bare", "visibility": "public"}
+    version = HAND_BUILT[-1] if HAND_BUILT else IMAGES["kubernetes"]
     # A virtio adapter leaves checksums to the host, and the userspace datapath does not complete them.
-    body |= {"os_distro": "debian", "kube_version": IMAGES["kubernetes"], "keepalived": "true", "hw_vif_model": "e1000"}
+    body |= {"os_distro": "debian", "kube_version": version, "keepalived": "true", "hw_vif_model": "e1000"}
     (image,) = call("GET", "image", f"/v2/images?name={name}")["images"] or [call("POST", "image", "/v2/images", json=body)]
     if image["status"] == "queued":
         with (HOME / "images" / name / "disk.qcow2").open("rb") as disk:

@@ -1,8 +1,11 @@
 //! The server images of the test cloud, as root file systems. All are built again when their recipe changes.
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
 
-use super::{preload, programs};
+use super::{
+    hand_built, preload,
+    programs::{self, Release},
+};
 use crate::{
     files::{self, cache},
     install,
@@ -12,14 +15,18 @@ const PREVIOUS: &str = "1.33.4";
 pub(crate) const CURRENT: &str = "1.34.0";
 const NEXT: &str = "1.34.3";
 const GUEST: &str = "scripts/machines/guest";
+const CONTAINERD_CONFIG: &str = "etc/containerd/config.toml";
 
 /// Each image and the one that it starts from.
-const IMAGES: [(&str, &str); 7] = [
+const IMAGES: [(&str, &str); 10] = [
     ("debian", ""),
     ("kubernetes", "debian"),
     ("kubernetes-previous", "kubernetes"),
     ("kubernetes-next", "kubernetes"),
     ("kubernetes-broken", "kubernetes-next"),
+    ("kubernetes-podless", "kubernetes-next"),
+    ("kubernetes-resolved", "kubernetes"),
+    ("kubernetes-resolved-next", "kubernetes-resolved"),
     ("kubernetes-classic", "kubernetes"),
     ("swarm", "debian"),
 ];
@@ -31,42 +38,65 @@ pub(super) fn build_all() -> Result<()> {
     let recipe =
         cmd!("sha256sum").input(cmd!("cat").args(sources.chain(named).chain(code)).read()?).read()?;
     for (name, base) in IMAGES {
-        let root = cache(&format!("machines/images/{name}"));
-        let marker = cache(&format!("machines/images/{name}.recipe"));
-        if files::read(&marker).is_ok_and(|recorded| recorded == recipe) {
-            continue;
-        }
-        say!("building the image {name}");
-        files::write(&marker, "")?;
-        files::remove(&root)?;
-        if !base.is_empty() {
-            // The variants of `kubernetes` share its files through hard links, so they replace files and
-            // never write into one.
-            let mode = if base == "debian" { "-a" } else { "-al" };
-            let base = cache(&format!("machines/images/{base}"));
-            cmd!("cp {mode} {base} {root}").quietly()?;
-        }
-        build(name, &root)?;
-        files::write(&marker, &recipe)?;
+        build_once(name, base, &recipe, |root| build(name, root))?;
     }
-    Ok(())
+    build_hand_built(&(recipe + &hand_built::fingerprint()?))
+}
+
+fn build_once(name: &str, base: &str, recipe: &str, fill: impl FnOnce(&str) -> Result<()>) -> Result<()> {
+    let root = cache(&format!("machines/images/{name}"));
+    let marker = cache(&format!("machines/images/{name}.recipe"));
+    if files::read(&marker).is_ok_and(|recorded| recorded == recipe) {
+        return Ok(());
+    }
+    say!("building the image {name}");
+    files::write(&marker, "")?;
+    files::remove(&root)?;
+    if !base.is_empty() {
+        // The variants of an image with Kubernetes share its files through hard links, so they replace
+        // files and never write into one.
+        let mode = if base == "debian" { "-a" } else { "-al" };
+        let base = cache(&format!("machines/images/{base}"));
+        cmd!("cp {mode} {base} {root}").quietly()?;
+    }
+    fill(&root)?;
+    files::write(&marker, recipe)
 }
 
 fn build(name: &str, root: &str) -> Result<()> {
     match name {
         "debian" => debian(root),
         "kubernetes" => {
-            install_node(root, CURRENT).and_then(|()| preload::preload(root, &[PREVIOUS, CURRENT, NEXT]))
+            install_node(root, &Release::Packaged(CURRENT))?;
+            preload::preload(root, &[PREVIOUS, CURRENT, NEXT].map(Release::Packaged))
         }
-        "kubernetes-previous" => install_node(root, PREVIOUS),
-        "kubernetes-next" => install_node(root, NEXT),
-        "kubernetes-broken" => {
-            files::copy(&format!("{GUEST}/kubelet-broken"), &format!("{root}/usr/bin/kubelet"))
-        }
+        "kubernetes-previous" => install_node(root, &Release::Packaged(PREVIOUS)),
+        "kubernetes-next" | "kubernetes-resolved-next" => install_node(root, &Release::Packaged(NEXT)),
+        "kubernetes-broken" => wrap(root, "usr/bin/kubelet", "kubelet-wrapper", "kubelet-broken"),
+        "kubernetes-podless" => wrap(root, "opt/cni/bin/bridge", "bridge", "bridge-broken"),
+        "kubernetes-resolved" => resolved(root),
         "kubernetes-classic" => host_programs(root),
         "swarm" => swarm(root),
         _ => bail!("there is no image {name}"),
     }
+}
+
+/// An image for each hand-built version. The newest gets the container images, and the others start from it.
+fn build_hand_built(recipe: &str) -> Result<()> {
+    let releases = hand_built::releases()?;
+    let Some((newest, older)) = releases.split_last() else { return Ok(()) };
+    let name = |release: &Release| format!("kubernetes-v{}", release.version());
+    build_once(&name(newest), "debian", recipe, |root| {
+        install_node(root, newest)?;
+        preload::preload(root, &releases)
+    })?;
+    for (position, release) in older.iter().enumerate() {
+        build_once(&name(release), &name(newest), recipe, |root| {
+            install_node(root, release)?;
+            if position == 0 { use_old_configuration(root, release) } else { Ok(()) }
+        })?;
+    }
+    Ok(())
 }
 
 /// The recipe's Debian, changed to boot as a container.
@@ -103,20 +133,68 @@ fn debian(root: &str) -> Result<()> {
     files::write(&format!("{root}/etc/hosts"), "127.0.0.1 localhost\n")
 }
 
+/// Moves a program to `/usr/lib/test-cloud/{moved}`, and puts a guest script in its place.
+fn wrap(root: &str, path: &str, moved: &str, script: &str) -> Result<()> {
+    files::rename(&format!("{root}/{path}"), &format!("{root}/usr/lib/test-cloud/{moved}"))?;
+    files::copy(&format!("{GUEST}/{script}"), &format!("{root}/{path}"))
+}
+
 /// The operator's recipe, then the wrappers.
-fn install_node(root: &str, version: &str) -> Result<()> {
-    let programs = programs::node(version)?;
+fn install_node(root: &str, release: &Release) -> Result<()> {
+    let programs = release.node()?;
     cmd!("deploy/node-image/install.sh {root} {programs}").quietly()?;
     for name in ["kubeadm", "kubelet"] {
-        files::rename(&format!("{root}/usr/bin/{name}"), &format!("{root}/usr/lib/test-cloud/{name}"))?;
-        files::copy(&format!("{GUEST}/{name}"), &format!("{root}/usr/bin/"))?;
+        wrap(root, &format!("usr/bin/{name}"), name, name)?;
     }
-    // Lowering a process's OOM score takes CAP_SYS_RESOURCE, which servers do not have.
-    let config = format!("{root}/etc/containerd/config.toml");
-    files::write(
-        &config,
-        files::read(&config)?.replace("sandbox_image", "restrict_oom_score_adj = true\n  sandbox_image"),
-    )
+    configure_containerd(root, &files::read(&format!("{root}/{CONTAINERD_CONFIG}"))?)
+}
+
+/// Lowering a process's OOM score takes `CAP_SYS_RESOURCE`, which servers do not have.
+fn configure_containerd(root: &str, config: &str) -> Result<()> {
+    let setting = "restrict_oom_score_adj = true";
+    let config = if config.starts_with("version = 2\n") {
+        config.replace("sandbox_image", &format!("{setting}\n  sandbox_image"))
+    } else {
+        format!("{config}[plugins.\"io.containerd.cri.v1.runtime\"]\n  {setting}\n")
+    };
+    files::write(&format!("{root}/{CONTAINERD_CONFIG}"), config)
+}
+
+/// Other people's images give containerd 2 a configuration of version 2, which it converts at each start.
+fn use_old_configuration(root: &str, release: &Release) -> Result<()> {
+    let programs = release.programs()?;
+    let version = release.version();
+    let images = cmd!("{programs}/kubeadm config images list --kubernetes-version v{version}").read()?;
+    let pause =
+        images.lines().find(|name| name.contains("/pause:")).context("kubeadm lists no pause image")?;
+    let template = files::read("deploy/node-image/files/containerd-1.toml")?;
+    configure_containerd(root, &template.replace("@PAUSE@", pause))
+}
+
+fn install_package(root: &str, package: &str) -> Result<()> {
+    files::write_program(&format!("{root}/usr/sbin/policy-rc.d"), "#!/bin/sh\nexit 101\n")?;
+    files::copy("/etc/resolv.conf", &format!("{root}/etc/"))?;
+    let enter = r#"mount -t proc proc "$0/proc"; exec chroot "$0" sh -ec "$1""#;
+    let script = format!(
+        "apt-get -qq update; apt-get -qq install --no-install-recommends {package}; apt-get clean; \
+         rm -r /var/lib/apt/lists/*"
+    );
+    cmd!("unshare --mount --pid --fork --kill-child sh -ec {enter} {root} {script}")
+        .env("DEBIAN_FRONTEND", "noninteractive")
+        .quietly()
+}
+
+/// Names are resolved through the stub of systemd-resolved, as on Ubuntu.
+fn resolved(root: &str) -> Result<()> {
+    // The installation writes into files of these directories, so they must not be hard links.
+    let base = cache("machines/images/kubernetes");
+    for directory in ["etc", "var/cache", "var/lib/apt", "var/lib/dpkg", "var/lib/systemd", "var/log"] {
+        files::remove(&format!("{root}/{directory}"))?;
+        cmd!("cp -a {base}/{directory} {root}/{directory}").quietly()?;
+    }
+    install_package(root, "systemd-resolved")?;
+    cmd!("systemctl -q --root={root} enable systemd-resolved").quietly()?;
+    files::link("../run/systemd/resolve/stub-resolv.conf", &format!("{root}/etc/resolv.conf"))
 }
 
 /// The control plane as programs of the host, without kubeadm.
@@ -145,15 +223,8 @@ fn host_programs(root: &str) -> Result<()> {
 }
 
 fn swarm(root: &str) -> Result<()> {
-    files::write_program(&format!("{root}/usr/sbin/policy-rc.d"), "#!/bin/sh\nexit 101\n")?;
-    files::copy("/etc/resolv.conf", &format!("{root}/etc/"))?;
-    let enter = r#"mount -t proc proc "$0/proc"; exec chroot "$0" sh -ec "$1""#;
-    let script = "apt-get -qq update; apt-get -qq install --no-install-recommends docker.io; apt-get clean; \
-                  rm -r /var/lib/apt/lists/*";
-    cmd!("unshare --mount --pid --fork --kill-child sh -ec {enter} {root} {script}")
-        .env("DEBIAN_FRONTEND", "noninteractive")
-        .quietly()?;
-    preload::pack(root, "busybox:1", "")?;
+    install_package(root, "docker.io")?;
+    preload::pack(root, "busybox:1", &Release::Packaged(CURRENT))?;
     let load = "[Service]\nExecStartPost=/usr/bin/docker -H unix:///var/run/docker.sock load -q -i \
                 /images/busybox:1.tar\n";
     files::write(&format!("{root}/etc/systemd/system/docker.service.d/busybox.conf"), load)

@@ -3,7 +3,7 @@
 
 use anyhow::Result;
 
-use super::{images, preload, programs};
+use super::{images, preload, programs::Release};
 use crate::{
     files::{self, cache},
     services::docker,
@@ -19,11 +19,12 @@ pub(crate) fn build() -> Result<()> {
     super::install()?;
     let (_directory, work) = files::temporary()?;
     let debian = cache("machines/images/debian");
-    let programs = programs::node(images::CURRENT)?;
+    let release = Release::Packaged(images::CURRENT);
+    let programs = release.node()?;
     let root = format!("{work}/root");
     cmd!("cp -a {debian} {root}").quietly()?;
     cmd!("deploy/node-image/install.sh {root} {programs}").quietly()?;
-    preload::preload(&root, &[images::CURRENT])?;
+    preload::preload(&root, &[release])?;
     // kind's images lack all of these.
     let is_kept =
         |path: &String| ["host-local", "loopback", "portmap", "ptp"].contains(&files::base_name(path));

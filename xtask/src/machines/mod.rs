@@ -6,6 +6,7 @@
 
 mod cluster_api;
 pub(crate) mod disk_image;
+mod hand_built;
 pub(crate) mod images;
 mod ironic;
 pub(crate) mod kind_image;
@@ -183,6 +184,7 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
 
 /// Everything that needs the network, which the namespaces do not have.
 fn install() -> Result<()> {
+    hand_built::choose()?;
     install::debian(&[
         "mmdebstrap",
         "runc",

@@ -1,7 +1,8 @@
-//! The programs of Kubernetes nodes, from conda-forge and Debian. Neither has crictl.
+//! The programs of Kubernetes nodes, from conda-forge and Debian, or built by hand. None has crictl.
 
 use anyhow::Result;
 
+use super::hand_built;
 use crate::{
     files::{self, cache},
     install,
@@ -25,18 +26,46 @@ pub(crate) fn etcd() -> Result<String> {
     })
 }
 
-/// A directory in the layout that deploy/node-image/install.sh takes.
-pub(crate) fn node(version: &str) -> Result<String> {
-    let directory = cache(&format!("machines/programs/node-{version}"));
-    let tools = tools()?;
-    let programs = files::list(&format!("{}/bin", kubernetes(version)?))
-        .into_iter()
-        .chain([format!("{tools}/bin/helm")])
-        .map(|path| ("bin", path));
-    for (kind, path) in
-        programs.chain(files::list(&format!("{tools}/lib/cni")).into_iter().map(|path| ("cni", path)))
-    {
-        files::link(&path, &format!("{directory}/{kind}/{}", files::base_name(&path)))?;
+/// A version of Kubernetes, without the `v`, and the source of its programs.
+pub(super) enum Release {
+    Packaged(&'static str),
+    /// It comes with etcd, CoreDNS, pause and containerd.
+    HandBuilt(String),
+}
+
+impl Release {
+    pub(super) fn version(&self) -> &str {
+        match self {
+            Self::Packaged(version) => version,
+            Self::HandBuilt(version) => version,
+        }
     }
-    Ok(directory)
+
+    /// The directory that has kubeadm and the other programs.
+    pub(super) fn programs(&self) -> Result<String> {
+        match self {
+            Self::Packaged(version) => Ok(kubernetes(version)? + "/bin"),
+            Self::HandBuilt(version) => Ok(format!("{}/kubernetes/v{version}", hand_built::directory())),
+        }
+    }
+
+    /// A directory in the layout that deploy/node-image/install.sh takes.
+    pub(super) fn node(&self) -> Result<String> {
+        let version = self.version();
+        let directory = match self {
+            Self::Packaged(_) => cache(&format!("machines/programs/node-{version}")),
+            Self::HandBuilt(_) => cache(&format!("machines/programs/node-hand-built-{version}")),
+        };
+        let tools = tools()?;
+        for path in files::list(&self.programs()?).into_iter().chain([format!("{tools}/bin/helm")]) {
+            files::link(&path, &format!("{directory}/bin/{}", files::base_name(&path)))?;
+        }
+        for path in files::list(&format!("{tools}/lib/cni")) {
+            files::link(&path, &format!("{directory}/cni/{}", files::base_name(&path)))?;
+        }
+        if let Self::HandBuilt(_) = self {
+            files::link(&format!("{}/runtime", hand_built::directory()), &format!("{directory}/runtime"))?;
+        }
+        Ok(directory)
+    }
 }
