@@ -6,6 +6,7 @@
 //! its request after any failure.
 
 use axum::body::Body;
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::header;
 use model::{
     cluster,
@@ -32,6 +33,8 @@ pub(crate) const PATH: &str = "/v1/join";
 
 /// The most characters of a node's reason for a failure.
 const MAX_REASON: usize = 500;
+/// The most bytes of the logs of a failed boot, before they are encoded in Base64.
+const MAX_LOG_BYTES: usize = 16 << 10;
 /// The largest part of a snapshot.
 const PART_BYTES: usize = 3 << 20;
 
@@ -46,10 +49,22 @@ fn denied() -> Error {
     Error::unauthenticated("The join token is not valid.")
 }
 
+/// Returns text that is safe to store and to show: a log may have any bytes, and be cut within a character.
+fn decode_log(encoded: &str) -> Result<String, Error> {
+    let bytes = STANDARD.decode(encoded).map_err(|_| Error::invalid("log must be in Base64"))?;
+    let printable = |byte: &u8| match byte {
+        b' '..=b'~' | b'\n' => char::from(*byte),
+        b'\t' => ' ',
+        _ => '?',
+    };
+    Ok(bytes.iter().map(printable).collect())
+}
+
 fn read(call: &Call<'_>) -> Result<JoinRequest, Error> {
     let mut fields = call.fields()?;
     let token = fields.required("token");
     let claim = fields.required("claim");
+    let log = fields.text_within("log", 0, MAX_LOG_BYTES.div_ceil(3) * 4).or(String::new());
     let request = JoinRequest {
         claim: ledger::digest(&claim),
         kubeadm_version: fields.text_within("kubeadm_version", 0, 64).or(String::new()),
@@ -64,6 +79,7 @@ fn read(call: &Call<'_>) -> Result<JoinRequest, Error> {
     Ok(JoinRequest {
         cluster: ClusterId::new(cluster.parse().map_err(|_| denied())?),
         token: ledger::digest(secret),
+        log: decode_log(&log)?,
         ..request
     })
 }

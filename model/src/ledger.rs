@@ -123,6 +123,19 @@ pub struct Inventory {
     pub nodes: Vec<NodeProgress>,
     /// The failures that the last change has met.
     pub problems: Vec<String>,
+    /// The first boot that has failed since the last operation began.
+    pub failed_boot: Option<FailedBoot>,
+}
+
+/// The report of a node whose boot has failed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FailedBoot {
+    /// The node's name.
+    pub node: String,
+    /// The cause.
+    pub reason: String,
+    /// The ends of its logs.
+    pub log: String,
 }
 
 /// A cloud resource that exists, or may.

@@ -31,6 +31,10 @@ use crate::{
 /// The newest cluster version this build knows. All changes between two releases share one.
 pub const VERSION: u32 = 23;
 
+/// The cluster version from which new clusters reserve resources for the system, open their masters' ports
+/// to the workers, and give the Keystone webhook a certificate of its own.
+pub const NODE_DEFAULTS: u32 = 23;
+
 /// The cluster version from which a restore can name a zone.
 pub const RESTORE_ZONES: u32 = 23;
 

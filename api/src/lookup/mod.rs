@@ -24,6 +24,7 @@
 mod cache;
 pub(crate) mod choices;
 mod classic;
+pub(crate) mod cloud_init;
 mod labelled;
 mod neutron;
 mod reference;
@@ -40,7 +41,7 @@ use tokio::{
 };
 
 pub use self::reference::Service;
-pub(crate) use self::spec::{cluster, flavor_size, machines, root_volume, template, version_in_use};
+pub(crate) use self::spec::{cluster, flavor_size, image_in_use, machines, root_volume, template};
 use self::{
     cache::Cache,
     reference::{Reference, Resolved},

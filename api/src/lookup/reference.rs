@@ -55,7 +55,13 @@ pub(super) enum Resolved {
     /// A resource whose properties do not matter.
     Exists,
     /// An image, with its version of Kubernetes if it states one.
-    Image { id: String, distro: String, kube_version: Option<KubeVersion>, has_keepalived: bool },
+    Image {
+        id: String,
+        distro: String,
+        kube_version: Option<KubeVersion>,
+        has_keepalived: bool,
+        lacks_cloud_init: bool,
+    },
     /// A network, or a subnet with its address range.
     Network { id: String, range: Option<String> },
     /// An extra network, with its project unless it is shared.
@@ -218,8 +224,9 @@ impl Reference<'_> {
 fn image(image: glance::Image) -> Option<Resolved> {
     let kube_version = image.kube_version.as_deref().and_then(KubeVersion::parse);
     let has_keepalived = image.has_keepalived();
+    let lacks_cloud_init = image.lacks_cloud_init();
     let distro = image.os_distro.filter(|distro| !distro.is_empty())?;
-    Some(Resolved::Image { id: image.id, distro, kube_version, has_keepalived })
+    Some(Resolved::Image { id: image.id, distro, kube_version, has_keepalived, lacks_cloud_init })
 }
 
 fn extra_network(network: Network) -> Option<Resolved> {

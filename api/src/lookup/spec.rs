@@ -8,7 +8,7 @@ use model::{
 };
 
 use super::{
-    classic,
+    classic, cloud_init,
     reference::{Reference, Resolved},
 };
 use crate::{
@@ -25,6 +25,9 @@ pub(crate) struct Facts {
     /// The image's version of Kubernetes.
     pub(crate) kube_version: Option<KubeVersion>,
     lacks_keepalived: bool,
+    /// The image's `os_distro`.
+    pub(super) distro: Option<String>,
+    pub(super) lacks_cloud_init: bool,
     /// The address range of the fixed subnet.
     pub(crate) subnet: Option<String>,
     /// The IDs of the resources that were looked up.
@@ -56,10 +59,15 @@ impl Facts {
             let ids = &mut facts.ids;
             let id = resolved.id();
             match (*reference, resolved) {
-                (Reference::Image(_), Resolved::Image { kube_version, has_keepalived, .. }) => {
+                (
+                    Reference::Image(_),
+                    Resolved::Image { distro, kube_version, has_keepalived, lacks_cloud_init, .. },
+                ) => {
                     ids.image = id;
                     facts.kube_version = kube_version;
                     facts.lacks_keepalived = !has_keepalived;
+                    facts.distro = Some(distro);
+                    facts.lacks_cloud_init = lacks_cloud_init;
                 }
                 (Reference::FixedSubnet(_), Resolved::Network { range, .. }) => {
                     ids.fixed_subnet = id;
@@ -104,7 +112,14 @@ pub(crate) async fn template(
         let results = Box::pin(lookups.resolve(call.requester(), &references)).await?;
         for (reference, resolved) in references.iter().zip(results) {
             match resolved {
-                Resolved::Image { distro: found, .. } => distro = Some(found),
+                Resolved::Image { distro: found, lacks_cloud_init, .. } => {
+                    // Its clusters may get a driver that boots no server.
+                    if lacks_cloud_init {
+                        let problem = cloud_init::problem(reference.ident(), &found);
+                        call.warn(&format!("template {}: {problem}", shortened(&spec.name)));
+                    }
+                    distro = Some(found);
+                }
                 Resolved::Flavor { disk: 0, .. } if root_volume(&spec.labels) == 0 => {
                     return Err(diskless(reference.ident()));
                 }
@@ -187,15 +202,14 @@ pub(crate) async fn flavor_size(call: &Call<'_>, flavor: &str) -> Result<Option<
     }
 }
 
-/// Returns the version of Kubernetes of an image that nodes were created from. The image may be deleted or
-/// hidden by now.
+/// Looks up an image that nodes were created from. It may be deleted or hidden by now.
 ///
 /// # Errors
 /// 503 if Glance is unavailable.
-pub(crate) async fn version_in_use(call: &Call<'_>, image: &str) -> Result<Option<KubeVersion>, Error> {
+pub(crate) async fn image_in_use(call: &Call<'_>, image: &str) -> Result<Facts, Error> {
     match machines(call, None, Some(image), &BTreeMap::new()).await {
-        Err(error) if error.status().is_client_error() => Ok(None),
-        facts => Ok(facts?.kube_version),
+        Err(error) if error.status().is_client_error() => Ok(Facts::default()),
+        facts => facts,
     }
 }
 

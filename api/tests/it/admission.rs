@@ -102,8 +102,8 @@ async fn horizons_form_creates_a_cluster_and_ignored_settings_are_reported() {
         (&shown["discovery_url"], &shown["keypair"], &shown["labels"]["team"]),
         (&Value::Null, &Value::Null, &json!("blue"))
     );
-    let expected =
-        "no effect with driver heat: label etcd_tag, label oidc_issuer_url, field docker_storage_driver";
+    let expected = "no effect with driver heat: label etcd_tag, label oidc_issuer_url, field docker_storage_driver; \
+                    Kubernetes v1.30.1 reached its end of life, and gets no security fixes; use a later minor version";
     assert_eq!(warnings(&server, &cluster).await, [expected]);
     let client_defaults = json!({"docker_storage_driver": "overlay2"});
     let plain = complete(
@@ -208,7 +208,10 @@ async fn an_upgrade_or_rotation_that_cannot_work_is_refused_at_once() {
     .is(202);
     assert_eq!(
         warnings(&server, &cluster).await,
-        ["no effect in an upgrade: label etcd_tag, field flavor_id"]
+        [
+            "no effect in an upgrade: label etcd_tag, field flavor_id; Kubernetes v1.34.3 reached its end of life on \
+          2026-10-27, and gets no security fixes; use a later minor version"
+        ]
     );
 }
 
@@ -273,7 +276,20 @@ async fn labels_alone_keep_an_upgrade_within_the_skew_policy() {
     refused(upgrade(tagged("next", "v1.30.9")).await, "earlier minor version");
     refused(upgrade(tagged("i", "v1.31.5")).await, "only together with another image");
     upgrade(json!({"image_id": "next"})).await.is(202);
-    assert!(warnings(&server, &cluster).await[0].starts_with("version skew was not checked"));
+    assert!(
+        warnings(&server, &cluster).await.iter().any(|text| text.starts_with("version skew was not checked"))
+    );
+}
+
+#[tokio::test]
+async fn an_option_that_the_version_has_dropped_is_refused() {
+    let server = server().await;
+    let fields = |image: &str, tag: &str| json!({"image_id": image, "labels": {"kube_tag": tag, "kubelet_options": "--pod-infra-container-image=p"}});
+    let cause = "--pod-infra-container-image, which the kubelet lacks from Kubernetes v1.35 on";
+    refused(create(&server, &fields("next", "v1.35.6"), &json!({})).await, cause);
+    let cluster = complete(&server, &fields("i", "v1.34.9"), &json!({"docker_volume_size": 5})).await;
+    let body = json!({"cluster_template": template(&server, &fields("next", "v1.35.6")).await}).to_string();
+    refused(post(&server, &format!("{cluster}/actions/upgrade"), &body).await, cause);
 }
 
 #[tokio::test]

@@ -683,6 +683,28 @@ impl Fixture {
 }
 
 #[tokio::test]
+async fn an_image_without_cloud_init_is_refused_for_every_new_node() {
+    let bed = kubernetes().await;
+    let images = [
+        json!({ "id": "flat", "name": "flat", "os_distro": "Flatcar" }),
+        json!({ "id": "named", "name": "named", "os_distro": "fedora-coreos", "cloud_init": "true" }),
+    ];
+    for image in images {
+        let fields = json!({ "name": image["id"], "coe": "kubernetes", "image_id": image["id"], "docker_volume_size": 5 });
+        bed.resources("images", |images| images.push(image));
+        bed.post("/v1/clustertemplates", &template(fields)).await.is(201);
+    }
+    let create = async |template: &str| {
+        bed.change("/v1/clusters", &json!({ "name": "c", "cluster_template_id": template })).await
+    };
+    refused(create("flat").await, 400, "no cloud-init");
+    create("named").await.is(202);
+    refused(bed.upgrade("flat", None).await, 400, "no cloud-init");
+    let group = json!({ "name": "more", "image_id": "flat" });
+    refused(bed.change("/v1/clusters/c/nodegroups", &group).await, 400, "no cloud-init");
+}
+
+#[tokio::test]
 async fn images_and_labels_that_break_the_skew_policy_are_refused() {
     let bed = kubernetes().await;
     let old_tag = json!({ "kube_tag": "v1.30.3" });

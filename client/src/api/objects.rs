@@ -205,6 +205,15 @@ pub(crate) struct Ledger {
     pub(crate) nodes: Vec<Document<NodeProgress>>,
     #[serde(default)]
     pub(crate) problems: Vec<String>,
+    #[serde(default)]
+    pub(crate) failed_boot: Option<FailedBoot>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct FailedBoot {
+    pub(crate) node: String,
+    pub(crate) reason: String,
+    pub(crate) log: String,
 }
 
 #[derive(Debug, Deserialize)]

@@ -105,7 +105,15 @@ pub(super) fn ledger(ledger: &Ledger) -> String {
     let nodes = list(ledger.nodes.iter().map(|node| &node.json), &["name", "nodegroup", "stage", "reason"]);
     let problems: String =
         ledger.problems.iter().map(|problem| format!("problem: {}\n", printable(problem))).collect();
-    format!("{resources}\n{nodes}{problems}")
+    let mut text = format!("{resources}\n{nodes}{problems}");
+    if let Some(failed) = &ledger.failed_boot {
+        text +=
+            &format!("\nThe boot of {} has failed: {}\n", printable(&failed.node), printable(&failed.reason));
+        for line in failed.log.lines() {
+            text += &format!("  {}\n", printable(line));
+        }
+    }
+    text
 }
 
 pub(super) fn operation(operation: &Document<Operation>) -> String {

@@ -109,12 +109,20 @@ addon_secret() {
 
 # addon_install SPEC: the digest SPEC becomes a label of the release.
 addon_install() {
-    local source=(--repo "$repository" "$chart")
-    [[ $repository != oci://* ]] || source=("$repository/$chart")
+    local source=(--version "$version") path=$repository/ crds force=()
+    [[ $repository = oci://* ]] || { source+=(--repo "$repository"); path=; }
     printf '%s\n' "$values" >"$addon_state/values.json"
     addon_fetch_helm || return 1
-    addon_online helm upgrade --install "$addon" "${source[@]}" --version "$version" -n "$namespace" --create-namespace \
-        -f "$addon_state/values.json" --labels "jeroboam-spec=$1" --history-max 3 --timeout 2m >/dev/null ||
+    crds=$(sed -n "s/^crds $addon //p" "$folder/addons")
+    if [ -n "$crds" ]; then
+        # They are too large for a release.
+        addon_online helm template "$path$crds" "${source[@]}" >"$addon_state/crds.yaml" &&
+            addon_lease && addon_kubectl apply --server-side --force-conflicts -f "$addon_state/crds.yaml" >/dev/null || return 1
+    fi
+    # Helm 4 would conflict with the defaults that an operator writes into its objects.
+    [[ $(helm version --short) != v4* ]] || force=(--server-side=true --force-conflicts)
+    addon_online helm upgrade --install "$addon" "$path$chart" "${source[@]}" -n "$namespace" --create-namespace \
+        -f "$addon_state/values.json" --labels "jeroboam-spec=$1" --history-max 3 --timeout 2m "${force[@]}" >/dev/null ||
         { [ $? -lt 124 ] || echo "helm did not finish in time"; return 1; }
 }
 
@@ -240,10 +248,12 @@ reconcile_addons() (
     exit 0
 )
 
-# The API server's kubeconfig for the Keystone webhook, which listens on this master's loopback address. The webhook serves the API
-# server's certificate and does not reload it, so verifying it would fail after a CA rotation.
+# The API server's kubeconfig for the Keystone webhook, which listens on this master's loopback address. The webhook's certificate is
+# self-signed, or in an older cluster the API server's, which it does not reload after a CA rotation. So it is not verified.
 write_keystone_auth_config() {
-    mkdir -p /etc/kubernetes/pki
+    local pair=/etc/kubernetes/keystone-webhook/apiserver
+    mkdir -p /etc/kubernetes/pki "${pair%/*}"
+    [ -s $pair.crt ] || openssl req -x509 -newkey rsa:2048 -nodes -days 36500 -subj /CN=keystone -keyout $pair.key -out $pair.crt
     cat >/etc/kubernetes/pki/keystone-webhook.yaml <<CONFIG
 apiVersion: v1
 kind: Config

@@ -1,6 +1,6 @@
 #!/bin/bash
-# The program in a node's user data. Without arguments, it redeems the node's token for the boot script, and runs that.
-# With SUCCESS or FAILURE and a reason, it reports the result of the boot. POLL and a step is a heartbeat.
+# The program in a node's user data. Without arguments, it redeems the node's token for the boot script, and runs that, also after a reboot.
+# With SUCCESS or FAILURE and a reason, it reports the result of the boot, and the logs in join.log. POLL and a step is a heartbeat.
 # A CA rotation sets JOIN_TOKEN, and uses POLL with a phase. PART and a number fetches a part of a snapshot into join.part.
 
 folder=/etc/jeroboam
@@ -31,14 +31,28 @@ complain() {
     sleep 5
 }
 
+# cloud-init starts this program only once. The unit does so after each reboot, until the boot has succeeded.
+enable_resumption() {
+    local unit=/etc/systemd/system/jeroboam-boot.service
+    [ ! -s "$unit" ] || return 0
+    printf '%s\n' '[Unit]' 'Description=Resumes the boot of this node' 'Wants=network-online.target' \
+        'After=network-online.target cloud-final.service' "ConditionPathExists=!$folder/reported" '[Service]' Environment=HOME=/root \
+        "ExecStart=$BASH $folder/join" '[Install]' WantedBy=cloud-init.target >"$unit"
+    systemctl enable -q --no-reload jeroboam-boot
+    sync "$folder" "$folder"/* "$unit" /etc/systemd/system{,/cloud-init.target.wants}
+}
+
 fetch() {
     local version systemd=false status
+    enable_resumption
+    [ ! -e "$folder/booted" ] || { finish SUCCESS "it is up" && return; }
+    [ ! -s "$folder/setup" ] || exec bash "$folder/setup"
     version=$(kubeadm version -o short | tr -cd '[:alnum:].+-')
     [[ $(containerd config dump) != *"SystemdCgroup = true"* ]] || systemd=true
     while [ "$SECONDS" -lt "$patience" ]; do
         status=$(send "\"kubeadm_version\": \"$version\", \"systemd_cgroups\": $systemd")
         case $status in
-        200) mv "$folder/join.response" "$folder/setup" && exec bash "$folder/setup" ;;
+        200) sync "$folder/join.response" && mv "$folder/join.response" "$folder/setup" && exec bash "$folder/setup" ;;
         204) sleep 1 ;;
         400) cat "$folder/join.response" && break ;;
         *) complain "$status" ;;
@@ -49,12 +63,16 @@ fetch() {
 
 # report SUCCESS|FAILURE REASON
 report() {
-    local succeeded=false reason status refusals=0
+    local succeeded=false reason status refusals=0 logs=''
     [ "$1" != SUCCESS ] || succeeded=true
+    [ "$1" != FAILURE ] || [ ! -s "$folder/join.log" ] || logs=", \"log\": \"$(tail -c 16384 "$folder/join.log" | base64 -w 0)\""
+    rm -f "$folder/join.log"
     reason=$(printf '%s' "$2" | LC_ALL=C tr -c '[:alnum:] .,:;/()_=-' ' ' | cut -c -400)
     while [ "$SECONDS" -lt "$patience" ]; do
-        status=$(send "\"succeeded\": $succeeded, \"reason\": \"$reason\"")
+        status=$(send "\"succeeded\": $succeeded, \"reason\": \"$reason\"$logs")
         [ "$status" != 204 ] || return 0
+        # A member of an earlier release refuses the logs.
+        [ "$status" != 400 ] || logs=''
         # A recorded success ends the token, and its response may have been lost.
         [ "$status" != 401 ] || [ $((++refusals)) -lt 6 ] || break
         complain "$status"
@@ -62,4 +80,12 @@ report() {
     return 1
 }
 
-case ${1:-} in '') fetch ;; POLL) send "\"reason\": \"$2\"" ;; PART) output=part send "\"part\": $2" ;; *) report "$@" ;; esac
+# The script must not run again on a node that the owner takes as booted, so that is recorded first.
+finish() {
+    touch "$folder/booted"
+    sync "$folder"
+    report "$@"
+    touch "$folder/reported"
+}
+
+case ${1:-} in '') fetch ;; POLL) send "\"reason\": \"$2\"" ;; PART) output=part send "\"part\": $2" ;; SUCCESS) finish "$@" ;; *) report "$@" ;; esac

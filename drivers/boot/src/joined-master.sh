@@ -125,9 +125,33 @@ start_control_plane() {
     esac
 }
 
+# After a reboot, the kubelet starts what kubeadm has set up. A member that etcd has promoted must stay: the only other one has no quorum
+# without it. The API server of a learner does not become ready.
+finish_interrupted_join() {
+    [ "$START" = join ] && was_rebooted && [ -e /etc/kubernetes/manifests/etcd.yaml ] || return 0
+    if (await 120 "the API server" api_is_ready "$ADDRESS"); then
+        await_control_plane
+        await 300 "the Node" mark_master
+        touch "$folder/joined"
+    fi
+    : >"$folder/reason"
+}
+
+# All masters install the add-ons of one Secret, so that a new master moves none before its operation has ended.
+share_addons() {
+    local manifest
+    manifest=$(kube -n kube-system get secret jeroboam-addons --ignore-not-found -o 'jsonpath={.data.manifest}') || return 1
+    if [ -n "$manifest" ]; then
+        base64 -d <<<"$manifest" | replace addons
+    elif [ "$START" = init ] && [ -s "$folder/addons" ]; then
+        kube -n kube-system create secret generic jeroboam-addons --from-literal "manifest=$(<"$folder/addons")"
+    fi
+}
+
 boot() {
     begin_boot
     install_keys
+    [ -e "$folder/joined" ] || finish_interrupted_join
     if [ ! -e "$folder/joined" ]; then
         start_containerd
         start_control_plane
@@ -137,10 +161,12 @@ boot() {
     start_tunnel
     [ "$POD_NETWORK" != built-in ] || allow_listing_nodes
     daemon renewal renew_expiring_certificates
+    await 120 "the add-ons' settings" share_addons
     [ ! -s "$folder/addons" ] || daemon addons keep_addons
     daemon settings follow_settings
     [ "$POD_NETWORK" != built-in ] || daemon network sync_pod_routes
     finish_boot
+    [ "$START" != init ] || check_dns
     [ "$START" != snapshot ] || await 300 "the removal of the former masters" forget_other_masters
     [ "$START" = init ] || try_shared_objects || daemon shared-objects retry_shared_objects
 }

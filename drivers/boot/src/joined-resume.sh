@@ -33,16 +33,49 @@ register_again() {
     [ ! -e "/sys/class/net/$overlay" ] || ip link delete "$overlay"
 }
 
+# is_serving PROGRAM DEFAULT-PORT: the user's options may have moved its health check.
+is_serving() {
+    local manifest=/etc/kubernetes/manifests/$1.yaml address port
+    address=$(sed -n 's/^ *- --bind-address=//p' "$manifest" | tail -n 1)
+    port=$(sed -n 's/^ *- --secure-port=//p' "$manifest" | tail -n 1)
+    [[ $address != *:* ]] || address="[$address]"
+    curl -sSfk -m 5 --noproxy '*' "https://${address:-127.0.0.1}:${port:-$2}/healthz"
+}
+
+await_control_plane() {
+    local await_pause=0.5
+    await 240 "the controller manager" is_serving kube-controller-manager 10257
+    await 240 "the scheduler" is_serving kube-scheduler 10259
+}
+
+# kubeadm lets the kubelet renew its certificate only if it has got its first one, and otherwise does nothing. The user may have turned that
+# renewal off.
+finalize_kubelet() {
+    local await_pause=0.5 directory
+    ! grep -qE -- '--rotate[-_]certificates=false' /var/lib/kubelet/kubeadm-flags.env || return 0
+    ! grep -q '^rotateCertificates: false' /var/lib/kubelet/config.yaml || return 0
+    directory=$(sed -nE 's/.*--cert-dir=([^ "]+).*/\1/p' /var/lib/kubelet/kubeadm-flags.env)
+    await 300 "the kubelet's certificate" test -s "${directory:-/var/lib/kubelet/pki}/kubelet-client-current.pem"
+    run_kubeadm init phase kubelet-finalize all --config "$folder/init.yaml"
+}
+
+api_is_live() { kubectl --request-timeout 5s --server "https://$ADDRESS:$API_PORT" get --raw /livez; }
+
 # Starts the control plane on the data in /var/lib/etcd.
 resume_control_plane() {
     # Starting an existing cluster empty would hide the loss.
     [ -d /var/lib/etcd/member ] || fail "the only master has lost its etcd data"
     start_watching_roles
-    run_kubeadm init --config "$folder/init.yaml" --skip-phases upload-config,upload-certs,mark-control-plane,bootstrap-token,addon,show-join-command
+    # Since 1.34.8, the phase wait-control-plane also writes a ClusterRoleBinding.
+    run_kubeadm init --config "$folder/init.yaml" --skip-phases \
+        wait-control-plane,upload-config,upload-certs,mark-control-plane,bootstrap-token,kubelet-finalize,addon,show-join-command
+    await 240 "the API server" api_is_live
+    await_control_plane
     # The owner may have to exempt the Node from webhooks
     # (drivers/openstack/src/kubernetes/admission.rs).
     start_tunnel
     register_again
+    finalize_kubelet
     # With the CA of an older snapshot, kube-proxy keeps a pod network's chart, and so this boot, from starting. The owner restarts the rest.
     has_own_ca || (await 120 "the publication of the CA" pods_get_both_cas &&
         kube -n kube-system delete pods -l k8s-app=kube-proxy --field-selector "spec.nodeName=$(name)" --wait=false) || : >"$folder/reason"

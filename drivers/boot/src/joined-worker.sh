@@ -30,7 +30,10 @@ boot() {
     # A large group must not flood an API server that is starting.
     local await_pause
     [ "$NUMBER" -ge 10 ] || await_pause=0.4
+    repeat_failed_check
     begin_boot
+    # A reboot has come just before the record. kubeadm would refuse to join under the name of a ready Node.
+    if was_rebooted && [ -s "$kubelet_certificate" ] && as_node get node "$(name)"; then touch "$folder/joined"; fi
     if [ ! -e "$folder/joined" ]; then
         start_containerd /var/lib/containerd
         clean_up
@@ -42,4 +45,5 @@ boot() {
         touch "$folder/joined"
     fi
     finish_boot
+    check_pods
 }

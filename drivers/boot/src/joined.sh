@@ -3,7 +3,7 @@
 # comes from the server's metadata. A function here replaces the one of the same name that serves Heat's nodes.
 # shellcheck shell=bash disable=SC2154,SC2153 # common.sh and the node's settings define these variables
 
-signal() { bash "$folder/join" "$@"; }
+signal() { if [ "$1" = FAILURE ]; then report_failure "$2"; else bash "$folder/join" "$@"; fi; }
 
 server_metadata() { :; }
 
@@ -54,14 +54,20 @@ prepare_ipv6() {
     [ -z "$IPV6_ADDRESS" ] || await 120 "the port's address $IPV6_ADDRESS, which the image must configure," has_address "$IPV6_ADDRESS"
 }
 
+# Whether this is the first attempt since a reboot that has interrupted the boot.
+was_rebooted() { [ -n "$previous_boot" ] && [ "$previous_boot" != "$(</proc/sys/kernel/random/boot_id)" ]; }
+
 begin_boot() {
+    previous_boot=$(cat "$folder/boot-id" 2>/dev/null || true)
+    cat /proc/sys/kernel/random/boot_id >"$folder/boot-id"
+    # The next attempt would keep files that a power cut has truncated.
+    sync "$folder" "$folder"/*
     start_heartbeat
     check_image
+    configure_containerd
     prepare_host
     install_inherited_files
     [ -z "$IPV6_PODS" ] || prepare_ipv6
-    # kubeadm's configuration names this directory, in which an image may have patches.
-    mkdir -p /etc/kubernetes/patches
 }
 
 finish_boot() {

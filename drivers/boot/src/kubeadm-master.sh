@@ -51,16 +51,17 @@ kubernetes_version() {
 
 # init_configuration METADATA
 init_configuration() {
-    local version node cgroups=cgroupfs
+    local version node
     version=$(kubernetes_version "$1")
     node=$(registration "$1")
-    [[ $(containerd config dump) != *"SystemdCgroup = true"* ]] || cgroups=systemd
     cat <<CONFIG
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 localAPIEndpoint: {advertiseAddress: $ADDRESS, bindPort: $API_PORT}
 # kubeadm always creates a token; issue_tokens creates the ones that workers use.
 bootstrapTokens: [{ttl: 1m}]
+# Newer releases of kubeadm give the API server only this time to start.
+timeouts: {kubernetesAPICall: 4m}
 $node
 ---
 apiVersion: kubeadm.k8s.io/v1beta4
@@ -81,7 +82,7 @@ scheduler:
 ---
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
-cgroupDriver: $cgroups
+cgroupDriver: $(cgroup_driver)
 failSwapOn: false
 CONFIG
 }
@@ -146,12 +147,24 @@ initialize() {
 
 # The last master of an upgrade updates kube-proxy and CoreDNS.
 upgrade_kubeadm_addons() {
-    local version versions
+    local version versions proxy phase=all
     version=${VERSION:-$(sed -n 's/^kubernetesVersion: //p' "$folder/init.yaml")}
     versions=$(kube get nodes -l node-role.kubernetes.io/control-plane -o 'jsonpath={range .items[*]}{.status.nodeInfo.kubeletVersion}{"\n"}{end}')
     [ "$(sort -u <<<"$versions" | wc -l)" = 1 ] || return 0
-    [[ $(kube -n kube-system get daemonset kube-proxy --ignore-not-found -o 'jsonpath={..image}') =~ :(.*) ]] || return 0
-    [[ ${BASH_REMATCH[1]} == *"$version" ]] || run_kubeadm init phase addon all --config "$folder/init.yaml" --kubeconfig "$KUBECONFIG"
+    proxy=$(kube -n kube-system get daemonset kube-proxy --ignore-not-found -o 'jsonpath={..image}')
+    # A pod network may stand in for kube-proxy.
+    if [ -z "$proxy" ]; then
+        has_older_dns || return 0
+        phase=coredns
+    fi
+    [[ $proxy == *"$version" ]] || run_kubeadm init phase addon "$phase" --config "$folder/init.yaml" --kubeconfig "$KUBECONFIG"
+}
+
+has_older_dns() {
+    local present wanted
+    present=$(kube -n kube-system get deployment coredns --ignore-not-found -o 'jsonpath={..image}')
+    wanted=$(kubeadm config images list --config "$folder/init.yaml" | grep coredns:)
+    [ -n "$present" ] && ! printf '%s\n' "${wanted##*:}" "${present##*:}" | sort -CV
 }
 
 # The built-in pod network lists the nodes with the kubelet's credentials.
@@ -203,5 +216,6 @@ boot() {
     daemon renewal renew_expiring_certificates
     [ ! -s "$folder/addons" ] || daemon addons keep_addons
     finish_boot
+    [ "$NUMBER $(metadata_value update_serial "$metadata")" != "0 0" ] || check_dns
     upgrade_kubeadm_addons
 }

@@ -17,6 +17,7 @@ recertify() {
 
 boot() {
     local metadata
+    repeat_failed_check
     begin_boot
     if [ ! -e "$folder/joined" ]; then
         start_containerd /var/lib/containerd
@@ -27,4 +28,5 @@ boot() {
         touch "$folder/joined"
     fi
     finish_boot
+    check_pods
 }

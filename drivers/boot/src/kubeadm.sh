@@ -52,6 +52,19 @@ prepare_host() {
     sysctl -q -p /etc/sysctl.d/99-jeroboam.conf
     install_ca
     systemctl enable -q --no-reload kubelet
+    write_kubelet_patch
+}
+
+cgroup_driver() { if [[ $(containerd config dump) == *"SystemdCgroup = true"* ]]; then echo systemd; else echo cgroupfs; fi; }
+
+# kubeadm gives all kubelets the settings of the first master's image. With a resolvConf that does not exist, a kubelet starts no pod.
+write_kubelet_patch() {
+    local resolver=/etc/resolv.conf
+    # Pods cannot reach that service's address on the node's loopback interface.
+    if systemctl is-active -q systemd-resolved; then resolver=/run/systemd/resolve/resolv.conf; fi
+    mkdir -p /etc/kubernetes/patches
+    printf '{"resolvConf": "%s", "cgroupDriver": "%s"}\n' "$resolver" "$(cgroup_driver)" \
+        >/etc/kubernetes/patches/kubeletconfiguration-jeroboam+merge.json
 }
 
 # start_containerd [DIRECTORY]: the directory is moved to the node's volume first. A restart takes a second, so only a change stops it.
@@ -85,12 +98,23 @@ set_containerd_registries() {
         sed -i -E "s#^(\s*sandbox(_image)? *= *.).*/pause:#\1$REGISTRY/pause:#" /etc/containerd/config.toml
     fi
     [ -n "$INSECURE_REGISTRY" ] || return 0
-    [[ $(containerd config dump) == */etc/containerd/certs.d* ]] ||
-        fail "insecure_registry needs config_path = /etc/containerd/certs.d in the image's containerd configuration"
-    # containerd reads this directory at each pull.
-    mkdir -p "/etc/containerd/certs.d/$INSECURE_REGISTRY"
-    printf 'server = "http://%s"\n[host."https://%s"]\nskip_verify = true\n' "$INSECURE_REGISTRY" "$INSECURE_REGISTRY" \
-        >"/etc/containerd/certs.d/$INSECURE_REGISTRY/hosts.toml"
+    printf 'server = "http://%s"\n[host."https://%s"]\nskip_verify = true\n' "$INSECURE_REGISTRY" "$INSECURE_REGISTRY" |
+        write_registry_hosts "$INSECURE_REGISTRY" insecure_registry
+}
+
+# containerd 2 reads that directory unless it has other settings for registries, although its dump does not always show it.
+reads_registry_hosts() {
+    local dump
+    dump=$(containerd config dump)
+    [[ $dump == */etc/containerd/certs.d* ]] ||
+        [[ $dump == *"images'.registry]"$'\n'"      config_path = ''"* && $dump != *.registry.mirrors.* ]]
+}
+
+# write_registry_hosts REGISTRY SETTING: containerd reads this file at each pull.
+write_registry_hosts() {
+    reads_registry_hosts || fail "$2 needs config_path = /etc/containerd/certs.d in the image's containerd configuration"
+    mkdir -p "/etc/containerd/certs.d/$1"
+    cat >"/etc/containerd/certs.d/$1/hosts.toml"
 }
 
 # kill_containers NAME…: the kubelet restarts them if their pod still exists.
@@ -108,6 +132,8 @@ clean_up() {
     systemctl stop kubelet
     kill_containers kube-apiserver kube-controller-manager kube-scheduler etcd
     rm -rf /etc/kubernetes/manifests/*.yaml /etc/kubernetes/*.conf /var/lib/kubelet/pki
+    # A power cut leaves new files empty, and kubeadm would not replace them.
+    find "$pki" -type f -empty -delete
 }
 
 # registration METADATA: the fields that InitConfiguration and JoinConfiguration share.
@@ -135,13 +161,19 @@ join_configuration() {
     registration "$1"
 }
 
+# shorten LENGTH: cuts the middle out of a line, because an error starts with its subject and ends with its cause.
+shorten() { tr -s '\t\n ' ' ' | sed -E "s/^(.{$(($1 / 3))}).{5,}(.{$(($1 * 2 / 3 - 5))})\$/\1 ... \2/"; }
+
+# kubeadm_error OUTPUT: the failed preflight checks are followed by a summary without a cause.
+kubeadm_error() { { grep -aFm 1 '[ERROR' <<<"$1" || grep -ai error <<<"$1" | grep -v -- --v=5 | tail -n 2; } | shorten 350; }
+
 # run_kubeadm ARGUMENT…: its error becomes the cluster's status reason.
 run_kubeadm() {
     local output status=0
     note_step "kubeadm $1"
     output=$(kubeadm "$@" 2>&1) || status=$?
     echo "$output"
-    [ "$status" = 0 ] || fail "kubeadm $1 failed: $(grep -aiE 'error' <<<"$output" | tail -n 2)"
+    [ "$status" = 0 ] || fail "kubeadm $1 failed: $(kubeadm_error "$output")"
 }
 
 as_node() { kubectl --kubeconfig /etc/kubernetes/kubelet.conf --request-timeout 10s "$@"; }

@@ -48,8 +48,16 @@ pub const KUBERNETES: Scripts = Scripts {
 
 const KUBEADM_NODE: &str = concat!(include_str!("kubeadm.sh"), include_str!("kubeadm-network.sh"));
 
-const JOINED_NODE: &str =
-    concat!(include_str!("joined.sh"), include_str!("joined-members.sh"), include_str!("joined-rotation.sh"));
+const POD_CHECK: &str = include_str!("pod-check.sh");
+const DNS_CHECK: &str = include_str!("dns-check.sh");
+
+const JOINED_NODE: &str = concat!(
+    include_str!("joined.sh"),
+    include_str!("joined-containerd.sh"),
+    include_str!("joined-failure.sh"),
+    include_str!("joined-members.sh"),
+    include_str!("joined-rotation.sh"),
+);
 
 const KUBEADM: Scripts = Scripts {
     master: &[
@@ -57,8 +65,9 @@ const KUBEADM: Scripts = Scripts {
         include_str!("kubeadm-master.sh"),
         include_str!("kubeadm-maintenance.sh"),
         include_str!("addons.sh"),
+        DNS_CHECK,
     ],
-    minion: &[KUBEADM_NODE, include_str!("kubeadm-worker.sh")],
+    minion: &[KUBEADM_NODE, POD_CHECK, include_str!("kubeadm-worker.sh")],
 };
 
 /// For Mesos with Marathon.
@@ -91,10 +100,39 @@ pub fn kubeadm_or_host_programs() -> [String; 2] {
             "{COMMON}{AUTHORITIES}\nif command -v kube-proxy >/dev/null; then{own}\nelse\n{}\nfi\n",
             kubeadm.concat()
         );
-        // Comments would take a third of the compressed script.
-        script.split_inclusive('\n').filter(|line| !line.trim_start().starts_with("# ")).collect()
+        compacted(&script)
     };
     [script(KUBERNETES.master, KUBEADM.master), script(KUBERNETES.minion, KUBEADM.minion)]
+}
+
+/// Drops comments and indentation, which would take a third of the compressed script. The lines of a
+/// here-document, of a continued command and of quoted JSON keep their indentation.
+fn compacted(script: &str) -> String {
+    let mut kept = String::new();
+    let mut delimiter: Option<&str> = None;
+    let mut is_continued = false;
+    for line in script.lines().filter(|line| !line.trim_start().starts_with("# ")) {
+        let is_in_string = line.trim_start().starts_with("\\\"");
+        kept.push_str(if delimiter.is_some() || is_continued || is_in_string {
+            line
+        } else {
+            line.trim_start()
+        });
+        kept.push('\n');
+        is_continued = line.ends_with('\\');
+        delimiter = match delimiter {
+            Some(word) => Some(word).filter(|word| *word != line),
+            None => delimiter_in(line),
+        };
+    }
+    kept
+}
+
+/// Returns the word that ends the here-document which this line starts.
+fn delimiter_in(line: &str) -> Option<&str> {
+    let mut after_operators = line.split("<<").skip(1).map(|rest| rest.trim_start_matches('\''));
+    let rest = after_operators.find(|rest| rest.starts_with(|first: char| first.is_ascii_uppercase()))?;
+    rest.split(|char: char| !char.is_ascii_uppercase()).next()
 }
 
 /// The program in the user data of the driver `openstack`. It fetches one of the next two.
@@ -108,6 +146,8 @@ pub const JOINED: Scripts = Scripts {
         include_str!("kubeadm-master.sh"),
         include_str!("kubeadm-maintenance.sh"),
         include_str!("addons.sh"),
+        DNS_CHECK,
+        POD_CHECK,
         JOINED_NODE,
         include_str!("joined-master.sh"),
         include_str!("joined-keepalived.sh"),
@@ -116,8 +156,12 @@ pub const JOINED: Scripts = Scripts {
         include_str!("joined-restore.sh"),
         include_str!("joined-tunnel.sh"),
     ],
-    minion: &[COMMON, KUBEADM_NODE, JOINED_NODE, include_str!("joined-worker.sh")],
+    minion: &[COMMON, KUBEADM_NODE, POD_CHECK, JOINED_NODE, include_str!("joined-worker.sh")],
 };
+
+/// For the successor of a master of that driver, before it may join. Its last line is `rehearse "$@"`.
+pub const REHEARSAL: &[&str] =
+    &[COMMON, KUBEADM_NODE, POD_CHECK, JOINED_NODE, include_str!("joined-rehearsal.sh")];
 
 /// The commands that follow the files of the phase of a CA rotation in which those nodes begin to trust the
 /// new CA.
@@ -133,7 +177,7 @@ pub fn write_file(name: &str, text: &str) -> String {
 /// Returns a script that evaluates `script`. Nova limits user data to 48 KiB, which also has to hold
 /// certificates and add-on values.
 pub fn compressed(script: &str) -> Result<String, Error> {
-    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
     let gzip = encoder.write_all(script.as_bytes()).and_then(|()| encoder.finish());
     let gzip = gzip.map_err(|error| Error::Broken(format!("failed to compress the boot script: {error}")))?;
     Ok(format!("#!/bin/bash\neval \"$(base64 -d <<<'{}' | gzip -d)\"\n", STANDARD.encode(gzip)))

@@ -6,11 +6,15 @@ use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt as _, process::Comm
 use certificates::CertificateAuthority;
 use tempfile::TempDir;
 
-use super::{COMMON, JOINED_NODE, MESOS, SWARM};
+use super::{COMMON, JOINED_NODE, MESOS, POD_CHECK, SWARM};
+
+const KUBEADM: &str = include_str!("kubeadm.sh");
 
 /// The real programs that the scripts may use. Nothing else of the host is on their `PATH`.
-const TOOLS: [&str; 13] =
-    ["bash", "cat", "chmod", "cp", "cut", "grep", "mkdir", "mv", "openssl", "python3", "sed", "seq", "tr"];
+const TOOLS: [&str; 17] = [
+    "bash", "cat", "chmod", "cp", "cut", "grep", "mkdir", "mv", "openssl", "python3", "rm", "sed", "seq",
+    "sort", "tail", "tr", "wc",
+];
 
 /// Ends the script where it would pause before it tries again.
 const SLEEP: &str = "sleep() { exit 3; }\n";
@@ -330,5 +334,120 @@ fn a_joining_master_rewrites_the_voters_of_an_etcd_that_may_have_stale_learners(
                 rewritten.iter().map(|id| format!(r#"{{"ID": "{id}", "peerURLs":["https://m{id}:2380"]}}"#))
             )
         );
+    }
+}
+
+#[test]
+fn a_failed_preflight_check_is_reported_with_its_cause() {
+    let pull =
+        format!("failed to pull image r/etcd: {}dial tcp: connection refused", "rpc error: ".repeat(50));
+    let summary = "error: error execution phase preflight: preflight checks failed\nTo see the stack trace of \
+                   this error execute with --v=5 or higher";
+    let cases = [
+        (format!("\t[ERROR ImagePull]: {pull}\n{summary}"), ["[ERROR ImagePull]", "connection refused"]),
+        (summary.to_owned(), ["kubeadm init failed: error:", "preflight checks failed"]),
+    ];
+    for (output, expected) in cases {
+        let node = Node::with(&[]);
+        node.stub("kubeadm", &format!("echo '{output}'; exit 1"));
+        assert!(!node.call(&[COMMON, KUBEADM], "run_kubeadm init"));
+        let reason = node.read("etc/jeroboam/reason");
+        assert!(expected.iter().all(|text| reason.contains(text)), "{reason}");
+        assert!(reason.len() < 400 && !reason.contains("--v=5"), "{reason}");
+    }
+}
+
+#[test]
+fn each_kubelet_gets_the_resolver_and_the_cgroup_driver_of_its_own_image() {
+    let images = [
+        ("", "SystemdCgroup = true", "/run/systemd/resolve/resolv.conf", "systemd"),
+        ("exit 3", "SystemdCgroup = false", "/etc/resolv.conf", "cgroupfs"),
+    ];
+    for (resolved, dump, resolver, driver) in images {
+        let node = Node::with(&[]);
+        node.stub("systemctl", resolved);
+        node.stub("containerd", &format!("echo '{dump}'"));
+        assert!(node.call(&[COMMON, KUBEADM], "write_kubelet_patch"));
+        let patch = node.read("etc/kubernetes/patches/kubeletconfiguration-jeroboam+merge.json");
+        let patch: serde_json::Value = serde_json::from_str(&patch).unwrap();
+        assert!(patch["resolvConf"].as_str().unwrap().ends_with(resolver), "{patch}");
+        assert_eq!(patch["cgroupDriver"], driver);
+    }
+}
+
+#[test]
+fn mirrors_are_written_only_where_containerd_reads_them() {
+    let registry = "[plugins.'io.containerd.cri.v1.images'.registry]\n      config_path = ''";
+    let with_mirrors = format!("{registry}\n[plugins.'io.containerd.cri.v1.images'.registry.mirrors.'a']");
+    let of_version_1 = "[plugins.\\\"io.containerd.grpc.v1.cri\\\".registry]\n      config_path = \\\"\\\"";
+    for (dump, is_read) in [(registry, true), (&with_mirrors, false), (of_version_1, false)] {
+        let node = Node::with(&[]);
+        node.stub("containerd", &format!("echo \"{dump}\""));
+        let commands = "MIRRORS='docker.io=https://m/v2/hub quay.io=http://m:5000'; set_containerd_mirrors";
+        assert_eq!(node.call(&[COMMON, KUBEADM, JOINED_NODE], commands), is_read, "{dump}");
+        let hosts = |name: &str| node.read(&format!("etc/containerd/certs.d/{name}/hosts.toml"));
+        if is_read {
+            assert!(hosts("docker.io").starts_with("[host.\"https://m/v2/hub\"]"));
+            assert!(hosts("docker.io").ends_with("true\n") && hosts("quay.io").ends_with("false\n"));
+        } else {
+            assert!(node.read("etc/jeroboam/reason").contains("needs config_path"));
+        }
+    }
+}
+
+#[test]
+fn coredns_is_upgraded_without_kube_proxy_but_never_moved_back() {
+    let cases = [
+        ("r/kube-proxy:v1.35.6", "v1.13.1", Some("all")),
+        ("r/kube-proxy:v1.36.3", "v1.13.1", None),
+        ("", "v1.13.1", Some("coredns")),
+        ("", "v1.14.2", None),
+        ("", "v1.14.10", None),
+    ];
+    for (proxy, dns, phase) in cases {
+        let node = Node::with(&[]);
+        let images =
+            format!("*kube-proxy*) echo {proxy} ;; *coredns*) echo r/coredns:{dns} ;; *) echo one ;;");
+        node.stub("kubectl", &format!("case \"$*\" in {images} esac"));
+        node.stub("kubeadm", "echo r/coredns/coredns:v1.14.2");
+        let parts = [COMMON, KUBEADM, include_str!("kubeadm-master.sh")];
+        assert!(node.call(&parts, "VERSION=v1.36.3; upgrade_kubeadm_addons"));
+        let calls = node.read("calls");
+        let called = calls.split_once("phase addon ").and_then(|(_, rest)| rest.split(' ').next());
+        assert_eq!(called, phase, "{proxy} {dns}");
+    }
+}
+
+#[test]
+fn a_worker_fails_unless_it_runs_a_pod_that_its_cluster_admits() {
+    // The pod network, the container that runs, the mirror pods in the API, and the result.
+    let cases = [
+        ("built-in", "jeroboam-check", "", true),
+        ("built-in", "none", "", false),
+        ("chart", "jeroboam-check", "pod/jeroboam-check-n", true),
+        ("chart", "jeroboam-check-host", "pod/jeroboam-check-n", false),
+        ("chart", "jeroboam-check-host", "pod/kube-proxy-a", true),
+        ("chart", "none", "", false),
+    ];
+    for (network, running, admitted, passes) in cases {
+        let node = Node::with(&[]);
+        node.stub("containerd", "echo \"  sandbox = 'r/pause:3'\"");
+        node.stub(
+            "ctr",
+            &format!("case \"$*\" in *tasks*) echo 'id 7 RUNNING' ;; *=={running}) echo id ;; esac"),
+        );
+        node.stub("kubectl", &format!("echo {admitted}"));
+        node.stub(
+            "journalctl",
+            "echo 'Error syncing pod jeroboam-check err=\"rpc: desc = no bridge\" pod=x'",
+        );
+        let commands = format!(
+            "NODE_CHECKS=true POD_NETWORK={network} PREFIX=minion NUMBER=0 failed_check=$folder/failed\n\
+             sleep() {{ SECONDS=$((SECONDS + 600)); }}\ncheck_pods"
+        );
+        assert_eq!(node.call(&[COMMON, KUBEADM, POD_CHECK], &commands), passes, "{network} {running}");
+        assert_eq!(node.read("calls").contains("systemctl stop kubelet"), !passes);
+        assert_eq!(node.read("etc/jeroboam/reason").contains("runs no pod: no bridge"), !passes);
+        assert_eq!(fs::read_dir(node.root.path().join("etc/kubernetes/manifests")).unwrap().count(), 0);
     }
 }

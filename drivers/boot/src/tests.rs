@@ -44,8 +44,28 @@ fn kubeadm_scripts_leave_room_in_the_user_data() {
 }
 
 #[test]
+fn compacting_changes_nothing_that_bash_sees() {
+    let parsed = |script: &str| {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("script");
+        fs::write(&path, format!("all() {{\n{script}\n}}\ndeclare -f all")).unwrap();
+        let printed = String::from_utf8(Command::new("bash").arg(path).output().unwrap().stdout).unwrap();
+        // Here-documents have comments too.
+        Vec::from_iter(printed.lines().filter(|line| !line.trim_start().starts_with("# ")).map(str::to_owned))
+    };
+    for script in [KUBERNETES.master, KUBERNETES.minion, KUBEADM.master, KUBEADM.minion].map(<[_]>::concat) {
+        let lines = parsed(&script);
+        assert!(lines.len() > 100);
+        let compact = parsed(&compacted(&script));
+        assert_eq!(lines.iter().zip(&compact).find(|(old, new)| old != new), None);
+        assert_eq!(lines.len(), compact.len());
+    }
+}
+
+#[test]
 fn the_scripts_of_joining_nodes_are_valid() {
-    for script in [JOIN_CLIENT.to_owned(), JOINED.master.concat(), JOINED.minion.concat()] {
+    for script in [JOIN_CLIENT.to_owned(), JOINED.master.concat(), JOINED.minion.concat(), REHEARSAL.concat()]
+    {
         assert!(runs(Command::new("bash").args(["-n", "-s"]), &script));
     }
 }

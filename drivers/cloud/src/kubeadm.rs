@@ -1,7 +1,9 @@
 //! Translates a Kubernetes cluster's labels into the settings of kubeadm and the boot scripts.
 
+use std::collections::BTreeMap;
+
 use drivers_core::{DesiredCluster, Error};
-use labels::{Flag, Label, Labels};
+use labels::{Flag, Label, Labels, Mirror};
 use model::{
     cluster::skew::KubeVersion,
     network::{self, ClusterRanges},
@@ -24,6 +26,10 @@ pub struct Options {
     pub api_server: Vec<Flag>,
     pub controller_manager: Vec<Flag>,
     pub scheduler: Vec<Flag>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub mirrors: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skips_node_checks: bool,
 }
 
 impl Options {
@@ -49,6 +55,9 @@ impl Options {
             api_server: flags(labels, labels::KUBEAPI_OPTIONS)?,
             controller_manager: flags(labels, labels::KUBECONTROLLER_OPTIONS)?,
             scheduler: flags(labels, labels::KUBESCHEDULER_OPTIONS)?,
+            mirrors: mirrors(&labels::active(&desired.spec, labels))?,
+            // An older cluster may have any value under that name.
+            skips_node_checks: matches!(labels::NODE_CHECKS.boolean(labels), Ok(Some(false))),
         })
     }
 
@@ -72,7 +81,7 @@ impl Options {
     }
 
     /// Returns the settings that the boot scripts of both drivers read.
-    pub fn script_settings(&self, plan: &Plan, region: &str) -> [(&'static str, String); 6] {
+    pub fn script_settings(&self, plan: &Plan, region: &str) -> [(&'static str, String); 7] {
         [
             ("REGION", region),
             ("SERVICES", &self.services),
@@ -80,6 +89,7 @@ impl Options {
             ("INSECURE_REGISTRY", &self.insecure_registry),
             ("POD_NETWORK", if plan.own_network { "chart" } else { "built-in" }),
             ("KEYSTONE_AUTH", if plan.keystone_auth { "true" } else { "" }),
+            ("NODE_CHECKS", if self.skips_node_checks { "" } else { "true" }),
         ]
         .map(|(name, value)| (name, value.to_owned()))
     }
@@ -130,6 +140,12 @@ fn insecure_registry(text: &str) -> Result<String, Error> {
     Err(Error::Refused(
         "insecure_registry must be a host and an optional port, such as registry.example.org:5000".to_owned(),
     ))
+}
+
+/// Returns the mirrors' URLs by registry.
+fn mirrors(labels: &Labels) -> Result<BTreeMap<String, String>, Error> {
+    let mirrors = labels::REGISTRY_MIRRORS.list(labels)?.into_iter().filter_map(Mirror::parse);
+    Ok(mirrors.map(|mirror| (mirror.registry.to_owned(), mirror.url.to_owned())).collect())
 }
 
 fn flags(labels: &Labels, label: Label) -> Result<Vec<Flag>, Error> {

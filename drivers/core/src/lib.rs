@@ -54,7 +54,7 @@ pub use error::{Class, Error};
 pub use mark::Mark;
 pub use observed::{ObservedContainer, ObservedEngine, ObservedNode, Phase, Provisioned, TaggedResource};
 pub use provision::{
-    Credentials, NodeEdit, Nodes, Pending, Progress, Provisioner, Snapshots, Upkeep, Volumes,
+    Credentials, Ending, NodeEdit, Nodes, Pending, Progress, Provisioner, Snapshots, Upkeep, Volumes,
 };
 pub use registry::Registry;
 pub use trust::{Trust, Trusts};

@@ -27,7 +27,7 @@ pub(super) fn parameters(
     let files = [
         write_file("etcd.key", key()?.pem()),
         write_file("front-proxy.key", key()?.pem()),
-        write_file("addons", &plan.manifest),
+        write_file("addons", &plan.manifest_for(&options.version)),
     ]
     .concat();
     Ok(Map::from_iter([

@@ -73,6 +73,8 @@ declare! {
     EXTRA_SECURITY_GROUPS = "extra_security_groups", Names(8), OpenStack, Workers, is_per_group: true, since: 18;
     /// The networks that may reach the nodes' SSH port. By default all may if the cluster has a key pair, and otherwise none.
     SSH_ALLOWED_CIDRS = "ssh_allowed_cidrs", NetworksOrNone, OpenStack, Live, since: 18;
+    /// Lets workers reach all TCP and UDP ports of the masters but those of etcd and SSH. New clusters do so by default.
+    OPEN_MASTER_PORTS = "open_master_ports", Boolean, OpenStack, Live, since: 23;
     /// Gives the containers a Docker network on which they reach each other by name. `local` always does so for `swarm`.
     CONTAINER_NETWORK = "container_network", Boolean, DockerNodes, Fixed, default: Some("true"), since: 21;
     /// The range of that network. Containers cannot reach other hosts in it, so the default is outside the private ranges.
@@ -113,6 +115,12 @@ declare! {
     KUBE_TAG = "kube_tag", Version, CloudKubernetes, Elsewhere("upgrade the cluster");
     /// The source of all images.
     CONTAINER_INFRA_PREFIX = "container_infra_prefix", Registry, CloudKubernetes, AllNodes;
+    /// The mirrors from which nodes pull images, such as `docker.io=https://mirror.example.org`. Each replaces the operator's for that registry.
+    REGISTRY_MIRRORS = "registry_mirrors", Mirrors, OpenStack, AllNodes, since: 23;
+    /// Reserves memory and CPU for the kubelet and the system, by the flavor's size. New clusters do so by default.
+    RESERVE_SYSTEM_RESOURCES = "reserve_system_resources", Boolean, OpenStack, AllNodes, since: 23;
+    /// If false, a new node need not run a pod before it counts as booted, and a creation does not wait for DNS.
+    NODE_CHECKS = "node_checks", Boolean, CloudKubernetes, Live, default: Some("true");
     /// Further options of the kubelets, such as `--max-pods=50`.
     KUBELET_OPTIONS = "kubelet_options", Options, CloudKubernetes, AllNodes;
     /// Further options of the API server.
@@ -195,9 +203,11 @@ declare! {
     KEYSTONE_AUTH_ENABLED = "keystone_auth_enabled", Boolean, CloudKubernetes, Masters;
     /// Installs the add-on `autoscaler`.
     AUTO_SCALING_ENABLED = "auto_scaling_enabled", Boolean, CloudKubernetes, Live;
+    /// A mirror that has the add-ons' images under the names of magnum-cluster-api, usually the same as `container_infra_prefix`.
+    MAGNUM_CLUSTER_API_PREFIX = "magnum_cluster_api_prefix", Registry, CloudKubernetes, Live;
     /// The chart of the add-on `flannel`.
     FLANNEL_TAG = "flannel_tag", Tag, CloudKubernetes, Live;
-    /// The chart of the add-on `calico`, below v3.32.
+    /// The chart of the add-on `calico`.
     CALICO_TAG = "calico_tag", Tag, CloudKubernetes, Live;
     /// The chart of the add-on `cilium`.
     CILIUM_TAG = "cilium_tag", Tag, CloudKubernetes, Live;

@@ -6,6 +6,7 @@
 use std::{
     collections::BTreeSet,
     net::{IpAddr, Ipv4Addr},
+    num::NonZeroU16,
 };
 
 use derive_more::Display;
@@ -69,7 +70,12 @@ pub enum Kind {
     Plugins,
     #[display("a registry and an optional path, such as registry.example.org:5000/k8s/")]
     Registry,
-    #[display("a Kubernetes version, such as v1.34.3")]
+    #[display(
+        "1 to {MAX_ITEMS} pairs of a registry and its mirror's URL, such as \
+         docker.io=https://mirror.example.org, separated by commas or spaces"
+    )]
+    Mirrors,
+    #[display("a Kubernetes version, such as v1.36.3")]
     Version,
     #[display("an hour or more in UTC, such as 02:00-05:00 or Sat-Sun 22:00-04:00")]
     Hours,
@@ -105,6 +111,7 @@ impl Kind {
             Self::Options => flags(text).is_some(),
             Self::Plugins => consists_of(text, ", "),
             Self::Registry => consists_of(text, ".:/_-"),
+            Self::Mirrors => is_list(text, MAX_ITEMS, |item| Some(Mirror::parse(item)?.registry)),
             Self::Version => KubeVersion::parse(text).is_some(),
             Self::Hours => Window::parse(text).is_some(),
             // The kubelet would expand `$(NAME)` in the API server's command.
@@ -150,6 +157,38 @@ pub fn resource(item: &str) -> Option<(&str, u32)> {
     let (domain, rest) = name.split_once('/')?;
     (is_dns_name(domain) && !rest.is_empty() && consists_of(rest, "-_."))
         .then_some((name, amount.parse().ok()?))
+}
+
+/// An item of [`Kind::Mirrors`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Mirror<'a> {
+    /// The host and optional port with which images' names start.
+    pub registry: &'a str,
+    /// The mirror's `https` or `http` URL, without a final slash.
+    pub url: &'a str,
+}
+
+impl<'a> Mirror<'a> {
+    /// Parses `REGISTRY=URL`. The registry becomes the name of a directory on the nodes, and tenants can read
+    /// the URL there, so it has no credentials.
+    pub fn parse(item: &'a str) -> Option<Self> {
+        let (registry, url) = item.split_once('=')?;
+        let url = url.trim_end_matches('/');
+        let location = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"))?;
+        let (host, path) = location.split_once('/').unwrap_or((location, ""));
+        let is_valid = is_host(registry) && is_host(host) && consists_of(path, "/._-");
+        is_valid.then_some(Self { registry, url })
+    }
+}
+
+/// Whether the text is a DNS name or an IPv4 address, with an optional port.
+fn is_host(text: &str) -> bool {
+    match text.split_once(':') {
+        Some((name, port)) => {
+            is_dns_name(name) && consists_of(port, "") && port.parse::<NonZeroU16>().is_ok()
+        }
+        None => is_dns_name(text),
+    }
 }
 
 /// Parses [`Kind::Ipv6Network`].

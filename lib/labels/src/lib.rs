@@ -7,6 +7,7 @@
 mod declared;
 mod kind;
 mod label;
+mod removed;
 
 use model::{
     cluster::ClusterSpec,
@@ -17,8 +18,9 @@ use model::{
 
 pub use self::{
     declared::*,
-    kind::{Flag, Kind, cidrs, flags, resource},
+    kind::{Flag, Kind, Mirror, cidrs, flags, resource},
     label::{Change, Condition, Drivers, IfIgnored, Invalid, Label, Labels, get},
+    removed::{Component, RemovedFlag, removed_flags},
 };
 
 /// Returns the declaration of a label that has an effect with some driver.

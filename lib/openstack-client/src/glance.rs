@@ -11,6 +11,13 @@ use crate::{
     session::{Session, Target, ensure_success, read},
 };
 
+/// The values of `os_distro` whose images boot with Ignition or with an agent of their own.
+const WITHOUT_CLOUD_INIT: [&str; 5] = ["fedora-coreos", "coreos", "rhcos", "flatcar", "talos"];
+
+/// The advice for an image that [lacks cloud-init](Image::lacks_cloud_init).
+pub const CLOUD_INIT_REMEDY: &str = "use an image with cloud-init and kubeadm, such as one of Debian or Ubuntu, \
+                                     or give it the property cloud_init=true if it does have cloud-init";
+
 /// An image.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Image {
@@ -28,6 +35,9 @@ pub struct Image {
     /// The `keepalived` property, if set.
     #[serde(default)]
     pub keepalived: Option<String>,
+    /// The `cloud_init` property, if set.
+    #[serde(default)]
+    pub cloud_init: Option<String>,
     /// Its status. Only an `active` one can boot.
     #[serde(default)]
     pub status: Option<String>,
@@ -52,6 +62,16 @@ impl Image {
     /// Whether its properties state that keepalived is installed.
     pub fn has_keepalived(&self) -> bool {
         self.keepalived.as_ref().is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
+
+    /// Whether its distribution is known to have no cloud-init. The property `cloud_init` overrides that,
+    /// because some dashboards list only images that claim to be `fedora-coreos`.
+    pub fn lacks_cloud_init(&self) -> bool {
+        if self.cloud_init.as_ref().is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+            return false;
+        }
+        let distro = self.os_distro.as_deref().unwrap_or_default();
+        WITHOUT_CLOUD_INIT.iter().any(|known| known.eq_ignore_ascii_case(distro))
     }
 }
 

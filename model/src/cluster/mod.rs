@@ -37,6 +37,7 @@ mod rollback;
 pub(crate) mod rotate;
 pub mod skew;
 pub mod status;
+pub mod support;
 pub(crate) mod update;
 pub mod upgrade;
 pub mod window;

@@ -33,6 +33,9 @@ pub struct JoinRequest {
     /// Asks for this part of the snapshot that the node restores.
     #[prost(uint32, optional, tag = "8")]
     pub part: Option<u32>,
+    /// The ends of the logs of a failed boot.
+    #[prost(string, tag = "9")]
+    pub log: String,
 }
 
 /// The result of a [`JoinRequest`].

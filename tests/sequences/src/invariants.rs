@@ -49,6 +49,43 @@ impl Run {
             && site.faults.iter().all(is_irrelevant)
     }
 
+    /// Whether this action replaces nodes without naming one, while no successor would run a pod.
+    pub(crate) fn must_keep_nodes(&self, action: Action) -> bool {
+        let replaces = matches!(
+            action,
+            Action::Upgrade
+                | Action::UpgradeGroup
+                | Action::NodeLabels
+                | Action::WorkerPorts
+                | Action::WorkerFlavor
+                | Action::MasterFlavor
+                | Action::KubeletOptions
+                | Action::ControlPlane
+                | Action::WorkerDies
+        );
+        let site = self.site.lock();
+        let is_sound = self.is_idle() && !self.has_failed && site.nodes_work() && !site.is_returning();
+        replaces && is_sound && site.faults == BTreeSet::from([Action::Podless])
+    }
+
+    /// Returns the servers of the nodes that run pods. An only master goes before its successor starts.
+    pub(crate) fn protected_nodes(&self) -> BTreeSet<String> {
+        let site = self.site.lock();
+        let has_several_masters = site.masters().count() > 1;
+        let protected = site.working_nodes().filter(|node| !node.is_master || has_several_masters);
+        protected.map(|node| node.server.clone()).collect()
+    }
+
+    /// Invariant 7.
+    pub(crate) fn check_nodes_kept(&self, before: &BTreeSet<String>) -> Result<()> {
+        ensure!(
+            before.is_subset(&self.protected_nodes()),
+            "invariant 7, a working node was given up for one that runs no pod: {}",
+            self.summary()
+        );
+        Ok(())
+    }
+
     fn shown_size(&self) -> Option<u64> {
         Some(self.cluster["master_count"].as_u64()? + self.cluster["node_count"].as_u64()?)
     }

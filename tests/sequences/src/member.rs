@@ -212,6 +212,7 @@ impl Installation {
             snapshots: Some(drivers_openstack::Store::Directory(self.snapshots.path().to_owned())),
             tunnels: false,
             exempts_new_nodes: true,
+            registry_mirrors: std::collections::BTreeMap::new(),
             boot_timeout: Duration::from_secs(60),
             requests_per_second: NonZeroU32::MAX,
             concurrent_requests: 1000.try_into()?,

@@ -116,13 +116,18 @@ impl Run {
     pub(crate) async fn take(&mut self, step: &Step) -> Result<()> {
         self.site.lock().log(format_args!("STEP {step}"));
         let must_succeed = self.must_succeed(step.action);
+        let must_keep_nodes = self.must_keep_nodes(step.action);
         let accepted = self.accepted;
         let response = self.act(step.action, step.choice).await?;
+        let protected = self.protected_nodes();
         if let Some(seconds) = step.interrupt_s {
             self.wait(Duration::from_secs(seconds)).await?;
         } else {
             self.await_idle().await?;
             self.check_operation(must_succeed && self.accepted > accepted).await?;
+            if must_keep_nodes {
+                self.check_nodes_kept(&protected)?;
+            }
             self.check_pause().await?;
             self.check_status(step.action).await?;
         }

@@ -118,6 +118,8 @@ pub(crate) enum Action {
     ProxyDown,
     Budget,
     Webhook,
+    /// The images of servers that start meanwhile give nodes that become ready, but run no pod.
+    Podless,
     LockMaster,
     // Accidents and users' edits, whose effects stay.
     WorkerDies,

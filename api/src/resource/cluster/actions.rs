@@ -343,7 +343,7 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
         warnings.extend(admission::upgrade(call, cluster, from, to, masters)?);
         let subject = Subject { cluster: &cluster.wanted, template: from };
         if from.coe == to.coe && versions::apply_to(call, &cluster.driver, subject) {
-            warnings.extend(check_versions(details, only, from, to, &images)?);
+            warnings.extend(check_versions(call, details, only, from, to, &images)?);
         }
         if driver::maintains_clusters(call, &cluster.driver) {
             change::require_api(cluster, masters)?;
@@ -371,6 +371,7 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
 
 /// Checks the version skew of an upgrade. `only` is the additional node group that it is limited to.
 fn check_versions(
+    call: &Call<'_>,
     details: &ClusterDetails,
     only: Option<&NodeGroup>,
     from: &TemplateSpec,
@@ -389,7 +390,7 @@ fn check_versions(
     }
     let groups: Vec<NodeGroup> = details.groups.iter().cloned().map(resolved::group).collect();
     versions::Upgrade { cluster, groups: &groups, only, from: &from, to: &to, images: &images.versions }
-        .check()
+        .check(call)
 }
 
 /// The results of an upgrade's lookups.
@@ -436,11 +437,13 @@ async fn images(
     lookup::in_labels(call, candidate, Setting::Label, &cluster.wanted.labels, &labels).await?;
     // An additional group follows the masters to the very image that they run.
     let is_additional = group.is_some_and(|group| !group.is_default);
-    let of_masters = if is_additional { cluster.resolved.and_then(|ids| ids.image) } else { None };
+    let of_masters =
+        if is_additional { cluster.resolved.as_ref().and_then(|ids| ids.image.clone()) } else { None };
     let name = template.spec.image_id;
     let image = of_masters.as_ref().unwrap_or(&name);
     let facts = lookup::machines(call, None, Some(image), &template.spec.labels).await?;
     facts.check_master_image(&cluster.wanted)?;
+    lookup::cloud_init::check_further(call, &cluster, &from, &name, &facts).await?;
     let target = facts.ids.image;
     let mut versions = ImageVersions::new();
     if let Some(version) = facts.kube_version {
@@ -452,7 +455,7 @@ async fn images(
     let in_use: BTreeSet<_> =
         groups.into_iter().filter_map(|group| resolved::group(group).image_id).collect();
     for image in in_use {
-        if let Some(version) = lookup::version_in_use(call, &image).await? {
+        if let Some(version) = lookup::image_in_use(call, &image).await?.kube_version {
             versions.insert(image, version);
         }
     }

@@ -35,7 +35,7 @@ pub(crate) type Warning = Option<String>;
 const SPELLCHECKED: usize = 200;
 
 /// Joins the warnings of one request.
-pub(super) fn joined(warnings: impl IntoIterator<Item = String>) -> Warning {
+pub(crate) fn joined(warnings: impl IntoIterator<Item = String>) -> Warning {
     warnings.into_iter().reduce(|all, next| format!("{all}; {next}"))
 }
 
@@ -525,7 +525,7 @@ fn warning(driver: &str, ignored: &[String], labels: &Labels) -> Warning {
 }
 
 /// The entries of `new` that `old` lacks or has with another value.
-fn changed(old: &Labels, new: &Labels) -> Labels {
+pub(super) fn changed(old: &Labels, new: &Labels) -> Labels {
     new.iter()
         .filter(|(name, value)| old.get(*name) != Some(value))
         .map(|(name, value)| (name.clone(), value.clone()))

@@ -89,6 +89,7 @@ pub(crate) async fn command(
         &cluster.wanted.labels,
         &target.spec.labels,
     )?;
+    versions::relabel(cluster, &target.spec.labels)?;
     let has_bound = groups.iter().any(|group| group.role == "worker" && group.max_node_count.is_some());
     let of_autoscaler = admission::idle_autoscaler(call, &cluster.driver, subject, has_bound);
     let mut warning = admission::joined(of_labels.into_iter().chain(of_autoscaler));
@@ -96,9 +97,10 @@ pub(crate) async fn command(
         && let Some(new) = &mut target.group
     {
         // The cluster's labels stay, and this change may give the group the bound that the autoscaler lacks.
-        warning =
+        let of_labels =
             admission::relabel(call, &cluster.driver, subject, Some(&old.name), &old.labels, &new.labels)?;
-        resolve_group(call, cluster, &template, old, new).await?;
+        let of_image = resolve_group(call, cluster, &template, old, new).await?;
+        warning = admission::joined(of_labels.into_iter().chain(of_image));
     }
     resolve_flavors(call, cluster, &mut target).await?;
 
@@ -267,7 +269,7 @@ async fn resolve_group(
     template: &TemplateSpec,
     old: &NodeGroup,
     new: &mut NodeGroup,
-) -> Result<(), Error> {
+) -> Result<admission::Warning, Error> {
     if old.flavor_id != new.flavor_id {
         let facts = lookup::machines(call, new.flavor_id.as_deref(), None, &new.labels).await?;
         new.resolved_flavor = facts.ids.flavor;
@@ -275,10 +277,14 @@ async fn resolve_group(
         // A flavor without a disk needs the boot volume.
         lookup::machines(call, new.resolved_flavor.as_deref(), None, &new.labels).await?;
     }
-    if old.image_id != new.image_id {
-        let facts = lookup::machines(call, None, new.image_id.as_deref(), &new.labels).await?;
-        versions::create_group(call, cluster, template, new, facts.kube_version)?;
-        new.resolved_image = facts.ids.image;
+    if old.image_id == new.image_id {
+        return Ok(None);
     }
-    Ok(())
+    let facts = lookup::machines(call, None, new.image_id.as_deref(), &new.labels).await?;
+    if let Some(image) = &new.image_id {
+        lookup::cloud_init::check_further(call, cluster, template, image, &facts).await?;
+    }
+    let warning = versions::create_group(call, cluster, template, new, facts.kube_version)?;
+    new.resolved_image = facts.ids.image;
+    Ok(warning)
 }

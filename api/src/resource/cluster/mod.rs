@@ -20,6 +20,7 @@ pub(crate) mod operations;
 pub(crate) mod plan;
 pub(crate) mod planned;
 pub(crate) mod privileged;
+mod removed_flags;
 pub(crate) mod resources;
 pub(crate) mod resync;
 pub(crate) mod trust;

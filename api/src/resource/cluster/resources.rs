@@ -18,6 +18,17 @@ pub(crate) struct ClusterResources {
     nodes: Vec<NodeProgress>,
     /// The failures that the last change has met in the cloud.
     problems: Vec<String>,
+    /// The first boot that has failed since the last operation began; absent if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed_boot: Option<FailedBoot>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct FailedBoot {
+    node: String,
+    reason: String,
+    /// The ends of the boot script's log, the kubelet's journal, and the log of a static pod that has exited.
+    log: String,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -62,9 +73,11 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<ClusterResources>, Err
         stage,
         reason,
     };
+    let failed_boot = |ledger::FailedBoot { node, reason, log }| FailedBoot { node, reason, log };
     Reply::json(&ClusterResources {
         resources: inventory.resources.into_iter().map(resource).collect(),
         nodes: inventory.nodes.into_iter().map(node).collect(),
         problems: inventory.problems,
+        failed_boot: inventory.failed_boot.map(failed_boot),
     })
 }

@@ -5,11 +5,13 @@
 
 use std::collections::BTreeMap;
 
+use labels::{Component, Labels};
 use model::{
     cluster::{
         Cluster, ClusterSpec,
         change::is_unfinished,
         skew::{self, KUBE_TAG, KubeVersion},
+        support,
     },
     driver::{Setting, Subject},
     nodegroup::NodeGroup,
@@ -17,7 +19,10 @@ use model::{
     template::TemplateSpec,
 };
 
-use super::{admission::Warning, driver};
+use super::{
+    admission::{self, Warning},
+    driver, removed_flags,
+};
 use crate::{error::Error, rest::call::Call};
 
 /// The versions of the images that state one, by the name or ID that refers to them.
@@ -36,32 +41,62 @@ fn running(cluster: &Cluster) -> Option<KubeVersion> {
     KubeVersion::parse(cluster.observed.as_ref()?.coe_version.as_deref()?)
 }
 
+fn of_masters(cluster: &Cluster) -> Option<KubeVersion> {
+    running(cluster).or_else(|| tag(&cluster.wanted.labels))
+}
+
+/// Warns of a minor version that has ended, or that this release does not know.
+fn support_warning(call: &Call<'_>, version: KubeVersion) -> Warning {
+    support::warning(version, call.app.handle.platform().wall.now_ms())
+}
+
 /// Checks a new cluster whose image has the version `image`.
 ///
 /// # Errors
-/// 400 if its label contradicts the image.
-pub(super) fn create(cluster: &ClusterSpec, image: Option<KubeVersion>) -> Result<(), Error> {
-    skew::control_plane(image, tag(&cluster.labels)).map_err(Error::invalid)?;
-    Ok(())
+/// 400 if its label contradicts the image, or it has options that the version lacks.
+pub(super) fn create(
+    call: &Call<'_>,
+    cluster: &ClusterSpec,
+    image: Option<KubeVersion>,
+) -> Result<Warning, Error> {
+    let version = skew::control_plane(image, tag(&cluster.labels)).map_err(Error::invalid)?;
+    let Some(version) = version else { return Ok(None) };
+    removed_flags::in_request(&cluster.labels, version)?;
+    Ok(support_warning(call, version))
 }
 
-/// Checks a new node group whose image has the version `image`.
+/// Checks the labels that a running cluster gains. The others must not keep a repair from being accepted.
 ///
 /// # Errors
-/// 400 if its nodes could not work with the masters.
+/// 400 if they have options that its version lacks.
+pub(super) fn relabel(cluster: &Cluster, new: &Labels) -> Result<(), Error> {
+    let Some(version) = of_masters(cluster) else { return Ok(()) };
+    removed_flags::in_request(&admission::changed(&cluster.wanted.labels, new), version)
+}
+
+/// Checks a node group that is new or gets another image. `image` is the version of that image.
+///
+/// # Errors
+/// 400 if its nodes could not work with the masters, or with the cluster's options.
 pub(crate) fn create_group(
     call: &Call<'_>,
     cluster: &Cluster,
     template: &TemplateSpec,
     group: &NodeGroup,
     image: Option<KubeVersion>,
-) -> Result<(), Error> {
+) -> Result<Warning, Error> {
     if !apply_to(call, &cluster.driver, Subject { cluster: &cluster.wanted, template }) {
-        return Ok(());
+        return Ok(None);
     }
-    let masters = running(cluster).or_else(|| tag(&cluster.wanted.labels));
-    let (Some(masters), Some(kubelet)) = (masters, image) else { return Ok(()) };
-    skew::check_kubelet(masters, (&group.name, kubelet)).map_err(Error::invalid)
+    let masters = of_masters(cluster);
+    let has_image_of_masters = group.image_id.as_ref() == Some(&template.image_id);
+    let kubelet = if has_image_of_masters { image.or(masters) } else { image };
+    let Some(kubelet) = kubelet else { return Ok(None) };
+    if let Some(masters) = masters {
+        skew::check_kubelet(masters, (&group.name, kubelet)).map_err(Error::invalid)?;
+    }
+    removed_flags::in_group(&cluster.wanted.labels, kubelet)?;
+    Ok(support_warning(call, kubelet).map(|warning| format!("node group {}: {warning}", group.name)))
 }
 
 /// Checks that the cluster's masters can read a snapshot.
@@ -70,7 +105,8 @@ pub(crate) fn create_group(
 /// 400 if that would be a downgrade, or skip a minor version.
 pub(super) fn restore(cluster: &Cluster, snapshot: &Snapshot) -> Result<(), Error> {
     let stored = snapshot.contents.as_ref().and_then(|contents| KubeVersion::parse(&contents.kube_version));
-    let (Some(from), Some(to)) = (stored, running(cluster)) else { return Ok(()) };
+    let Some(from) = stored else { return Ok(()) };
+    let Some(to) = running(cluster) else { return Ok(()) };
     skew::check_upgrade(from, to).map_err(|reason| {
         Error::invalid(format!("the snapshot does not suit the masters' version: {reason}"))
     })
@@ -88,15 +124,15 @@ pub(super) struct Upgrade<'a> {
 }
 
 impl Upgrade<'_> {
-    /// Returns a warning if the versions cannot be checked.
+    /// Returns a warning if the versions cannot be checked, or the new one is not supported.
     ///
     /// # Errors
     /// 400 if the upgrade would break the cluster, or would change only its label.
-    pub(super) fn check(&self) -> Result<Warning, Error> {
-        self.refusal().map_err(|reason| Error::invalid(format!("cannot upgrade: {reason}")))
+    pub(super) fn check(&self, call: &Call<'_>) -> Result<Warning, Error> {
+        self.refusal(call).map_err(|reason| Error::invalid(format!("cannot upgrade: {reason}")))
     }
 
-    fn refusal(&self) -> Result<Warning, String> {
+    fn refusal(&self, call: &Call<'_>) -> Result<Warning, String> {
         let Self { cluster, from, to, images, .. } = *self;
         let Some(target) = skew::control_plane(images.get(&to.image_id).copied(), tag(&to.labels))? else {
             return Ok(Some(format!(
@@ -104,13 +140,22 @@ impl Upgrade<'_> {
                  label {KUBE_TAG}"
             )));
         };
+        self.check_skew(target)?;
+        let components = if self.only.is_some() { Component::OF_WORKERS } else { Component::OF_MASTERS };
+        let follow_labels = driver::maintains_clusters(call, &cluster.driver);
+        removed_flags::NewNodes { cluster, from, to, components, follow_labels }.check(target)?;
+        Ok(support_warning(call, target))
+    }
+
+    fn check_skew(&self, target: KubeVersion) -> Result<(), String> {
+        let Self { cluster, from, to, images, .. } = *self;
         let running = running(cluster);
         let recorded = images.get(&from.image_id).copied().or_else(|| tag(&from.labels));
         if let Some(group) = self.only {
             if let Some(masters) = running {
                 skew::check_kubelet(masters, (&group.name, target))?;
             }
-            return Ok(None);
+            return Ok(());
         }
         if let Some(running) = running {
             skew::check_upgrade(running, target)?;
@@ -134,6 +179,6 @@ impl Upgrade<'_> {
                 skew::check_kubelet(target, (&group.name, kubelet))?;
             }
         }
-        Ok(None)
+        Ok(())
     }
 }

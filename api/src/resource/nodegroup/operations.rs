@@ -249,7 +249,7 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
         node_taints: request.node_metadata.taints,
         ..NodeGroup::default()
     };
-    let warning = admission::create_group(call, &cluster, &template.spec, &group)?;
+    let of_settings = admission::create_group(call, &cluster, &template.spec, &group)?;
     let api_address = cluster.observed.as_ref().and_then(|observed| observed.api_address.as_deref());
     if api_address.is_none_or(str::is_empty) {
         return Err(Error::class(
@@ -269,7 +269,11 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
     let subject = Subject { cluster: &cluster.wanted, template: &template.spec };
     let candidate = admission::candidate(call, &cluster, subject);
     lookup::in_labels(call, candidate, Setting::Group, &labels::Labels::new(), &group.labels).await?;
-    versions::create_group(call, &cluster, &template.spec, &group, facts.kube_version)?;
+    if let Some(image) = &request.image_id {
+        lookup::cloud_init::check_further(call, &cluster, &template.spec, image, &facts).await?;
+    }
+    let of_version = versions::create_group(call, &cluster, &template.spec, &group, facts.kube_version)?;
+    let warning = admission::joined(of_settings.into_iter().chain(of_version));
     if driver::creates_servers(call, &cluster.driver) {
         let inherited = cluster.resolved.as_deref().cloned().unwrap_or_default();
         group.resolved_image = if request.image_id.is_some() { facts.ids.image } else { inherited.image };

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use drivers_core::{Error, NodeEdit, ObservedNode, Snapshots};
+use drivers_core::{Ending, Error, NodeEdit, ObservedNode, Snapshots};
 use model::{
     nodegroup,
     operation::{Machine, RestoreTarget},
@@ -126,7 +126,7 @@ impl NodeChange<'_> {
             let listed = self.list().await?;
             self.await_masters(&listed, &[]).await?;
         }
-        self.provisioner.require_nodes(self.desired)?.publish_settings(self.desired).await?;
+        self.provisioner.require_nodes(self.desired)?.publish_settings(self.desired, Ending::Change).await?;
         Ok(effect)
     }
 
@@ -149,7 +149,7 @@ impl NodeChange<'_> {
         let masters: Vec<ObservedNode> = listed.iter().filter(|node| node.master).cloned().collect();
         self.settle(&listed, &survey::without_server(self.desired, &listed, &report), &masters).await?;
         self.until_done(|| snapshots.finish_restore(mark, desired)).await?;
-        self.provisioner.require_nodes(desired)?.publish_settings(desired).await
+        self.provisioner.require_nodes(desired)?.publish_settings(desired, Ending::Restore).await
     }
 
     /// Waits for this operation's snapshot, if the provisioner takes any. The limits of its attempts bound

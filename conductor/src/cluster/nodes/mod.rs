@@ -17,7 +17,9 @@ mod wait;
 
 use std::{future::Future, time::Duration};
 
-use drivers_core::{DesiredCluster, Error, Mark, NodeEdit, ObservedNode, Phase, Progress, Provisioner};
+use drivers_core::{
+    DesiredCluster, Ending, Error, Mark, NodeEdit, ObservedNode, Phase, Progress, Provisioner,
+};
 use model::{node::Node, operation::Machine, template::TemplateSpec};
 
 use crate::{
@@ -203,7 +205,7 @@ impl<'a> NodeChange<'a> {
             }
         }
         self.edit(NodeEdit::Upgrade(to, &[])).await?;
-        self.provisioner.require_nodes(desired)?.publish_settings(desired).await
+        self.provisioner.require_nodes(desired)?.publish_settings(desired, Ending::Upgrade).await
     }
 
     /// Reconciles the cluster with its spec. A group can have more nodes than the records showed when the

@@ -2,10 +2,13 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
 
-use super::values::{self, PLACEHOLDERS, VALUE};
+use super::{
+    values::{self, PLACEHOLDERS, VALUE},
+    version::ChartVersion,
+};
 
 const BUILT_IN: &str = include_str!("catalog.yaml");
 
@@ -56,16 +59,21 @@ pub(super) struct Addon {
     pub(super) repository: String,
     pub(super) chart: String,
     pub(super) version: String,
-    /// Replaces `version` for a minor version of Kubernetes, such as `v1.33`.
+    /// Replaces `version` for a minor version of Kubernetes, such as `v1.33`. A minor version without an
+    /// entry gets the newer of `version` and the nearest lower entry.
     #[serde(default)]
     pub(super) versions: BTreeMap<String, String>,
     /// A label that overrides `version`.
     pub(super) version_label: Option<String>,
+    pub(super) crd_chart: Option<CrdChart>,
     pub(super) namespace: String,
     /// Where the chart's operator creates further workloads, which count towards the add-on's health.
     pub(super) workload_namespace: Option<String>,
     #[serde(default)]
     pub(super) values: Map<String, Value>,
+    /// Values that are merged over `values` from a minor version of Kubernetes on, up to the next entry.
+    #[serde(default)]
+    pub(super) version_values: BTreeMap<String, Map<String, Value>>,
     /// Values that are merged over `values` if the cluster has the label.
     #[serde(default)]
     pub(super) label_values: BTreeMap<String, Map<String, Value>>,
@@ -75,6 +83,30 @@ pub(super) struct Addon {
     /// Values that are merged over `values` if the masters share a virtual IP.
     #[serde(default)]
     pub(super) keepalived_values: Map<String, Value>,
+}
+
+/// A chart with an add-on's CRDs. It has the add-on's repository and version, and is applied before it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct CrdChart {
+    pub(super) chart: String,
+    /// The first series of the add-on's chart that needs it; without one, all do.
+    from_version: Option<String>,
+}
+
+impl CrdChart {
+    pub(super) fn is_needed_by(&self, version: &str) -> bool {
+        let Some(first) = self.from_version.as_deref().and_then(ChartVersion::parse) else { return true };
+        ChartVersion::parse(version).is_some_and(|version| version.reaches_series_of(first))
+    }
+
+    fn validate(&self) -> Result<(), String> {
+        check_word("crd_chart.chart", &self.chart)?;
+        if self.from_version.as_deref().is_some_and(|version| ChartVersion::parse(version).is_none()) {
+            return Err("crd_chart.from_version must be a version such as v3.32".to_owned());
+        }
+        Ok(())
+    }
 }
 
 /// A catalog file, whose entries may be partial.
@@ -111,11 +143,9 @@ impl Catalog {
                 addon.insert("repository".to_owned(), mirror.clone().into());
             }
         }
-        // A version that the operator has chosen applies to every version of Kubernetes.
         for (name, addon) in &overrides.addons {
-            let is_chosen = addon.get("version").is_some() || addon.get("chart").is_some();
-            if is_chosen && let Some(Value::Object(built_in)) = file.addons.get_mut(name) {
-                built_in.remove("versions");
+            if let Some(Value::Object(built_in)) = file.addons.get_mut(name) {
+                yield_to_operator(built_in, addon);
             }
         }
         override_section("helm", &mut file.helm, overrides.helm)?;
@@ -143,6 +173,26 @@ impl File {
         let helm = entries("helm", self.helm, Download::validate)?;
         let addons = entries("addons", self.addons, Addon::validate)?;
         Ok(Catalog { helm, addons, autoscaler: AutoscalerProvider::Magnum })
+    }
+}
+
+/// Removes the parts of a built-in add-on that would undo the operator's choices for some versions of
+/// Kubernetes.
+fn yield_to_operator(built_in: &mut Map<String, Value>, own: &Value) {
+    if own.get("chart").is_some_and(|chart| Some(chart) != built_in.get("chart")) {
+        built_in.remove("crd_chart");
+    }
+    if own.get("version").is_some() || own.get("chart").is_some() {
+        built_in.remove("versions");
+        // A newer image may need a newer chart.
+        built_in.remove("version_values");
+    }
+    if let Some(Value::Object(own_values)) = own.get("values")
+        && let Some(Value::Object(by_minor)) = built_in.get_mut("version_values")
+    {
+        for entry in by_minor.values_mut().filter_map(Value::as_object_mut) {
+            values::yield_to(entry, own_values);
+        }
     }
 }
 
@@ -212,18 +262,14 @@ impl Addon {
             check_name("workload_namespace", namespace)?;
         }
         check_url("repository", &self.repository, &REPOSITORY_SCHEMES)?;
-        let is_minor =
-            |key: &String| key.strip_prefix("v1.").is_some_and(|number| number.parse::<u8>().is_ok());
-        if !self.versions.keys().all(is_minor) {
-            return Err("the keys of versions must be minor versions of Kubernetes, such as v1.33".to_owned());
-        }
+        check_minors("versions", &self.versions)?;
+        check_minors("version_values", &self.version_values)?;
         let versions = self.versions.values().map(|version| ("versions", version));
         for (key, word) in [("chart", &self.chart), ("version", &self.version)].into_iter().chain(versions) {
-            if !values::is_word(word) {
-                return Err(format!(
-                    "{key} must start with a letter or digit and contain only those and . _ + -"
-                ));
-            }
+            check_word(key, word)?;
+        }
+        if let Some(crds) = &self.crd_chart {
+            crds.validate()?;
         }
         match (&self.label, self.network_driver.as_deref()) {
             (None, None) => return Err("label or network_driver must say when it is installed".to_owned()),
@@ -237,6 +283,9 @@ impl Addon {
         values::expand(&self.values, &known).map_err(|reason| format!("values: {reason}"))?;
         values::expand(&self.keepalived_values, &known)
             .map_err(|reason| format!("keepalived_values: {reason}"))?;
+        for (minor, values) in &self.version_values {
+            values::expand(values, &known).map_err(|reason| format!("version_values.{minor}: {reason}"))?;
+        }
         known.insert(VALUE, "");
         values::expand(&self.dual_stack_values, &known)
             .map_err(|reason| format!("dual_stack_values: {reason}"))?;
@@ -250,6 +299,21 @@ impl Addon {
     pub(super) fn labels(&self) -> impl Iterator<Item = &str> {
         self.label.iter().chain(&self.version_label).chain(self.label_values.keys()).map(String::as_str)
     }
+}
+
+fn check_minors<T>(key: &str, table: &BTreeMap<String, T>) -> Result<(), String> {
+    let is_minor = |key: &String| key.strip_prefix("v1.").is_some_and(|number| number.parse::<u8>().is_ok());
+    if table.keys().all(is_minor) {
+        return Ok(());
+    }
+    Err(format!("the keys of {key} must be minor versions of Kubernetes, such as v1.33"))
+}
+
+fn check_word(key: &str, word: &str) -> Result<(), String> {
+    if values::is_word(word) {
+        return Ok(());
+    }
+    Err(format!("{key} must start with a letter or digit and contain only those and . _ + -"))
 }
 
 fn check_name(key: &str, name: &str) -> Result<(), String> {

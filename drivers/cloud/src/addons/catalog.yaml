@@ -1,5 +1,6 @@
 # The built-in add-on catalog. docs/guide/add-ons.md describes the keys; the setting addon_catalog overrides them.
-# The versions suit Kubernetes 1.34. The cloud provider's charts have one series for each minor version of Kubernetes.
+# version and values suit Kubernetes 1.34; versions and version_values have what other minor versions need.
+# The mirrors of magnum-cluster-api lack some images, which then come from their makers.
 
 # For images without helm. The checksums are those of Helm's release notes.
 helm:
@@ -32,17 +33,25 @@ addons:
         flannel:
           image: { repository: "${value}/flannel" }
           flannel_cni: { image: { repository: "${value}/flannel-cni-plugin" } }
+      magnum_cluster_api_prefix:
+        flannel:
+          image: { repository: ghcr.io/flannel-io/flannel }
+          flannel_cni: { image: { repository: ghcr.io/flannel-io/flannel-cni-plugin } }
 
   calico:
     network_driver: calico
     repository: https://docs.tigera.io/calico/charts
     chart: tigera-operator
-    version: v3.31.5
+    version: v3.31.7
+    versions: {v1.35: v3.32.1}
+    crd_chart: { chart: crd.projectcalico.org.v1, from_version: v3.32 }
     version_label: calico_tag
     namespace: tigera-operator
     workload_namespace: calico-system
     values:
       installation:
+        # Only Calico's policies for Istio need this driver, which writes below /usr.
+        flexVolumePath: None
         calicoNetwork:
           # Neutron's port security drops unencapsulated pod traffic, and IP-in-IP would need BGP and a rule for its protocol.
           bgp: Disabled
@@ -62,6 +71,9 @@ addons:
       container_infra_prefix:
         tigeraOperator: { registry: "${value}" }
         installation: { registry: "${value}/" }
+      magnum_cluster_api_prefix:
+        tigeraOperator: { registry: quay.io }
+        installation: { registry: "${value}/" }
 
   cilium:
     network_driver: cilium
@@ -75,6 +87,8 @@ addons:
       ipam: { mode: kubernetes }
       routingMode: tunnel
       tunnelProtocol: vxlan
+      # Beside kube-proxy, Cilium leaves hostPort to this plugin.
+      cni: { chainingMode: portmap }
       # Two replicas need two nodes.
       operator: { replicas: 1 }
       hubble: { enabled: false }
@@ -84,6 +98,10 @@ addons:
         # Copying an image to a mirror often changes its digest.
         image: { repository: "${value}/cilium", useDigest: false }
         envoy: { image: { repository: "${value}/cilium-envoy", useDigest: false } }
+        operator: { image: { repository: "${value}/cilium-operator", useDigest: false } }
+      magnum_cluster_api_prefix:
+        image: { repository: "${value}/cilium-cilium", useDigest: false }
+        envoy: { image: { repository: "${value}/cilium-cilium-envoy", useDigest: false } }
         operator: { image: { repository: "${value}/cilium-operator", useDigest: false } }
 
   cloud-controller:
@@ -108,7 +126,8 @@ addons:
       extraVolumeMounts: []
     label_values:
       cloud_provider_tag: { image: { tag: "${value}" } }
-      container_infra_prefix: { image: { repository: "${value}/openstack-cloud-controller-manager" } }
+      container_infra_prefix: &controller_image { image: { repository: "${value}/openstack-cloud-controller-manager" } }
+      magnum_cluster_api_prefix: *controller_image
 
   cinder-csi:
     label: cinder_csi_enabled
@@ -167,6 +186,15 @@ addons:
           provisioner: { image: { repository: "${value}/csi-provisioner" } }
           resizer: { image: { repository: "${value}/csi-resizer" } }
           snapshotter: { image: { repository: "${value}/csi-snapshotter" } }
+      magnum_cluster_api_prefix:
+        csi:
+          plugin: { image: { repository: "${value}/cinder-csi-plugin" } }
+          attacher: { image: { repository: "${value}/csi-attacher" } }
+          livenessprobe: { image: { repository: "${value}/csi-livenessprobe" } }
+          nodeDriverRegistrar: { image: { repository: "${value}/csi-node-driver-registrar" } }
+          provisioner: { image: { repository: "${value}/csi-provisioner" } }
+          resizer: { image: { repository: "${value}/csi-resizer" } }
+          snapshotter: { image: { repository: "${value}/csi-snapshotter" } }
 
   metrics-server:
     label: metrics_server_enabled
@@ -181,6 +209,7 @@ addons:
       tolerations: *master_taint
     label_values:
       container_infra_prefix: { image: { repository: "${value}/metrics-server" } }
+      magnum_cluster_api_prefix: { image: { repository: registry.k8s.io/metrics-server/metrics-server } }
 
   # cloud-provider-openstack publishes no chart for its webhook.
   keystone-auth:
@@ -193,9 +222,16 @@ addons:
       openstackAuthUrl: ${auth_url}
       projectId: ${project_id}
       keystoneAuthListenAddress: 127.0.0.1:8443
+      # The pod mounts all of this directory, and reads apiserver.crt and apiserver.key in it.
+      certDirectory: ${webhook_cert_directory}
+      image: { tag: v1.34.1 }
+    version_values:
+      v1.35: { image: { tag: v1.35.0 } }
+      v1.36: { image: { tag: v1.36.0 } }
     label_values:
       k8s_keystone_auth_tag: { image: { tag: "${value}" } }
-      container_infra_prefix: { image: { repository: "${value}/k8s-keystone-auth" } }
+      container_infra_prefix: &webhook_image { image: { repository: "${value}/k8s-keystone-auth" } }
+      magnum_cluster_api_prefix: *webhook_image
 
   autoscaler:
     label: auto_scaling_enabled
@@ -206,7 +242,7 @@ addons:
     version: 9.54.0
     namespace: kube-system
     values:
-      image: { tag: v1.34.2 }
+      image: { tag: v1.34.5 }
       # The driver openstack replaces this with externalgrpc, and puts that provider's configuration into the Secret.
       cloudProvider: magnum
       # It scales each group that has this role and a max_node_count.
@@ -218,6 +254,10 @@ addons:
       magnumCABundlePath: ""
       nodeSelector: *masters
       tolerations: *master_taint
+    version_values:
+      v1.35: { image: { tag: v1.35.2 } }
+      v1.36: { image: { tag: v1.36.1 } }
     label_values:
       autoscaler_tag: { image: { tag: "${value}" } }
-      container_infra_prefix: { image: { repository: "${value}/cluster-autoscaler" } }
+      container_infra_prefix: &autoscaler_image { image: { repository: "${value}/cluster-autoscaler" } }
+      magnum_cluster_api_prefix: *autoscaler_image

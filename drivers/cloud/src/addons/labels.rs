@@ -12,7 +12,7 @@ pub(super) const AUTO_SCALING: &str = labels::AUTO_SCALING_ENABLED.name;
 pub(super) const CINDER_CSI: &str = labels::CINDER_CSI_ENABLED.name;
 pub(super) const CLOUD_PROVIDER: &str = labels::CLOUD_PROVIDER_ENABLED.name;
 pub(super) const KEYSTONE_AUTH: &str = labels::KEYSTONE_AUTH_ENABLED.name;
-const REGISTRY: &str = labels::CONTAINER_INFRA_PREFIX.name;
+const REGISTRIES: [&str; 2] = [labels::CONTAINER_INFRA_PREFIX.name, labels::MAGNUM_CLUSTER_API_PREFIX.name];
 
 /// Returns the value of a boolean label, if it is set.
 pub(super) fn flag(desired: &DesiredCluster, name: &str) -> Result<Option<bool>, Error> {
@@ -28,14 +28,15 @@ pub(super) fn word<'a>(desired: &'a DesiredCluster, name: &str) -> Result<Option
     checked(name, labels::get(&desired.spec.labels, name), is_word, ". _ + -")
 }
 
-/// Returns the value of a label that goes into a chart's values. The registry prefix loses its final slash.
+/// Returns the value of a label that goes into a chart's values. A registry prefix loses its final slash.
 pub(super) fn value<'a>(desired: &'a DesiredCluster, name: &str) -> Result<Option<&'a str>, Error> {
     if name.ends_with("_tag") {
         return word(desired, name);
     }
+    let is_registry = REGISTRIES.contains(&name);
     let value = labels::get(&desired.spec.labels, name)
-        .map(|value| if name == REGISTRY { value.trim_end_matches('/') } else { value });
-    if name == REGISTRY && value.is_some_and(|value| value.contains("//")) {
+        .map(|value| if is_registry { value.trim_end_matches('/') } else { value });
+    if is_registry && value.is_some_and(|value| value.contains("//")) {
         return Err(Error::Refused(format!(
             "label {name} must be a registry and path without a scheme, such as registry.example/k8s/"
         )));

@@ -9,24 +9,33 @@
 //! grpc HOST:PORT
 //! addon NAME NAMESPACE WORKLOAD-NAMESPACE|- cloud|grpc|- REPOSITORY CHART VERSION VALUES-AS-JSON
 //! addon NAME - - unavailable - - - REASON
+//! crds NAME CHART
 //! remove NAME NAMESPACE
+//! upgrade OPERATION
 //! ```
+//!
+//! The script ignores lines that it does not know. Only `rollout` reads the last one.
 
 mod catalog;
 mod labels;
+mod rollout;
+#[cfg(test)]
+mod rollout_tests;
 mod values;
+mod version;
 
 use std::collections::BTreeMap;
 
 use drivers_core::{DesiredCluster, Error};
-use model::cluster::skew::KubeVersion;
+use model::version::NODE_DEFAULTS;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
-pub use self::catalog::Catalog;
+pub use self::{catalog::Catalog, rollout::Occasion};
 use self::{
     catalog::{Addon, AutoscalerProvider, DEFAULT},
     labels::{AUTO_SCALING, CINDER_CSI, CLOUD_PROVIDER, KEYSTONE_AUTH},
+    rollout::Rules,
 };
 use super::settings::Settings;
 
@@ -38,36 +47,23 @@ const KEYSTONE_AUTH_PORT: u32 = 8443;
 /// The add-ons of one cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// The input of `boot/addons.sh`; empty without add-ons.
+    /// The input of `boot/addons.sh` with the catalog's default versions; empty without add-ons.
     pub manifest: String,
     /// Whether kubelets must wait for the cloud controller.
     pub(crate) external_cloud_provider: bool,
     /// Whether the API servers must call the Keystone webhook.
     pub(crate) keystone_auth: bool,
     /// Whether a chart provides the pod network.
-    pub(crate) own_network: bool,
+    pub own_network: bool,
     /// The chart versions that replace those of the manifest, by add-on and minor version of Kubernetes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) versions: BTreeMap<String, BTreeMap<String, String>>,
+    /// By add-on.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) rules: BTreeMap<String, Rules>,
 }
 
 impl Plan {
-    /// Returns the manifest for masters of this version of Kubernetes, such as `v1.34.3`.
-    pub fn manifest_for(&self, kubernetes: &str) -> String {
-        let minor = Vec::from_iter(kubernetes.split('.').take(2)).join(".");
-        let line = |line: &str| {
-            let mut fields = Vec::from_iter(line.splitn(9, ' '));
-            if let ["addon", name, .., version, _] = fields.as_mut_slice()
-                && let Some(versions) = self.versions.get(*name)
-                && let Some(replacement) = versions.get(&minor)
-            {
-                *version = replacement;
-            }
-            fields.join(" ")
-        };
-        Vec::from_iter(self.manifest.lines().map(line)).join("\n")
-    }
-
     /// Returns the plan that also uninstalls the add-ons that only `earlier` has. It keeps the earlier
     /// removals, which may not have run.
     pub fn after(self, earlier: &Self) -> Self {
@@ -120,12 +116,7 @@ pub(crate) fn check(desired: &DesiredCluster) -> Result<(), Error> {
             labels::value(desired, label)?;
         }
         if let Some(label) = &addon.version_label {
-            let version = labels::word(desired, label)?.and_then(KubeVersion::parse);
-            if label == "calico_tag" && version.is_some_and(|version| version.is_at_least(3, 32)) {
-                return Err(Error::Refused(format!(
-                    "label {label} must be below v3.32, whose chart no longer has Calico's CRDs"
-                )));
-            }
+            labels::word(desired, label)?;
         }
         if addon.cloud_config {
             labels::load_balancer_section(desired)?;
@@ -141,6 +132,30 @@ pub(crate) fn check(desired: &DesiredCluster) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+/// Fails if a label takes a built-in pod network from one version to another that is too far away.
+pub fn check_network_step(before: &DesiredCluster, after: &DesiredCluster) -> Result<(), Error> {
+    for (_, addon) in DEFAULT.selected(after)? {
+        if addon.network_driver.is_some()
+            && let Some(label) = &addon.version_label
+            && let Some(from) = ::labels::get(&before.spec.labels, label)
+            && let Some(to) = labels::word(after, label)?
+        {
+            rollout::check_step(label, from, to)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the masters' directory with the Keystone webhook's key pair.
+fn webhook_cert_directory(desired: &DesiredCluster) -> &'static str {
+    if desired.spec.created_version >= NODE_DEFAULTS {
+        "/etc/kubernetes/keystone-webhook"
+    } else {
+        // Masters that an earlier release has booted have no other.
+        "/etc/kubernetes/pki"
+    }
 }
 
 impl Catalog {
@@ -198,9 +213,19 @@ impl Catalog {
             ("pod_cidr", pod_cidr),
             ("project_id", &desired.project_id),
             ("volume_zone", volume_zone),
+            ("webhook_cert_directory", webhook_cert_directory(desired)),
         ]);
+        let mut versions = BTreeMap::new();
+        let mut rules = BTreeMap::new();
         for (name, addon) in &selected {
             lines.push(addon.line(name, desired, &known, self.uses_grpc(addon))?);
+            let mut own = addon.rules(desired, &known)?;
+            if !own.is_network && !own.versions.is_empty() {
+                versions.insert((*name).to_owned(), std::mem::take(&mut own.versions));
+            }
+            if own != Rules::default() {
+                rules.insert((*name).to_owned(), own);
+            }
         }
         let manifest = lines.join("\n");
         if manifest.len() > MAX_MANIFEST_BYTES {
@@ -213,17 +238,10 @@ impl Catalog {
             )));
         }
         let has = |label| selected.iter().any(|(_, addon)| addon.label.as_deref() == Some(label));
-        let is_chosen = |addon: &Addon| {
-            addon
-                .version_label
-                .as_ref()
-                .and_then(|label| ::labels::get(&desired.spec.labels, label))
-                .is_some()
-        };
-        let following = selected.iter().filter(|(_, addon)| !addon.versions.is_empty() && !is_chosen(addon));
         Ok(Plan {
             manifest,
-            versions: following.map(|(name, addon)| ((*name).to_owned(), addon.versions.clone())).collect(),
+            versions,
+            rules,
             external_cloud_provider: has(CLOUD_PROVIDER),
             keystone_auth: has(KEYSTONE_AUTH),
             own_network: selected.iter().any(|(_, addon)| addon.network_driver.is_some()),
@@ -327,6 +345,54 @@ impl Addon {
         }
     }
 
+    /// Returns the values that the cluster's labels and networks add, in the order in which they are merged.
+    fn cluster_values(
+        &self,
+        desired: &DesiredCluster,
+        known: &BTreeMap<&str, &str>,
+    ) -> Result<Vec<Map<String, Value>>, Error> {
+        let expand_with = |more, value: &str| {
+            let mut known = known.clone();
+            known.insert(values::VALUE, value);
+            values::expand(more, &known).map_err(Error::Refused)
+        };
+        let mut layers = Vec::new();
+        if ::labels::is_dual_stack(&desired.spec) {
+            let pods = ::labels::POD_IPV6_CIDR.ipv6_cidr(&desired.spec.labels)?.to_string();
+            layers.push(expand_with(&self.dual_stack_values, &pods)?);
+        }
+        if ::labels::uses_keepalived(&desired.spec) {
+            layers.push(values::expand(&self.keepalived_values, known).map_err(Error::Refused)?);
+        }
+        for (label, more) in &self.label_values {
+            if let Some(value) = labels::value(desired, label)? {
+                layers.push(expand_with(more, value)?);
+            }
+        }
+        Ok(layers)
+    }
+
+    fn rules(&self, desired: &DesiredCluster, known: &BTreeMap<&str, &str>) -> Result<Rules, Error> {
+        let layers = self.cluster_values(desired, known)?;
+        let mut by_minor = BTreeMap::new();
+        for (minor, more) in &self.version_values {
+            let mut more = values::expand(more, known).map_err(Error::Refused)?;
+            for layer in &layers {
+                values::yield_to(&mut more, layer);
+            }
+            by_minor.insert(minor.clone(), more);
+        }
+        let is_given = |label: &String| ::labels::get(&desired.spec.labels, label).is_some();
+        let chosen_by = self.version_label.clone().filter(is_given);
+        Ok(Rules {
+            is_network: self.network_driver.is_some(),
+            versions: if chosen_by.is_some() { BTreeMap::new() } else { self.versions.clone() },
+            chosen_by,
+            values: by_minor,
+            crd_chart: self.crd_chart.clone(),
+        })
+    }
+
     /// Returns its line of the manifest.
     fn line(
         &self,
@@ -336,22 +402,8 @@ impl Addon {
         uses_grpc: bool,
     ) -> Result<String, Error> {
         let mut merged = values::expand(&self.values, known).map_err(Error::Refused)?;
-        if ::labels::is_dual_stack(&desired.spec) {
-            let pods = ::labels::POD_IPV6_CIDR.ipv6_cidr(&desired.spec.labels)?.to_string();
-            let mut known = known.clone();
-            known.insert(values::VALUE, &pods);
-            let more = values::expand(&self.dual_stack_values, &known).map_err(Error::Refused)?;
-            values::merge(&mut merged, more);
-        }
-        if ::labels::uses_keepalived(&desired.spec) {
-            let more = values::expand(&self.keepalived_values, known).map_err(Error::Refused)?;
-            values::merge(&mut merged, more);
-        }
-        for (label, more) in &self.label_values {
-            let Some(value) = labels::value(desired, label)? else { continue };
-            let mut known = known.clone();
-            known.insert(values::VALUE, value);
-            values::merge(&mut merged, values::expand(more, &known).map_err(Error::Refused)?);
+        for layer in self.cluster_values(desired, known)? {
+            values::merge(&mut merged, layer);
         }
         if uses_grpc {
             merged.insert("cloudProvider".to_owned(), "externalgrpc".into());
@@ -376,8 +428,7 @@ impl Addon {
             self.repository.trim_end_matches('/'),
             &self.chart,
             version.unwrap_or(&self.version),
-            // Heat would replace %index% with the master's index.
-            &Value::Object(merged).to_string().replace('%', "\\u0025"),
+            &values::encode(merged),
         ];
         Ok(fields.join(" "))
     }

@@ -17,6 +17,9 @@ const SCRIPT: &str = concat!(include_str!("../../../boot/src/addons.sh"), includ
 /// Records an installation as a deployed revision with one Deployment, unless the file `helm-error` exists.
 const HELM: &str = r#"#!/bin/bash
 cd "$CLUSTER_FILES"
+[ "$1" != version ] || { cat helm-version 2>/dev/null || echo v3.19.0; exit; }
+[ "$1" != template ] || { echo "helm $*" >>calls; exit; }
+echo "$*" >arguments
 [ "$1" = upgrade ] || { printf 'kind: Service\n---\nkind: Deployment\n'; exit; }
 [ ! -e helm-error ] || { cat helm-error >&2; exit 1; }
 echo "helm ${*:1:10} ${HTTPS_PROXY:-}" >>calls
@@ -27,7 +30,7 @@ echo "9 release.v9 uid superseded old" >>revisions
 
 const HELLO: [(&str, &str); 2] = [("hello_enabled", "true"), ("hello_greeting", "hi")];
 const INSTALL: &str =
-    "helm upgrade --install hello --repo http://charts.example hello --version 1.0.0 -n hello";
+    "helm upgrade --install hello hello --version 1.0.0 --repo http://charts.example -n hello";
 
 /// The files of `stand_ins.sh`.
 struct Cluster(PathBuf);
@@ -194,6 +197,18 @@ fn a_new_trust_reaches_the_secret_and_restarts_its_consumers_once() {
     assert_eq!(cluster.pass(), ["restart DaemonSet/controller"]);
     assert!(cluster.read("secret").contains("trust-id=second"));
     assert_eq!(cluster.state(), "cloud-controller=ok");
+}
+
+#[test]
+fn crds_come_before_their_release_and_helm_4_takes_over_conflicting_fields() {
+    let cluster = Cluster::new("crds", "flannel", &HELLO);
+    cluster.shell("printf '\\ncrds hello definitions\\n' >>addons");
+    cluster.write("helm-version", "v4.2.0+g1");
+    assert_eq!(
+        cluster.pass(),
+        ["helm template definitions --version 1.0.0 --repo http://charts.example", INSTALL]
+    );
+    assert!(cluster.read("arguments").ends_with("--server-side=true --force-conflicts"));
 }
 
 #[test]

@@ -38,6 +38,7 @@ kubectl() {
     *"get deployments"*managed-by*) show workloads ;;
     *"get deployments"*) show operator-workloads ;;
     *"create secret"*) cat "$addon_state/cloud.conf" ;;
+    *apply*crds.yaml*) ;;
     *apply*) cat >"$folder/secret" ;;
     *annotate*) echo "${*: -1}" | cut -d = -f 2 >"$folder/digest" ;;
     *patch*) [ ! -e "$folder/refuse-patch" ] && echo "restart $5" >>"$folder/calls" ;;

@@ -382,12 +382,6 @@ fn only_add_ons_that_call_the_cloud_need_the_trust() {
 }
 
 #[test]
-fn a_calico_chart_without_its_crds_is_refused() {
-    let checked = |tag| check(&cluster("calico", &[("calico_tag", tag)])).is_ok();
-    assert_eq!(["v3.31.9", "v3.32.0", "v4.0.0"].map(checked), [true, false, false]);
-}
-
-#[test]
 fn an_external_grpc_autoscaler_needs_an_address_and_no_trust() {
     let desired = DesiredCluster { trust: None, ..cluster("flannel", &[("auto_scaling_enabled", "true")]) };
     let catalog = |address: Option<&str>| Catalog::default().with_external_grpc(address.map(str::to_owned));

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 /// The placeholders of all values.
-pub(super) const PLACEHOLDERS: [&str; 5] =
-    ["auth_url", "cluster_id", "pod_cidr", "project_id", "volume_zone"];
+pub(super) const PLACEHOLDERS: [&str; 6] =
+    ["auth_url", "cluster_id", "pod_cidr", "project_id", "volume_zone", "webhook_cert_directory"];
 /// The placeholder for the label's value in `label_values`.
 pub(super) const VALUE: &str = "value";
 
@@ -23,6 +23,23 @@ pub(super) fn merge(base: &mut Map<String, Value>, overrides: Map<String, Value>
             }
         }
     }
+}
+
+/// Removes the values that `overrides` would replace, so that they win whichever is merged last.
+pub(super) fn yield_to(base: &mut Map<String, Value>, overrides: &Map<String, Value>) {
+    base.retain(|key, value| match (value, overrides.get(key)) {
+        (Value::Object(inner), Some(Value::Object(overrides))) => {
+            yield_to(inner, overrides);
+            !inner.is_empty()
+        }
+        (_, replacement) => replacement.is_none(),
+    });
+}
+
+/// Returns the values as the last field of a manifest's line.
+pub(super) fn encode(values: Map<String, Value>) -> String {
+    // Heat would replace %index% with the master's index.
+    Value::Object(values).to_string().replace('%', "\\u0025")
 }
 
 /// Replaces the placeholders in all strings. Fails for an unknown one.

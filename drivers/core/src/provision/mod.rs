@@ -29,7 +29,7 @@ use async_trait::async_trait;
 use model::{cluster::obstacle::Obstacle, id::OperationId, operation::Kind};
 
 pub use self::{
-    nodes::{NodeEdit, Nodes},
+    nodes::{Ending, NodeEdit, Nodes},
     optional::{Condition, Credentials, Snapshots, Upkeep, Volumes},
 };
 use crate::{DesiredCluster, Error, Mark, ObservedNode, Provisioned, TaggedResource, engine::JoinToken};

@@ -71,7 +71,7 @@ pub trait Nodes: Sync {
 
     /// Ends a change, an upgrade or a restore: updates the settings that running nodes take from the
     /// cluster's API.
-    async fn publish_settings(&self, _cluster: &DesiredCluster) -> Result<(), Error> {
+    async fn publish_settings(&self, _cluster: &DesiredCluster, _ending: Ending) -> Result<(), Error> {
         Ok(())
     }
 
@@ -85,4 +85,15 @@ pub trait Nodes: Sync {
     ) -> Result<JoinResponse, Error> {
         Err(cluster.unsupported("respond to booting nodes"))
     }
+}
+
+/// The kind of operation that [`Nodes::publish_settings`] ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// A change of settings.
+    Change,
+    /// An upgrade of the whole cluster.
+    Upgrade,
+    /// A restore from a snapshot.
+    Restore,
 }

@@ -234,6 +234,7 @@ fn config(desired: &DesiredCluster, servers: &Servers) -> Result<Config, Error> 
         api_server,
         // The first operation plans them, because that needs the members' settings.
         addons: Plan::default(),
+        first_addons: None,
         source: None,
         needs_trust: false,
         proven: None,

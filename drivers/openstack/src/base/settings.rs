@@ -1,6 +1,6 @@
 //! The configuration of the driver `openstack`.
 
-use std::{num::NonZeroU32, time::Duration};
+use std::{collections::BTreeMap, num::NonZeroU32, time::Duration};
 
 use drivers_cloud as cloud;
 
@@ -21,6 +21,8 @@ pub struct Settings {
     pub tunnels: bool,
     /// Whether the owner may exempt booting nodes from the tenant's admission webhooks.
     pub exempts_new_nodes: bool,
+    /// The URLs of the mirrors that new nodes pull images from, by registry.
+    pub registry_mirrors: BTreeMap<String, String>,
     /// The time from a server's start until its node must have redeemed its token.
     pub boot_timeout: Duration,
     /// The most requests that this member starts per second and service.

@@ -7,7 +7,7 @@ use model::nodegroup::NodeGroup;
 use serde_json::{Value, json};
 
 use crate::{
-    definitions::{api_server, inherited, kubelet_tls, resolve::DEFAULT_REGISTRY},
+    definitions::{api_server, inherited, kubelet_tls, reservation::Reservation, resolve::DEFAULT_REGISTRY},
     records::{
         config::Config,
         groups,
@@ -24,7 +24,7 @@ const NO_PROFILING: (&str, &str) = ("profiling", "false");
 
 /// The inputs of one node's configuration.
 pub(crate) struct Configuration<'a> {
-    pub cluster: &'a str,
+    pub cluster: String,
     pub config: &'a Config,
     pub slot: &'a Slot,
     pub group: Option<&'a NodeGroup>,
@@ -34,6 +34,8 @@ pub(crate) struct Configuration<'a> {
     pub public_endpoint: Option<&'a str>,
     pub version: &'a str,
     pub systemd_cgroups: bool,
+    /// Whether this master starts the cluster.
+    pub is_first_master: bool,
 }
 
 /// Returns kubeadm's form of `flags`, and of those `further` ones that have a value.
@@ -108,6 +110,11 @@ impl Configuration<'_> {
         init["localAPIEndpoint"] = self.local_endpoint();
         // kubeadm always creates a token, which no node uses.
         init["bootstrapTokens"] = json!([{"ttl": "1m"}]);
+        // Since 1.34.8, kubeadm gives a new API server only this time to start. Other masters keep the
+        // default of one minute, because their calls may wait for a webhook that is down.
+        if self.is_first_master {
+            init["timeouts"] = json!({"kubernetesAPICall": "4m"});
+        }
         Ok(init)
     }
 
@@ -226,10 +233,15 @@ impl Configuration<'_> {
         ];
         own.extend(kubelet_tls::flags(&self.config.options));
         let of_user = &self.config.options.kubelet;
-        let flags = match &self.config.inherited {
-            Some(inherited) => inherited::kubelet_flags(inherited, of_user),
+        let mut flags = match &self.config.inherited {
+            Some(inherited) => inherited::kubelet_flags(inherited, of_user, self.version),
             None => of_user.clone(),
         };
+        if slot.machine.reserves_resources
+            && let Some(reservation) = Reservation::of(&slot.machine.node.flavor, &flags)
+        {
+            flags.push(reservation.flag());
+        }
         Ok(arguments(&flags, &own))
     }
 

@@ -10,5 +10,6 @@ pub(crate) mod file;
 mod keepalived;
 mod kubeadm;
 pub(crate) mod node_certificates;
+pub(crate) mod rehearsal;
 pub(crate) mod script;
 pub(crate) mod user_data;

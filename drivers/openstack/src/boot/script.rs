@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 
 use drivers_boot as boot;
+use drivers_cloud::kubeadm::Options;
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::Addresses;
 
 use super::{file::NodeFile, keepalived, kubeadm::Configuration, node_certificates};
 use crate::{
-    base::errors::require,
+    base::{errors::require, settings::Settings},
     definitions::{
         api_server::{self, AUDIT_POLICY},
         control_plane, inherited,
@@ -23,27 +24,25 @@ use crate::{
     },
 };
 
+/// The facts about its image that a node has reported.
+#[derive(Clone, Copy)]
+pub(crate) struct Image<'a> {
+    /// The version of Kubernetes that the node is to run.
+    pub version: &'a str,
+    pub systemd_cgroups: bool,
+}
+
 pub(crate) async fn render(
+    settings: &Settings,
     desired: &DesiredCluster,
     state: &State,
     slot: &Slot,
-    version: &str,
-    systemd_cgroups: bool,
+    image: Image<'_>,
 ) -> Result<String, Error> {
     let store = desired.ledger.store()?;
     let config = state.require_config()?;
-    let cluster = desired.id.to_string();
     let endpoint = state.endpoint().cloned().unwrap_or_default();
-    let kubeadm = Configuration {
-        cluster: &cluster,
-        config,
-        slot,
-        group: desired.groups.iter().find(|group| group.name == slot.machine.group),
-        endpoint: api_host(config, &endpoint),
-        public_endpoint: endpoint.floating.as_deref(),
-        version,
-        systemd_cgroups,
-    };
+    let kubeadm = kubeadm_of(desired, state, slot, image)?;
 
     let authority = desired.authorities.valid_at(store.wall_ms()).await?;
     let mut files = vec![
@@ -69,14 +68,67 @@ pub(crate) async fn render(
     {
         trust = trust::encode(&stored);
     }
-    let mut settings = vec![("CLUSTER", cluster), ("VERSION", version.to_owned()), ("TRUST", trust)];
-    settings.extend(config.options.script_settings(&config.addons, &config.region));
-    settings.extend(node_settings(state, config, slot));
-    assemble(slot, &settings, &files)
+    let mut values = settings_of(settings, state, &kubeadm);
+    values.push(("TRUST", trust));
+    let functions = if slot.is_master() { boot::JOINED.master } else { boot::JOINED.minion };
+    assemble(functions, &values, &files, "up")
 }
 
-fn assemble(slot: &Slot, settings: &[(&str, String)], files: &[NodeFile]) -> Result<String, Error> {
-    let functions = if slot.is_master() { boot::JOINED.master } else { boot::JOINED.minion };
+pub(super) fn kubeadm_of<'a>(
+    desired: &'a DesiredCluster,
+    state: &'a State,
+    slot: &'a Slot,
+    image: Image<'a>,
+) -> Result<Configuration<'a>, Error> {
+    let config = state.require_config()?;
+    let endpoint = state.endpoint();
+    Ok(Configuration {
+        cluster: desired.id.to_string(),
+        config,
+        slot,
+        group: desired.groups.iter().find(|group| group.name == slot.machine.group),
+        endpoint: endpoint.map_or("", |addresses| api_host(config, addresses)),
+        public_endpoint: endpoint.and_then(|addresses| addresses.floating.as_deref()),
+        version: image.version,
+        systemd_cgroups: image.systemd_cgroups,
+        is_first_master: slot.is_master() && !state.head.initialized,
+    })
+}
+
+/// Returns all settings of a node's script but its trust.
+pub(super) fn settings_of(
+    settings: &Settings,
+    state: &State,
+    kubeadm: &Configuration<'_>,
+) -> Vec<(&'static str, String)> {
+    let Configuration { config, slot, version, .. } = *kubeadm;
+    let mut values = vec![
+        ("CLUSTER", kubeadm.cluster.clone()),
+        ("VERSION", version.to_owned()),
+        ("MIRRORS", mirrors(settings, &config.options)),
+    ];
+    values.extend(config.options.script_settings(&config.addons, &config.region));
+    values.extend(node_settings(state, config, slot));
+    values
+}
+
+/// Returns words of the form `REGISTRY=URL`. The cluster's mirror of a registry replaces the operator's.
+fn mirrors(settings: &Settings, options: &Options) -> String {
+    let mut urls = settings.registry_mirrors.clone();
+    urls.extend(options.mirrors.clone());
+    // It has a file of its own on the node.
+    urls.remove(&options.insecure_registry);
+    let words = Vec::from_iter(urls.iter().map(|(registry, url)| format!("{registry}={url}")));
+    words.join(" ")
+}
+
+/// `start` is the function that the script calls.
+pub(super) fn assemble(
+    functions: &[&str],
+    settings: &[(&str, String)],
+    files: &[NodeFile],
+    start: &str,
+) -> Result<String, Error> {
     let mut script = functions.concat();
     script.push_str("take <<'END'\n");
     for (name, value) in settings {
@@ -89,7 +141,7 @@ fn assemble(slot: &Slot, settings: &[(&str, String)], files: &[NodeFile]) -> Res
     for file in files {
         script.push_str(&boot::write_file(&file.name, &file.text));
     }
-    script.push_str("up \"$@\"\n");
+    script.push_str(&format!("{start} \"$@\"\n"));
     Ok(script)
 }
 
@@ -115,7 +167,7 @@ fn master_files(
     if let Some(encryption) = control_plane::encryption_file(&slot.machine, &config.options, etcd_key) {
         files.push(NodeFile::new("encryption.yaml", encryption));
     }
-    files.push(NodeFile::new("addons", config.addons.manifest_for(version)));
+    files.push(NodeFile::new("addons", config.addon_manifest(version)));
     if let Some(policy) = api_server::audit_policy(&config.api_server) {
         files.push(NodeFile::new(AUDIT_POLICY, policy));
     }

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use adoption::description::File;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use drivers_core::Error;
-use labels::Flag;
+use labels::{Component, Flag};
+use model::cluster::skew::KubeVersion;
 use serde_json::Value;
 
 use crate::records::{
@@ -28,6 +29,16 @@ const LISTS: [List; 6] = [
     List { path: &["scheduler", "extraArgs"], keys: &["name"] },
     List { path: &["etcd", "local", "extraArgs"], keys: &["name"] },
 ];
+
+/// The components by their sections in a `ClusterConfiguration`.
+const SECTIONS: [(&str, Component); 3] = [
+    ("apiServer", Component::ApiServer),
+    ("controllerManager", Component::ControllerManager),
+    ("scheduler", Component::Scheduler),
+];
+
+/// Magnum's drivers give these to API servers below 1.33, although the cloud controller does that work.
+const CLOUD_FLAGS: [&str; 2] = ["cloud-provider", "cloud-config"];
 
 impl List {
     fn items<'a>(&self, document: &'a Value) -> &'a [Value] {
@@ -55,7 +66,9 @@ impl List {
 /// Adds the old settings to our `ClusterConfiguration`. Ours win, because they follow the cluster's
 /// labels.
 pub(crate) fn extend_cluster(inherited: &Inherited, cluster: &mut Value, has_own_registry: bool) {
-    let old = with_default_authorizers(inherited.kubeadm.cluster.clone());
+    let mut old = with_default_authorizers(inherited.kubeadm.cluster.clone());
+    let version = cluster["kubernetesVersion"].as_str().and_then(KubeVersion::parse);
+    drop_removed_flags(&mut old, version);
     copy_text(&old, cluster, &["clusterName"]);
     copy_text(&old, cluster, &["networking", "dnsDomain"]);
     if !has_own_registry {
@@ -66,15 +79,32 @@ pub(crate) fn extend_cluster(inherited: &Inherited, cluster: &mut Value, has_own
     }
 }
 
+/// No label removes an inherited flag, so one that `version` lacks would block the upgrade for good.
+fn drop_removed_flags(cluster: &mut Value, version: Option<KubeVersion>) {
+    for (section, component) in SECTIONS {
+        let flags = cluster.pointer_mut(&format!("/{section}/extraArgs")).and_then(Value::as_array_mut);
+        let Some(flags) = flags else { continue };
+        flags.retain(|flag| {
+            let name = flag["name"].as_str().unwrap_or_default();
+            let is_for_cloud = component == Component::ApiServer && CLOUD_FLAGS.contains(&name);
+            let is_removed = version.is_some_and(|version| component.lacks(name, version));
+            !is_for_cloud && !is_removed
+        });
+    }
+}
+
 fn copy_text(from: &Value, to: &mut Value, path: &[&str]) {
     if let Some(text) = read(from, path).as_str() {
         *place(to, path) = text.into();
     }
 }
 
-/// Returns the old flags of the kubelet that `own` lacks, and then those.
-pub(crate) fn kubelet_flags(inherited: &Inherited, own: &[Flag]) -> Vec<Flag> {
+/// Returns the old flags of the kubelet that `version` still has and `own` lacks, and then those of `own`.
+pub(crate) fn kubelet_flags(inherited: &Inherited, own: &[Flag], version: &str) -> Vec<Flag> {
     let mut flags = inherited.kubeadm.kubelet.clone();
+    if let Some(version) = KubeVersion::parse(version) {
+        flags.retain(|(old, _)| !Component::Kubelet.lacks(old, version));
+    }
     flags.retain(|(old, _)| own.iter().all(|(name, _)| name != old));
     flags.extend_from_slice(own);
     flags
@@ -135,6 +165,32 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn only_the_api_server_loses_the_flags_of_the_cloud() {
+        let flag = |name| json!({"name": name, "value": "external"});
+        let old = json!({"extraArgs": [flag("cloud-provider"), flag("cloud-config"), flag("v")]});
+        let mut inherited = Inherited::default();
+        inherited.kubeadm.cluster = json!({"apiServer": old, "controllerManager": old});
+        for version in ["v1.32.4", "v1.33.0", "unknown"] {
+            let mut cluster = json!({"kubernetesVersion": version});
+            extend_cluster(&inherited, &mut cluster, false);
+            assert_eq!(cluster["apiServer"]["extraArgs"], json!([flag("v")]), "{version}");
+            assert_eq!(cluster["controllerManager"], old, "{version}");
+        }
+    }
+
+    #[test]
+    fn a_kubelet_inherits_only_flags_that_its_version_has() {
+        let mut inherited = Inherited::default();
+        let all = ["pod-infra-container-image", "cloud-provider"];
+        inherited.kubeadm.kubelet = all.map(|name| (name.to_owned(), "a".to_owned())).into();
+        let names = |version| {
+            Vec::from_iter(kubelet_flags(&inherited, &[], version).into_iter().map(|(name, _)| name))
+        };
+        assert_eq!(names("v1.34.9"), all);
+        assert_eq!(names("v1.35.6"), ["cloud-provider"]);
+    }
 
     #[test]
     fn a_stored_webhook_mode_regains_node_and_rbac_and_other_modes_stay() {

@@ -10,7 +10,7 @@ use labels::Labels;
 use model::nodegroup::{DEFAULT_MASTER, NodeGroup};
 use openstack_client::{Session, glance, nova};
 
-use super::{control_plane, definition, kubelet_tls, networks, zones};
+use super::{control_plane, definition, kubelet_tls, networks, safe_default::RESERVATION, zones};
 use crate::{
     base::errors::{failed, only},
     records::{config::Config, groups, slot::Machine},
@@ -129,6 +129,7 @@ pub(crate) fn draft(
         kube_tag: String::new(),
         is_spread,
         has_signed_kubelet: kubelet_tls::is_certain(desired),
+        reserves_resources: RESERVATION.is_on(desired)?,
         is_inherited: false,
         control_plane: None,
         definition: Some(definition::of(desired, group)),

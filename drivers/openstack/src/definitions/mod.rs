@@ -15,6 +15,7 @@ pub(crate) mod inherited;
 pub(crate) mod kubelet_tls;
 pub(crate) mod machines;
 pub(crate) mod networks;
+pub(crate) mod reservation;
 pub(crate) mod resolve;
 mod safe_default;
 pub(crate) mod spec;

@@ -2,7 +2,7 @@
 
 use drivers_cloud::{kubeadm::Options, services};
 use drivers_core::{DesiredCluster, Error};
-use model::ledger::digest;
+use model::{ledger::digest, version::NODE_DEFAULTS};
 use openstack_client::{Session, cinder, nova};
 
 use super::{
@@ -58,6 +58,7 @@ pub(crate) async fn config(
         api_server: api_server::of(&desired.spec.labels, &options.api_server)?,
         options: options.with_addons(&addons),
         addons,
+        first_addons: None,
         needs_trust: catalog.calls_cloud(desired, cloud)?,
         source: Some(source(desired)),
         proven: None,
@@ -103,6 +104,10 @@ pub(crate) async fn refresh(
     if config.proven.is_none() {
         let proven = Proven { options: config.options.clone(), api_server: config.api_server.clone() };
         config.proven = Some(Box::new(proven));
+    }
+    let may_lack_secret = desired.spec.created_version < NODE_DEFAULTS && !config.addons.manifest.is_empty();
+    if may_lack_secret && config.first_addons.is_none() {
+        config.first_addons = Some(Box::new(config.addons.outline()));
     }
     config.options = options.with_addons(&addons);
     config.api_server = api_server;

@@ -12,6 +12,7 @@ use infrastructure::{
 use super::{
     access::{self, ANYWHERE},
     networks,
+    safe_default::OPEN_MASTERS,
 };
 use crate::records::{
     config::Config,
@@ -23,7 +24,11 @@ use crate::records::{
 const VRRP: &str = "112";
 const SSH_PORT: u16 = 22;
 const NODE_PORTS: (u16, u16) = (30_000, 32_767);
-/// The masters' ports that workers use: the kubelet, VXLAN, Cilium's health checks and Hubble, and Calico's
+/// The masters' ports without those of SSH and etcd. Tenants' DaemonSets, such as node-exporter and MetalLB,
+/// talk between all nodes.
+const OPEN_TO_WORKERS: [(&str, (u16, u16)); 4] =
+    [("tcp", (1, 21)), ("tcp", (23, 2378)), ("tcp", (2382, 65_535)), ("udp", (1, 65_535))];
+/// The masters' ports that workers need: the kubelet, VXLAN, Cilium's health checks and Hubble, and Calico's
 /// Typha and VXLAN.
 const FROM_WORKERS: [(&str, u16); 6] =
     [("tcp", 10_250), ("udp", 8472), ("tcp", 4240), ("tcp", 4244), ("tcp", 5473), ("udp", 4789)];
@@ -31,8 +36,11 @@ const FROM_WORKERS: [(&str, u16); 6] =
 pub(crate) fn of(state: &State, config: &Config, desired: &DesiredCluster) -> Spec {
     let ssh_sources = access::ssh_sources(desired);
     // An adopted cluster keeps the rules of its old driver, which fit its pod network.
-    let rules =
-        if config.inherited.is_some() { ssh_rules(&ssh_sources) } else { rules(config, &ssh_sources) };
+    let rules = if config.inherited.is_some() {
+        ssh_rules(&ssh_sources)
+    } else {
+        rules(config, &ssh_sources, from_workers(desired))
+    };
     let mut nodes = BTreeMap::new();
     let mut names = BTreeMap::new();
     for slot in state.slots.values() {
@@ -150,8 +158,24 @@ fn api_rules(config: &Config) -> Vec<Rule> {
     rules
 }
 
-/// Workers never reach etcd. SSH and the API are open only over IPv4.
-fn rules(config: &Config, ssh_sources: &[String]) -> Vec<Rule> {
+/// Returns the rules that let workers reach the masters. Workers never reach etcd.
+fn from_workers(desired: &DesiredCluster) -> Vec<Rule> {
+    // Requests with an invalid value are refused.
+    let ranges = if OPEN_MASTERS.is_on(desired).unwrap_or(false) {
+        OPEN_TO_WORKERS.to_vec()
+    } else {
+        FROM_WORKERS.map(|(protocol, port)| (protocol, (port, port))).to_vec()
+    };
+    let mut rules = Vec::new();
+    for (protocol, ports) in ranges {
+        let source = Source::Tier(Tier::Workers);
+        rules.push(Rule { tier: Tier::Masters, protocol, ports: Some(ports), source });
+    }
+    rules
+}
+
+/// SSH and the API are open to other hosts only over IPv4.
+fn rules(config: &Config, ssh_sources: &[String], from_workers: Vec<Rule>) -> Vec<Rule> {
     let mut rules = Vec::new();
     for tier in [Tier::Masters, Tier::Workers] {
         rules.push(open_protocol(tier, "icmp", anywhere()));
@@ -164,9 +188,7 @@ fn rules(config: &Config, ssh_sources: &[String]) -> Vec<Rule> {
         rules.push(open_protocol(Tier::Workers, protocol, Source::Tier(Tier::Workers)));
         rules.push(open_protocol(Tier::Workers, protocol, Source::Cidr(config.options.pods.clone())));
     }
-    for (protocol, port) in FROM_WORKERS {
-        rules.push(open_port(Tier::Masters, protocol, port, Source::Tier(Tier::Workers)));
-    }
+    rules.extend(from_workers);
     if config.dual_stack.is_some() {
         let ipv6_rules = Vec::from_iter(rules.iter().filter_map(over_ipv6));
         rules.extend(ipv6_rules);

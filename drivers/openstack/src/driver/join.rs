@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use drivers_core::{DesiredCluster, Error};
-use infrastructure::spec::NodeId;
+use infrastructure::{gate::Overlap, spec::NodeId};
 use model::{
     cluster::{skew, skew::KubeVersion},
     command::RowChange,
@@ -19,8 +19,9 @@ use model::{
 
 use super::OpenStack;
 use crate::{
-    boot::script,
-    masters::phase::Phase,
+    base::settings::Settings,
+    boot::{rehearsal, script, script::Image},
+    masters::{phase, phase::Phase},
     records::{
         rows,
         rows::{CONFIG, HEAD},
@@ -66,10 +67,14 @@ pub(crate) async fn respond(
         return send_part(driver, desired, &state, &request.token, part).await;
     }
 
-    let (reported, response) = handle(desired, &state, slot, request).await?;
+    let (reported, response) = handle(driver.settings(), desired, &state, slot, &token, request).await?;
     let boot = reported.unwrap_or_else(|| token.boot.clone());
     let now_ms = store.now_ms();
-    let is_change = token.claim.is_none() || boot != token.boot || response.outcome() == JoinOutcome::Script;
+    let has_rehearsed = token.has_rehearsed || (is_heartbeat(request) && request.reason == rehearsal::ENDED);
+    let is_change = token.claim.is_none()
+        || boot != token.boot
+        || has_rehearsed != token.has_rehearsed
+        || response.outcome() == JoinOutcome::Script;
     if is_change && token.writes >= MAX_WRITES && boot != Boot::Up {
         return Ok(JoinOutcome::Denied.into());
     }
@@ -77,7 +82,11 @@ pub(crate) async fn respond(
     let was_heard =
         token.heartbeat.as_ref().is_some_and(|last| now_ms.saturating_sub(last.at_ms) < HEARTBEAT_MS);
     if is_change || (is_awaited && !was_heard) {
+        // The nodes of a large group usually fail alike, and their logs would swell the ledger.
+        let keeps_log = request.succeeded == Some(false) && state.head.failed_boot.is_none();
         let token = Token {
+            has_rehearsed,
+            log: if keeps_log { request.log.clone() } else { token.log },
             claim: Some(request.claim.clone()),
             boot,
             writes: token.writes.saturating_add(is_change.into()),
@@ -103,9 +112,11 @@ async fn read_for(desired: &DesiredCluster, node: &NodeId) -> Result<State, Erro
 
 /// Returns the result of the boot, if the request decides it, and the response.
 async fn handle(
+    settings: &Settings,
     desired: &DesiredCluster,
     state: &State,
     slot: &Slot,
+    token: &Token,
     request: &JoinRequest,
 ) -> Result<(Option<Boot>, JoinResponse), Error> {
     let noted = JoinResponse::from(JoinOutcome::Noted);
@@ -118,17 +129,22 @@ async fn handle(
         None if is_heartbeat(request) => return Ok((None, noted)),
         None => {}
     }
-    match version(slot, &request.kubeadm_version) {
-        Err(reason) => Ok((
-            Some(Boot::Failed(reason.clone())),
-            JoinResponse { text: reason, ..JoinOutcome::Unfit.into() },
-        )),
-        Ok(version) if is_due(state, slot) => {
-            let text = script::render(desired, state, slot, &version, request.systemd_cgroups).await?;
-            Ok((None, JoinResponse { text, ..JoinOutcome::Script.into() }))
+    let version = match version(slot, &request.kubeadm_version) {
+        Ok(version) => version,
+        Err(reason) => {
+            let response = JoinResponse { text: reason.clone(), ..JoinOutcome::Unfit.into() };
+            return Ok((Some(Boot::Failed(reason)), response));
         }
-        Ok(_) => Ok((None, noted)),
-    }
+    };
+    let image = Image { version: &version, systemd_cgroups: request.systemd_cgroups };
+    let text = if is_due(state, slot) {
+        script::render(settings, desired, state, slot, image).await?
+    } else if must_rehearse(state, slot, token) {
+        rehearsal::render(settings, desired, state, slot, image).await?
+    } else {
+        return Ok((None, noted));
+    };
+    Ok((None, JoinResponse { text, ..JoinOutcome::Script.into() }))
 }
 
 /// Sends a master one part of the snapshot that is being restored.
@@ -193,4 +209,11 @@ fn is_due(state: &State, slot: &Slot) -> bool {
     // etcd admits one new member at a time, and only the first master starts it.
     let goes_first = |other: &Slot| other.id < slot.id && (other.boot == Boot::Waiting || state.lacks_etcd());
     Phase::of(state, slot).admits_script() && !state.masters().any(goes_first)
+}
+
+/// Whether a node stands beside the master that it succeeds, and has yet to show that it runs pods.
+fn must_rehearse(state: &State, slot: &Slot, token: &Token) -> bool {
+    let is_known = slot.server.is_some() && slot.addresses.fixed.is_some() && state.endpoint().is_some();
+    let is_untried = token.boot == Boot::Waiting && !token.has_rehearsed;
+    slot.overlap() == Some(Overlap::Server) && is_known && is_untried && phase::rehearses(state)
 }

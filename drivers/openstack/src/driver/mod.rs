@@ -181,7 +181,7 @@ impl Provisioner for OpenStack {
         }
         let call = Box::pin(async {
             let owned = OwnedCluster::load(&self.cloud, mark.epoch, cluster).await?;
-            delete::advance(owned, mark).await
+            Box::pin(delete::advance(owned, mark)).await
         });
         with_timeout(limit::PROVISION, ONE_PASS, call).await
     }

@@ -1,7 +1,9 @@
 //! The calls that list and change nodes.
 
 use async_trait::async_trait;
-use drivers_core::{DesiredCluster, Error, Mark, NodeEdit, Nodes, ObservedNode, Progress};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use drivers_cloud::addons::Occasion;
+use drivers_core::{DesiredCluster, Ending, Error, Mark, NodeEdit, Nodes, ObservedNode, Progress};
 use model::{
     cluster::{master::MIN_MASTERS, upgrade::relabel},
     peer::join::{JoinRequest, JoinResponse},
@@ -10,11 +12,24 @@ use model::{
 
 use super::{OpenStack, join};
 use crate::{
-    kubernetes::{api::Api, control, trust},
+    kubernetes::{api::Api, control, objects::Secret, trust},
     operations::edit::Edit,
     plans::divergence,
     records::{describe, rows},
 };
+
+/// The Secret of `kube-system` from which the masters take the add-ons' manifest, and its key.
+const ADDONS_SECRET: &str = "jeroboam-addons";
+const MANIFEST_KEY: &str = "manifest";
+
+/// Returns the manifest in that Secret, unless it is missing or not text.
+async fn published_manifest(api: &Api<'_>) -> Result<Option<String>, Error> {
+    let path = format!("/api/v1/namespaces/kube-system/secrets/{ADDONS_SECRET}");
+    let Some(secret) = api.read::<Secret>(&path).await? else { return Ok(None) };
+    let bytes = secret.data.get(MANIFEST_KEY).and_then(|encoded| STANDARD.decode(encoded).ok());
+    Ok(bytes.and_then(|bytes| String::from_utf8(bytes).ok()))
+}
+
 /// Returns the cluster as an upgrade to `to` leaves it, for defining its new nodes.
 fn upgraded(cluster: &DesiredCluster, to: &TemplateSpec) -> DesiredCluster {
     let mut upgraded = cluster.clone();
@@ -57,7 +72,7 @@ impl Nodes for OpenStack {
         divergence::check_masters(cluster, &rows::read(cluster).await?)
     }
 
-    async fn publish_settings(&self, cluster: &DesiredCluster) -> Result<(), Error> {
+    async fn publish_settings(&self, cluster: &DesiredCluster, ending: Ending) -> Result<(), Error> {
         let state = rows::read(cluster).await?;
         let Some(config) = state.config.as_ref().filter(|config| !config.addons.manifest.is_empty()) else {
             return Ok(());
@@ -69,8 +84,16 @@ impl Nodes for OpenStack {
         {
             trust::install(&api, &current).await?;
         }
-        let manifest = config.addons.manifest_for(&api.version().await?);
-        api.write_secret("jeroboam-addons", "manifest", &manifest).await
+        let version = api.version().await?;
+        let published = published_manifest(&api).await?;
+        let in_effect = published.unwrap_or_else(|| config.first_addon_manifest(&version));
+        let occasion = match ending {
+            Ending::Change => Occasion::Change,
+            Ending::Upgrade => Occasion::Upgrade(&state.head.operation),
+            Ending::Restore => Occasion::Restore,
+        };
+        let manifest = config.addons.manifest_after(&in_effect, &version, occasion)?;
+        api.write_secret(ADDONS_SECRET, MANIFEST_KEY, &manifest).await
     }
 
     async fn join(

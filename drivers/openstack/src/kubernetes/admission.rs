@@ -34,6 +34,7 @@ const FIELDS: Fields = Fields::new(&[
 const MAX_CHANGES: usize = 100;
 
 /// A kind of object.
+#[derive(Clone, Copy)]
 struct Resource {
     /// The API group; empty for the core group.
     group: &'static str,
@@ -57,26 +58,26 @@ fn includes(patterns: &[String], wanted: &str) -> bool {
 /// The requests that bypass the webhooks.
 pub(crate) struct Exemption {
     /// Selects the webhooks.
-    resources: &'static [Resource],
+    resources: Cow<'static, [Resource]>,
     /// In CEL; false for those requests.
     expression: Cow<'static, str>,
 }
 
-const NONE: Exemption = Exemption { resources: &[], expression: Cow::Borrowed("") };
+const NONE: Exemption = Exemption { resources: Cow::Borrowed(&[]), expression: Cow::Borrowed("") };
 const OF_MASTERS: Exemption = Exemption {
-    resources: &[Resource { group: "", name: "nodes" }],
+    resources: Cow::Borrowed(&[Resource { group: "", name: "nodes" }]),
     expression: Cow::Borrowed(
         "!(request.resource.group == '' && request.resource.resource == 'nodes' && has(request.name) && \
          request.name.startsWith('master-'))",
     ),
 };
 const RESTORE: Exemption = Exemption {
-    resources: &[
+    resources: Cow::Borrowed(&[
         Resource { group: "", name: "nodes" },
         Resource { group: "", name: "pods" },
         Resource { group: "coordination.k8s.io", name: "leases" },
         Resource { group: "certificates.k8s.io", name: "certificatesigningrequests" },
-    ],
+    ]),
     expression: Cow::Borrowed(
         "!(has(request.namespace) && request.namespace != '' ? request.namespace in ['kube-system', \
          'kube-node-lease'] : request.resource.resource in ['nodes', 'csinodes', \
@@ -84,7 +85,29 @@ const RESTORE: Exemption = Exemption {
     ),
 };
 
+/// A pod network from a chart reaches a new master only once its pod runs there, and has written its objects.
+const POD_NETWORK: Exemption = Exemption {
+    resources: Cow::Borrowed(&[
+        Resource { group: "", name: "pods" },
+        Resource { group: "crd.projectcalico.org", name: "ipamblocks" },
+        Resource { group: "cilium.io", name: "ciliumnodes" },
+    ]),
+    expression: Cow::Borrowed(
+        "!(has(request.namespace) && request.namespace in ['kube-system', 'kube-flannel', 'calico-system', \
+         'tigera-operator']) && !request.userInfo.username.matches('^system:serviceaccount:(kube-flannel:|\
+         calico-system:|tigera-operator:|kube-system:cilium)')",
+    ),
+};
+
 impl Exemption {
+    /// Returns the exemption for the requests of both.
+    fn and(self, other: &Self) -> Self {
+        Self {
+            resources: [&*self.resources, &*other.resources].concat().into(),
+            expression: format!("{} && {}", self.expression, other.expression).into(),
+        }
+    }
+
     /// Whether the webhook can stop these requests: it fails closed, and runs in the cluster.
     fn concerns(&self, webhook: &Webhook) -> bool {
         if webhook.failure_policy == "Ignore" || webhook.client_config.service.is_none() {
@@ -167,11 +190,22 @@ pub(crate) fn needed(settings: &Settings, state: &State) -> Option<Exemption> {
     if !settings.exempts_new_nodes {
         return None;
     }
+    let exemption = of_booting_nodes(state)?;
+    // One of several masters gets its pods through the others, which reach the webhooks.
+    let is_alone = state.masters().count() == 1 || is_restoring(state);
+    let has_chart = state.config.as_ref().is_some_and(|config| config.addons.own_network);
+    Some(if is_alone && has_chart { exemption.and(&POD_NETWORK) } else { exemption })
+}
+
+fn is_restoring(state: &State) -> bool {
+    let head = &state.head;
+    head.restore.as_ref().is_some_and(|restore| restore.is_pending || restore.operation == head.operation)
+}
+
+fn of_booting_nodes(state: &State) -> Option<Exemption> {
     let is_booting =
         |slot: &Slot| slot.boot == Boot::Waiting && slot.running_ms.is_some() && slot.overlap().is_none();
-    if let Some(restore) = &state.head.restore
-        && (restore.is_pending || restore.operation == state.head.operation)
-    {
+    if is_restoring(state) {
         return state.slots.values().any(is_booting).then_some(RESTORE);
     }
     // Before the first master has booted, there are no webhooks.

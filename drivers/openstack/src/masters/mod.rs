@@ -13,7 +13,7 @@
 //! |---|---|---|---|
 //! | 1 | [`Half::Prepare`](replace::Half) defines the successor, and asks the rule and the gate. | `Serving` | Nothing. The next owner asks again. |
 //! | 2 | The server becomes *outgoing*, and the slot gets the new definition. | `Preparing` | A master that serves. The next owner's pass builds the successor. |
-//! | 3 | Passes create the port, the pool's member and the server. The node redeems its token, but gets no script. | `Prepared` | Two servers, of which only the old one is in etcd. A create request without a response is found by its mark. |
+//! | 3 | Passes create the port, the pool's member and the server. The node redeems its token, and [runs a pod](crate::boot::rehearsal) without joining. | `Prepared` | Two servers, of which only the old one is in etcd. A create request without a response is found by its mark. |
 //! | 4 | The conductor drains the master, and asks the rule again. | `Prepared` | A cordoned master. The drain is repeated. |
 //! | 5 | `Half::Finish` asks the rule and the gate again, and releases the outgoing server. **This is final.** | `Joining` | A condemned server, which any later pass deletes. |
 //! | 6 | A pass deletes it. The successor gets its script, and removes its predecessor from etcd. | `Joining` | Two working members, which are a quorum with or without the third. The node goes on by itself. |

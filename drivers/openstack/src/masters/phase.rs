@@ -17,7 +17,14 @@ use infrastructure::{Stage, gate::Overlap};
 use crate::records::{
     slot::{Boot, Slot},
     state::State,
+    token::Token,
 };
+
+/// Whether the successors of masters must [show](crate::boot::rehearsal) that they run pods.
+pub(crate) fn rehearses(state: &State) -> bool {
+    state.config.as_ref().is_some_and(|config| !config.options.skips_node_checks)
+}
+
 /// The place of a master in its life. It follows from the slot's stored fields, and is not stored itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
@@ -56,13 +63,14 @@ impl Phase {
     }
 
     fn beside_outgoing(state: &State, slot: &Slot, overlap: Overlap) -> Self {
-        let has_called = || state.tokens.values().any(|token| token.node == slot.id && token.claim.is_some());
+        let tokens = || state.tokens.values().filter(|token| token.node == slot.id);
+        // A request alone shows that the image starts, and that it reaches the members.
+        let is_proven = |token: &Token| token.has_rehearsed || (token.claim.is_some() && !rehearses(state));
         let is_prepared = match (&slot.boot, overlap) {
             (Boot::Failed(_), _) => return Self::SuccessorFailed,
             (Boot::Up, _) => true,
             (Boot::Waiting, Overlap::Port) => slot.addresses.fixed.is_some(),
-            // Its request shows that the image starts, and that it reaches the members.
-            (Boot::Waiting, Overlap::Server) => slot.stage == Stage::Running && has_called(),
+            (Boot::Waiting, Overlap::Server) => slot.stage == Stage::Running && tokens().any(is_proven),
         };
         if is_prepared { Self::Prepared } else { Self::Preparing }
     }

@@ -158,6 +158,7 @@ fn shape_of(machine: &Machine) -> Shape {
         // The next node of a spread group may get any of its zones.
         zone: if machine.is_spread { None } else { machine.node.zone.clone() },
         resources: BTreeMap::new(),
+        reserves_resources: machine.reserves_resources,
         definition: machine.definition.clone(),
     }
 }

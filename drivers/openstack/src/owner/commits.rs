@@ -131,6 +131,8 @@ impl<'a> Owner<'a> {
             boot: Boot::Waiting,
             writes: 0,
             heartbeat: None,
+            has_rehearsed: false,
+            log: String::new(),
         };
         state.tokens.insert(digest(secret.text().unwrap_or_default()), token);
         self.stored().tokens.insert(serial, secret);

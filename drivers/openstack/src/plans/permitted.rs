@@ -23,8 +23,12 @@ pub(super) fn changed(before: &Labels, after: &Labels) -> impl Iterator<Item = &
 
 /// Fails if the labels or the template of `after` cannot replace those of `before`.
 pub(crate) fn check_settings(before: &DesiredCluster, after: &DesiredCluster) -> Result<(), Error> {
-    if before.template.network_driver != after.template.network_driver {
-        return Err(fixed("the network_driver"));
+    // An adopted cluster keeps the pod network of its old driver, whatever its template says.
+    if after.adoption.is_none() {
+        if before.template.network_driver != after.template.network_driver {
+            return Err(fixed("the network_driver"));
+        }
+        addons::check_network_step(before, after)?;
     }
     let network_driver = after.template.network_driver.as_deref();
     let old = drivers_cloud::kubeadm::ranges(&before.spec.labels, network_driver)?;

@@ -17,6 +17,7 @@ use model::{
 
 use crate::{
     base::MAX_NODES,
+    definitions::reservation::Reservation,
     records::{
         groups,
         head::Shape,
@@ -69,8 +70,8 @@ pub enum InstanceState {
 /// The properties of a new node that the scheduler needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template {
-    /// Its virtual CPUs.
-    pub cores: u64,
+    /// The CPU for pods, in thousandths of a core.
+    pub millicores: u64,
     /// The estimated memory for pods, in MiB.
     pub memory_mb: u64,
     /// The most pods.
@@ -160,13 +161,21 @@ fn template(state: &State, group: &NodeGroup, shape: &Shape) -> Template {
     // The kernel keeps a few percent. With too high a figure, nodes would be added for pods that then do not
     // fit.
     let usable_mb = shape.flavor.ram_mb - shape.flavor.ram_mb / 20;
+    let reserved = reservation(state, shape).unwrap_or_default();
     Template {
-        cores: shape.flavor.cores,
-        memory_mb: usable_mb.saturating_sub(EVICTION_THRESHOLD_MB),
+        millicores: shape.flavor.cores.saturating_mul(1000).saturating_sub(reserved.millicores),
+        memory_mb: usable_mb.saturating_sub(EVICTION_THRESHOLD_MB + reserved.memory_mb),
         pods: max_pods(state),
         resources: shape.resources.clone(),
         labels: template_labels(group, shape),
     }
+}
+
+fn reservation(state: &State, shape: &Shape) -> Option<Reservation> {
+    if !shape.reserves_resources {
+        return None;
+    }
+    Reservation::of(&shape.flavor, &state.config.as_ref()?.options.kubelet)
 }
 
 /// Of several flags, the last one counts.

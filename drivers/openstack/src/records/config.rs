@@ -33,6 +33,10 @@ pub(crate) struct Config {
     #[serde(default, skip_serializing_if = "ApiServer::is_empty")]
     pub api_server: ApiServer,
     pub addons: Plan,
+    /// The outline of the add-ons before their first refresh. They are in effect while the cluster has no
+    /// Secret with a manifest, which the first master of an earlier release did not create.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_addons: Option<Box<Plan>>,
     /// Whether an add-on calls the cloud, so that the masters get the trust.
     pub needs_trust: bool,
     /// The digest of the labels and the image that they follow.
@@ -50,6 +54,16 @@ pub(crate) struct Config {
 }
 
 impl Config {
+    /// Returns the manifest for the file of a booting master. The cluster's Secret replaces it, if it exists.
+    pub(crate) fn addon_manifest(&self, kubernetes_version: &str) -> String {
+        self.addons.manifest_beside(&self.first_addon_manifest(kubernetes_version), kubernetes_version)
+    }
+
+    /// Returns the manifest in effect in a cluster without that Secret; empty if it is the present plan's.
+    pub(crate) fn first_addon_manifest(&self, kubernetes_version: &str) -> String {
+        self.first_addons.as_ref().map(|plan| plan.manifest_for(kubernetes_version)).unwrap_or_default()
+    }
+
     pub(crate) fn uses_keepalived(&self) -> bool {
         self.balancer.as_ref().is_some_and(|balancer| balancer.is_virtual_ip)
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use adoption::description::Stack;
 use drivers_core::{DesiredCluster, ObservedNode, Phase, Provisioned};
 use infrastructure::{Entry, Role, Stage, State as EntryState};
-use model::ledger::{Inventory, NodeProgress, Resource};
+use model::ledger::{FailedBoot, Inventory, NodeProgress, Resource};
 
 use super::{
     slot::{Boot, Slot},
@@ -92,7 +92,13 @@ pub(crate) fn inventory(state: &State) -> Inventory {
     let nodes = state.slots.values().map(|slot| progress(slot, steps.get(&slot.id)));
     let mut problems = state.head.problems.clone();
     problems.extend(state.head.kept.iter().map(|kept| kept.sentence.clone()));
-    Inventory { resources: state.ledger.entries().map(resource).collect(), nodes: nodes.collect(), problems }
+    let failed_boot = state.head.failed_boot.clone().map(|failed| FailedBoot {
+        node: failed.node,
+        reason: failed.reason,
+        log: failed.log,
+    });
+    let resources = state.ledger.entries().map(resource).collect();
+    Inventory { resources, nodes: nodes.collect(), problems, failed_boot }
 }
 
 fn resource(entry: &Entry) -> Resource {

@@ -72,6 +72,8 @@ pub(crate) struct Head {
     pub avoided: Vec<Avoided>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_boot: Option<FailedBoot>,
 }
 
 impl Head {
@@ -117,6 +119,17 @@ impl From<Kept> for [String; 2] {
     }
 }
 
+/// The first boot that has failed since the last operation began. It outlasts the node's server, which a
+/// rollback deletes.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct FailedBoot {
+    pub node: String,
+    /// The serial of the server's entry.
+    pub serial: u64,
+    pub reason: String,
+    pub log: String,
+}
+
 /// A restore of the cluster's state.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Restore {
@@ -141,6 +154,8 @@ pub(crate) struct Shape {
     pub zone: Option<String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub resources: BTreeMap<String, u32>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reserves_resources: bool,
     /// See [`Machine::definition`](super::slot::Machine::definition).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub definition: Option<String>,

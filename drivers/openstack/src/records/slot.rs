@@ -46,6 +46,9 @@ pub(crate) struct Machine {
     /// Whether the cluster's CA is known to sign its kubelet's serving certificate.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_signed_kubelet: bool,
+    /// Whether its kubelet [reserves](crate::definitions::reservation) memory and CPU for the system.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reserves_resources: bool,
     /// Whether Cluster API has booted it, so that it runs none of our services.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_inherited: bool,

@@ -23,6 +23,7 @@ impl State {
         self.head.operation_ms = now_ms;
         self.head.settled_ms = None;
         self.head.abort = None;
+        self.head.failed_boot = None;
         self.head.expect_change();
         self.update_avoided_zones(now_ms);
         // Workers may have joined a first master that is about to be replaced by an empty one.

@@ -7,7 +7,7 @@ use infrastructure::{Addresses, Ledger, Role, Stage, spec::NodeId};
 
 use super::{
     config::Config,
-    head::{Head, Restore},
+    head::{FailedBoot, Head, Restore},
     slot::{Boot, Machine, Slot},
     token::{Follower, Token},
 };
@@ -81,8 +81,21 @@ impl State {
             if token.boot != Boot::Waiting && !slot.is_expelled {
                 slot.boot = token.boot.clone();
             }
-            if slot.boot == Boot::Up {
-                slot.claim.clone_from(&token.claim);
+            match &slot.boot {
+                Boot::Up => {
+                    slot.claim.clone_from(&token.claim);
+                    // A node tries again after a failure.
+                    self.head.failed_boot.take_if(|failed| failed.serial == token.serial);
+                }
+                Boot::Failed(reason) if self.head.failed_boot.is_none() && !token.log.is_empty() => {
+                    self.head.failed_boot = Some(FailedBoot {
+                        node: slot.name(),
+                        serial: token.serial,
+                        reason: reason.clone(),
+                        log: token.log.clone(),
+                    });
+                }
+                Boot::Failed(_) | Boot::Waiting => {}
             }
             slot.boot != Boot::Up
         });

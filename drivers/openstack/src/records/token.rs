@@ -34,6 +34,12 @@ pub(crate) struct Token {
     pub writes: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heartbeat: Option<Heartbeat>,
+    /// Whether the successor of a master has [shown](crate::boot::rehearsal) that it runs pods.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_rehearsed: bool,
+    /// The ends of the node's logs, if it has failed while the head had [none](super::head::FailedBoot).
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub log: String,
 }
 
 /// The last recorded request of a booting node.

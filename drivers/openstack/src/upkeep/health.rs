@@ -2,6 +2,7 @@
 
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::{Inspection, Kind, Listener, Role};
+use model::cluster::{skew::KubeVersion, support};
 use openstack_client::Collection;
 
 use super::etcd_health;
@@ -44,6 +45,7 @@ pub(super) async fn check(
     let mut of_etcd = Ok(());
     if let Some(api) = api {
         updated = updated.and(check_network_policies(owned, api).await);
+        updated = updated.and(check_version(owned, api).await);
         // etcd's members change while a master boots.
         if owned.state.masters().all(|slot| slot.boot != Boot::Waiting) {
             of_etcd = etcd_health::check(owned, api).await;
@@ -94,6 +96,14 @@ fn lingering_server(state: &State) -> Option<String> {
         servers.filter(|entry| entry.role.node().is_some_and(|node| !state.slots.contains_key(node)));
     let id = removed.find_map(|entry| entry.id.as_ref())?;
     Some(format!("the server {id} of a removed node is still being deleted, and may hold its pods' volumes"))
+}
+
+/// A cluster reaches its end of life without any request, so only its health can say so.
+async fn check_version(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result<(), Error> {
+    let wall_ms = owned.desired.ledger.store()?.wall_ms();
+    let version = KubeVersion::parse(&api.version().await?);
+    owned.state.head.note("warning.version", version.and_then(|version| support::warning(version, wall_ms)));
+    Ok(())
 }
 
 /// Kubernetes accepts a NetworkPolicy even if nothing enforces it.

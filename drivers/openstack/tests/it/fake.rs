@@ -33,6 +33,7 @@ pub(crate) fn settings(backend: &Backend) -> drivers_openstack::Settings {
         snapshots: None,
         tunnels: false,
         exempts_new_nodes: true,
+        registry_mirrors: std::collections::BTreeMap::new(),
         cloud,
         join_url: "https://api.test/v1/join".to_owned(),
         autoscaler_address: Some("api.test:9515".to_owned()),

@@ -52,8 +52,8 @@ async fn an_empty_group_has_a_template_and_the_masters_get_no_trust_for_it() {
     assert!(default.instances.is_empty() && default.template.is_some() && retired.template.is_none());
     let template = large.template.clone().unwrap();
     assert_eq!(
-        (template.cores, template.memory_mb, template.pods, template.resources["nvidia.com/gpu"]),
-        (8, 1800, 110, 2)
+        (template.millicores, template.memory_mb, template.pods, template.resources["nvidia.com/gpu"]),
+        (8000, 1800, 110, 2)
     );
     assert_eq!(
         [&template.labels["magnum.openstack.org/nodegroup"], &template.labels["kubernetes.io/arch"]],

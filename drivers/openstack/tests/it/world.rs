@@ -292,6 +292,10 @@ impl World {
             else {
                 continue;
             };
+            if response.text.ends_with(REHEARSAL) {
+                self.rehearse(server, &response.text).await;
+                continue;
+            }
             let succeeded = !self.broken.iter().any(|part| server["name"].as_str().unwrap().contains(part));
             let report = JoinRequest {
                 succeeded: Some(succeeded),
@@ -302,6 +306,12 @@ impl World {
             self.join(&report).await;
             self.booted.insert(id.to_owned());
         }
+    }
+
+    async fn rehearse(&self, server: &Value, script: &str) {
+        assert!(!script.contains("\nhold ca.key") && !script.contains("\nhold etcd.key"));
+        let report = JoinRequest { reason: setting(script, "REHEARSED").to_owned(), ..request(server) };
+        self.join(&report).await;
     }
 
     pub(super) async fn join(&self, request: &JoinRequest) -> Option<JoinResponse> {
@@ -337,6 +347,9 @@ impl World {
         OpenStackCapabilities.inventory(&self.rows()).unwrap()
     }
 }
+
+/// The end of the script with which the successor of a master shows that it runs pods.
+const REHEARSAL: &str = "\nrehearse \"$@\"\n";
 
 /// Returns one of a script's settings.
 pub(super) fn setting<'s>(script: &'s str, name: &str) -> &'s str {

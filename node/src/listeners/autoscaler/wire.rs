@@ -251,10 +251,11 @@ struct Condition {
 
 impl NodeTemplate {
     pub(super) fn of(group: &scaling::Group) -> Option<Self> {
-        let scaling::Template { cores, memory_mb, pods, resources: extended, labels } =
+        let scaling::Template { millicores, memory_mb, pods, resources: extended, labels } =
             group.template.clone()?;
-        let resources =
-            [("cpu", cores.to_string()), ("memory", format!("{memory_mb}Mi")), ("pods", pods.to_string())];
+        let is_whole = millicores.is_multiple_of(1000);
+        let cpu = if is_whole { (millicores / 1000).to_string() } else { format!("{millicores}m") };
+        let resources = [("cpu", cpu), ("memory", format!("{memory_mb}Mi")), ("pods", pods.to_string())];
         let resources = resources
             .into_iter()
             .chain(extended.iter().map(|(name, amount)| (name.as_str(), amount.to_string())));

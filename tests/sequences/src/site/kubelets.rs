@@ -108,7 +108,8 @@ impl Site {
     }
 
     pub(super) fn runs_kubelet(&self, guest: &Guest) -> bool {
-        guest.is_running && !guest.is_deleted && !guest.has_lost_node && !self.clock.has_expired(guest)
+        let has_stopped = guest.has_lost_node || guest.has_failed_check;
+        guest.is_running && !guest.is_deleted && !has_stopped && !self.clock.has_expired(guest)
     }
 
     /// Whether the user's webhook exists, and differs from the one that the user made.

@@ -242,11 +242,17 @@ impl Site {
             && self.nodes().all(|node| self.runs_kubelet(node) && (!node.is_master || self.runs_etcd(node)))
     }
 
+    /// The nodes that run pods.
+    pub(crate) fn working_nodes(&self) -> impl Iterator<Item = &Guest> {
+        self.nodes().filter(|node| self.runs_kubelet(node) && !node.is_podless)
+    }
+
     /// Names a part of the cluster that does not work, of those that its API can tell.
     pub(crate) fn defect(&self) -> Option<&'static str> {
         let defects = [
             (!self.api_works(), "the API is down"),
             (!self.nodes_work(), "a node or its etcd is down"),
+            (self.nodes().any(|node| node.is_podless && !node.is_master), "a worker runs no pod"),
             (self.masters().any(|master| master.lacks_scheduler), "a scheduler is down"),
             (self.faults.contains(&Action::DnsDown), "DNS is down"),
             (self.faults.contains(&Action::ProxyDown), "kube-proxy is down"),

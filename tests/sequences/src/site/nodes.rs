@@ -9,7 +9,10 @@ use serde_json::{Value, json};
 use testkit::backend::magnum::{Machine, MagnumCluster};
 
 use super::{BROKEN, IMAGES, SharedSite, Site, clock, items, text};
-use crate::member::{Member, Response};
+use crate::{
+    member::{Member, Response},
+    sequence::Action,
+};
 
 /// The ticks for which a script repeats a step that fails.
 const PATIENCE: u32 = 8;
@@ -18,6 +21,8 @@ const PATIENCE: u32 = 8;
 enum Phase {
     #[default]
     Fetching,
+    /// Holds the step with which it reports a success.
+    Rehearsing(String),
     /// Holds the failed tries.
     Booting(u32),
     Reporting(Result<(), String>),
@@ -46,6 +51,9 @@ pub(crate) struct Guest {
     pub(super) etcd_has_crashed: bool,
     pub(super) lacks_etcd_pod: bool,
     pub(super) lacks_scheduler: bool,
+    pub(super) is_podless: bool,
+    /// Whether its script has found that, and stopped the kubelet.
+    pub(super) has_failed_check: bool,
     /// Whether a user has deleted its Node.
     pub(super) has_lost_node: bool,
     pub renewal_has_failed: bool,
@@ -118,6 +126,15 @@ impl Guest {
     /// `program` is 0 for the API server, and 1 for the scheduler.
     fn has_broken_option(&self, program: u8) -> bool {
         self.file("init.yaml").contains(&json!({"name": BROKEN, "value": program.to_string()}).to_string())
+    }
+
+    fn fails_pod_check(&self) -> bool {
+        self.is_podless && !self.is_master && !self.setting("NODE_CHECKS").is_empty()
+    }
+
+    /// Whether another attempt at its boot could succeed.
+    fn may_recover(&self) -> bool {
+        self.image != BROKEN && !self.lacks_scheduler && !self.fails_pod_check()
     }
 
     pub(super) fn minor(&self) -> &str {
@@ -222,6 +239,7 @@ impl Site {
             host,
             zone,
             is_running: true,
+            is_podless: self.faults.contains(&Action::Podless),
             ..Guest::default()
         })
     }
@@ -292,8 +310,18 @@ impl Site {
         self.register(guest);
         self.guests.entry(guest.server.clone()).and_modify(|guest| guest.has_joined = true);
         self.report_to_kubernetes();
+        if guest.fails_pod_check() {
+            self.guests.entry(guest.server.clone()).and_modify(|guest| guest.has_failed_check = true);
+            return Err("it became Ready, but runs no pod".to_owned());
+        }
         if guest.lacks_scheduler { Err("the scheduler does not start".to_owned()) } else { Ok(()) }
     }
+}
+
+/// Returns the step that ends a rehearsal, if the script is one.
+fn rehearsal_step(script: &[u8]) -> Option<String> {
+    let script = std::str::from_utf8(script).ok()?.strip_suffix("rehearse \"$@\"\n")?;
+    script.lines().find_map(|line| line.strip_prefix("REHEARSED=")).map(str::to_owned)
 }
 
 /// Lets each guest take the next step of its script.
@@ -314,11 +342,18 @@ pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
                     .send(member, json!({"succeeded": result.is_ok(), "reason": result.as_ref().err()}))
                     .await?,
             ),
+            Phase::Rehearsing(step) => Some(guest.send(member, json!({"reason": step})).await?),
             Phase::Rotating => Some(guest.send(member, json!({"reason": guest.file("phase")})).await?),
             Phase::Booting(_) | Phase::Idle | Phase::Inherited => None,
         };
+        let rehearsal = response.as_ref().and_then(|response| rehearsal_step(&response.body));
         let next = match (&guest.phase, response.as_ref().map(|response| response.status)) {
-            (Phase::Fetching, Some(200)) => Phase::Booting(0),
+            (Phase::Fetching, Some(200)) => match &rehearsal {
+                Some(_) if guest.is_podless => Phase::Reporting(Err("it runs no pod".to_owned())),
+                Some(step) => Phase::Rehearsing(step.clone()),
+                None => Phase::Booting(0),
+            },
+            (Phase::Rehearsing(_), _) => Phase::Fetching,
             (Phase::Fetching, Some(400))
             | (Phase::Reporting(_), Some(204 | 401))
             | (Phase::Rotating, Some(401)) => Phase::Idle,
@@ -337,9 +372,7 @@ pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
                     guest.server
                 );
                 match site.lock().on_our_behalf(&call, |site| site.boot(&guest, snapshot)) {
-                    Err(_) if *tries < PATIENCE && guest.image != BROKEN && !guest.lacks_scheduler => {
-                        Phase::Booting(tries + 1)
-                    }
+                    Err(_) if *tries < PATIENCE && guest.may_recover() => Phase::Booting(tries + 1),
                     result => Phase::Reporting(result),
                 }
             }
@@ -347,7 +380,7 @@ pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
         };
         let Site { guests, last_cas, .. } = &mut *site.lock();
         guests.entry(guest.server).and_modify(|guest| {
-            if let Some(script) = response.filter(|response| response.status == 200) {
+            if let Some(script) = response.filter(|response| response.status == 200 && rehearsal.is_none()) {
                 guest.read_script(&script.body);
                 if guest.phase == Phase::Rotating {
                     guest.file("ca.crt").clone_into(last_cas);

@@ -1,9 +1,10 @@
 //! `[drivers.openstack]` and `[drivers.heat]`
 
-use std::num::NonZeroU32;
+use std::{collections::BTreeMap, num::NonZeroU32};
 
 use drivers_cloud::{addons::Catalog, settings::Settings};
 use drivers_core::trust::Recipients;
+use labels::Mirror;
 use openstack_client::{Credentials, DomainRef, Scope, Secret, User};
 
 use super::{Error, Reader};
@@ -35,10 +36,29 @@ impl Reader<'_> {
             snapshots: self.optional("drivers.openstack.snapshot_store", Self::snapshot_store)?,
             tunnels: self.flag("drivers.openstack.tunnels")?,
             exempts_new_nodes: self.flag("drivers.openstack.exempt_new_nodes")?,
+            registry_mirrors: self.registry_mirrors("drivers.openstack.registry_mirrors")?,
             boot_timeout: self.duration("drivers.openstack.boot_timeout")?,
             requests_per_second: limit("drivers.openstack.requests_per_second")?,
             concurrent_requests: limit("drivers.openstack.concurrent_requests")?,
         })
+    }
+
+    fn registry_mirrors(&self, key: &str) -> Result<BTreeMap<String, String>, Error> {
+        let mut mirrors = BTreeMap::new();
+        for (position, entry) in (1..).zip(self.list(key)?) {
+            // The message does not repeat the entry, which may hold a password.
+            let Some(Mirror { registry, url }) = Mirror::parse(entry.trim()) else {
+                let expected = format!(
+                    "must hold registries with their mirrors' URLs, without credentials, such as \
+                     docker.io=https://mirror.example.org; entry {position} is not one"
+                );
+                return Err(self.invalid(key, &expected));
+            };
+            if mirrors.insert(registry.to_owned(), url.to_owned()).is_some() {
+                return Err(self.invalid(key, &format!("names the registry {registry} twice")));
+            }
+        }
+        Ok(mirrors)
     }
 
     fn snapshot_store(&self, key: &str) -> Result<drivers_openstack::Store, Error> {
@@ -177,27 +197,50 @@ mod tests {
         config.map(|config| config.drivers.heat.unwrap()).map_err(|error| error.0)
     }
 
+    fn load_openstack(url: &str, mirrors: &str) -> Result<drivers_openstack::Settings, String> {
+        let own = [
+            ("auth_url", "http://k:5000/v3"),
+            ("user", "u"),
+            ("password_file", "Cargo.toml"),
+            ("project", "p"),
+            ("api_cidr", "10.1.0.0/24"),
+            ("api_url", url),
+            ("registry_mirrors", mirrors),
+        ];
+        let flags = own
+            .map(|(key, value)| (format!("drivers.openstack.{key}"), value))
+            .into_iter()
+            .chain([("peer.insecure".to_owned(), "true")]);
+        let config = Config::load(&Sources {
+            flags: flags.map(|(key, value)| (key, value.into(), "--set".into())).collect(),
+            ..Sources::default()
+        });
+        config.map(|config| config.drivers.openstack.unwrap()).map_err(|error| error.0)
+    }
+
+    #[test]
+    fn each_registry_has_one_mirror_without_credentials() {
+        let mirrors = |list| load_openstack("https://a", list).map(|settings| settings.registry_mirrors);
+        let read = mirrors("docker.io=https://m.example/v2/hub/,quay.io:443=http://192.0.2.1:5000").unwrap();
+        assert_eq!(read["docker.io"], "https://m.example/v2/hub");
+        assert_eq!(read["quay.io:443"], "http://192.0.2.1:5000");
+        for list in [
+            "https://m.example",
+            "docker.io=m.example",
+            "docker.io=https://u:secret@m.example",
+            "..=https://m.example",
+            "docker.io/library=https://m.example",
+            "docker.io=https://m.example/\"",
+            "docker.io=https://a,docker.io=https://b",
+        ] {
+            let error = mirrors(list).unwrap_err();
+            assert!(error.contains("drivers.openstack.registry_mirrors"), "{list}: {error}");
+        }
+    }
+
     #[test]
     fn nodes_get_their_keys_only_over_tls() {
-        let join_url = |url: &str| {
-            let own = [
-                ("auth_url", "http://k:5000/v3"),
-                ("user", "u"),
-                ("password_file", "Cargo.toml"),
-                ("project", "p"),
-                ("api_cidr", "10.1.0.0/24"),
-                ("api_url", url),
-            ];
-            let flags = own
-                .map(|(key, value)| (format!("drivers.openstack.{key}"), value))
-                .into_iter()
-                .chain([("peer.insecure".to_owned(), "true")]);
-            let config = Config::load(&Sources {
-                flags: flags.map(|(key, value)| (key, value.into(), "--set".into())).collect(),
-                ..Sources::default()
-            });
-            config.map(|config| config.drivers.openstack.unwrap().join_url).map_err(|error| error.0)
-        };
+        let join_url = |url: &str| load_openstack(url, "").map(|settings| settings.join_url);
         for url in
             ["https://api.example/magnum", "https://api.example/magnum/v1", " https://api.example/magnum/v1/"]
         {
