@@ -123,7 +123,7 @@ def check_import(names: list[str]) -> list[str]:
 
 def compare(before: dict[str, Any], after: dict[str, Any]) -> None:
     expect("the same objects are shown", sorted(after), sorted(before))
-    before["template show cluster-api"]["driver"] = "heat"
+    before["template show cluster-api"] |= {"driver": "heat", "network_driver": "calico"}
     for name, shown in before.items():
         # Templates that were imported later are listed later.
         order = (lambda rows: sorted(rows, key=lambda row: row["uuid"])) if isinstance(shown, list) else (lambda same: same)

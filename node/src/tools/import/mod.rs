@@ -8,6 +8,7 @@ pub(crate) mod conf;
 pub(crate) mod objects;
 pub(crate) mod report;
 pub(crate) mod service;
+mod translate;
 
 /// Escapes control characters, so that a tenant's text cannot control the administrator's terminal.
 pub(crate) fn printable(text: &str) -> String {

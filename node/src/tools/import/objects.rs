@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::{
     report::{Cluster, Outcome, Quota, Report, Template},
     service::{Object, STATUS, Service, text},
+    translate,
 };
 use crate::Error;
 
@@ -53,13 +54,15 @@ impl Import {
         for mut template in templates {
             let [uuid, name, project_id, driver] =
                 ["uuid", "name", "project_id", "driver"].map(|field| text(&template, field));
+            let mut edits = Vec::new();
             if let Some(replacement) = self.drivers.get(&driver) {
+                edits = translate::from_driver(&driver, &mut template);
                 template.insert("driver".to_owned(), replacement.as_str().into());
             }
             template.insert("skip_lookups".to_owned(), self.skip_lookups.into());
             let outcome = self.send("clustertemplate", template).await?;
             drivers.insert(uuid.clone(), driver);
-            report.templates.push(Template { uuid, name, project_id, outcome });
+            report.templates.push(Template { uuid, name, project_id, edits, outcome });
         }
         report.unused_driver_mappings =
             self.drivers.keys().filter(|old| !drivers.values().any(|used| used == *old)).cloned().collect();

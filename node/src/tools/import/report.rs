@@ -23,6 +23,9 @@ pub(super) struct Template {
     pub(super) uuid: String,
     pub(super) name: String,
     pub(super) project_id: String,
+    /// How the copy differs from Magnum's, apart from its driver.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) edits: Vec<String>,
     #[serde(flatten)]
     pub(super) outcome: Outcome,
 }
@@ -81,8 +84,12 @@ impl Report {
             Outcome::Refused { reason } => Some(format!("{what}: refused: {reason}")),
         };
         let mut lines = Vec::new();
-        for Template { uuid, name, project_id, outcome } in &self.templates {
-            lines.extend(line(format!("template {uuid} ({name}) of project {project_id}"), outcome));
+        for Template { uuid, name, project_id, edits, outcome } in &self.templates {
+            let what = format!("template {uuid} ({name}) of project {project_id}");
+            lines.extend(line(what.clone(), outcome));
+            if *outcome != Outcome::Unchanged {
+                lines.extend(edits.iter().map(|edit| format!("{what}: here {edit}")));
+            }
         }
         for Quota { project_id, resource, outcome, .. } in &self.quotas {
             lines.extend(line(format!("quota {resource} of project {project_id}"), outcome));
@@ -146,6 +153,7 @@ mod tests {
             uuid: "u".to_owned(),
             name: "a\u{1b}[2J\nb".to_owned(),
             project_id: "p".to_owned(),
+            edits: Vec::new(),
             outcome,
         };
         let report = Report { templates: vec![template], ..Report::default() };
