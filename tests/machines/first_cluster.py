@@ -139,9 +139,10 @@ def package() -> str:
 
 
 def tutorial() -> None:
-    """Runs the page's own text. Only its addresses are replaced."""
+    """Runs the page's own text. Only its addresses are replaced, and the programs that no package has."""
     package()
     page = (ROOT / "docs/operating/tutorial.md").read_text().replace("containers.example.org", HOSTS[0]).replace("192.0.2.", "198.51.100.")
+    page = page.replace("kubernetes-v1.36.3", IMAGE).replace("--image ", "--network-driver flannel --image ")
 
     def commands(heading: str) -> list[str]:
         section = page.partition(f"## {heading}\n")[2].partition("\n## ")[0]

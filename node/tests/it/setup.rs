@@ -166,8 +166,9 @@ fn two_runs_lead_to_a_template_and_a_third_changes_nothing() {
     assert_eq!(site.run_as("admin", "").status.code(), Some(6));
 
     site.start();
-    let template =
-        format!("publish the template {IMAGE}, with the flavor medium, no volumes and no load balancer");
+    let template = format!(
+        "publish the template {IMAGE}, with calico, the flavor medium, no volumes and no load balancer"
+    );
     assert_eq!(site.run("")["actions"][0], template);
     assert_eq!(site.list("endpoints").len(), 2);
     let done = site.state();

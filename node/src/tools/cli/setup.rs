@@ -12,7 +12,7 @@ use super::{
 use crate::{
     Error,
     base::config,
-    tools::setup::{self, ApiUrl, Choices, ImageSource, TlsFiles},
+    tools::setup::{self, ApiUrl, Choices, ImageSource, NetworkDriver, TlsFiles},
 };
 
 /// Prepare an OpenStack cloud for Jeroboam, and write the members' files
@@ -53,6 +53,9 @@ pub(super) struct Setup {
     /// The template's DNS server [default: 8.8.8.8]
     #[arg(long, value_name = "ADDRESS")]
     dns_nameserver: Option<IpAddr>,
+    /// The template's pod network; flannel enforces no NetworkPolicy [default: calico]
+    #[arg(long, value_name = "DRIVER")]
+    network_driver: Option<NetworkDriver>,
     /// A domain whose projects may have clusters; may be repeated [default: the default domain]
     #[arg(long, value_name = "NAME")]
     domain: Vec<String>,
@@ -99,6 +102,7 @@ impl Setup {
             flavor: self.flavor.clone(),
             external_network: self.external_network.clone(),
             dns_nameserver: self.dns_nameserver,
+            network_driver: self.network_driver,
             ..Choices::default()
         };
         let setup = setup::Setup {

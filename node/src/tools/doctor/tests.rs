@@ -28,7 +28,7 @@ struct Cloud {
 
 const FIT: Cloud = Cloud {
     role: "admin",
-    distro: Some("fedora-coreos"),
+    distro: Some("debian"),
     heat_fault: None,
     stack_count: 3,
     heat_interface: Some("public"),
@@ -139,7 +139,7 @@ async fn passing_checks_are_reported() {
     said("services ok: Heat responds");
     said("heat ok: jeroboam may create stacks in the project service");
     said("services note: the service catalog has no endpoint for Cinder");
-    said("images ok: 1 of 1 images have the os_distro property: core");
+    said("images ok: 1 of 1 images have an os_distro with cloud-init: core");
     said("clocks ok: ");
     said("clocks note: the local member is not running");
     said("certificates note: peer connections use no TLS");

@@ -87,6 +87,15 @@ impl From<ApiUrl> for String {
     }
 }
 
+/// The template's pod network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum NetworkDriver {
+    Flannel,
+    Calico,
+    Cilium,
+}
+
 /// The options of one run, or of all runs so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -103,6 +112,9 @@ pub(crate) struct Choices {
     pub(crate) flavor: Option<String>,
     pub(crate) external_network: Option<String>,
     pub(crate) dns_nameserver: Option<IpAddr>,
+    /// Absent in the directory of an earlier release, which means flannel.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) network_driver: Option<NetworkDriver>,
 }
 
 /// The choices that every run needs.
@@ -141,6 +153,8 @@ impl Choices {
             stored.zip(given).is_some_and(|(stored, given)| stored != given)
         }
         let is_first = self.cloud.is_none();
+        // An operator may have replaced a lost file with an empty one.
+        let is_new = is_first && !directory.join(CONFIGURATION).exists();
         let directory = directory.display();
         let conflicts = [
             (
@@ -172,6 +186,8 @@ impl Choices {
         }
         let given = given.clone();
         let stored = self.clone();
+        // An earlier release's clusters have flannel, and could not be upgraded to a template with another one.
+        let default_network_driver = is_new.then_some(NetworkDriver::Calico);
         Ok(Self {
             cloud: given.cloud,
             members: if is_first { given.members } else { stored.members },
@@ -185,7 +201,12 @@ impl Choices {
             flavor: given.flavor.or(stored.flavor),
             external_network: given.external_network.or(stored.external_network),
             dns_nameserver: given.dns_nameserver.or(stored.dns_nameserver),
+            network_driver: given.network_driver.or(stored.network_driver).or(default_network_driver),
         })
+    }
+
+    pub(super) fn network_driver(&self) -> NetworkDriver {
+        self.network_driver.unwrap_or(NetworkDriver::Flannel)
     }
 
     fn user(&self) -> &str {

@@ -11,10 +11,12 @@ use std::{
 use futures::{StreamExt as _, TryStreamExt as _};
 use http::Method;
 use input::percent::encoded;
+use model::cluster::{skew::KubeVersion, support};
 use openstack_client::{
     Target,
     glance::{self, Image},
 };
+use raft::platform::{OsWallClock, WallClock as _};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha512};
 use tokio::time::timeout;
@@ -73,7 +75,7 @@ impl ImageSource {
     }
 }
 
-/// Finds a version such as `v1.34.3`.
+/// Finds a version such as `v1.36.3`.
 fn version_in(name: &str) -> Option<&str> {
     let words = name.split(|char: char| !char.is_ascii_alphanumeric() && char != '.');
     let is_version = |rest: &str| {
@@ -147,6 +149,17 @@ impl Run<'_> {
                 "the image needs a property: openstack image set --property os_distro=debian {}",
                 image.id
             )));
+        }
+        if image.lacks_cloud_init() {
+            // The members may be configured to accept it, and an earlier run's image may be in use.
+            self.note(format!(
+                "new clusters cannot use the image {ident}, because its os_distro has no cloud-init; {}",
+                glance::CLOUD_INIT_REMEDY
+            ));
+        }
+        let version = image.kube_version.as_deref().and_then(KubeVersion::parse);
+        if let Some(warning) = version.and_then(|version| support::warning(version, OsWallClock.now_ms())) {
+            self.note(format!("the image {ident}: {warning}"));
         }
         if image.kube_version.is_none() {
             self.note(format!(

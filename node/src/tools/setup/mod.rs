@@ -28,7 +28,7 @@ use openstack_client::Session;
 
 use self::{choices::Decisions, report::Report, survey::Survey};
 pub(crate) use self::{
-    choices::{ApiUrl, Choices},
+    choices::{ApiUrl, Choices, NetworkDriver},
     image::ImageSource,
     tls::TlsFiles,
 };

@@ -16,7 +16,8 @@ use crate::{
 
 const SERVICE_TYPE: &str = "container-infra";
 /// The template's fields that options set.
-const CHOSEN: [&str; 4] = ["image_id", "flavor_id", "external_network_id", "dns_nameserver"];
+const CHOSEN: [&str; 5] =
+    ["image_id", "flavor_id", "external_network_id", "dns_nameserver", "network_driver"];
 
 impl Run<'_> {
     pub(super) async fn publish(&self, template: Option<Value>) -> Result<(), Error> {
@@ -144,7 +145,8 @@ impl Run<'_> {
 }
 
 fn describe(template: &Value) -> String {
-    let [name, flavor] = ["name", "flavor_id"].map(|field| template[field].as_str().unwrap_or_default());
+    let [name, flavor, network] =
+        ["name", "flavor_id", "network_driver"].map(|field| template[field].as_str().unwrap_or_default());
     let volumes = template
         .get("docker_volume_size")
         .map_or("no volumes".to_owned(), |size| format!("volumes of {size} GB"));
@@ -153,5 +155,5 @@ fn describe(template: &Value) -> String {
         (None, true) => "a load balancer",
         (None, false) => "no load balancer",
     };
-    format!("publish the template {name}, with the flavor {flavor}, {volumes} and {balancer}")
+    format!("publish the template {name}, with {network}, the flavor {flavor}, {volumes} and {balancer}")
 }

@@ -131,6 +131,7 @@ impl Run<'_> {
             "public": true,
             "coe": "kubernetes",
             "driver": drivers_openstack::NAME,
+            "network_driver": choices.network_driver(),
             "image_id": image.id,
             "flavor_id": flavor.name,
             "master_flavor_id": flavor.name,
