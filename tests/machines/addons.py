@@ -1,7 +1,4 @@
-"""The real cloud controller, Cinder CSI and cluster autoscaler, with their charts and the built-in catalog's values.
-
-No package has these programs. $TEST_CLOUD_ADDONS names a directory with them; docs/internals/testing.md lists its files.
-"""
+"""The real cloud controller, Cinder CSI and cluster autoscaler, with their charts and the built-in catalog's values."""
 
 import json
 import os
@@ -10,41 +7,26 @@ import time
 import urllib.request
 from pathlib import Path
 
-import registry
-from cloud import OUTSIDE, Cluster, Json, Tenant, eventually, log, machines
+from cloud import HAND_BUILT, Cluster, Json, Tenant, eventually, log, machines
+from hand_built import REGISTRY
 from workloads import deploy_web, pod, start
 
-DIRECTORY = Path(os.environ.get("TEST_CLOUD_ADDONS", "/nonexistent"))
-REGISTRY = f"{OUTSIDE}:{registry.PORT}"
-SIDECARS = {
-    "attacher": "csi-attacher",
-    "provisioner": "csi-provisioner",
-    "snapshotter": "csi-snapshotter",
-    "resizer": "csi-resizer",
-    "livenessprobe": "livenessprobe",
-    "nodeDriverRegistrar": "csi-node-driver-registrar",
-    "plugin": "cinder-csi-plugin",
-}
+WITH_CHARTS = ["calico", "flannel", "cloud-controller", "cinder-csi", "metrics-server", "keystone-auth", "autoscaler"]
 
 demo, admin = Tenant("demo"), Tenant("admin")
 shop = Cluster(demo, "shop")
 
 
 def publish(files: Path) -> str:
-    """Copies the charts into the repository, and returns the catalog's lines that name it and the registry."""
-
-    def image(name: str) -> Json:
-        return {"image": {"repository": f"{REGISTRY}/{name}"}}
-
-    for chart in DIRECTORY.glob("*.tgz"):
+    """Copies the charts into the repository, and returns the catalog's lines that name it. Only one image comes through no mirror."""
+    for chart in HAND_BUILT.glob("charts/*.tgz"):
         shutil.copy(chart, files)
+    entries: dict[str, Json] = {name: {"repository": os.environ["TEST_CLOUD_FILES_URL"]} for name in WITH_CHARTS}
     delays = {"scan-interval": "5s", "scale-down-unneeded-time": "10s", "scale-down-delay-after-add": "10s"}
-    values = {
-        "cloud-controller": image("openstack-cloud-controller-manager"),
-        "cinder-csi": {"csi": {key: image(name) for key, name in SIDECARS.items()}},
-        "autoscaler": image("cluster-autoscaler") | {"extraArgs": delays | {"unremovable-node-recheck-timeout": "10s"}},
+    entries["autoscaler"]["values"] = {
+        "image": {"repository": f"{REGISTRY}/cluster-autoscaler"},
+        "extraArgs": delays | {"unremovable-node-recheck-timeout": "10s"},
     }
-    entries = {name: {"repository": os.environ["TEST_CLOUD_FILES_URL"], "values": own} for name, own in values.items()}
     return "".join(f"  {name}: {json.dumps(entry)}\n" for name, entry in entries.items())
 
 

@@ -17,6 +17,7 @@ T = TypeVar("T")
 ROOT = Path(__file__).resolve().parents[2]
 MEMBERS = Path(os.environ["TEST_CLOUD_MEMBERS"])
 WORK = Path(os.environ["TEST_CLOUD_HOME"]) / "run" / "campaign"
+HAND_BUILT = Path(os.environ["TEST_CLOUD_HOME"]) / "hand-built"
 OUTSIDE = os.environ["TEST_CLOUD_FILES_URL"].removeprefix("http://").partition(":")[0]
 OPERATION_TIMEOUT_S = 2400
 DRIVER = os.environ.get("TEST_CLOUD_DRIVER", "heat")

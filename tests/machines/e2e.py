@@ -1,8 +1,8 @@
-"""Runs the conformance tests of Kubernetes' `e2e.test` against a default cluster of the driver `openstack`.
+"""Runs Kubernetes' `e2e.test` and kube-bench against a cluster from the template that `jeroboam setup` publishes.
 
-usage: cargo xtask machines in env TEST_CLOUD_E2E=DIRECTORY python tests/machines/e2e.py [STEP…]
+usage: cargo xtask machines in env TEST_CLOUD_DRIVER=openstack python tests/machines/e2e.py [STEP…]
 
-No package has the programs. docs/internals/kubernetes-e2e.md lists the files of the directory.
+It needs the step `prepare` of run.py, and the hand-built programs. docs/internals/kubernetes-e2e.md describes it.
 """
 
 import json
@@ -16,37 +16,40 @@ from pathlib import Path
 
 import yaml
 
-import e2e_images
-from cloud import WORK, Cluster, Json, Tenant, configure_members, log, machines, run, run_steps
+import benchmark
+import hand_built
+from cloud import MEMBERS, OUTSIDE, WORK, Cluster, Json, Tenant, log, machines, run, run_steps
 from e2e_images import DIRECTORY
 
-TOTAL, GOAL = 424, 350
+# Ginkgo's label filters, and the number of tests that each selects. The test cloud's kernel has no SCTP.
+CONFORMANCE = "Conformance"
+POLICIES = "Feature: containsAny NetworkPolicy && !(Feature: containsAny SCTPConnectivity)"
+TOTALS = {CONFORMANCE: 446, POLICIES: 45}
 # A test that has failed this often is not run again.
 ATTEMPTS = 2
 PROCESSES = int(os.environ.get("TEST_CLOUD_E2E_PROCESSES", "8"))
 FOCUS = os.environ.get("TEST_CLOUD_E2E_FOCUS", "")
-IMAGE = "kubernetes-e2e"
 # The tests that cannot pass on the test cloud, by a part of their name. They run once, and must fail with this text.
 CANNOT_PASS: dict[str, str] = {
     # The write is refused, but the test expects BusyBox's words for that. Four others need Bash as that image's shell.
     "read only busybox container should not write to root filesystem": "/bin/sh: line 1: /file: Read-only file system",
 }
 
-demo, admin = Tenant("demo"), Tenant("admin")
+demo = Tenant("demo")
 cluster = Cluster(demo, "e2e")
 
 
 def create() -> None:
-    configure_members(with_openstack=True)
-    images = admin.api.image
-    if not images.find_image(IMAGE):
-        version = images.find_image("kubernetes").properties["kube_version"]
-        properties = {"os_distro": "ubuntu", "kube_version": version, "test_cloud_root": str(e2e_images.node_image())}
-        images.create_image(IMAGE, data=bytes(1024), disk_format="raw", container_format="bare", visibility="public", meta=properties)
-    demo.cli("coe", "cluster", "create", cluster.name, "--cluster-template", demo.template("e2e", IMAGE), "--node-count", "2")
+    """The setup finds the members running, and so publishes its template at once."""
+    image, certificate = f"kubernetes-{hand_built.versions()[-1]}", str(MEMBERS / "api.crt")
+    options = ["--dir", str(WORK / "site"), "--members", OUTSIDE, "--api-url", f"https://{OUTSIDE}:9512/v1", "--user", "e2e", "--yes"]
+    options += ["--tls-certificate", certificate, "--tls-key", f"{certificate}.key", "--tls-ca", certificate]
+    options += ["--image", image, "--flavor", "node", "--dns-nameserver", OUTSIDE]
+    log(run("env", "OS_CLOUD=admin", str(MEMBERS / "jeroboam"), "setup", *options))
+    demo.cli("coe", "cluster", "create", cluster.name, "--cluster-template", image, "--node-count", "2")
     cluster.wait("CREATE_COMPLETE")
     cluster.configure()
-    cluster.wait_healthy()
+    assert cluster.wait_healthy(600)["addon.calico"] == "ok"
 
 
 def versions() -> None:
@@ -59,20 +62,29 @@ def versions() -> None:
 
     servers = cluster.servers()
     assert list(servers) == ["master-000000", "minion-000000", "minion-000001"], servers
-    assert version("Kubernetes", cluster.kubectl("get", "--raw", "/metrics"), "kubernetes_build_info.*git_version")[:2] == (1, 34)
+    assert version("Kubernetes", cluster.kubectl("get", "--raw", "/metrics"), "kubernetes_build_info.*git_version")[:2] == (1, 36)
     metrics = machines("exec", servers["master-000000"], "curl", "-sf", "http://127.0.0.1:2381/metrics")
     assert version("etcd", metrics, "etcd_server_version.server_version")[:2] == (3, 6)
     metrics = cluster.kubectl("get", "--raw", "/api/v1/namespaces/kube-system/services/kube-dns:metrics/proxy/metrics")
-    assert version("CoreDNS", metrics, "coredns_build_info.*,version") >= (1, 12)
+    assert version("CoreDNS", metrics, "coredns_build_info.*,version") >= (1, 14)
     printed = machines("exec", servers["master-000000"], "kubeadm", "init", "phase", "addon", "coredns", "--print-manifest")
     corefile = cluster.get("-n", "kube-system", "configmap", "coredns")["data"]
     assert [item["data"] for item in yaml.safe_load_all(printed) if item and item["kind"] == "ConfigMap"] == [corefile], corefile
 
 
+def specs(report: Path) -> dict[str, Json]:
+    """The tests that a run has selected, by name."""
+    chosen = [spec for spec in json.loads(report.read_text())[0]["SpecReports"] or [] if spec["LeafNodeType"] == "It"]
+    chosen = [spec for spec in chosen if spec["NumAttempts"] or spec["State"] == "passed"]
+    return {" ".join([*spec["ContainerHierarchyTexts"], spec["LeafNodeText"]]): spec for spec in chosen}
+
+
 @cache
-def tests() -> list[str]:
-    names = [test["codename"] for test in yaml.safe_load(run(str(DIRECTORY / "e2e.test"), "--list-conformance-tests"))]
-    assert len(set(names)) == TOTAL, f"e2e.test has {len(set(names))} conformance tests, not {TOTAL}"
+def tests(labels: str) -> list[str]:
+    report = WORK / "e2e-list.json"
+    run(str(DIRECTORY / "e2e.test"), "--ginkgo.dry-run", f"--ginkgo.label-filter={labels}", f"--ginkgo.json-report={report}")
+    names = list(specs(report))
+    assert len(names) == TOTALS[labels], f"e2e.test has {len(names)} tests with {labels}, not {TOTALS[labels]}"
     return names
 
 
@@ -81,13 +93,13 @@ def reports() -> Path:
     return WORK / "e2e-reports" / cluster.get("namespace", "kube-system")["metadata"]["uid"]
 
 
-def attempts() -> dict[str, list[Json]]:
+def attempts(labels: str) -> dict[str, list[Json]]:
     """Each test's results, oldest first. A test that was interrupted, or was not selected, has none from that run."""
-    results: dict[str, list[Json]] = {name: [] for name in tests()}
+    results: dict[str, list[Json]] = {name: [] for name in tests(labels)}
     for path in sorted(reports().glob("*.json")):
-        for spec in json.loads(path.read_text())[0]["SpecReports"] or []:
-            if spec["LeafNodeType"] == "It" and spec["NumAttempts"] and spec["State"] != "interrupted":
-                results[" ".join([*spec["ContainerHierarchyTexts"], spec["LeafNodeText"]])].append(spec)
+        for name, spec in specs(path).items():
+            if name in results and spec["State"] != "interrupted":
+                results[name].append(spec)
     return results
 
 
@@ -99,10 +111,11 @@ def is_excused(name: str, results: list[Json]) -> bool:
     return any(part in name and text in json.dumps(results) for part, text in CANNOT_PASS.items())
 
 
-def run_pending(is_serial: bool) -> None:
+def run_pending(labels: str, is_serial: bool) -> None:
     """Runs the tests that have no passing result, first those that have no result at all."""
     for earlier in range(ATTEMPTS):
-        pending = [name for name, own in attempts().items() if len(own) == earlier and not has_passed(own) and not is_excused(name, own)]
+        results = attempts(labels)
+        pending = [name for name, own in results.items() if len(own) == earlier and not has_passed(own) and not is_excused(name, own)]
         names = [name for name in pending if ("[Serial]" in name) == is_serial and re.search(FOCUS, name)]
         if not names:
             continue
@@ -110,26 +123,35 @@ def run_pending(is_serial: bool) -> None:
         output.parent.mkdir(parents=True, exist_ok=True)
         log(f"attempt {earlier + 1} of {len(names)} tests; see {output}")
         options = [f"--procs={1 if is_serial else min(PROCESSES, len(names))}", "--timeout=6h", "-v", "--no-color", "--silence-skips"]
-        options += [f"--output-dir={output.parent}", f"--json-report={output.stem}.json", "--label-filter=Conformance"]
+        options += [f"--output-dir={output.parent}", f"--json-report={output.stem}.json", f"--label-filter={labels}"]
         options += [f"--focus={re.escape(name)}" for name in names]
         suite = [str(DIRECTORY / "e2e.test"), "--", "--provider=skeleton", f"--kubeconfig={cluster.directory / 'config'}"]
         with output.open("w") as file:
             subprocess.run([str(DIRECTORY / "ginkgo"), *options, *suite], stdout=file, stderr=file, check=False)
-        after = attempts()
+        after = attempts(labels)
         assert all(len(after[name]) > earlier for name in names), f"the suite ended early; see {output}"
 
 
 def parallel() -> None:
-    run_pending(is_serial=False)
+    run_pending(CONFORMANCE, is_serial=False)
 
 
 def serial() -> None:
-    run_pending(is_serial=True)
+    run_pending(CONFORMANCE, is_serial=True)
+
+
+def policies() -> None:
+    run_pending(POLICIES, is_serial=False)
 
 
 def counts() -> None:
+    for labels in TOTALS:
+        assert_count(labels)
+
+
+def assert_count(labels: str) -> None:
     """Exactly the tests of CANNOT_PASS have not passed."""
-    results = attempts()
+    results, total = attempts(labels), TOTALS[labels]
     for name, own in results.items():
         for number, spec in enumerate(own, 1):
             if spec["State"] != "passed":
@@ -137,11 +159,14 @@ def counts() -> None:
     passed = [name for name, own in results.items() if has_passed(own)]
     others = [name for name, own in results.items() if name not in passed and not is_excused(name, own)]
     repeated, missing = sum(len(results[name]) > 1 for name in passed), sum(not own for own in results.values())
-    log(f"{len(passed)} of {TOTAL} pass, {repeated} of them at the second attempt; {TOTAL - len(passed) - len(others)} cannot pass here")
+    log(f"{len(passed)} of {total} pass, {repeated} of them at the second attempt; {total - len(passed) - len(others)} cannot pass here")
     assert not others, f"{len(others) - missing} other tests failed, and {missing} have not run"
     outdated = [name for name in passed if any(part in name for part in CANNOT_PASS)]
     assert not outdated, f"these pass, so remove them from CANNOT_PASS: {outdated}"
-    assert len(passed) >= GOAL
+
+
+def kube_bench() -> None:
+    benchmark.check(cluster)
 
 
 def delete() -> None:
@@ -150,10 +175,9 @@ def delete() -> None:
 
 def main(names: list[str]) -> None:
     if not DIRECTORY.is_dir():
-        print("e2e: SKIPPED: TEST_CLOUD_E2E names no directory with e2e.test and its programs", flush=True)
+        print(f"e2e: {hand_built.SKIP}", flush=True)
         return
-    e2e_images.serve()
-    run_steps([create, versions, parallel, serial, counts, delete], names)
+    run_steps([create, versions, kube_bench, parallel, serial, policies, counts, delete], names)
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+import hand_built
 import members
 from cloud import MEMBERS, Cluster, Json, Tenant, eventually, is_ready, log
 from workloads import fetch, pod, start
@@ -64,7 +65,9 @@ def assert_ipv6() -> None:
 
 
 def create_mixed() -> None:
-    mixed.create(demo.template("mixed", "kubernetes", "--labels", "dual_stack=true"), "--node-count", "0")
+    """The master has the version of the virtual machine's image."""
+    image = f"kubernetes-{hand_built.versions()[-1]}" if hand_built.versions() else "kubernetes"
+    mixed.create(demo.template("mixed", image, "--labels", "dual_stack=true"), "--node-count", "0")
     mixed.configure()
 
 
@@ -74,7 +77,8 @@ def virtual_joins() -> None:
         mixed.change("nodegroup", "create", "mixed", "virtual", "--node-count", "1", "--merge-labels", *options)
     node, server = virtual_node(), admin.api.compute.get_server(virtual_server())
     system = node["status"]["nodeInfo"]
-    log(f"Linux {system['kernelVersion']}, {system['containerRuntimeVersion']}")
+    log(f"Linux {system['kernelVersion']}, {system['containerRuntimeVersion']}, kubelet {system['kubeletVersion']}")
+    assert "kubelet_cgroup_version 2" in mixed.kubectl("get", "--raw", f"/api/v1/nodes/{node['metadata']['name']}/proxy/metrics")
     assert is_ready(node) and server.compute_host == "libvirt" and system["systemUUID"] == server.id, node
     assert system["containerRuntimeVersion"].startswith("containerd://2."), system
 

@@ -67,13 +67,7 @@ def manifest(program: Path) -> bytes:
     return image(layers, {"Env": ["PATH=/bin"], "WorkingDir": "/bin", "Entrypoint": entrypoint if has_entrypoint else []})
 
 
-@cache
-def serve(host: str, directory: Path) -> None:
-    """Serves each program of a directory as an image of its name, under any tag."""
-    listen(host, PORT, lambda name, _: manifest(directory / name))
-
-
-def listen(host: str, port: int, find: Callable[[str, str], bytes | None]) -> None:
+def serve(host: str, find: Callable[[str, str], bytes | None]) -> None:
     """Serves until the process ends. `find` returns the manifest for the last part of an image's name and its tag."""
     packing = threading.Lock()
 
@@ -96,4 +90,4 @@ def listen(host: str, port: int, find: Callable[[str, str], bytes | None]) -> No
         def log_message(self, *_: object) -> None:
             pass
 
-    threading.Thread(target=ThreadingHTTPServer((host, port), Handler).serve_forever, daemon=True).start()
+    ThreadingHTTPServer((host, PORT), Handler).serve_forever()

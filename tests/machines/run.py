@@ -18,17 +18,19 @@ from pathlib import Path
 import accidents
 import addons
 import autoscaler
+import hand_built
 import hardware
 import maintenance
+import minors
+import node_checks
 import outages
-import registry
 import released
 import sequences
+import small_addons
 import topology
 from cloud import (
     HEAT,
     KILLS,
-    OUTSIDE,
     ROOT,
     WORK,
     Cluster,
@@ -51,11 +53,20 @@ web, ha = Cluster(demo, "web"), Cluster(other, "ha")
 STEPS: dict[str, Callable[[], None]] = {}
 # The steps about stacks, the autoscaler's provider for them, other COEs or images without kubeadm.
 HEAT_ONLY = {"stack_check", "autoscale", "swarm", "host_programs", "released_stack"}
-REAL_ADD_ONS = {function.__name__ for function in addons.STEPS}
-# They run on clouds of their own, under the names `topology` and `hardware`.
-TOPOLOGY = [function.__name__ for function in topology.STEPS + outages.STEPS]
-HARDWARE = [function.__name__ for function in hardware.STEPS]
-OPENSTACK_ONLY = {"drift", "interrupted_rotation", *REAL_ADD_ONS, *(function.__name__ for function in maintenance.STEPS + sequences.STEPS)}
+NEED_HAND_BUILT = {function.__name__ for function in addons.STEPS + small_addons.STEPS + minors.STEPS}
+# A name that stands for several steps, and those steps.
+GROUPS = {
+    "topology": topology.STEPS + outages.STEPS,
+    "hardware": hardware.STEPS,
+    "node_checks": node_checks.STEPS,
+    "small_addons": small_addons.STEPS,
+    "minors": minors.STEPS,
+}
+TOPOLOGY = [function.__name__ for function in GROUPS["topology"]]
+HARDWARE = [function.__name__ for function in GROUPS["hardware"]]
+# They run only when they are named, on clouds of their own.
+APART = {function.__name__ for functions in GROUPS.values() for function in functions}
+OPENSTACK_ONLY = {"drift", "interrupted_rotation", *NEED_HAND_BUILT, *(function.__name__ for function in maintenance.STEPS + sequences.STEPS)}
 
 
 def step(function: Callable[[], None]) -> Callable[[], None]:
@@ -109,12 +120,13 @@ def prepare() -> None:
     """Publishes a Helm chart, adds it to the members' catalog, and records the cloud's resources."""
     files, chart = Path(os.environ["TEST_CLOUD_FILES"]), ROOT / "tests/machines/chart"
     WORK.mkdir(exist_ok=True)
+    hand_built.start_registry()
     run("helm", "package", str(chart / "hello"), "-d", str(files))
     catalog = (chart / "catalog.yaml").read_text().replace("@REPOSITORY@", os.environ["TEST_CLOUD_FILES_URL"]) + addons.publish(files)
     run("helm", "repo", "index", str(files))
     # An add-on that calls the cloud gives the masters the trust, which the autoscaler's replay uses.
     (WORK / "catalog.yaml").write_text(catalog.replace("  hello:\n", "  hello:\n    cloud_config: true\n"))
-    configure_members(with_openstack=not HEAT, catalog=WORK / "catalog.yaml", settings="" if HEAT else start_s3())
+    configure_members(with_openstack=not HEAT, catalog=WORK / "catalog.yaml", settings="" if HEAT else hand_built.MIRRORS + start_s3())
     (WORK / "inventory.json").write_text(json.dumps(sorted(inventory())))
 
 
@@ -467,8 +479,9 @@ def released_stack() -> None:
     released.take_over(Path(os.environ["JEROBOAM_PREVIOUS"]))
 
 
-for further in [*accidents.STEPS, *maintenance.STEPS, *addons.STEPS, *sequences.STEPS, *topology.STEPS, *outages.STEPS, *hardware.STEPS]:
-    step(further)
+for functions in [accidents.STEPS, maintenance.STEPS, addons.STEPS, sequences.STEPS, *GROUPS.values()]:
+    for further in functions:
+        step(further)
 
 
 @step
@@ -484,22 +497,21 @@ def leftovers() -> None:
 
 
 def main(names: list[str]) -> None:
-    names = [step for name in names for step in {"topology": TOPOLOGY, "hardware": HARDWARE}.get(name, [name])]
+    members = {group: [function.__name__ for function in functions] for group, functions in GROUPS.items()}
+    names = [step for name in names for step in members.get(name, [name])]
     if set(names) & set(TOPOLOGY) and not topology.is_available():
         sys.exit("these steps need a test cloud with three zones")
     if not all(hardware.is_available(name) for name in names if name in HARDWARE):
         sys.exit("these steps need a test cloud with TEST_CLOUD_LIBVIRT=1 for virtual machines, and TEST_CLOUD_IRONIC=1 for bare metal")
     if unknown := [name for name in names if name not in STEPS]:
         sys.exit(f"unknown steps: {' '.join(unknown)}; the steps are: {' '.join(STEPS)}")
-    for name in names or [name for name in STEPS if name not in (OPENSTACK_ONLY if HEAT else HEAT_ONLY) | {*TOPOLOGY, *HARDWARE}]:
-        if name in REAL_ADD_ONS and not addons.DIRECTORY.is_dir():
-            print(f"{name}: SKIPPED: TEST_CLOUD_ADDONS names no directory with the add-ons' programs and charts", flush=True)
+    for name in names or [name for name in STEPS if name not in (OPENSTACK_ONLY if HEAT else HEAT_ONLY) | APART]:
+        if name in NEED_HAND_BUILT and not hand_built.versions():
+            print(f"{name}: {hand_built.SKIP}", flush=True)
             continue
         if name == "drift" and not KILLS:
             print(f"{name}: SKIPPED: the owner's open connection would outlast the rule", flush=True)
             continue
-        if name in REAL_ADD_ONS:
-            registry.serve(OUTSIDE, addons.DIRECTORY)
         if not HEAT:
             stop_heat()
         run_step(name, STEPS[name])

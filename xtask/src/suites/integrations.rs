@@ -165,33 +165,24 @@ pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
         "python",
         "tests/machines/run.py",
     ])?;
-    on_test_cloud(&["in", "python", "tests/machines/e2e.py"])?;
+    drop(cloud);
+    let cloud = test_cloud_up(&[])?;
+    run_groups(&["node_checks", "small_addons", "minors"])?;
+    on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", "python", "tests/machines/e2e.py"])?;
     drop(cloud);
     let cloud = test_cloud_up(&[("TEST_CLOUD_ZONES", "1".to_owned())])?;
-    on_test_cloud(&[
-        "in",
-        "env",
-        "TEST_CLOUD_DRIVER=openstack",
-        "python",
-        "tests/machines/run.py",
-        "prepare",
-        "topology",
-        "leftovers",
-    ])?;
+    run_groups(&["topology"])?;
     drop(cloud);
     let hardware = [("TEST_CLOUD_LIBVIRT", "1"), ("TEST_CLOUD_IRONIC", "1")];
     let _cloud = test_cloud_up(&hardware.map(|(name, value)| (name, value.to_owned())))?;
-    on_test_cloud(&[
-        "in",
-        "env",
-        "TEST_CLOUD_DRIVER=openstack",
-        "python",
-        "tests/machines/run.py",
-        "prepare",
-        "hardware",
-        "leftovers",
-    ])?;
+    run_groups(&["hardware"])?;
     steps.summarize("openstack")
+}
+
+/// Runs these groups of the cluster campaign's steps with the driver `openstack`.
+fn run_groups(groups: &[&str]) -> Result<()> {
+    let start = ["in", "env", "TEST_CLOUD_DRIVER=openstack", "python", "tests/machines/run.py", "prepare"];
+    on_test_cloud(&[&start[..], groups, &["leftovers"]].concat())
 }
 
 /// The first steps of the cluster campaign, for both drivers.
