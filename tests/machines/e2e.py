@@ -18,6 +18,7 @@ import yaml
 
 import benchmark
 import hand_built
+import services
 from cloud import MEMBERS, OUTSIDE, WORK, Cluster, Json, Tenant, log, machines, run, run_steps
 from e2e_images import DIRECTORY
 
@@ -39,10 +40,18 @@ demo = Tenant("demo")
 cluster = Cluster(demo, "e2e")
 
 
+def forwarded_url() -> str:
+    """Serves the members' API under another port. The setup refuses 9512, which its own members would use for their peers."""
+    port, config = 9443, WORK / "forwarder.cfg"
+    config.write_text(f"listen api\n  bind {OUTSIDE}:{port}\n  server members {OUTSIDE}:9512\n")
+    services.start("forwarder", ["haproxy", "-db", "-f", str(config)], dict(os.environ), (OUTSIDE, port))
+    return f"https://{OUTSIDE}:{port}/v1"
+
+
 def create() -> None:
     """The setup finds the members running, and so publishes its template at once."""
     image, certificate = f"kubernetes-{hand_built.versions()[-1]}", str(MEMBERS / "api.crt")
-    options = ["--dir", str(WORK / "site"), "--members", OUTSIDE, "--api-url", f"https://{OUTSIDE}:9512/v1", "--user", "e2e", "--yes"]
+    options = ["--dir", str(WORK / "site"), "--members", OUTSIDE, "--api-url", forwarded_url(), "--user", "e2e", "--yes"]
     options += ["--tls-certificate", certificate, "--tls-key", f"{certificate}.key", "--tls-ca", certificate]
     options += ["--image", image, "--flavor", "node", "--dns-nameserver", OUTSIDE]
     log(run("env", "OS_CLOUD=admin", str(MEMBERS / "jeroboam"), "setup", *options))
