@@ -148,6 +148,15 @@ share_addons() {
     fi
 }
 
+# The rehearsal could not try a chart's pod network. A failure here keeps the other masters from getting the same image. This master goes
+# on serving etcd and the API.
+check_pod_network() {
+    local cause
+    [ -e "$folder/rehearsed" ] && [ "$POD_NETWORK" != built-in ] || return 0
+    start_check_pods
+    cause=$(await_check_pods) || fail "it has joined, but runs no pod in the pod network: $(shorten 300 <<<"$cause")"
+}
+
 boot() {
     begin_boot
     install_keys
@@ -166,6 +175,7 @@ boot() {
     daemon settings follow_settings
     [ "$POD_NETWORK" != built-in ] || daemon network sync_pod_routes
     finish_boot
+    check_pod_network
     [ "$START" != init ] || check_dns
     [ "$START" != snapshot ] || await 300 "the removal of the former masters" forget_other_masters
     [ "$START" = init ] || try_shared_objects || daemon shared-objects retry_shared_objects

@@ -64,6 +64,7 @@ rehearse() {
     fi
     # Without this report the owner sends the rehearsal again.
     signal POLL "$REHEARSED" >/dev/null
+    touch "$folder/rehearsed"
     # The real script would keep these files.
     rm -f "$folder"/{setup,ca.crt,serving.pem,rehearsal.yaml,inherited}
     exec bash "$folder/join"

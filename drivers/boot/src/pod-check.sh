@@ -47,27 +47,46 @@ await_check_pod() {
     return "$status"
 }
 
+# Prints this node's agents of the pod network that are not ready. Calico gives a pod its address even if its agent can route no packet.
+unready_agents() {
+    as_node get pods -A --field-selector "spec.nodeName=$(name)" -l 'k8s-app in (calico-node,cilium)' \
+        -o 'jsonpath={range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}' | sed '/ True$/d; s/ .*//'
+}
+
 # The plugins of Calico and Cilium read a pod from the API. If an admission policy keeps it out of there, only a pod in the host's network
 # can be shown. A kubelet tries to write a static pod to the API before it starts the containers.
 runs_pod_of_chart() {
-    local admitted
-    ! is_running jeroboam-check || return 0
-    is_running jeroboam-check-host || return 1
-    admitted=$(as_node -n kube-system get pods --field-selector "spec.nodeName=$(name)" -o name) || return 1
-    [[ $admitted != */jeroboam-check-* ]]
+    local admitted agents
+    if ! is_running jeroboam-check; then
+        is_running jeroboam-check-host || return 1
+        admitted=$(as_node -n kube-system get pods --field-selector "spec.nodeName=$(name)" -o name) || return 1
+        [[ $admitted != */jeroboam-check-* ]] || return 1
+    fi
+    agents=$(unready_agents) && [ -z "$agents" ]
 }
 
-# A node that fails stops its kubelet. Otherwise it would attract workloads, and count as healthy. Only a reboot makes it try again.
-check_pods() {
-    local cause check=(180 is_running jeroboam-check)
-    [ -n "${NODE_CHECKS:-}" ] || return 0
+start_check_pods() {
     start_check_pod jeroboam-check false
-    if [ "$POD_NETWORK" != built-in ]; then
-        start_check_pod jeroboam-check-host true
-        # The node becomes ready before it has pulled all images of the pod network.
-        check=(600 runs_pod_of_chart)
-    fi
-    ! cause=$(await_check_pod "${check[@]}") || return 0
+    [ "$POD_NETWORK" = built-in ] || start_check_pod jeroboam-check-host true
+}
+
+# Prints the cause of a failure.
+await_check_pods() {
+    local cause agents
+    [ "$POD_NETWORK" != built-in ] || { await_check_pod 180 is_running jeroboam-check; return; }
+    # The node becomes ready before it has pulled all images of the pod network.
+    ! cause=$(await_check_pod 600 runs_pod_of_chart) || return 0
+    agents=$(unready_agents) || true
+    echo "${agents:+the pod network is not ready in $agents; }$cause"
+    return 1
+}
+
+# A worker that fails stops its kubelet. Otherwise it would attract workloads, and count as healthy. Only a reboot makes it try again.
+check_pods() {
+    local cause
+    [ -n "${NODE_CHECKS:-}" ] || return 0
+    start_check_pods
+    ! cause=$(await_check_pods) || return 0
     systemctl stop kubelet
     echo "it became Ready, but runs no pod: $(shorten 300 <<<"$cause")" >"$failed_check"
     repeat_failed_check

@@ -420,23 +420,27 @@ fn coredns_is_upgraded_without_kube_proxy_but_never_moved_back() {
 
 #[test]
 fn a_worker_fails_unless_it_runs_a_pod_that_its_cluster_admits() {
-    // The pod network, the container that runs, the mirror pods in the API, and the result.
+    // The pod network, the container that runs, the mirror pods in the API, the readiness of Calico's agent,
+    // and the result.
     let cases = [
-        ("built-in", "jeroboam-check", "", true),
-        ("built-in", "none", "", false),
-        ("chart", "jeroboam-check", "pod/jeroboam-check-n", true),
-        ("chart", "jeroboam-check-host", "pod/jeroboam-check-n", false),
-        ("chart", "jeroboam-check-host", "pod/kube-proxy-a", true),
-        ("chart", "none", "", false),
+        ("built-in", "jeroboam-check", "", "", true),
+        ("built-in", "none", "", "", false),
+        ("chart", "jeroboam-check", "pod/jeroboam-check-n", "True", true),
+        ("chart", "jeroboam-check", "pod/jeroboam-check-n", "False", false),
+        ("chart", "jeroboam-check-host", "pod/jeroboam-check-n", "True", false),
+        ("chart", "jeroboam-check-host", "pod/kube-proxy-a", "True", true),
+        ("chart", "jeroboam-check-host", "pod/kube-proxy-a", "False", false),
+        ("chart", "none", "", "True", false),
     ];
-    for (network, running, admitted, passes) in cases {
+    for (network, running, admitted, agent, passes) in cases {
         let node = Node::with(&[]);
         node.stub("containerd", "echo \"  sandbox = 'r/pause:3'\"");
         node.stub(
             "ctr",
             &format!("case \"$*\" in *tasks*) echo 'id 7 RUNNING' ;; *=={running}) echo id ;; esac"),
         );
-        node.stub("kubectl", &format!("echo {admitted}"));
+        let pods = format!("case \"$*\" in *k8s-app*) echo calico-node-a {agent} ;; *) echo {admitted} ;; esac");
+        node.stub("kubectl", &pods);
         node.stub(
             "journalctl",
             "echo 'Error syncing pod jeroboam-check err=\"rpc: desc = no bridge\" pod=x'",
@@ -447,7 +451,9 @@ fn a_worker_fails_unless_it_runs_a_pod_that_its_cluster_admits() {
         );
         assert_eq!(node.call(&[COMMON, KUBEADM, POD_CHECK], &commands), passes, "{network} {running}");
         assert_eq!(node.read("calls").contains("systemctl stop kubelet"), !passes);
-        assert_eq!(node.read("etc/jeroboam/reason").contains("runs no pod: no bridge"), !passes);
+        let reason = node.read("etc/jeroboam/reason");
+        assert_eq!(reason.contains("runs no pod") && reason.contains("no bridge"), !passes, "{reason}");
+        assert_eq!(reason.contains("not ready in calico-node-a"), agent == "False", "{reason}");
         assert_eq!(fs::read_dir(node.root.path().join("etc/kubernetes/manifests")).unwrap().count(), 0);
     }
 }
