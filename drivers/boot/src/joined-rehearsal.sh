@@ -16,11 +16,18 @@ write_rehearsal_network() {
 CONFIG
 }
 
+# run_init_phase PHASE: kubeadm takes a CA without its key for an external one, and would demand all of a master's certificates.
+run_init_phase() {
+    rm -f "$pki/ca.crt"
+    run_kubeadm init phase "$1" --config "$folder/rehearsal.yaml"
+    install_ca
+}
+
 # The last of two equal flags counts, and this file overrides the variables of kubeadm's drop-in.
 start_kubelet_alone() {
     local file=/var/lib/kubelet/kubeadm-flags.env
     local flags='--enable-server=false --authentication-token-webhook=false --authorization-mode=AlwaysAllow --rotate-certificates=false'
-    run_kubeadm init phase kubelet-start --config "$folder/rehearsal.yaml"
+    run_init_phase kubelet-start
     sed -i "s/\"\$/ $flags\"/" "$file"
     echo KUBELET_KUBECONFIG_ARGS= >>"$file"
     systemctl restart kubelet
@@ -42,7 +49,7 @@ boot() {
     start_containerd
     clean_up
     # This pulls the control plane's images, so the cluster also spends less time without this master.
-    run_kubeadm init phase preflight --config "$folder/rehearsal.yaml"
+    run_init_phase preflight
     # A chart brings its own plugins, once the node has joined.
     if [ "$POD_NETWORK" = built-in ]; then
         has_chart=false
